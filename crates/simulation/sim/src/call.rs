@@ -1,15 +1,16 @@
-//! Calls of Ostler to the world outside, and what the world does about them.
+//! The calls that Ostler makes to the store, the providers and the clusters, and how the simulated environment serves
+//! them.
 
 use crate::cluster::AnyCluster;
 use crate::launch::Launch;
-use crate::world::{World, named_all, named_id, split};
+use crate::world::{World, qualified_id, qualify_machines, split};
 use ostler_catalogue::{CAPACITY_TYPE, quota_scope};
 use ostler_effective_config::LatestListing;
 use ostler_engine::{Caveats, Source};
-use ostler_lifecycle::{Act, Effect, Instance};
+use ostler_lifecycle::{Act, Effect};
 use ostler_model::{
     CloudId, CloudInstance, CloudPhase, EffectOutcome, EndCause, Failure, FailureClass, LaunchToken, Millis,
-    NodeKind, Observed, ProviderId, Timestamp, WorkloadId, WorkloadState,
+    NodeKind, Observed, Offering, ProviderId, Timestamp, WorkloadId, WorkloadState,
 };
 use ostler_planner::Plan;
 use ostler_provider::fake::{Answer, FakeCloud};
@@ -19,37 +20,44 @@ use ostler_workload::{DrainAnswer, DrainCause, DrainRequest, WorkloadError};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-/// A call on its way.
+/// A request from Ostler to the environment.
 #[derive(Debug, Clone)]
 pub(crate) enum Call {
-    /// To the store.
+    /// Reads the records of a workload from the store.
     Load(WorkloadId),
-    /// To the store, with the plan that it writes.
+    /// Writes a plan to the store. The plan is passed along so that the commit need not be decoded.
     Commit(Box<Commit>, Arc<Plan>),
-    /// To a provider or a workload; the time is that at which the look began, by Ostler's clock.
-    Look(Source, Timestamp),
-    /// To a provider or a workload; a launch carries its retry state.
-    Act(WorkloadId, Effect, Option<Box<Launch>>),
-    /// To a provider, with what the engine is told once the launch is cancelled.
-    Cancel(Box<Launch>, Box<Acted>),
+    /// Lists a provider's machines or observes a cluster. The time is the start of the call on Ostler's clock.
+    Observe(Source, Timestamp),
+    /// Runs an effect on a provider or a cluster. A launch carries its retry state.
+    RunEffect(WorkloadId, Effect, Option<Box<Launch>>),
+    /// Cancels an open launch. The result is reported to the engine afterwards.
+    Cancel(Box<Launch>, Box<EffectResult>),
 }
 
-/// What comes back.
+/// The response to a [`Call`].
 #[derive(Debug)]
 pub(crate) enum Reply {
     Loaded(WorkloadId, Result<Records, StoreError>),
+    /// On success, holds the new version of the workload's records.
     Committed(WorkloadId, Result<u64, CommitError>),
-    Workload(WorkloadId, Observed<WorkloadState>),
-    /// The last field is `None` if the listing has failed.
-    Provider(ProviderId, Observed<Vec<CloudInstance>>, Caveats, Option<LatestListing>),
-    Acted(Box<Acted>),
+    Observed(WorkloadId, Observed<WorkloadState>),
+    Listed {
+        provider: ProviderId,
+        machines: Observed<Vec<CloudInstance>>,
+        caveats: Caveats,
+        /// The listing's restrictions and open launches, or `None` if the listing failed.
+        latest: Option<LatestListing>,
+    },
+    EffectEnded(Box<EffectResult>),
 }
 
-/// How an effect ended.
+/// An effect together with the outcome of its call.
 #[derive(Debug, Clone)]
-pub(crate) struct Acted {
+pub(crate) struct EffectResult {
     pub(crate) workload: WorkloadId,
     pub(crate) effect: Effect,
+    /// The retry state, if the effect is a launch.
     pub(crate) launch: Option<Box<Launch>>,
     pub(crate) outcome: EffectOutcome,
     /// For a launch: how long the machine may take to be listed.
@@ -57,7 +65,8 @@ pub(crate) struct Acted {
 }
 
 impl World {
-    /// Carries out a call; the answer leaves at the time that is given with it.
+    /// Serves a call. Returns the time at which the reply is sent, which is in the future for a slow provider, and
+    /// the reply.
     pub(crate) fn serve(&mut self, call: Call) -> (Timestamp, Reply) {
         let now = self.now;
         match call {
@@ -66,76 +75,85 @@ impl World {
                 (now, Reply::Loaded(workload, records))
             }
             Call::Commit(commit, plan) => (now, self.commit(&commit, &plan)),
-            Call::Look(Source::Workload(workload), at) => {
+            Call::Observe(Source::Workload(workload), at) => {
                 self.turn();
-                let gone = || Failure::new(FailureClass::Permanent, "no such workload");
-                let site = self.sites.get_mut(&workload);
-                let result = site.map_or_else(|| Err(gone()), |site| site.cluster.observe(now));
-                let result = result.map(|state| self.shown_state(&workload, state));
-                (now, Reply::Workload(workload, Observed { at, result }))
+                let result = match self.sites.get_mut(&workload) {
+                    Some(workload_env) => workload_env.cluster.observe(now),
+                    None => Err(Failure::new(FailureClass::Permanent, "no such workload")),
+                };
+                let result = result.map(|state| self.distort_observation(&workload, state));
+                (now, Reply::Observed(workload, Observed { at, result }))
             }
-            Call::Look(Source::Provider(provider), at) => {
-                let answer = self.list(&provider);
-                let latest = answer.result.as_ref().ok().map(LatestListing::of);
-                let mut result = answer.result.map(|listing| listing.instances).map_err(Failure::from);
-                let mut caveats =
-                    Caveats { may_omit_machines: self.omitting.contains(&provider), strays: Vec::new() };
-                if self.straying.get(&provider).is_some_and(|until| now < *until) {
+            Call::Observe(Source::Provider(provider), at) => {
+                let response = self.list_machines(&provider);
+                let latest = response.result.as_ref().ok().map(LatestListing::of);
+                let mut result = response.result.map(|listing| listing.instances).map_err(Failure::from);
+
+                let may_omit_machines = self.providers_omitting_machines.contains(&provider);
+                let mut caveats = Caveats { may_omit_machines, strays: Vec::new() };
+                if self.strays_until.get(&provider).is_some_and(|until| now < *until) {
                     caveats.strays = result.as_mut().map(std::mem::take).unwrap_or_default();
                 }
-                (answer.at, Reply::Provider(provider, Observed { at, result }, caveats, latest))
+                (response.at, Reply::Listed { provider, machines: Observed { at, result }, caveats, latest })
             }
-            Call::Act(workload, effect, launch) => {
-                let (at, outcome) = self.act(&workload, &effect);
-                let appears_in = self.appears_in(&workload, &effect);
-                (at, Reply::Acted(Box::new(Acted { workload, effect, launch, outcome, appears_in })))
+            Call::RunEffect(workload, effect, launch) => {
+                let (replied_at, outcome) = self.run_effect(&workload, &effect);
+                let appears_in = self.listing_delay(&workload, &effect);
+                let result = EffectResult { workload, effect, launch, outcome, appears_in };
+                (replied_at, Reply::EffectEnded(Box::new(result)))
             }
-            Call::Cancel(launch, acted) => {
+            Call::Cancel(launch, result) => {
                 if let Some(cloud) = self.clouds.get_mut(&launch.provider) {
                     cloud.cancel(&launch.open);
                 }
-                self.look_around();
-                (now, Reply::Acted(acted))
+                self.refresh_machines();
+                (now, Reply::EffectEnded(result))
             }
         }
     }
 
     fn commit(&mut self, commit: &Commit, plan: &Plan) -> Reply {
-        let (written, result) = self.stores.commit(self.now, commit);
-        self.judge_drains(&commit.workload, plan);
-        if let Some(site) = self.sites.get_mut(&commit.workload).filter(|_| written) {
+        let outcome = self.stores.commit(self.now, commit);
+        self.detect_futile_drains(&commit.workload, plan);
+
+        // Keep the decoded copy, which the checks read, in step with the store.
+        if outcome.is_written
+            && let Some(workload_env) = self.sites.get_mut(&commit.workload)
+        {
             for id in &plan.forgotten {
-                site.records.remove(id);
+                workload_env.records.remove(id);
             }
             if let Some(memory) = &plan.memory {
-                site.memory = memory.clone();
+                workload_env.memory = memory.clone();
             }
-            let owner = |record: &Instance| Some((record.state().cloud()?.clone(), record.id().clone()));
-            site.owners.extend(plan.changed.iter().filter_map(owner));
-            site.records.extend(plan.changed.iter().map(|record| (record.id().clone(), record.clone())));
+            for record in &plan.changed {
+                if let Some(machine) = record.state().cloud() {
+                    workload_env.owners.insert(machine.clone(), record.id().clone());
+                }
+                workload_env.records.insert(record.id().clone(), record.clone());
+            }
             self.changes += u64::from(!plan.changed.is_empty());
         }
-        Reply::Committed(commit.workload.clone(), result)
+        Reply::Committed(commit.workload.clone(), outcome.response)
     }
 
-    fn list(&mut self, provider: &ProviderId) -> Answer<Listing> {
+    fn list_machines(&mut self, provider: &ProviderId) -> Answer<Listing> {
         let now = self.now;
-        let unlisted = self.unlisted.get(provider).is_some_and(|until| now < *until);
-        match self.clouds.get_mut(provider) {
-            Some(cloud) if !unlisted => {
-                let mut answer = cloud.list();
-                if let Ok(listing) = &mut answer.result {
-                    let mut machines = named_all(provider, std::mem::take(&mut listing.instances));
-                    machines.retain(|machine| !self.hidden.contains(&machine.pool));
-                    self.shown_machines(provider, &mut machines);
-                    machines.extend(self.neighbours.get(provider).into_iter().flatten().cloned());
-                    listing.instances = machines;
-                    listing.suspended = self.suspended_pools(provider);
-                }
-                answer
-            }
-            _ => Answer { at: now, result: Err(trouble("the provider does not answer")) },
+        let has_outage = self.outage_until.get(provider).is_some_and(|until| now < *until);
+        let mut response = match self.clouds.get_mut(provider) {
+            Some(cloud) if !has_outage => cloud.list(),
+            _ => return Answer { at: now, result: Err(transient_error("the provider does not answer")) },
+        };
+
+        if let Ok(listing) = &mut response.result {
+            let mut machines = qualify_machines(provider, std::mem::take(&mut listing.instances));
+            machines.retain(|machine| !self.hidden.contains(&machine.pool));
+            self.distort_listing(provider, &mut machines);
+            machines.extend(self.neighbours.get(provider).into_iter().flatten().cloned());
+            listing.instances = machines;
+            listing.suspended = self.suspended_pools(provider);
         }
+        response
     }
 
     /// Ends the suspensions whose time is over, and returns those that the provider still reports.
@@ -144,54 +162,61 @@ impl World {
         self.suspended.retain(|_, suspension| self.now < suspension.until);
         self.changes += (before - self.suspended.len()) as u64;
 
-        let own = self.suspended.iter().filter(|(_, suspension)| suspension.provider == *provider);
-        own.map(|(pool, _)| pool.clone()).collect()
+        let suspensions = self.suspended.iter().filter(|(_, suspension)| suspension.provider == *provider);
+        suspensions.map(|(pool, _)| pool.clone()).collect()
     }
 
-    fn act(&mut self, workload: &WorkloadId, effect: &Effect) -> (Timestamp, EffectOutcome) {
+    /// Runs an effect, and returns the time of the reply and the outcome.
+    fn run_effect(&mut self, workload: &WorkloadId, effect: &Effect) -> (Timestamp, EffectOutcome) {
         let now = self.now;
         if let Some(outcome) = self.intercept(workload, effect) {
             return (now, outcome);
         }
         match &effect.act {
             Act::Launch { token, attempt } => {
-                let answer = self.launch(workload, effect, token, *attempt);
-                let launched = |_| EffectOutcome::Launched { listed_by: now };
-                (answer.at, answer.result.map_or_else(failed, launched))
+                let response = self.launch(workload, effect, token, *attempt);
+                let outcome = match response.result {
+                    Ok(_) => EffectOutcome::Launched { listed_by: now },
+                    Err(error) => failed_outcome(error),
+                };
+                (response.at, outcome)
             }
             Act::Install { cloud, .. } => {
                 self.turn();
-                let is_for_another = self.mistakes.misdirects(workload);
-                if let Some(AnyCluster::Ray(ray)) = self.sites.get_mut(workload).map(|site| &mut site.cluster)
+                let is_wrong_cluster = self.mistakes.uses_wrong_cluster(workload);
+                if let Some(AnyCluster::Ray(ray)) =
+                    self.sites.get_mut(workload).map(|workload_env| &mut workload_env.cluster)
                 {
-                    ray.set_up(now, cloud, is_for_another);
+                    ray.install(now, cloud, is_wrong_cluster);
                 }
                 (now, EffectOutcome::Done)
             }
             Act::Drain { node, cause, deadline } => {
                 self.turn();
-                let answer = self.sites.get_mut(workload).map(|site| {
-                    let request = DrainRequest {
-                        cause: DrainCause::of(*cause, &site.setup.policy, &effect.pool, Millis(0)),
-                        message: cause.to_string(),
-                        deadline: *deadline,
-                    };
-                    site.cluster.drain(now, node, &request, *cause)
-                });
-                (now, drained(answer.unwrap_or(Ok(DrainAnswer::Accepted))))
+                let Some(workload_env) = self.sites.get_mut(workload) else {
+                    return (now, EffectOutcome::Done);
+                };
+                let request = DrainRequest {
+                    cause: DrainCause::of(*cause, &workload_env.setup.policy, &effect.pool, Millis(0)),
+                    message: cause.to_string(),
+                    deadline: *deadline,
+                };
+                (now, drain_outcome(workload_env.cluster.drain(now, node, &request, *cause)))
             }
             Act::Undrain { node } => {
-                let site = self.sites.get_mut(workload);
-                let answer = site.map_or(Ok(()), |site| site.cluster.undrain(now, node));
-                (now, drained(answer.map(|()| DrainAnswer::Accepted)))
+                let workload_env = self.sites.get_mut(workload);
+                let response =
+                    workload_env.map_or(Ok(()), |workload_env| workload_env.cluster.undrain(now, node));
+                (now, drain_outcome(response.map(|()| DrainAnswer::Accepted)))
             }
             Act::Terminate { cloud, cause } => {
-                let answer = self.terminate(cloud, *cause);
-                (answer.at, answer.result.map_or_else(failed, |()| EffectOutcome::Done))
+                let response = self.terminate(cloud, *cause);
+                (response.at, response.result.map_or_else(failed_outcome, |()| EffectOutcome::Done))
             }
         }
     }
 
+    /// Launches a machine, unless the scenario makes the provider refuse. Returns the machine's qualified id.
     fn launch(
         &mut self,
         workload: &WorkloadId,
@@ -200,102 +225,136 @@ impl World {
         attempt: u32,
     ) -> Answer<CloudId> {
         let now = self.now;
-        let site = self.sites.get_mut(workload);
-        let pool = site.as_ref().and_then(|site| site.pool(&effect.pool)).cloned();
-        let found = site.zip(pool).and_then(|(site, pool)| {
-            let cloud = self.clouds.get_mut(&pool.pool.provider)?;
-            Some((site, pool, cloud))
-        });
-        let Some((site, pool, cloud)) = found else {
-            // The configuration no longer says how such a machine is made.
+        let (workload_env, offering, cloud) = if let Some(workload_env) = self.sites.get_mut(workload)
+            && let Some(offering) = workload_env.pool(&effect.pool).cloned()
+            && let Some(cloud) = self.clouds.get_mut(&offering.pool.provider)
+        {
+            (workload_env, offering, cloud)
+        } else {
+            // The offering was removed from the configuration while the call was in flight.
             let error = ProviderError::new(FailureClass::Permanent, "sim.pool", "the pool is not configured");
             return Answer { at: now, result: Err(error) };
         };
-        *site.asked.entry(pool.id.clone()).or_insert(0) += 1;
-        let habits = site.habits.entry(pool.id.clone()).or_default();
-        let here = site.machines.iter().filter(|machine| machine.pool == pool.id).count();
-        let sold_out = habits.stock.is_some_and(|stock| here >= stock).then_some(FailureClass::OutOfCapacity);
-        let key = (workload.clone(), pool.id.clone());
-        let refused = self.refusing.get(&key).filter(|(until, _)| now < *until).map(|(_, class)| *class);
-        // A refusal promises that no machine will come, so an open launch is never refused.
-        let refused = if cloud.is_open(token) { None } else { refused.or(habits.refuse).or(sold_out) };
-        let template = refused.map(|class| serde_json::json!({ "refuse": class }));
+        *workload_env.asked.entry(offering.id.clone()).or_insert(0) += 1;
+
+        let behaviour = workload_env.habits.entry(offering.id.clone()).or_default();
+        let machine_count =
+            workload_env.machines.iter().filter(|machine| machine.pool == offering.id).count();
+        let refusal = if cloud.is_open(token) {
+            // A refusal guarantees that no machine will be created, so an open launch is never refused.
+            None
+        } else if let Some(&(until, class)) =
+            self.refused_launches.get(&(workload.clone(), offering.id.clone()))
+            && now < until
+        {
+            Some(class)
+        } else if behaviour.refuse.is_some() {
+            behaviour.refuse
+        } else if behaviour.stock.is_some_and(|stock| machine_count >= stock) {
+            Some(FailureClass::OutOfCapacity)
+        } else {
+            None
+        };
+
+        // The fake cloud refuses a launch whose template has a `refuse` key.
+        let template = refusal.map(|class| serde_json::json!({ "refuse": class }));
         let spec = LaunchSpec {
             workload: workload.clone(),
-            pool: pool.id.clone(),
+            pool: offering.id.clone(),
             instance: effect.instance.clone(),
             attempt,
             kind: NodeKind::Worker,
-            instance_type: pool.instance_type.clone(),
-            resources: pool.resources.clone(),
-            labels: pool.labels.clone(),
+            instance_type: offering.instance_type.clone(),
+            resources: offering.resources.clone(),
+            labels: offering.labels.clone(),
             taints: Default::default(),
             tags: BTreeMap::new(),
             template: template.unwrap_or_default(),
             environment: BTreeMap::new(),
         };
-        let before = cloud.launched();
-        let mut answer = cloud.launch(&spec, token);
-        if let (Some(class), Err(error)) = (refused, &mut answer.result) {
-            *error = ProviderError::new(class, "OSTLER-P002", "refused, as the scenario says");
-            if let Some(capacity_type) =
-                pool.capacity_type.as_deref().filter(|_| class == FailureClass::Quota)
-            {
-                let label = [(CAPACITY_TYPE.into(), capacity_type.into())].into();
-                *error = error.clone().covering(quota_scope(&pool.instance_type, &pool.resources, label));
-            }
+        let launched_before = cloud.launched();
+        let mut response = cloud.launch(&spec, token);
+        if let Some(class) = refusal
+            && let Err(error) = &mut response.result
+        {
+            *error = refusal_error(class, &offering);
         }
+
+        // A launch that stays open counts as a fault until the provider replies.
         if cloud.is_open(token) {
-            self.troubled_until = self.troubled_until.max(answer.at);
+            self.faults_until = self.faults_until.max(response.at);
         }
-        self.tally.machines += (cloud.launched() - before) as u64;
-        if let (Ok(id), true) = (&answer.result, habits.fleeting > 0) {
-            habits.fleeting -= 1;
+        self.tally.machines += (cloud.launched() - launched_before) as u64;
+
+        // The scenario may make the first machines of an offering vanish before they are listed.
+        if let Ok(id) = &response.result
+            && behaviour.fleeting > 0
+        {
+            behaviour.fleeting -= 1;
             cloud.kill(id);
         }
-        let provider = pool.pool.provider.clone();
-        self.look_around();
-        Answer { at: answer.at, result: answer.result.map(|id| named_id(&provider, &id)) }
+
+        self.refresh_machines();
+        Answer {
+            at: response.at,
+            result: response.result.map(|id| qualified_id(&offering.pool.provider, &id)),
+        }
     }
 
-    fn appears_in(&self, workload: &WorkloadId, effect: &Effect) -> Millis {
-        let pool = self.sites.get(workload).and_then(|site| site.pool(&effect.pool));
-        let cloud = pool.and_then(|pool| self.clouds.get(&pool.pool.provider));
+    /// How long a new machine of the effect's offering takes to appear in listings.
+    fn listing_delay(&self, workload: &WorkloadId, effect: &Effect) -> Millis {
+        let offering = self.sites.get(workload).and_then(|workload_env| workload_env.pool(&effect.pool));
+        let cloud = offering.and_then(|offering| self.clouds.get(&offering.pool.provider));
         cloud.map_or(Millis(0), |cloud| cloud.habits().appears_in)
     }
 
+    /// Terminates a machine, and records the cause. Succeeds without effect if no cloud matches the id.
     fn terminate(&mut self, id: &CloudId, cause: EndCause) -> Answer<()> {
-        let found =
-            split(id).and_then(|(provider, id)| Some((self.clouds.get_mut(&provider)?, provider, id)));
-        let Some((cloud, provider, theirs)) = found else {
-            return Answer { at: self.now, result: Ok(()) }; // never was
-        };
-        let before = running(cloud);
-        let answer = cloud.terminate(&theirs);
-        let after = running(cloud);
-        for ended in before.into_iter().filter(|id| !after.contains(id)) {
-            self.ended.insert(named_id(&provider, &ended), cause);
+        let no_op = Answer { at: self.now, result: Ok(()) };
+        let Some((provider, local_id)) = split(id) else { return no_op };
+        let Some(cloud) = self.clouds.get_mut(&provider) else { return no_op };
+
+        // With an injected fault, the response does not show whether the machine was terminated.
+        let before = live_machine_ids(cloud);
+        let response = cloud.terminate(&local_id);
+        let after = live_machine_ids(cloud);
+        for terminated in before.difference(&after) {
+            self.ended.insert(qualified_id(&provider, terminated), cause);
         }
+
         self.turn();
-        answer
+        response
     }
 }
 
-fn running(cloud: &FakeCloud) -> BTreeSet<CloudId> {
+fn live_machine_ids(cloud: &FakeCloud) -> BTreeSet<CloudId> {
     let machines = cloud.existing().into_iter();
     machines.filter(|machine| machine.phase != CloudPhase::Stopping).map(|machine| machine.id).collect()
 }
 
-fn trouble(what: &str) -> ProviderError {
-    ProviderError::new(FailureClass::Transient, "sim.away", what)
+/// The error for a refused launch. A quota error also names the scope of the quota, if the offering has a capacity
+/// type.
+fn refusal_error(class: FailureClass, offering: &Offering) -> ProviderError {
+    let error = ProviderError::new(class, "OSTLER-P002", "refused, as the scenario says");
+    if class == FailureClass::Quota
+        && let Some(capacity_type) = offering.capacity_type.as_deref()
+    {
+        let labels = [(CAPACITY_TYPE.into(), capacity_type.into())].into();
+        return error.covering(quota_scope(&offering.instance_type, &offering.resources, labels));
+    }
+    error
 }
 
-fn failed(error: ProviderError) -> EffectOutcome {
+fn transient_error(message: &str) -> ProviderError {
+    ProviderError::new(FailureClass::Transient, "sim.away", message)
+}
+
+fn failed_outcome(error: ProviderError) -> EffectOutcome {
     EffectOutcome::Failed(error.into())
 }
 
-fn drained(answer: Result<DrainAnswer, WorkloadError>) -> EffectOutcome {
-    match answer {
+fn drain_outcome(response: Result<DrainAnswer, WorkloadError>) -> EffectOutcome {
+    match response {
         Ok(DrainAnswer::Accepted) => EffectOutcome::Done,
         Ok(DrainAnswer::Rejected(message)) => EffectOutcome::DrainRejected(message),
         Err(error) => EffectOutcome::Failed(error.into()),

@@ -1,4 +1,4 @@
-//! What the simulated clusters have in common.
+//! The interface that the simulated Ray, Kubernetes and Polars clusters implement, and the helpers that they share.
 
 use crate::kube::VirtualKube;
 use crate::polars::VirtualPolars;
@@ -8,32 +8,36 @@ use ostler_config::{WorkloadConfig, WorkloadKind};
 use ostler_engine::Setup;
 use ostler_model::{
     CloudId, CloudInstance, CloudPhase, EndCause, Failure, Millis, NodeId, Offering, OfferingId, PoolRef,
-    Quantity, Resources, Timestamp, WorkloadState,
+    Resources, Timestamp, WorkloadState,
 };
 use ostler_workload::{DrainAnswer, DrainRequest, WorkloadError};
 use std::collections::BTreeMap;
 use std::fmt::Debug;
 use std::ops::{Deref, DerefMut};
-use std::sync::Arc;
 
-/// A cluster that places its own work and knows nothing of Ostler. Time is an argument.
+/// A simulated cluster. It schedules its own work, and has no clock: the caller passes the time.
 pub trait Cluster: Debug {
-    /// Takes over the pools of the configuration. Machines that exist stay as they were made.
-    fn configure(&mut self, setup: &Setup, habits: &BTreeMap<OfferingId, Habits>);
+    /// Applies a new configuration. Existing nodes keep the resources and labels that they were created with.
+    fn configure(&mut self, setup: &Setup, behaviours: &BTreeMap<OfferingId, Habits>);
 
-    /// Lets happen what is due, given its machines and why Ostler ended those that it did.
-    fn advance(&mut self, now: Timestamp, machines: &[CloudInstance], ended: &BTreeMap<CloudId, EndCause>);
+    /// Runs everything that is due at `now`. `terminated` has the cause for each machine that Ostler has terminated.
+    fn advance(
+        &mut self,
+        now: Timestamp,
+        machines: &[CloudInstance],
+        terminated: &BTreeMap<CloudId, EndCause>,
+    );
 
-    /// One look at everything, as `Workload::observe`.
+    /// Returns the state of the cluster, like `Workload::observe`.
     ///
     /// # Errors
-    /// While its control plane does not answer.
+    /// The control plane is unreachable.
     fn observe(&mut self, now: Timestamp) -> Result<WorkloadState, Failure>;
 
-    /// Asks it to let a node go, as `Workload::drain`. `cause` is for the books only.
+    /// Starts to drain a node, like `Workload::drain`. `cause` is used only for statistics and checks.
     ///
     /// # Errors
-    /// While its control plane does not answer, and for a node that does not.
+    /// The control plane or the node is unreachable.
     fn drain(
         &mut self,
         now: Timestamp,
@@ -42,126 +46,123 @@ pub trait Cluster: Debug {
         cause: EndCause,
     ) -> Result<DrainAnswer, WorkloadError>;
 
-    /// Takes a drain back, as `Workload::undrain`.
+    /// Cancels the drain of a node, like `Workload::undrain`.
     ///
     /// # Errors
-    /// While its control plane does not answer, and if it never takes a drain back.
+    /// The control plane is unreachable, or this kind of cluster cannot cancel drains.
     fn undrain(&mut self, now: Timestamp, node: &NodeId) -> Result<(), WorkloadError>;
 
-    /// Lets an event happen to it. Returns when the trouble is over.
-    fn happen(&mut self, now: Timestamp, event: &Event) -> Timestamp;
+    /// Applies an event of the scenario. Returns when the injected fault ends, or `now` if the event has no duration.
+    fn apply_event(&mut self, now: Timestamp, event: &Event) -> Timestamp;
 
-    /// Ends all trouble.
+    /// Ends all injected faults.
     fn heal(&mut self, now: Timestamp);
 
-    /// Nobody asks for anything any more. What runs goes on to its end.
-    fn forget_demand(&mut self);
+    /// Withdraws all demand. Running tasks and queries continue until they finish.
+    fn clear_demand(&mut self);
 
-    /// Machines that ended with work on them, oldest first.
-    fn killed(&self) -> &[Killed];
+    /// All work that has failed because its node was removed, oldest first.
+    fn lost_work(&self) -> &[LostWork];
 
-    /// Has anything ever run on this machine?
+    /// Whether any work has ever run on the machine.
     fn has_worked(&self, machine: &CloudId) -> bool;
 
-    /// Requests that wait although a pool could serve them. `has_room` says whether so many machines can be added to
-    /// a pool.
-    fn neglected(&self, now: Timestamp, has_room: &dyn Fn(&Offering, u64) -> bool) -> Vec<String>;
+    /// Describes each pending request that a new machine could serve. `has_room(offering, count)` returns whether the
+    /// limits allow `count` more machines of the offering.
+    fn servable_requests(&self, now: Timestamp, has_room: &dyn Fn(&Offering, u64) -> bool) -> Vec<String>;
 
-    /// Does anything run that comes to its end?
+    /// Whether work is running that will finish by itself.
     fn is_busy(&self) -> bool;
 
-    /// How its requests fared.
+    /// The wait and the progress of each request so far, including pending ones.
     fn served(&self, now: Timestamp) -> Vec<Request>;
 
-    /// Nodes of workers that are up, pool by pool.
+    /// The number of worker nodes that are up, by offering.
     fn workers(&self, now: Timestamp) -> BTreeMap<OfferingId, u64>;
 
-    /// How much of its machines is in use, in thousandths of a machine, added up.
+    /// The used capacity of all workers, in thousandths of a machine.
     fn in_use(&self) -> u64;
 }
 
-/// How much of a machine is in use, in thousandths: of the resource that is used most, without those that only count.
-pub(crate) fn used_share(used: &Resources, total: &Resources, count: &str) -> u64 {
-    let share = |(name, total): (&Arc<str>, Quantity)| {
-        let (used, total) = (used.get(name).as_ten_thousandths(), total.as_ten_thousandths());
-        if total > 0 && **name != *count {
-            (used.saturating_mul(1000) / total).clamp(0, 1000) as u64
-        } else {
-            0
+/// The utilization of a machine's most used resource, in thousandths. The resource `ignored` is left out, which is
+/// meant for counters such as Kubernetes' `pods`.
+pub(crate) fn utilization_permille(used: &Resources, total: &Resources, ignored: &str) -> u64 {
+    let mut highest = 0;
+    for (name, capacity) in total.iter() {
+        let capacity = capacity.as_ten_thousandths();
+        if capacity > 0 && **name != *ignored {
+            let permille = used.get(name).as_ten_thousandths().saturating_mul(1000) / capacity;
+            highest = highest.max(permille.clamp(0, 1000) as u64);
         }
-    };
-    total.iter().map(share).max().unwrap_or(0)
+    }
+    highest
 }
 
-/// The order that makes the next node of this pool an odd one, if there is one.
-pub(crate) fn take_oddity<'o>(orders: &'o mut [OddNodes], offering: &Offering) -> Option<&'o OddNodes> {
-    let order = orders.iter_mut().find(|order| order.count > 0 && concerns(order, offering))?;
-    order.count -= 1;
-    Some(order)
+/// Finds the `odd_nodes` fault that applies to the next node of the offering, and decrements its count. Such a fault
+/// gives nodes other resources or taints than their offering declares.
+pub(crate) fn take_node_fault<'f>(faults: &'f mut [OddNodes], offering: &Offering) -> Option<&'f OddNodes> {
+    let fault = faults.iter_mut().find(|fault| fault.count > 0 && fault_applies_to(fault, offering))?;
+    fault.count -= 1;
+    Some(fault)
 }
 
-/// The order that makes more new nodes of the offering odd than anybody should try.
-pub(crate) fn lasting_oddity<'o>(orders: &'o [OddNodes], offering: &Offering) -> Option<&'o OddNodes> {
+/// Finds an `odd_nodes` fault that affects so many new nodes of the offering that Ostler cannot be expected to get a
+/// normal one by retrying.
+pub(crate) fn persistent_node_fault<'f>(faults: &'f [OddNodes], offering: &Offering) -> Option<&'f OddNodes> {
     const TRIES_MAX: u32 = 10;
-    orders.iter().find(|order| order.count > TRIES_MAX && concerns(order, offering))
+    faults.iter().find(|fault| fault.count > TRIES_MAX && fault_applies_to(fault, offering))
 }
 
-pub(crate) fn concerns(order: &OddNodes, offering: &Offering) -> bool {
+/// Whether the pool and the labels of an `odd_nodes` fault select the offering.
+pub(crate) fn fault_applies_to(fault: &OddNodes, offering: &Offering) -> bool {
     let labels = ostler_model::kube::node_labels(offering);
-    PoolRef::from(order.pool.as_str()).selects(offering)
-        && order.labels.iter().all(|(key, value)| labels.get(key) == Some(value))
+    PoolRef::from(fault.pool.as_str()).selects(offering)
+        && fault.labels.iter().all(|(key, value)| labels.get(key) == Some(value))
 }
 
-/// The ids of the machines that run.
-pub(crate) fn running(machines: &[CloudInstance]) -> impl Iterator<Item = &CloudId> {
+/// The ids of the machines in the `Running` phase.
+pub(crate) fn running_ids(machines: &[CloudInstance]) -> impl Iterator<Item = &CloudId> {
     machines.iter().filter(|machine| machine.phase == CloudPhase::Running).map(|machine| &machine.id)
 }
 
-/// A machine that ended with work on it.
+/// Work that failed because its node was removed.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Killed {
+pub struct LostWork {
     pub at: Timestamp,
     pub node: NodeId,
     /// How many tasks, pods or queries failed.
     pub work: u64,
-    /// Why Ostler ended it; `None`: it was not Ostler, or it was allowed to.
-    pub by_us: Option<EndCause>,
+    /// Why Ostler removed the node. `None` if Ostler did not remove it, or is not to blame for the failure.
+    pub ostler_cause: Option<EndCause>,
 }
 
-/// A task, a placement group, a pod or a query.
+/// The statistics of one task, placement group, pod or query.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Request {
-    /// How long it waited, or has waited so far.
+    /// How long the request was pending, or has been pending so far.
     pub waited: Millis,
-    /// How far it is.
     pub progress: Progress,
 }
 
-/// How far a request is.
+/// The phase of a [`Request`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Progress {
-    /// It waits.
     Waiting,
-    /// It runs.
     Running,
-    /// It came to its end.
     Done,
 }
 
-/// A simulated cluster of any kind.
+/// A simulated cluster of any kind. Dereferences to [`Cluster`].
 #[derive(Debug, Clone)]
 #[allow(clippy::large_enum_variant, reason = "there are three of them")]
 pub enum AnyCluster {
-    /// Ray.
     Ray(VirtualRay),
-    /// Kubernetes.
     Kube(VirtualKube),
-    /// Polars.
     Polars(VirtualPolars),
 }
 
 impl AnyCluster {
-    /// An empty cluster of the kind that a workload has.
+    /// Creates an empty cluster of the workload's kind.
     pub(crate) fn new(config: &WorkloadConfig, scenario: &Scenario) -> Self {
         match &config.kind {
             WorkloadKind::Ray(_) => Self::Ray(VirtualRay::new(&scenario.speed)),
@@ -169,9 +170,7 @@ impl AnyCluster {
             WorkloadKind::Polars(..) => Self::Polars(VirtualPolars::default()),
         }
     }
-}
 
-impl AnyCluster {
     pub const fn kube(&self) -> Option<&VirtualKube> {
         if let Self::Kube(cluster) = self { Some(cluster) } else { None }
     }

@@ -1,4 +1,4 @@
-//! Records and memory as the store keeps them, in the format of `ostler_wire`.
+//! Encodes plans for the store and decodes stored records. The format is the daemon's, from `ostler_wire`.
 
 use ostler_lifecycle::Instance;
 use ostler_model::WorkloadId;
@@ -6,9 +6,9 @@ use ostler_planner::{Memory, Plan};
 use ostler_store::{Commit, Records, Term};
 use ostler_wire::{memory_to_text, record_to_text, restore};
 
-/// A plan as one commit. The journal is left out: nothing in the loop reads it.
-pub(crate) fn commit(workload: WorkloadId, plan: &Plan, expected_version: u64, term: Term) -> Commit {
-    let upsert = |i: &Instance| (i.id().clone(), record_to_text(i));
+/// Encodes a plan as one commit. The journal is left out, because nothing in a simulation reads it.
+pub(crate) fn encode_commit(workload: WorkloadId, plan: &Plan, expected_version: u64, term: Term) -> Commit {
+    let upsert = |record: &Instance| (record.id().clone(), record_to_text(record));
     Commit {
         workload,
         expected_version,
@@ -20,11 +20,11 @@ pub(crate) fn commit(workload: WorkloadId, plan: &Plan, expected_version: u64, t
     }
 }
 
-/// All records and the memory, as the daemon reads them. A store without memory gives one with this seed.
+/// Decodes the instance records and the planner state. If the store has no planner state, `seed` seeds a new one.
 ///
 /// # Errors
-/// Why one of them cannot be read. The daemon would skip it, but here it is a bug.
-pub(crate) fn records(records: &Records, seed: u64) -> Result<(Vec<Instance>, Memory), String> {
+/// A record is unreadable. The daemon would skip that record, but in a simulation it indicates a bug.
+pub(crate) fn decode_records(records: &Records, seed: u64) -> Result<(Vec<Instance>, Memory), String> {
     let restored = restore(&records.instances, records.memory.as_deref(), seed);
     match restored.unreadable.first() {
         Some((_, error)) => Err(error.to_string()),

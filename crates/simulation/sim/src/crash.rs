@@ -1,51 +1,50 @@
-//! Ostler is killed: as the scenario says, or at any of its outputs.
+//! Crash injection: kills and restarts the Ostler process, either at a `restart` event of the scenario or at a chosen
+//! output of the engine.
 
 use crate::call::Call;
 use crate::check;
 use crate::cluster::AnyCluster;
-use crate::end::End;
-use crate::shell::Wish;
-use crate::simulation::{Broken, Next, Simulation};
+use crate::final_state::End;
+use crate::process::SimAction;
+use crate::simulation::{Broken, QueuedEvent, Simulation};
 use crate::trace::Trace;
 use crate::world::START;
 use ostler_config::scenario::{Found, Scenario};
 
-/// Where Ostler is killed.
+/// When and how Ostler is killed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct CrashPoint {
-    /// At this output of the engine, counted from 1 over all lives.
+    /// The number of the engine output, counted from 1 over the whole run, across restarts.
     pub output: u64,
-    /// How.
     pub mode: CrashMode,
 }
 
-/// What becomes of calls that were under way when Ostler is killed.
+/// What happens to the current output and to in-flight calls when Ostler is killed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum CrashMode {
-    /// The output is not carried out, and nothing under way arrives.
+    /// The output is not carried out, and in-flight calls are lost.
     Before,
-    /// The output is carried out, its answer is lost, and nothing else under way arrives.
+    /// The output is carried out, but its reply is lost. Other in-flight calls are lost.
     Done,
-    /// The output and everything under way arrive in their time; the answers are lost.
+    /// The output and all in-flight calls arrive after their usual latency. Their replies are lost.
     Late,
 }
 
 impl CrashMode {
-    /// All of them.
     pub const ALL: [Self; 3] = [Self::Before, Self::Done, Self::Late];
 }
 
 impl Simulation {
-    /// Kills Ostler at an output.
+    /// Arranges for Ostler to be killed when the run reaches `point`.
     pub fn crash_at(&mut self, point: CrashPoint) {
         self.crashes.push(point);
     }
 
-    /// Runs a scenario once for each output of the engine and each way to be killed at it, and shows how each run
-    /// ended. Every run begins where the one without a crash is at that moment.
+    /// Runs a scenario once for each engine output and each [`CrashMode`], and passes the result of each run to
+    /// `visit`. The runs are forked from one run without a crash, whose final state is returned.
     ///
     /// # Errors
-    /// What breaks without any crash.
+    /// The first invariant violation of the run without a crash.
     pub fn each_crash(
         scenario: Scenario,
         mut visit: impl FnMut(CrashPoint, Result<End, Broken>),
@@ -61,88 +60,109 @@ impl Simulation {
         Ok(End::of(&simulation.world))
     }
 
-    /// Kills Ostler. The next one finds this in its store.
-    pub fn kill(&mut self, found: Found) {
-        self.restart(usize::MAX, found, false);
+    /// Kills Ostler now. Unless all records survive, the next process finds an empty store.
+    pub fn kill(&mut self, surviving: Found) {
+        self.restart(usize::MAX, surviving, false);
     }
 
-    /// Another life follows, perhaps on another store. `number`: the event that says so.
-    pub(crate) fn restart(&mut self, number: usize, found: Found, late_calls: bool) {
+    /// Kills Ostler and schedules its restart. Does nothing if Ostler is already down.
+    ///
+    /// If only old records survive, the store is restored from the backup for the timeline event at `event_index`. With
+    /// `late_calls`, in-flight calls still arrive.
+    pub(crate) fn restart(&mut self, event_index: usize, surviving: Found, late_calls: bool) {
         if self.shell.is_none() {
             return;
         }
-        let found = self.world.mistakes.found(found);
+        let surviving = self.world.mistakes.on_restart(surviving);
         if late_calls {
-            self.ghosts.insert(self.life);
+            self.incarnations_with_late_calls.insert(self.incarnation);
         }
-        if found != Found::All {
-            let copy = (found == Found::Old).then_some(number);
-            let mut records = self.world.stores.replace(copy);
-            self.store_since = self.life + 1;
-            for (id, site) in &mut self.world.sites {
-                (site.records, site.memory) = records.remove(id).unwrap_or_default();
-                site.has_lost_a_store = true;
-                self.world.changes += 1;
-                if let AnyCluster::Polars(polars) = &mut site.cluster {
-                    polars.request_lost = true;
-                }
-                if let AnyCluster::Kube(kube) = &mut site.cluster {
-                    kube.forget_nodes_except(
-                        &site.records.values().filter_map(|record| record.state().node()).collect(),
-                    );
-                }
-            }
+        if surviving == Found::Old {
+            self.replace_store(Some(event_index));
+        } else if surviving != Found::All {
+            self.replace_store(None);
         }
         self.crash(Vec::new());
     }
 
-    pub(crate) fn crash_with(&mut self, mode: CrashMode, wishes: &[Wish]) {
-        let calls = calls(wishes);
+    /// Replaces the store with a backup, or with an empty store if `backup_id` is `None`.
+    fn replace_store(&mut self, backup_id: Option<usize>) {
+        let mut contents = self.world.stores.restore(backup_id);
+        self.first_incarnation_on_store = self.incarnation + 1;
+
+        for (workload, workload_env) in &mut self.world.sites {
+            let stored = contents.remove(workload).unwrap_or_default();
+            workload_env.records = stored.records;
+            workload_env.memory = stored.memory;
+            workload_env.has_lost_a_store = true;
+            self.world.changes += 1;
+
+            match &mut workload_env.cluster {
+                AnyCluster::Polars(polars) => polars.request_lost = true,
+                AnyCluster::Kube(kube) => {
+                    let recorded =
+                        workload_env.records.values().filter_map(|record| record.state().node()).collect();
+                    kube.forget_nodes_except(&recorded);
+                }
+                AnyCluster::Ray(_) => {}
+            }
+        }
+    }
+
+    /// Kills Ostler at the engine output that has resulted in `actions`.
+    pub(crate) fn crash_with(&mut self, mode: CrashMode, actions: &[SimAction]) {
+        let calls = outgoing_calls(actions);
         match mode {
             CrashMode::Before => self.crash(Vec::new()),
             CrashMode::Done => self.crash(calls),
             CrashMode::Late => {
-                self.ghosts.insert(self.life);
+                let incarnation = self.incarnation;
+                self.incarnations_with_late_calls.insert(incarnation);
                 for call in calls {
-                    self.later(self.world.now, Next::Arrive(self.life, call));
+                    self.schedule_with_latency(
+                        self.world.now,
+                        QueuedEvent::CallArrives { incarnation, call },
+                    );
                 }
                 self.crash(Vec::new());
             }
         }
     }
 
-    /// Kills Ostler, after the world has carried out these calls. A supervisor starts it again.
-    fn crash(&mut self, done: Vec<Call>) {
-        for call in done {
-            self.trace.call(self.world.now, &call);
-            let _answer_that_nobody_hears = self.world.serve(call);
+    /// Serves `last_calls`, kills Ostler, and schedules the restart that a supervisor would make.
+    fn crash(&mut self, last_calls: Vec<Call>) {
+        for call in last_calls {
+            self.trace.log_call(self.world.now, &call);
+            let _lost_reply = self.world.serve(call);
         }
-        if let Some(shell) = self.shell.take() {
-            shell.kill();
+
+        if let Some(process) = self.shell.take() {
+            process.kill();
         }
-        self.world.kube_clusters().for_each(|cluster| cluster.ostler = Default::default());
+        for cluster in self.world.kube_clusters() {
+            cluster.drainer = Default::default();
+        }
         self.paused_until = self.world.now;
         self.trace.say(self.world.now, || "Ostler is killed".to_owned());
-        let up_at = self.world.now + self.scenario.speed.restart;
-        self.world.troubled_until = self.world.troubled_until.max(up_at);
-        self.at(up_at, Next::Boot);
+
+        let restart_at = self.world.now + self.scenario.speed.restart;
+        self.world.faults_until = self.world.faults_until.max(restart_at);
+        self.schedule(restart_at, QueuedEvent::Boot);
     }
 
-    /// Notes what would be if Ostler were killed at this output. Where it asks nothing of the world, or nothing
-    /// that changes the world is under way, the ways to be killed are the same.
-    pub(crate) fn fork_here(&mut self, output: u64, decides: bool, wishes: &[Wish]) {
-        let changes = |next: &Next| {
-            matches!(next, Next::Arrive(_, Call::Commit(..) | Call::Act(..) | Call::Cancel(..)))
-        };
+    /// Adds to `forks` a copy of the simulation that has crashed at this output, for each [`CrashMode`]. `is_write` is
+    /// whether the output is a commit or an effect.
+    pub(crate) fn fork_crashes(&mut self, output: u64, is_write: bool, actions: &[SimAction]) {
         for mode in CrashMode::ALL {
-            let differs = match mode {
+            // If no write is affected, the other modes give the same result as `Before`.
+            let is_distinct = match mode {
                 CrashMode::Before => true,
-                CrashMode::Done => decides,
-                CrashMode::Late => decides || self.queue.values().any(changes),
+                CrashMode::Done => is_write,
+                CrashMode::Late => is_write || self.queue.values().any(is_write_in_flight),
             };
-            if differs {
+            if is_distinct {
                 let mut fork = self.fork();
-                fork.crash_with(mode, wishes);
+                fork.crash_with(mode, actions);
                 if let Some(forks) = &mut self.forks {
                     forks.push((CrashPoint { output, mode }, fork));
                 }
@@ -150,16 +170,8 @@ impl Simulation {
         }
     }
 
-    /// The same world a second time, without Ostler. What is on its way to the world still is.
+    /// Copies the simulation without the Ostler process and its events. In-flight calls are kept.
     fn fork(&self) -> Self {
-        let outside = |next: &Next| match next {
-            Next::Beat => Some(Next::Beat),
-            Next::Happen(n) => Some(Next::Happen(*n)),
-            Next::BackUp(n) => Some(Next::BackUp(*n)),
-            Next::Boot => Some(Next::Boot),
-            Next::Arrive(life, call) => Some(Next::Arrive(*life, call.clone())),
-            Next::Return(..) | Next::Give(..) | Next::Poll(..) => None,
-        };
         Self {
             world: self.world.fork(),
             trace: Trace::default(),
@@ -170,22 +182,48 @@ impl Simulation {
             scenario: self.scenario.clone(),
             crashes: self.crashes.clone(),
             shell: None,
-            ghosts: self.ghosts.clone(),
-            queue: self.queue.iter().filter_map(|(at, next)| Some((*at, outside(next)?))).collect(),
+            incarnations_with_late_calls: self.incarnations_with_late_calls.clone(),
+            queue: self
+                .queue
+                .iter()
+                .filter_map(|(key, event)| Some((*key, copy_external_event(event)?)))
+                .collect(),
             latency: self.latency.clone(),
             checks: check::all(),
-            broken: None,
+            violation: None,
             forks: None,
             ..*self
         }
     }
 }
 
-/// What of the wishes goes out at once.
-fn calls(wishes: &[Wish]) -> Vec<Call> {
-    let call = |wish: &Wish| match wish {
-        Wish::Send(_, call) => Some(call.clone()),
-        _ => None,
-    };
-    wishes.iter().filter_map(call).collect()
+fn is_write_in_flight(event: &QueuedEvent) -> bool {
+    matches!(
+        event,
+        QueuedEvent::CallArrives { call: Call::Commit(..) | Call::RunEffect(..) | Call::Cancel(..), .. }
+    )
+}
+
+/// Copies an event, or returns `None` if the event is addressed to the Ostler process.
+fn copy_external_event(event: &QueuedEvent) -> Option<QueuedEvent> {
+    match event {
+        QueuedEvent::Tick => Some(QueuedEvent::Tick),
+        QueuedEvent::Timeline(index) => Some(QueuedEvent::Timeline(*index)),
+        QueuedEvent::BackUp(index) => Some(QueuedEvent::BackUp(*index)),
+        QueuedEvent::Boot => Some(QueuedEvent::Boot),
+        QueuedEvent::CallArrives { incarnation, call } => {
+            Some(QueuedEvent::CallArrives { incarnation: *incarnation, call: call.clone() })
+        }
+        QueuedEvent::ReplyArrives { .. } | QueuedEvent::Deliver { .. } | QueuedEvent::Poll { .. } => None,
+    }
+}
+
+fn outgoing_calls(actions: &[SimAction]) -> Vec<Call> {
+    let mut calls = Vec::new();
+    for action in actions {
+        if let SimAction::Send { call, .. } = action {
+            calls.push(call.clone());
+        }
+    }
+    calls
 }

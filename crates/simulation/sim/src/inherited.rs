@@ -1,24 +1,27 @@
-//! Machines that run before Ostler starts, as after a handover.
+//! Creates the machines that already run when Ostler first starts, as after a handover from another autoscaler.
 
-use crate::world::{World, named_id};
+use crate::world::{World, qualified_id};
 use ostler_config::scenario::Scenario;
 use ostler_model::{CloudId, InstanceId, LaunchToken, NodeKind, Offering, ProviderId, WorkloadId};
 use ostler_provider::{LaunchSpec, tags};
 use std::collections::BTreeMap;
 
 impl World {
+    /// Creates the machines that the scenario's `machines` section lists.
     pub(crate) fn inherit_machines(&mut self, scenario: &Scenario) {
-        let offerings = scenario.workloads.iter().flat_map(|workload| &workload.offerings);
-        let machines = offerings.flat_map(|config| {
-            let count = scenario.machines.get(&config.offering.id).copied().unwrap_or(0);
-            std::iter::repeat_n(&config.offering, count as usize)
-        });
-        for (number, offering) in machines.enumerate() {
-            self.inherit(&offering.pool.workload, &offering.pool.provider, offering, number);
+        let mut number = 0;
+        for config in scenario.workloads.iter().flat_map(|workload| &workload.offerings) {
+            let offering = &config.offering;
+            let count = scenario.machines.get(&offering.id).copied().unwrap_or(0);
+            for _ in 0..count {
+                self.inherit(&offering.pool.workload, &offering.pool.provider, offering, number);
+                number += 1;
+            }
         }
     }
 
-    /// The machine has Ostler's tags, so Ostler adopts it.
+    /// Creates a running machine with Ostler's tags, so that Ostler adopts it, and returns its id. `number` makes the
+    /// id unique.
     pub(crate) fn inherit(
         &mut self,
         workload: &WorkloadId,
@@ -49,6 +52,6 @@ impl World {
             .get_mut(provider)
             .expect("each pool has a provider in the scenario")
             .insert(id.clone(), tags);
-        named_id(provider, &id)
+        qualified_id(provider, &id)
     }
 }

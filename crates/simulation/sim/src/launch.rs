@@ -1,4 +1,4 @@
-//! Repeats and cancels launches by the daemon's rules, see [`LaunchRetry`].
+//! Retries and cancels launch calls by the same rules as the daemon, which are in [`LaunchRetry`].
 
 use crate::world::World;
 use ostler_effective_config::LatestListing;
@@ -7,31 +7,32 @@ use ostler_lifecycle::{Act, Effect};
 use ostler_model::{EffectOutcome, ProviderId, Timestamp, WorkloadId};
 use ostler_provider::OpenLaunch;
 
-/// The state of a launch between its calls. In the daemon, the task of the effect holds it.
+/// The state of a launch between its calls. In the daemon, the async task that runs the effect holds this state.
 #[derive(Debug, Clone)]
 pub(crate) struct Launch {
     pub(crate) provider: ProviderId,
     pub(crate) open: OpenLaunch,
     pub(crate) retry: LaunchRetry,
-    /// By the world's clock, because the daemon uses a monotonic one for this.
+    /// In simulated time without Ostler's clock skew, because the daemon uses a monotonic clock here.
     began_at: Timestamp,
 }
 
 impl Launch {
-    /// Returns `None` for other effects, and for a pool that is no longer configured.
-    pub(crate) fn begin(world: &World, workload: &WorkloadId, effect: &Effect) -> Option<Self> {
+    /// Creates the state for a launch effect. Returns `None` for other effects, and if the offering has been removed.
+    pub(crate) fn begin(env: &World, workload: &WorkloadId, effect: &Effect) -> Option<Self> {
         let Act::Launch { token, .. } = &effect.act else { return None };
-        let site = world.sites.get(workload)?;
+        let workload_env = env.sites.get(workload)?;
         Some(Self {
-            provider: site.pool(&effect.pool)?.pool.provider.clone(),
+            provider: workload_env.pool(&effect.pool)?.pool.provider.clone(),
             open: OpenLaunch { workload: workload.clone(), pool: effect.pool.clone(), token: token.clone() },
-            retry: LaunchRetry::new(site.setup.policy.timeouts.request),
-            began_at: world.now,
+            retry: LaunchRetry::new(workload_env.setup.policy.timeouts.request),
+            began_at: env.now,
         })
     }
 
-    /// Decides what follows a call. If nothing needs the launch any more, `outcome` becomes a cancellation.
-    pub(crate) fn next(
+    /// Decides whether to retry, cancel or report the launch after a call. If a failed launch is still open and no
+    /// longer needed, `outcome` is changed to `LaunchCancelled`.
+    pub(crate) fn next_step(
         &mut self,
         now: Timestamp,
         outcome: &mut EffectOutcome,
@@ -41,7 +42,7 @@ impl Launch {
         let EffectOutcome::Failed(failure) = outcome else { return RetryStep::Report };
         let step = self.retry.next(failure.class, now.since(self.began_at), listing.may_be_open(&self.open));
 
-        // The daemon also tests this during a call, since a real one can take minutes.
+        // The daemon also tests this condition during a call, since a real call can take minutes.
         if matches!(step, RetryStep::Wait(_)) && is_unneeded && listing.lists_as_open(&self.open) {
             *outcome = EffectOutcome::LaunchCancelled;
             return RetryStep::Cancel;

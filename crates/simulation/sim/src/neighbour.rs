@@ -1,22 +1,26 @@
-//! A second Ostler on the same clouds. It has the same configuration and the same day, but its own store and clusters.
+//! Tests that two Ostler installations can share a cloud account. The second one, the neighbour, has the same
+//! configuration and timeline, but its own store and clusters. Each sees the other's machines in its listings, and must
+//! leave them alone.
 
 use crate::simulation::{Broken, Simulation};
-use crate::world::{START, World, named_all};
+use crate::world::{START, World, qualify_machines};
 use ostler_config::scenario::Scenario;
 use ostler_model::{CloudId, CloudInstance, ClusterMark, Millis, Timestamp};
 
-/// One day in so many has a neighbour.
-const EVERY: u64 = 8;
-/// The two take turns, and then see what the other has launched and terminated.
-const TURN: Millis = Millis::secs(2);
-/// Ends the ids of the other's machines, because each simulation numbers its own from one.
-const THEIRS: &str = "-theirs";
+/// One in this many seeds is run with a neighbour.
+const SEEDS_PER_NEIGHBOUR: u64 = 8;
+/// The two simulations alternate in steps of this length, and exchange their machine lists before each step.
+const TIME_SLICE: Millis = Millis::secs(2);
+/// Appended to the ids of the other installation's machines, because each simulation numbers its machines from one.
+const FOREIGN_ID_SUFFIX: &str = "-theirs";
 
+/// Whether the scenario's seed selects it for a run with a neighbour.
 pub fn has_one(scenario: &Scenario) -> bool {
-    scenario.seed % EVERY == EVERY - 1
+    scenario.seed % SEEDS_PER_NEIGHBOUR == SEEDS_PER_NEIGHBOUR - 1
 }
 
-/// Plays the day of both. The neighbour's last machines stay in the listings afterwards.
+/// Runs `first` to the end of its scenario beside a neighbour. The neighbour's last machines stay in the listings
+/// afterwards.
 pub fn run_beside(first: &mut Simulation) -> Result<(), Broken> {
     let scenario = (*first.scenario).clone();
     let end = START + scenario.end;
@@ -24,40 +28,45 @@ pub fn run_beside(first: &mut Simulation) -> Result<(), Broken> {
     share_clouds(&mut first.world, "first");
     share_clouds(&mut second.world, "second");
     while first.world.now < end {
-        let until = end.min(first.world.now + TURN);
-        take_turn(first, &second.world, until)?;
-        take_turn(&mut second, &first.world, until)?;
+        let until = end.min(first.world.now + TIME_SLICE);
+        run_time_slice(first, &second.world, until)?;
+        run_time_slice(&mut second, &first.world, until)?;
     }
     Ok(())
 }
 
-fn share_clouds(world: &mut World, identity: &str) {
-    world.mistakes.mark = Some(ClusterMark::of(identity));
-    for site in world.sites.values_mut() {
-        let ownership = &mut site.setup.policy.ownership;
-        (ownership.shared, ownership.mark) = (world.clouds.keys().cloned().collect(), world.mistakes.mark);
+/// Configures every provider as shared, and gives the installation a cluster mark that is derived from `identity`.
+fn share_clouds(env: &mut World, identity: &str) {
+    env.mistakes.mark = Some(ClusterMark::of(identity));
+    for workload_env in env.sites.values_mut() {
+        let ownership = &mut workload_env.setup.policy.ownership;
+        ownership.shared = env.clouds.keys().cloned().collect();
+        ownership.mark = env.mistakes.mark;
     }
 }
 
-fn take_turn(own: &mut Simulation, other: &World, until: Timestamp) -> Result<(), Broken> {
-    let theirs = |machine: CloudInstance| CloudInstance {
-        id: CloudId::new(format!("{}{THEIRS}", machine.id)),
+/// Copies the machines of `other` into the listings of `simulation`, and runs `simulation` up to `until`.
+fn run_time_slice(simulation: &mut Simulation, other: &World, until: Timestamp) -> Result<(), Broken> {
+    let with_foreign_id = |machine: CloudInstance| CloudInstance {
+        id: CloudId::new(format!("{}{FOREIGN_ID_SUFFIX}", machine.id)),
         ..machine
     };
     for (provider, cloud) in &other.clouds {
-        let machines = named_all(provider, cloud.existing()).into_iter().map(theirs);
-        own.world.neighbours.insert(provider.clone(), machines.collect());
+        let machines = qualify_machines(provider, cloud.existing()).into_iter().map(with_foreign_id);
+        simulation.world.neighbours.insert(provider.clone(), machines.collect());
     }
-    own.run_until(until)?;
-    left_alone(&own.world)
+    simulation.run_until(until)?;
+    left_alone(&simulation.world)
 }
 
-/// No record may have a machine of the other: Ostler terminates only machines on record.
-pub fn left_alone(world: &World) -> Result<(), Broken> {
-    let records = world.sites.values().flat_map(|site| &site.owners);
-    let mut taken = records.filter(|(machine, _)| machine.as_str().ends_with(THEIRS));
-    taken.next().map_or(Ok(()), |(machine, record)| {
-        let what = format!("{record} has taken machine {machine} of the other Ostler");
-        Err(Broken { at: world.now, check: "neighbour", what })
-    })
+/// Checks that no instance record has ever named a machine of the other installation. That is sufficient, because
+/// Ostler terminates only machines that have a record.
+pub fn left_alone(env: &World) -> Result<(), Broken> {
+    for (machine, record) in env.sites.values().flat_map(|workload_env| &workload_env.owners) {
+        if machine.as_str().ends_with(FOREIGN_ID_SUFFIX) {
+            let message = format!("{record} has taken machine {machine} of the other Ostler");
+            return Err(Broken { at: env.now, check: "neighbour", what: message });
+        }
+    }
+    Ok(())
 }

@@ -1,4 +1,5 @@
-//! An operator who acts by hand, and later takes back whatever is still in force.
+//! Simulates a human operator who pauses Ostler, protects or drains a node, caps a pool or changes the policy. When the
+//! last `operate` event has expired, the operator undoes everything that is still in force.
 
 use crate::simulation::Simulation;
 use ostler_config::scenario::{Operate, Operation};
@@ -8,19 +9,20 @@ use ostler_model::{Labels, WorkloadId, WorkloadPolicy};
 use ostler_planner::{Action, Overrides};
 
 impl Simulation {
-    pub(crate) fn operate(&mut self, workload: &WorkloadId, order: &Operate) {
-        let until = self.world.now + order.lasts;
-        self.world.operated_until = self.world.operated_until.max(Some(until));
-        self.world.troubled_until = self.world.troubled_until.max(until);
+    /// Applies an `operate` event of the scenario.
+    pub(crate) fn apply_operator_action(&mut self, workload: &WorkloadId, event: &Operate) {
+        let until = self.world.now + event.lasts;
+        self.world.operator_actions_until = self.world.operator_actions_until.max(Some(until));
+        self.world.faults_until = self.world.faults_until.max(until);
 
-        let record = self.target(workload, order);
+        let record = self.target_record(workload, event);
         let id = record.as_ref().map(|record| record.id().clone());
-        let action = match order.action {
+        let action = match event.action {
             Operation::Pause => Some(Action::Pause),
             Operation::PauseDisruption => Some(Action::PauseDisruption),
             Operation::Protect => id.map(Action::Protect),
             Operation::Drain => id.map(Action::Drain),
-            Operation::Cap => Some(Action::Cap { pool: order.pool.as_str().into(), max: order.max }),
+            Operation::Cap => Some(Action::Cap { pool: event.pool.as_str().into(), max: event.max }),
             Operation::Annotate => return self.annotate(workload, record.as_ref()),
             Operation::DisableScaleDown => {
                 return self.change_policy(workload, |policy| policy.scale_down = false);
@@ -29,35 +31,47 @@ impl Simulation {
                 return self.change_policy(workload, |policy| policy.budgets.push(zero_budget()));
             }
         };
-        action.into_iter().for_each(|action| self.send(workload, action));
+        if let Some(action) = action {
+            self.send_action(workload, action);
+        }
     }
 
-    /// The oldest node of the pool. An action that can stop a drain prefers a draining node, so that vetoes are tested.
-    fn target(&self, workload: &WorkloadId, order: &Operate) -> Option<Instance> {
-        let site = self.world.sites.get(workload)?;
-        let offerings = self.world.offerings(workload, &order.pool, &Labels::default());
-        let oldest = |state: StateName| {
-            let records = site.records.values().filter(|record| offerings.contains(record.offering()));
-            records
-                .filter(|record| record.state().name() == state)
+    /// Chooses the instance that an action applies to: the oldest running one in the event's pool.
+    fn target_record(&self, workload: &WorkloadId, event: &Operate) -> Option<Instance> {
+        let workload_env = self.world.sites.get(workload)?;
+        let offerings = self.world.matching_offerings(workload, &event.pool, &Labels::default());
+        let oldest_in_state = |state: StateName| {
+            workload_env
+                .records
+                .values()
+                .filter(|record| offerings.contains(record.offering()) && record.state().name() == state)
                 .min_by_key(|record| record.serial())
                 .cloned()
         };
 
-        let can_stop_a_drain = order.action != Operation::Drain && site.cluster.kube().is_some();
-        oldest(StateName::Draining).filter(|_| can_stop_a_drain).or_else(|| oldest(StateName::Running))
+        // Prefer a draining node if the action can stop a drain, so that this case gets tested.
+        let can_stop_a_drain = event.action != Operation::Drain && workload_env.cluster.kube().is_some();
+        if can_stop_a_drain && let Some(record) = oldest_in_state(StateName::Draining) {
+            return Some(record);
+        }
+        oldest_in_state(StateName::Running)
     }
 
+    /// Sets `ostler.dev/do-not-disrupt` on the record's node.
     fn annotate(&mut self, workload: &WorkloadId, record: Option<&Instance>) {
-        if let Some(cluster) = self.world.sites.get_mut(workload).and_then(|site| site.cluster.kube_mut()) {
-            cluster.annotated.extend(record.and_then(|record| record.state().node()).cloned());
+        if let Some(cluster) =
+            self.world.sites.get_mut(workload).and_then(|workload_env| workload_env.cluster.kube_mut())
+            && let Some(node) = record.and_then(|record| record.state().node())
+        {
+            cluster.annotated.insert(node.clone());
         }
     }
 
+    /// Changes the policy of a Kubernetes workload, and saves the original for [`Self::restore_policies`].
     fn change_policy(&mut self, workload: &WorkloadId, change: fn(&mut KubePolicy)) {
-        let Some(site) = self.world.sites.get_mut(workload) else { return };
-        site.usual_policy.get_or_insert_with(|| site.setup.policy.workload.clone());
-        if let WorkloadPolicy::Kubernetes(policy) = &mut site.setup.policy.workload {
+        let Some(workload_env) = self.world.sites.get_mut(workload) else { return };
+        workload_env.original_policy.get_or_insert_with(|| workload_env.setup.policy.workload.clone());
+        if let WorkloadPolicy::Kubernetes(policy) = &mut workload_env.setup.policy.workload {
             change(policy);
         }
         self.reconfigured();
@@ -65,9 +79,9 @@ impl Simulation {
 
     fn restore_policies(&mut self) {
         let mut has_changed = false;
-        for site in self.world.sites.values_mut() {
-            if let Some(usual) = site.usual_policy.take() {
-                site.setup.policy.workload = usual;
+        for workload_env in self.world.sites.values_mut() {
+            if let Some(original) = workload_env.original_policy.take() {
+                workload_env.setup.policy.workload = original;
                 has_changed = true;
             }
         }
@@ -76,32 +90,42 @@ impl Simulation {
         }
     }
 
-    /// A request may be lost, and an old store may bring an action back, so this goes by what the store holds.
-    pub(crate) fn take_back_actions(&mut self) {
-        if self.world.operated_until.is_none_or(|until| self.world.now < until) {
+    /// Undoes the operator's actions once they have expired. Runs on every tick.
+    pub(crate) fn undo_operator_actions(&mut self) {
+        if self.world.operator_actions_until.is_none_or(|until| self.world.now < until) {
             return;
         }
-        self.world.kube_clusters().for_each(|cluster| cluster.annotated.clear());
+        for cluster in self.world.kube_clusters() {
+            cluster.annotated.clear();
+        }
         self.restore_policies();
 
-        let sites = self.world.sites.iter();
-        let due: Vec<_> =
-            sites.filter_map(|(id, site)| Some((id.clone(), undo(&site.memory.overrides)?))).collect();
-        for (workload, action) in due {
-            self.world.troubled_until = self.world.troubled_until.max(self.world.now);
-            self.send(&workload, action);
+        // A request may be lost, and a restored backup may bring an override back, so undo whatever the store holds.
+        let mut undos = Vec::new();
+        for (workload, workload_env) in &self.world.sites {
+            if let Some(action) = next_undo(&workload_env.memory.overrides) {
+                undos.push((workload.clone(), action));
+            }
+        }
+        for (workload, action) in undos {
+            self.world.faults_until = self.world.faults_until.max(self.world.now);
+            self.send_action(&workload, action);
         }
     }
 
-    pub(crate) fn send(&mut self, workload: &WorkloadId, action: Action) {
-        let (clock, is_awake) = (self.clock(), self.world.now >= self.paused_until);
-        if let Some(shell) = self.shell.as_mut().filter(|_| is_awake) {
-            let input = shell.act(clock, workload, action);
-            self.tell(input);
+    /// Sends an operator's action to Ostler. The action is lost if Ostler is down or frozen.
+    pub(crate) fn send_action(&mut self, workload: &WorkloadId, action: Action) {
+        let clock = self.clock();
+        if self.world.now >= self.paused_until
+            && let Some(process) = &mut self.shell
+        {
+            let input = process.operator_request(clock, workload, action);
+            self.feed_engine(input);
         }
     }
 }
 
+/// A disruption budget that allows no drains at any time.
 fn zero_budget() -> DrainBudget {
     DrainBudget {
         nodes: Share::Count(0),
@@ -113,8 +137,13 @@ fn zero_budget() -> DrainBudget {
     }
 }
 
-fn undo(overrides: &Overrides) -> Option<Action> {
-    let unprotect = overrides.protected.first().cloned().map(Action::Unprotect);
-    let uncap = overrides.caps.keys().next().cloned().map(Action::Uncap);
-    overrides.has_a_pause().then_some(Action::Resume).or(unprotect).or(uncap)
+/// The action that removes one of the overrides, or `None` if there are none left.
+fn next_undo(overrides: &Overrides) -> Option<Action> {
+    if overrides.has_a_pause() {
+        return Some(Action::Resume);
+    }
+    if let Some(instance) = overrides.protected.first() {
+        return Some(Action::Unprotect(instance.clone()));
+    }
+    overrides.caps.keys().next().cloned().map(Action::Uncap)
 }

@@ -1,4 +1,5 @@
-//! Prices that change while a scenario plays. They reach the engine in the same way as in the daemon.
+//! Simulates changing prices, and recomputes the offerings of pools with `requirements` when prices or pod selectors
+//! change. The offerings are derived by [`EffectiveConfig`], as in the daemon.
 
 use crate::world::{Site, World};
 use ostler_catalogue::Prices;
@@ -9,18 +10,19 @@ use ostler_kube_sim::random::Random;
 use ostler_model::{Offering, ProviderId};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// What providers answer, and what has come of it.
+/// The providers' prices, and the configuration that is derived from them.
 #[derive(Debug, Clone)]
 pub(crate) struct Market {
-    /// The workloads that have pools with `requirements`, at the last prices.
+    /// The workloads that have pools with `requirements`, with their offerings at the latest prices.
     workloads: Vec<WorkloadConfig>,
+    /// The price table of each provider, before the random variation of spot prices.
     tables: BTreeMap<ProviderId, Prices>,
     effective: EffectiveConfig,
     random: Random,
 }
 
 impl Market {
-    pub(crate) fn of(scenario: &Scenario) -> Self {
+    pub(crate) fn new(scenario: &Scenario) -> Self {
         let workloads =
             scenario.workloads.iter().filter(|workload| workload.expansion.pools().next().is_some());
         Self {
@@ -33,26 +35,32 @@ impl Market {
 }
 
 impl World {
-    /// Returns whether the configuration may have changed.
-    pub(crate) fn quote(&mut self, quotes: &Quotes) -> bool {
-        for provider in self.named_clouds(quotes.provider.as_ref()) {
+    /// Applies a `prices` event. Returns whether the configuration may have changed.
+    pub(crate) fn change_prices(&mut self, change: &Quotes) -> bool {
+        for provider in self.matching_providers(change.provider.as_ref()) {
             let market = &mut self.market;
             let table = market.tables.entry(provider.clone()).or_default();
-            if let Some(Ok(new)) = quotes.table.as_deref().map(Prices::read) {
+            if let Some(Ok(new)) = change.table.as_deref().map(Prices::read) {
                 *table = new;
             }
-            let most = u64::from(quotes.wander) * 10;
-            let answer = table.with_spot_scaled(|| market.random.between(1000 - most, 1000 + most));
-            market.effective.live.entry(provider).or_default().update(Ok(answer), self.now);
+
+            // `wander` is in percent: with 5, each spot price is scaled by a random 950 to 1050 thousandths.
+            let max_deviation = u64::from(change.wander) * 10;
+            let prices =
+                table.with_spot_scaled(|| market.random.between(1000 - max_deviation, 1000 + max_deviation));
+            market.effective.live.entry(provider).or_default().update(Ok(prices), self.now);
         }
         self.expand_offerings()
     }
 
-    /// Lets the offerings follow what the apps select. Returns whether the configuration has changed.
-    pub(crate) fn follow_selectors(&mut self) -> bool {
+    /// Updates the offerings for the labels that the Kubernetes apps now select. Returns whether the configuration has
+    /// changed.
+    pub(crate) fn update_selected_labels(&mut self) -> bool {
         let mut has_changed = false;
         for workload in &self.market.workloads {
-            let Some(cluster) = self.sites.get(&workload.id).and_then(|site| site.cluster.kube()) else {
+            let Some(cluster) =
+                self.sites.get(&workload.id).and_then(|workload_env| workload_env.cluster.kube())
+            else {
                 continue;
             };
 
@@ -63,45 +71,49 @@ impl World {
         has_changed && self.expand_offerings()
     }
 
+    /// Recomputes the offerings of all pools with `requirements`. Returns whether there are any such pools.
     fn expand_offerings(&mut self) -> bool {
         for workload in &mut self.market.workloads {
-            let Some(site) = self.sites.get_mut(&workload.id) else { continue };
+            let Some(workload_env) = self.sites.get_mut(&workload.id) else { continue };
             let effective = &mut self.market.effective;
-            effective.keep_offerings(workload, site.records.values(), site.machines.iter());
+            effective.keep_offerings(workload, workload_env.records.values(), workload_env.machines.iter());
             let previous = workload.clone();
             effective.expand(workload, Some(&previous));
 
-            site.take_offerings(workload);
-            self.mistakes.configure(&workload.id, site);
-            site.configured();
-            site.reconfigured_at = self.now;
+            workload_env.replace_offerings(workload);
+            self.mistakes.configure(&workload.id, workload_env);
+            workload_env.configured();
+            workload_env.reconfigured_at = self.now;
         }
         !self.market.workloads.is_empty()
     }
 }
 
 impl Site {
-    /// Other pools stay as earlier events have left them.
-    fn take_offerings(&mut self, workload: &WorkloadConfig) {
-        let is_offering = |offering: &Offering| workload.expansion.may_offer(&offering.id);
-        let name = |offering: &Offering| offering.id.presumed_pool().to_owned();
-        let mut done = BTreeSet::new();
+    /// Replaces the offerings of pools with `requirements` by those in `workload`. Other pools keep the changes that
+    /// earlier events have made.
+    fn replace_offerings(&mut self, workload: &WorkloadConfig) {
+        let mut replaced_pools = BTreeSet::new();
         for old in std::mem::take(&mut self.setup.offerings) {
-            if !is_offering(&old) {
+            if !workload.expansion.may_offer(&old.id) {
                 self.setup.offerings.push(old);
-            } else if done.insert(name(&old)) {
-                let habits = self.habits.get(&old.id).cloned().unwrap_or_default();
-                for new in workload
-                    .offerings
-                    .iter()
-                    .map(|config| &config.offering)
-                    .filter(|new| name(new) == name(&old))
-                {
-                    self.habits.insert(new.id.clone(), habits.clone());
-                    let times = self.outdated.iter().filter(|pool| pool.selects(new)).count();
-                    let launch_hash = new.launch_hash.clone() + &"+".repeat(times);
-                    self.setup.offerings.push(Offering { launch_hash, ..new.clone() });
-                }
+                continue;
+            }
+
+            // All new offerings of a pool take the position and the machine behaviour of its first old offering.
+            let pool = old.id.presumed_pool();
+            if !replaced_pools.insert(pool.to_owned()) {
+                continue;
+            }
+            let behaviour = self.habits.get(&old.id).cloned().unwrap_or_default();
+            let offerings = workload.offerings.iter().map(|config| &config.offering);
+            for new in offerings.filter(|new| new.id.presumed_pool() == pool) {
+                self.habits.insert(new.id.clone(), behaviour.clone());
+
+                // Each earlier `outdate` event has appended a `+` to the launch hash.
+                let outdate_count = self.outdated.iter().filter(|target| target.selects(new)).count();
+                let launch_hash = new.launch_hash.clone() + &"+".repeat(outdate_count);
+                self.setup.offerings.push(Offering { launch_hash, ..new.clone() });
             }
         }
     }

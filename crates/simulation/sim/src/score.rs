@@ -1,4 +1,4 @@
-//! What a scenario came to, in numbers.
+//! The statistics of a run that `ostler sim` prints: waiting times, cost, evictions and failures.
 
 use crate::cluster::{AnyCluster, Progress, Request};
 use crate::kube::Spending;
@@ -8,112 +8,134 @@ use serde::Serialize;
 use std::collections::BTreeMap;
 use std::fmt;
 
-/// The score of one run.
+/// The statistics of one run. A request is a Ray task, a placement group, a pod or a Polars query.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct Score {
-    /// The virtual time that it took.
+    /// The length of the run in simulated time.
     pub simulated: Millis,
-    /// Requests (tasks, placement groups, pods, queries) that were served.
+    /// Requests that have started.
     pub served: u64,
-    /// Requests that still wait.
+    /// Requests that are still pending.
     pub waiting: u64,
-    /// Polars queries among the served ones that a real scheduler would have given up by then.
+    /// Served Polars queries that waited so long that a real scheduler would have failed them.
     pub timed_out: u64,
-    /// How long requests waited in the mean; those that still wait count until the end.
+    /// The mean time for which requests were pending. A request that is still pending counts until the end of the run.
     pub wait_mean: Millis,
-    /// Half of the requests waited for less than this.
     pub wait_p50: Millis,
-    /// 95 of 100 did.
     pub wait_p95: Millis,
-    /// The longest wait.
     pub wait_max: Millis,
-    /// Machines that were made.
+    /// The number of machines launched.
     pub machines: u64,
-    /// Seconds of machines that existed, added up.
+    /// The summed lifetimes of all machines.
     pub machine_seconds: u64,
-    /// What they cost.
+    /// The total cost of all machines.
     pub cost: Price,
-    /// What the cheapest fractions of machines would have cost that have the resources of the running pods. No autoscaler
-    /// can reach it. `None` unless all workloads are Kubernetes clusters.
+    /// A lower bound on the cost: the cheapest fractions of machines that have the resources of the running pods. No
+    /// autoscaler can reach it. `None` unless all workloads are Kubernetes clusters.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub floor: Option<Price>,
-    /// Where the money went. `None` unless all workloads are Kubernetes clusters.
+    /// The cost by category. `None` unless all workloads are Kubernetes clusters.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub spending: Option<Spending<Price>>,
-    /// Pods that Ostler evicted.
+    /// The number of pods that Ostler evicted.
     pub evictions: u64,
-    /// The same by cause: `removal` or `replacement` if it was to save money, or else why the node had to be removed.
+    /// The evictions by cause: `removal` or `replacement` for consolidation, otherwise the node's removal cause.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub evictions_by_cause: BTreeMap<String, u64>,
-    /// How much of the machines was in use, in percent; zero unless [`World::measure_use`] is set.
+    /// The mean utilization of the machines, in percent. Zero unless [`World::measure_use`] is set.
     pub utilization: u64,
-    /// Requests that failed since Ostler ended their machine.
+    /// Requests that failed because Ostler terminated their machine.
+    #[serde(rename = "failures_by_us")]
     pub failures_by_us: u64,
-    /// Requests that failed for another reason.
+    /// Requests that failed for another reason, such as a spot interruption.
+    #[serde(rename = "failures_by_world")]
     pub failures_by_world: u64,
 }
 
-const HOUR: u128 = 3_600_000;
+const MS_PER_HOUR: u128 = 3_600_000;
 
 impl Score {
-    /// The score of a world as it is.
-    pub fn of(world: &World) -> Self {
-        let sites = || world.sites.values();
-        let requests: Vec<Request> = sites().flat_map(|site| site.cluster.served(world.now)).collect();
+    /// Computes the statistics of the run so far.
+    pub fn of(env: &World) -> Self {
+        let requests: Vec<Request> =
+            env.sites.values().flat_map(|workload_env| workload_env.cluster.served(env.now)).collect();
+        let waiting = requests.iter().filter(|request| request.progress == Progress::Waiting).count() as u64;
         let mut waits: Vec<Millis> = requests.iter().map(|request| request.waited).collect();
         waits.sort_unstable();
-        let killed = || sites().flat_map(|site| site.cluster.killed());
-        let failures =
-            |by_us: bool| killed().filter(|one| one.by_us.is_some() == by_us).map(|one| one.work).sum();
-        let waiting = requests.iter().filter(|request| request.progress == Progress::Waiting).count() as u64;
-        let clusters = || sites().filter_map(|site| site.cluster.kube());
-        let spent = |price_ms: u128| Price(u64::try_from(price_ms / HOUR).unwrap_or(u64::MAX));
-        let (is_kubernetes, spending) = (clusters().count() == world.sites.len(), world.tally.spending_ms);
+
+        let mut failures_by_ostler = 0;
+        let mut other_failures = 0;
+        for loss in env.sites.values().flat_map(|workload_env| workload_env.cluster.lost_work()) {
+            if loss.ostler_cause.is_some() {
+                failures_by_ostler += loss.work;
+            } else {
+                other_failures += loss.work;
+            }
+        }
+
+        let mut timed_out = 0;
+        let mut evictions = 0;
         let mut evictions_by_cause = BTreeMap::new();
-        for (cause, count) in clusters().flat_map(|cluster| &cluster.evictions_by_cause) {
-            *evictions_by_cause.entry(cause.clone()).or_default() += count;
+        for workload_env in env.sites.values() {
+            match &workload_env.cluster {
+                AnyCluster::Polars(polars) => timed_out += polars.timed_out(),
+                AnyCluster::Kube(kube) => {
+                    evictions += kube.evictions as u64;
+                    for (cause, count) in &kube.evictions_by_cause {
+                        *evictions_by_cause.entry(cause.clone()).or_default() += count;
+                    }
+                }
+                AnyCluster::Ray(_) => {}
+            }
+        }
+
+        let mut floor = None;
+        let mut spending = None;
+        if env.sites.values().all(|workload_env| workload_env.cluster.kube().is_some()) {
+            let totals = env.tally.spending_ms;
+            floor = Some(to_cost(env.tally.floor_ms));
+            spending = Some(totals.zip_with(totals, |total, _| to_cost(total)));
         }
 
         Self {
-            simulated: world.now.since(START),
+            simulated: env.now.since(START),
             served: requests.len() as u64 - waiting,
             waiting,
-            timed_out: sites()
-                .map(
-                    |site| {
-                        if let AnyCluster::Polars(polars) = &site.cluster { polars.timed_out() } else { 0 }
-                    },
-                )
-                .sum(),
+            timed_out,
             wait_mean: Millis(waits.iter().map(|wait| wait.0).sum::<u64>() / waits.len().max(1) as u64),
             wait_p50: percentile(&waits, 50),
             wait_p95: percentile(&waits, 95),
             wait_max: percentile(&waits, 100),
-            machines: world.tally.machines,
-            machine_seconds: world.tally.machine_ms / 1000,
-            cost: spent(world.tally.cost_ms),
-            floor: is_kubernetes.then(|| spent(world.tally.floor_ms)),
-            spending: is_kubernetes.then(|| spending.with(spending, |part, _| spent(part))),
-            evictions: clusters().map(|cluster| cluster.evictions as u64).sum(),
+            machines: env.tally.machines,
+            machine_seconds: env.tally.machine_ms / 1000,
+            cost: to_cost(env.tally.cost_ms),
+            floor,
+            spending,
+            evictions,
             evictions_by_cause,
-            utilization: world.tally.used / world.tally.machine_ms.max(1) / 10,
-            failures_by_us: failures(true),
-            failures_by_world: failures(false),
+            utilization: env.tally.used / env.tally.machine_ms.max(1) / 10,
+            failures_by_us: failures_by_ostler,
+            failures_by_world: other_failures,
         }
     }
 
-    /// With enough digits for a short scenario.
+    /// The cost with two decimals, or with four if it is below 1, as in short scenarios.
     pub fn rounded_cost(&self) -> String {
-        rounded(self.cost)
+        format_price(self.cost)
     }
 }
 
-fn rounded(price: Price) -> String {
+/// Converts an hourly price times milliseconds into a cost.
+fn to_cost(price_ms: u128) -> Price {
+    Price(u64::try_from(price_ms / MS_PER_HOUR).unwrap_or(u64::MAX))
+}
+
+fn format_price(price: Price) -> String {
     let price = price.0 as f64 / 1e6;
     if price < 1.0 { format!("{price:.4}") } else { format!("{price:.2}") }
 }
 
-/// The smallest value that `percent` of all are not above; zero of none.
+/// The nearest-rank percentile of sorted values, or zero if there are none.
 pub(crate) fn percentile(sorted: &[Millis], percent: usize) -> Millis {
     let rank = (sorted.len() * percent).div_ceil(100);
     sorted.get(rank.saturating_sub(1)).copied().unwrap_or_default()
@@ -135,9 +157,11 @@ impl fmt::Display for Score {
         if let Some(floor) = self.floor {
             if !floor.is_zero() {
                 let times = self.cost.0 as f64 / floor.0 as f64;
-                writeln!(f, "floor      {}, which the machines cost {times:.2} times", rounded(floor))?;
+                writeln!(f, "floor      {}, which the machines cost {times:.2} times", format_price(floor))?;
             }
-            if let Some(spending) = self.spending.filter(|_| !self.cost.is_zero()) {
+            if let Some(spending) = self.spending
+                && !self.cost.is_zero()
+            {
                 writeln!(f, "spent on   {spending}")?;
             }
             writeln!(f, "evictions  {}", self.evictions)?;

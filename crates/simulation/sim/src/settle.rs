@@ -1,8 +1,8 @@
-//! The end of a fault-injection run: all faults stop, and the clusters must come to rest.
+//! The last phase of a fault-injection run: all faults end, and the clusters must converge to a steady state.
 
 use crate::check;
 use crate::cluster::Progress;
-use crate::simulation::{Broken, Next, Simulation};
+use crate::simulation::{Broken, QueuedEvent, Simulation};
 use crate::world::Site;
 use ostler_lifecycle::{Instance, StateName};
 use ostler_model::{EndCause, Millis, NodeId, WorkloadPolicy};
@@ -10,60 +10,73 @@ use ostler_planner::Reason;
 use ostler_scaling::kubernetes::problem::Keep;
 
 impl Simulation {
-    /// All faults end: runs until every request that can be served is served and no plan changes anything for `quiet`.
-    /// Then nobody asks for anything any more, and only the minimums may remain.
+    /// Ends all faults and runs until the simulation is quiet. Then withdraws all demand, runs until it is quiet again,
+    /// and checks that only the minimum of each pool remains.
+    ///
+    /// Quiet means that for `quiet_period` no work is outstanding and no plan changes a record. Each of the two phases
+    /// may take up to `timeout`.
     ///
     /// # Errors
-    /// A promise that did not hold, or no quiet in time.
-    pub fn settle(&mut self, quiet: Millis, within: Millis) -> Result<(), Broken> {
+    /// An invariant is violated, or the simulation does not become quiet in time.
+    pub fn settle(&mut self, quiet_period: Millis, timeout: Millis) -> Result<(), Broken> {
         self.crashes.clear();
-        self.queue.retain(|_, next| !matches!(next, Next::Happen(_)));
+        self.queue.retain(|_, event| !matches!(event, QueuedEvent::Timeline(_)));
         self.run_until(self.world.now.max(self.paused_until))?;
         self.end_mistake();
         self.world.heal();
         self.trace.say(self.world.now, || "all faults end".to_owned());
-        self.quiet(quiet, within)?;
-        self.world.sites.values_mut().for_each(|site| site.cluster.forget_demand());
+        self.run_until_quiet(quiet_period, timeout)?;
+
+        for workload_env in self.world.sites.values_mut() {
+            workload_env.cluster.clear_demand();
+        }
         self.trace.say(self.world.now, || "nobody asks for anything any more".to_owned());
-        self.quiet(quiet, within)?;
-        check::settled(&self.world, self.clock())
+        self.run_until_quiet(quiet_period, timeout)?;
+        check::check_convergence(&self.world, self.clock())
     }
 
-    fn quiet(&mut self, quiet: Millis, within: Millis) -> Result<(), Broken> {
-        let mut begin = self.world.now;
-        let (mut busy_at, mut served) = (begin, self.served_requests());
-        while self.world.now.since(self.changed_at.max(busy_at)) < quiet {
-            if self.has_work() {
-                busy_at = self.world.now;
+    fn run_until_quiet(&mut self, quiet_period: Millis, timeout: Millis) -> Result<(), Broken> {
+        let mut timer_started_at = self.world.now;
+        let mut last_busy_at = self.world.now;
+        let mut served = self.served_requests();
+
+        while self.world.now.since(self.changed_at.max(last_busy_at)) < quiet_period {
+            if self.has_outstanding_work() {
+                last_busy_at = self.world.now;
             }
-            if self.world.now.since(begin) > within {
-                // A long queue on a node of a removed pool may outlast the limit, with nothing for Ostler to do.
-                let is_worked_off = core::mem::replace(&mut served, self.served_requests()) < served
-                    && self.world.now.since(self.changed_at) >= Millis(within.0 / 2);
-                if is_worked_off || self.stop_expiring_nodes() {
-                    begin = self.world.now;
+            if self.world.now.since(timer_started_at) > timeout {
+                // A long queue on a node of a removed pool may outlast the timeout, with nothing for Ostler to do.
+                let served_before = served;
+                served = self.served_requests();
+                let is_only_working_off_queue =
+                    served > served_before && self.world.now.since(self.changed_at) >= Millis(timeout.0 / 2);
+                if is_only_working_off_queue || self.stop_expiring_nodes() {
+                    timer_started_at = self.world.now;
                     continue;
                 }
-                let what = format!("no quiet {within} after all faults have ended");
-                return Err(Broken { at: self.world.now, check: "quiet", what });
+                let message = format!("no quiet {timeout} after all faults have ended");
+                return Err(Broken { at: self.world.now, check: "quiet", what: message });
             }
             self.run_until(self.world.now + Millis::secs(5))?;
         }
         Ok(())
     }
 
-    /// Takes `max_age` off the pools that are busy with renewals, and returns whether there are any. If the ages of several
-    /// nodes are spread evenly, one of them is always being renewed, as the user asked. The cluster must then come to rest
-    /// without that setting.
+    /// Removes `max_age` from the pools whose nodes keep expiring, and returns whether there are any.
+    ///
+    /// If the ages of several nodes are spread evenly, one of them is always being replaced, as the user asked. The
+    /// cluster can then become quiet only without that setting.
     fn stop_expiring_nodes(&mut self) -> bool {
         let mut has_changed = false;
-        for site in self.world.sites.values_mut() {
-            let WorkloadPolicy::Kubernetes(policy) = &mut site.setup.policy.workload else { continue };
+        for workload_env in self.world.sites.values_mut() {
+            let WorkloadPolicy::Kubernetes(policy) = &mut workload_env.setup.policy.workload else {
+                continue;
+            };
             for (pool, rules) in &mut policy.pools {
-                let records = site.records.values().filter(|record| {
+                let records = workload_env.records.values().filter(|record| {
                     pool.is_either(record.offering(), &record.offering().presumed_pool().into())
                 });
-                if rules.max_age.is_some_and(|max_age| are_renewed_when_due(records, max_age)) {
+                if rules.max_age.is_some_and(|max_age| expire_on_time(records, max_age)) {
                     rules.max_age = None;
                     has_changed = true;
                 }
@@ -76,42 +89,50 @@ impl Simulation {
         has_changed
     }
 
+    /// The number of requests that are running or done.
     fn served_requests(&self) -> usize {
-        let requests = self.world.sites.values().flat_map(|site| site.cluster.served(self.world.now));
+        let requests =
+            self.world.sites.values().flat_map(|workload_env| workload_env.cluster.served(self.world.now));
         requests.filter(|request| request.progress != Progress::Waiting).count()
     }
 
-    /// Does anything wait that can be served, or start, or run that comes to its end?
-    fn has_work(&self) -> bool {
-        let waits = |site| check::neglected(&self.world, site).next().is_some();
-        let starts =
-            |site: &Site| site.records.values().any(|one| one.state().name() == StateName::Allocated);
-        // The wait after failed drains grows beyond every setting. A node with pods may stay for good.
-        let rests = |site: &Site| {
-            let mut nodes =
-                site.memory.kube.nodes.iter().filter_map(|(id, node)| node.failed_drains.map(|_| id));
-            let is_kept = |node: &NodeId| {
-                let mut reports =
-                    self.plans.get(&site.setup.workload).into_iter().flat_map(|plan| &plan.report.instances);
-                let rest = Some(Reason::NodeKept { why: Keep::DrainFailed });
-                reports.any(|one| one.node.as_ref() == Some(node) && one.reason == rest)
-            };
-            site.cluster
-                .kube()
-                .is_some_and(|cluster| nodes.any(|node| !cluster.has_pods(node) && is_kept(node)))
-        };
-        self.world
-            .sites
-            .values()
-            .any(|site| site.cluster.is_busy() || starts(site) || rests(site) || waits(site))
+    /// Whether any workload has running work that will finish, a booting machine, an empty node whose drain will be
+    /// retried, or a pending request that a new machine could serve.
+    fn has_outstanding_work(&self) -> bool {
+        self.world.sites.values().any(|workload_env| {
+            workload_env.cluster.is_busy()
+                || workload_env.records.values().any(|record| record.state().name() == StateName::Allocated)
+                || self.has_empty_node_in_drain_backoff(workload_env)
+                || check::servable_requests(&self.world, workload_env).next().is_some()
+        })
+    }
+
+    /// The backoff after failed drains can exceed any quiet period. Nodes with pods do not count, because their drains
+    /// may never succeed.
+    fn has_empty_node_in_drain_backoff(&self, workload_env: &Site) -> bool {
+        let Some(cluster) = workload_env.cluster.kube() else { return false };
+        workload_env.memory.kube.nodes.iter().any(|(node, memory)| {
+            memory.failed_drains.is_some()
+                && !cluster.has_pods(node)
+                && self.is_kept_after_failed_drain(workload_env, node)
+        })
+    }
+
+    fn is_kept_after_failed_drain(&self, workload_env: &Site, node: &NodeId) -> bool {
+        let Some(plan) = self.plans.get(&workload_env.setup.workload) else { return false };
+        let reason = Some(Reason::NodeKept { why: Keep::DrainFailed });
+        plan.report
+            .instances
+            .iter()
+            .any(|report| report.node.as_ref() == Some(node) && report.reason == reason)
     }
 }
 
-/// Whether some of these machines were removed for their age, and none of them too early.
-fn are_renewed_when_due<'a>(records: impl Iterator<Item = &'a Instance>, max_age: Millis) -> bool {
+/// Whether at least one of the machines was removed because it expired, and none of them before `max_age`.
+fn expire_on_time<'a>(records: impl Iterator<Item = &'a Instance>, max_age: Millis) -> bool {
     let mut has_expired = false;
     for record in records.filter(|record| record.state().end_cause() == Some(EndCause::Expired)) {
-        // The record of an adopted machine is younger than its node.
+        // Skip adopted machines, whose record is younger than their node.
         let Some(first) = record.history().first().filter(|first| first.state == StateName::Queued) else {
             continue;
         };

@@ -1,4 +1,4 @@
-//! The store, and what goes wrong with it.
+//! The simulated store: an in-memory store with injected faults, backups and restores.
 
 use crate::codec;
 use ostler_config::scenario::StoreFault;
@@ -8,99 +8,117 @@ use ostler_planner::Memory;
 use ostler_store::{Commit, CommitError, MemoryStore, Records, Store, StoreError};
 use std::collections::BTreeMap;
 
-/// What a store holds of one workload.
-type Content = (BTreeMap<InstanceId, Instance>, Memory);
-/// What a store holds.
-pub(crate) type Copy = Vec<(WorkloadId, Records)>;
-
-/// One store after the other: Ostler may lose one and go on with another.
-#[derive(Debug)]
-pub(crate) struct Stores {
-    store: MemoryStore,
-    /// Copies that somebody made for later.
-    copies: BTreeMap<usize, Copy>,
-    trouble: Option<(StoreFault, Timestamp)>,
+/// The decoded contents of the store for one workload.
+#[derive(Default)]
+pub(crate) struct StoredWorkload {
+    pub(crate) records: BTreeMap<InstanceId, Instance>,
+    pub(crate) memory: Memory,
 }
 
-impl Default for Stores {
+/// The encoded contents of the whole store.
+type Backup = Vec<(WorkloadId, Records)>;
+
+/// The result of a commit. With an injected fault, a commit can be written although Ostler gets an error.
+pub(crate) struct CommitOutcome {
+    pub(crate) is_written: bool,
+    /// What Ostler receives: the new version, or an error.
+    pub(crate) response: Result<u64, CommitError>,
+}
+
+/// The store of a simulation. A scenario can replace it with a backup or with an empty store.
+#[derive(Debug)]
+pub(crate) struct SimStore {
+    store: MemoryStore,
+    /// Keyed by the index of the timeline event that needs the backup.
+    backups: BTreeMap<usize, Backup>,
+    /// The last injected fault, and when it ends.
+    fault: Option<(StoreFault, Timestamp)>,
+}
+
+impl Default for SimStore {
     fn default() -> Self {
-        Self { store: MemoryStore::new(1), copies: BTreeMap::new(), trouble: None }
+        Self { store: MemoryStore::new(1), backups: BTreeMap::new(), fault: None }
     }
 }
 
-impl Stores {
-    /// Another process on the same store.
-    pub(crate) fn another(&self) -> MemoryStore {
+impl SimStore {
+    /// Opens a handle to the same data for a new Ostler process.
+    pub(crate) fn connect(&self) -> MemoryStore {
         self.store.another()
     }
 
-    pub(crate) fn order(&mut self, fault: StoreFault, until: Timestamp) {
-        self.trouble = Some((fault, until));
+    pub(crate) fn inject_fault(&mut self, fault: StoreFault, until: Timestamp) {
+        self.fault = Some((fault, until));
     }
 
-    pub(crate) fn heal(&mut self) {
-        self.trouble = None;
+    pub(crate) fn clear_fault(&mut self) {
+        self.fault = None;
     }
 
-    fn trouble(&self, now: Timestamp) -> Option<StoreFault> {
-        self.trouble.filter(|(_, until)| now < *until).map(|(fault, _)| fault)
+    fn active_fault(&self, now: Timestamp) -> Option<StoreFault> {
+        let (fault, until) = self.fault?;
+        (now < until).then_some(fault)
     }
 
     pub(crate) fn load(&self, now: Timestamp, workload: &WorkloadId) -> Result<Records, StoreError> {
-        match self.trouble(now) {
-            Some(StoreFault::Locked) => Err(locked()),
+        match self.active_fault(now) {
+            Some(StoreFault::Locked) => Err(busy_error()),
             _ => self.store.load(workload),
         }
     }
 
-    /// Is anything written?
-    pub(crate) fn commit(&mut self, now: Timestamp, commit: &Commit) -> (bool, Result<u64, CommitError>) {
-        match self.trouble(now) {
-            Some(StoreFault::Full) => (false, Err(StoreError::Full { path: "memory".into() }.into())),
-            Some(StoreFault::Locked) => (false, Err(locked().into())),
-            trouble => match self.store.commit(commit) {
-                Ok(_) if trouble.is_some() => (true, Err(locked().into())),
-                Ok(version) => (true, Ok(version)),
-                Err(error) => (false, Err(error)),
-            },
-        }
-    }
-
-    /// Keeps a copy of the present content for later.
-    pub(crate) fn back_up(&mut self, name: usize) {
-        self.copies.insert(name, self.copy());
-    }
-
-    /// Another store takes its place, with what was copied under this name, or nothing.
-    pub(crate) fn replace(&mut self, name: Option<usize>) -> BTreeMap<WorkloadId, Content> {
-        let copy = name.and_then(|name| self.copies.remove(&name)).unwrap_or_default();
-        self.store = filled(&copy);
-        let records = |(workload, records): &(WorkloadId, Records)| {
-            let (instances, memory) = codec::records(records, 0).unwrap_or_default();
-            (workload.clone(), (instances.into_iter().map(|i| (i.id().clone(), i)).collect(), memory))
+    pub(crate) fn commit(&mut self, now: Timestamp, commit: &Commit) -> CommitOutcome {
+        let fault = self.active_fault(now);
+        let result = match fault {
+            Some(StoreFault::Full) => Err(StoreError::Full { path: "memory".into() }.into()),
+            Some(StoreFault::Locked) => Err(busy_error().into()),
+            _ => self.store.commit(commit),
         };
-        copy.iter().map(records).collect()
+
+        // Any other fault lets the write succeed, but reports an error.
+        let is_written = result.is_ok();
+        let response = if is_written && fault.is_some() { Err(busy_error().into()) } else { result };
+        CommitOutcome { is_written, response }
     }
 
-    /// The same a second time. It counts its versions anew; nobody has read them yet.
+    /// Saves the current contents for a later [`Self::restore`].
+    pub(crate) fn back_up(&mut self, backup_id: usize) {
+        self.backups.insert(backup_id, self.dump());
+    }
+
+    /// Replaces the store with a backup, and returns the new contents. Without such a backup, the new store is empty.
+    pub(crate) fn restore(&mut self, backup_id: Option<usize>) -> BTreeMap<WorkloadId, StoredWorkload> {
+        let backup = backup_id.and_then(|id| self.backups.remove(&id)).unwrap_or_default();
+        self.store = store_from_backup(&backup);
+
+        let mut contents = BTreeMap::new();
+        for (workload, encoded) in backup {
+            let (instances, memory) = codec::decode_records(&encoded, 0).unwrap_or_default();
+            let records = instances.into_iter().map(|record| (record.id().clone(), record)).collect();
+            contents.insert(workload, StoredWorkload { records, memory });
+        }
+        contents
+    }
+
+    /// Makes an independent copy. Its version numbers start over, which is safe because no process has read it yet.
     pub(crate) fn fork(&self) -> Self {
-        Self { store: filled(&self.copy()), copies: self.copies.clone(), trouble: self.trouble }
+        Self { store: store_from_backup(&self.dump()), backups: self.backups.clone(), fault: self.fault }
     }
 
-    fn copy(&self) -> Copy {
+    fn dump(&self) -> Backup {
         let workloads = self.store.workloads().unwrap_or_default().into_iter();
         workloads.filter_map(|id| self.store.load(&id).ok().map(|records| (id, records))).collect()
     }
 }
 
-fn locked() -> StoreError {
+fn busy_error() -> StoreError {
     StoreError::Busy { path: "memory".into(), waited_s: 5 }
 }
 
-fn filled(copy: &Copy) -> MemoryStore {
+fn store_from_backup(backup: &Backup) -> MemoryStore {
     let mut store = MemoryStore::new(1);
     if let Ok(term) = store.acquire("copy", Timestamp(0), Millis(0)) {
-        for (workload, records) in copy {
+        for (workload, records) in backup {
             let commit = Commit {
                 workload: workload.clone(),
                 expected_version: 0,

@@ -1,8 +1,8 @@
-//! What happened, line by line, for whoever looks into a failure.
+//! A detailed log of a run, for debugging a failure. The `event_log` module adds a shorter log for users.
 
 use crate::call::Call;
-use crate::story::Line;
-use crate::world::{World, seconds};
+use crate::event_log::Line;
+use crate::world::{World, format_elapsed};
 use ostler_engine::{Output, Setup};
 use ostler_lifecycle::{Act, Effect};
 use ostler_model::{EffectOutcome, Timestamp};
@@ -10,27 +10,28 @@ use ostler_planner::{Plan, Vocabulary};
 use std::collections::BTreeSet;
 use std::fmt;
 
-/// Lines, if they are wanted; collecting them costs more than the simulation itself.
+/// The logs of a run. Both are off by default, because formatting them takes longer than the simulation itself.
 #[derive(Debug, Default)]
 pub struct Trace {
-    /// Collect them?
+    /// Whether to collect the debug log, which `Display` prints.
     pub wanted: bool,
     lines: Vec<String>,
-    /// The same for people, if it is wanted.
+    /// Set to `Some` to collect the log for users.
     pub story: Option<Vec<Line>>,
-    /// The codes of all reasons that were given.
+    /// The reason codes of all steps and notes of published plans. These are always collected.
     pub(crate) reasons: BTreeSet<&'static str>,
 }
 
 impl Trace {
+    /// Appends a line to the debug log. `line` is called only if that log is enabled.
     pub(crate) fn say(&mut self, at: Timestamp, line: impl FnOnce() -> String) {
         if self.wanted {
-            self.lines.push(format!("{:>10}  {}", seconds(at), line()));
+            self.lines.push(format!("{:>10}  {}", format_elapsed(at), line()));
         }
     }
 
-    /// Names the pools that the engine is told to launch nothing for.
-    pub(crate) fn configured(&mut self, at: Timestamp, setups: &[Setup]) {
+    /// Logs the pools that are suspended in a new configuration.
+    pub(crate) fn log_suspended_pools(&mut self, at: Timestamp, setups: &[Setup]) {
         let pools =
             setups.iter().filter_map(|setup| setup.policy.kubernetes()).flat_map(|policy| &policy.pools);
         for (pool, _) in pools.filter(|(_, rules)| rules.is_suspended) {
@@ -38,15 +39,16 @@ impl Trace {
         }
     }
 
-    /// Outputs that decide something; the others only say that time goes on.
-    pub(crate) fn output(&mut self, world: &World, number: u64, output: &Output) {
-        let at = world.now;
-        let words = |workload| Vocabulary::of(&world.sites[workload].setup.policy);
+    /// Logs an output of the engine if it is a commit, an effect, a load, or a plan with notes. `number` identifies the
+    /// output as a crash point.
+    pub(crate) fn log_output(&mut self, env: &World, number: u64, output: &Output) {
+        let at = env.now;
+        let vocabulary = |workload| Vocabulary::of(&env.sites[workload].setup.policy);
         match output {
             Output::Commit { workload, plan, .. } => {
-                self.say(at, || format!("#{number} commit{}", steps(plan, words(workload))))
+                self.say(at, || format!("#{number} commit{}", format_steps(plan, vocabulary(workload))))
             }
-            Output::Run { effect, .. } => self.say(at, || format!("#{number} run {}", act(effect))),
+            Output::Run { effect, .. } => self.say(at, || format!("#{number} run {}", format_effect(effect))),
             Output::Load { workload } => self.say(at, || format!("#{number} load {workload}")),
             Output::Publish { workload, plan, .. } => {
                 for note in &plan.notes {
@@ -54,7 +56,7 @@ impl Trace {
                         format!(
                             "#{number} note {:?}: {}",
                             note.subject,
-                            note.reason.text(words(workload), at)
+                            note.reason.text(vocabulary(workload), at)
                         )
                     });
                 }
@@ -63,36 +65,37 @@ impl Trace {
         }
     }
 
-    pub(crate) fn call(&mut self, at: Timestamp, call: &Call) {
+    /// Logs the arrival of a call that writes something.
+    pub(crate) fn log_call(&mut self, at: Timestamp, call: &Call) {
         match call {
-            Call::Act(_, effect, launch) => {
+            Call::RunEffect(_, effect, launch) => {
                 let tries = launch.as_ref().map_or(0, |launch| launch.retry.failed_calls());
-                self.say(at, || format!("arrives: {} (try {})", act(effect), tries + 1));
+                self.say(at, || format!("arrives: {} (try {})", format_effect(effect), tries + 1));
             }
-            Call::Cancel(launch, acted) => {
-                let is_unneeded = acted.outcome == EffectOutcome::LaunchCancelled;
+            Call::Cancel(launch, result) => {
+                let is_unneeded = result.outcome == EffectOutcome::LaunchCancelled;
                 let why = if is_unneeded { "unneeded" } else { "overdue" };
                 self.say(at, || format!("arrives: cancel {why} launch {}", launch.open.token));
             }
             Call::Commit(commit, _) => {
                 self.say(at, || format!("arrives: commit of {} by term {}", commit.workload, commit.term));
             }
-            Call::Load(_) | Call::Look(..) => {}
+            Call::Load(_) | Call::Observe(..) => {}
         }
     }
 }
 
-fn steps(plan: &Plan, words: Vocabulary) -> String {
+fn format_steps(plan: &Plan, vocabulary: Vocabulary) -> String {
     let step = |step: &ostler_planner::Step| {
         let event = step.event.as_ref().map_or("made", |event| event.code());
-        let reason = step.reason.text(words, plan.report.at);
+        let reason = step.reason.text(vocabulary, plan.report.at);
         format!("\n              {} of {} {event}: {reason}", step.instance, step.pool)
     };
     let memory = if plan.memory.is_some() { " (memory)" } else { "" };
     format!("{memory}{}", plan.steps.iter().map(step).collect::<String>())
 }
 
-fn act(effect: &Effect) -> String {
+fn format_effect(effect: &Effect) -> String {
     let id = &effect.instance;
     match &effect.act {
         Act::Launch { token, .. } => format!("launch {token} of {}", effect.pool),

@@ -1,11 +1,14 @@
-//! All that is outside of Ostler, and outlives it: the clock, the clouds, the clusters, the store, and the
-//! configuration. Nothing in here knows how Ostler decides.
+//! The simulated environment: everything outside the Ostler process, which therefore survives a crash. That is the
+//! clock, the cloud providers, the clusters, the store and the configuration.
+//!
+//! This file holds the state and advances the time. The `call` module serves Ostler's calls, and the `events` module
+//! applies the events of a scenario.
 
 use crate::cluster::AnyCluster;
 use crate::kube::{Spending, VirtualKube};
 use crate::mistakes::Mistakes;
 use crate::prices::Market;
-use crate::store::Stores;
+use crate::store::SimStore;
 use ostler_config::scenario::{Habits, Scenario};
 use ostler_engine::Setup;
 use ostler_lifecycle::{Instance, StateName};
@@ -17,200 +20,251 @@ use ostler_planner::Memory;
 use ostler_provider::fake::{self, FakeCloud};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The time at which every scenario starts. Clocks can be set back from here.
+/// The time at which every scenario starts. It is far from zero, so that a scenario can set Ostler's clock back.
 pub const START: Timestamp = Timestamp(1_000_000_000);
 
-/// The world at one moment.
+/// The state of everything outside the Ostler process.
 #[derive(Debug)]
 pub struct World {
-    /// The moment.
+    /// The simulated time. Ostler's own clock may be skewed against it.
     pub now: Timestamp,
-    /// What is scaled.
     pub sites: BTreeMap<WorkloadId, Site>,
-    /// What is counted for the score.
     pub tally: Tally,
-    /// When something last went wrong, or a fault that lasts ends.
-    pub troubled_until: Timestamp,
-    /// When the actions of operators are taken back, if there were any.
-    pub(crate) operated_until: Option<Timestamp>,
-    /// Until when a cluster shows no nodes, or nodes that make no sense.
-    pub odd_until: Timestamp,
+    /// When the last injected fault ended or will end. Liveness checks wait until after this time.
+    pub faults_until: Timestamp,
+    /// When the simulated operator undoes all manual actions, or `None` if there have been none.
+    pub(crate) operator_actions_until: Option<Timestamp>,
+    /// Until when some cluster is unreachable or reports invalid nodes.
+    pub bad_observations_until: Timestamp,
     pub(crate) clouds: BTreeMap<ProviderId, FakeCloud>,
-    /// Machines of another Ostler that the clouds list too, with the same tags.
+    /// Machines of another Ostler installation that appear in each provider's listing, with the same tags.
     pub(crate) neighbours: BTreeMap<ProviderId, Vec<CloudInstance>>,
     pub(crate) mistakes: Mistakes,
     pub(crate) market: Market,
-    pub(crate) stores: Stores,
-    pub(crate) refusing: BTreeMap<(WorkloadId, OfferingId), (Timestamp, FailureClass)>,
-    pub(crate) unlisted: BTreeMap<ProviderId, Timestamp>,
+    pub(crate) stores: SimStore,
+    /// Until when the launches of an offering are refused, and with which error.
+    pub(crate) refused_launches: BTreeMap<(WorkloadId, OfferingId), (Timestamp, FailureClass)>,
+    /// Until when the listings of each provider fail.
+    pub(crate) outage_until: BTreeMap<ProviderId, Timestamp>,
     /// Until when each provider lists all of its machines as strays.
-    pub(crate) straying: BTreeMap<ProviderId, Timestamp>,
+    pub(crate) strays_until: BTreeMap<ProviderId, Timestamp>,
     /// The pools that their providers report as run by another autoscaler.
     pub(crate) suspended: BTreeMap<(WorkloadId, PoolName), Suspension>,
-    /// The providers whose listings Ostler knows may be incomplete.
-    pub(crate) omitting: BTreeSet<ProviderId>,
-    /// Why Ostler ended machines.
+    /// The providers that declare that their listings may be incomplete.
+    pub(crate) providers_omitting_machines: BTreeSet<ProviderId>,
+    /// The machines that Ostler has terminated, each with the cause.
     pub(crate) ended: BTreeMap<CloudId, EndCause>,
-    /// Pools whose provider has left the configuration: nobody lists their machines.
+    /// Offerings whose machines appear in no listing, as when their provider is removed from the configuration.
     pub hidden: BTreeSet<OfferingId>,
-    /// Measure how much of the machines is in use? That takes some time.
+    /// Whether to measure the utilization of machines, which slows the run down.
     pub measure_use: bool,
-    /// Counts changes of machines and records.
+    /// Incremented when machines, records or suspensions change, so that checks can skip an unchanged state.
     pub(crate) changes: u64,
-    /// What the clouds were like when machines were last looked at.
-    seen: Vec<(u64, usize)>,
+    /// The [`FakeCloud::version`] of each cloud at the last [`Self::refresh_machines`].
+    cloud_versions: Vec<(u64, usize)>,
 }
 
-/// A pool is suspended until the first listing after `until`.
+/// A period in which another autoscaler runs a pool. It ends with the first listing after `until`.
 #[derive(Debug, Clone)]
 pub(crate) struct Suspension {
     pub(crate) provider: ProviderId,
     pub(crate) until: Timestamp,
 }
 
-/// A workload and what is known of it outside of Ostler's memory.
+/// The part of the environment that belongs to one workload: its configuration, cluster, machines and stored state.
 #[derive(Debug, Clone)]
 pub struct Site {
-    /// The configuration as it is now.
+    /// The current configuration.
     pub setup: Setup,
-    /// Pools that were removed or renamed. Their machines still count toward limits.
-    pub(crate) removed_pools: Vec<Offering>,
-    /// A store was lost or replaced by an old copy, so Ostler may not know what the removed pools were like.
+    /// Offerings of pools that were removed or renamed. Their machines still count toward limits.
+    pub(crate) removed_offerings: Vec<Offering>,
+    /// Whether the store was ever lost or restored from a backup. Ostler may then not know the size and price of
+    /// removed offerings.
     pub(crate) has_lost_a_store: bool,
-    /// The policy before an operator changed it to stop drains.
-    pub(crate) usual_policy: Option<WorkloadPolicy>,
-    /// The pools and offerings that events have outdated, once for each time.
+    /// The policy to restore, while an operator has changed it to stop drains.
+    pub(crate) original_policy: Option<WorkloadPolicy>,
+    /// The targets of all `outdate` events so far, with one entry per event.
     pub(crate) outdated: Vec<PoolRef>,
-    /// How machines of its pools behave.
+    /// How the machines of each offering behave.
     pub habits: BTreeMap<OfferingId, Habits>,
     pub cluster: AnyCluster,
-    /// Records as the store has them.
+    /// A decoded copy of the instance records in the store.
     pub records: BTreeMap<InstanceId, Instance>,
-    /// What Ostler remembers, as the store has it.
+    /// A decoded copy of the planner state in the store.
     pub memory: Memory,
-    /// The truth: its machines, listed or not.
+    /// The machines that really exist, whether or not their provider lists them.
     pub machines: Vec<CloudInstance>,
-    /// Where each pool was in `setup` when it was last configured. There may be thousands.
-    places: BTreeMap<OfferingId, usize>,
-    /// Launches that were asked for, refused ones too.
+    /// The position of each offering in `setup`, which may have thousands. Stale until [`Self::apply_config`] runs.
+    offering_indexes: BTreeMap<OfferingId, usize>,
+    /// The number of launch calls for each offering, including refused ones.
     pub asked: BTreeMap<OfferingId, u32>,
-    /// When its configuration last changed.
+    /// When the configuration last changed.
     pub reconfigured_at: Timestamp,
-    /// The records and attempts that had been requested by then. Their times do not show that if the clock was set back.
+    /// The launches that were open at `reconfigured_at`, as record and attempt. Timestamps alone cannot identify
+    /// them if Ostler's clock was set back.
     pub(crate) launches_before_reconfiguration: BTreeSet<(InstanceId, u32)>,
-    /// What its machines cost for an hour.
+    /// The total hourly price of `machines`.
     pub price: Price,
-    /// How much of them is in use, in thousandths of a machine.
+    /// The used capacity of `machines`, in thousandths of a machine.
     in_use: u64,
-    /// The record of each machine, as far as it is known: [`record_of`](crate::check) looks here first.
+    /// The record that last named each machine. A cache for [`record_of`](crate::check::record_of).
     pub(crate) owners: BTreeMap<CloudId, InstanceId>,
 }
 
-/// What is counted for the score.
+/// Running totals over a run, from which the [`Score`](crate::Score) is computed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Tally {
-    /// Milliseconds of machines that existed, added up.
+    /// The summed lifetimes of all machines, in milliseconds.
     pub machine_ms: u64,
-    /// What they cost, in millionths for an hour times milliseconds.
+    /// The cost of all machines, as hourly price in millionths times milliseconds.
     pub cost_ms: u128,
-    /// The floor of the Kubernetes clusters, in the same unit.
+    /// The lower bound on the cost of the Kubernetes clusters, in the unit of `cost_ms`.
     pub floor_ms: u128,
-    /// Where the money for them went, in the same unit.
+    /// The cost of the Kubernetes clusters by category, in the unit of `cost_ms`.
     pub spending_ms: Spending<u128>,
-    /// Machines that were made.
+    /// The number of machines launched.
     pub machines: u64,
-    /// Thousandths of machines that were in use, times milliseconds.
+    /// The used capacity, as thousandths of a machine times milliseconds.
     pub used: u64,
 }
 
 impl Site {
-    /// The records whose launch has been requested and not answered, each with its attempt.
+    fn new(scenario: &Scenario, config: &ostler_config::WorkloadConfig) -> Self {
+        let mut offerings: Vec<Offering> =
+            config.offerings.iter().map(|config| config.offering.clone()).collect();
+        let mut policy = config.policy.clone();
+
+        // A Ray workload needs a head pool. The simulated head exists from the start, so that pool launches nothing.
+        if let WorkloadPolicy::Ray(RayPolicy { head_pool: head @ None, .. }) = &mut policy.workload {
+            *head = Some(OfferingId::from("head"));
+            let provider = scenario.providers.keys().next().cloned();
+            offerings.insert(0, head_offering(&config.id, provider.unwrap_or_else(|| ProviderId::from(""))));
+        }
+
+        let behaviours = scenario.habits.iter().filter(|((workload, _), _)| *workload == config.id);
+        Self {
+            offering_indexes: BTreeMap::new(),
+            cluster: AnyCluster::new(config, scenario),
+            setup: Setup { workload: config.id.clone(), policy, offerings },
+            removed_offerings: Vec::new(),
+            has_lost_a_store: false,
+            original_policy: None,
+            outdated: Vec::new(),
+            habits: behaviours
+                .map(|((_, offering), behaviour)| (offering.clone(), behaviour.clone()))
+                .collect(),
+            records: BTreeMap::new(),
+            memory: Memory::default(),
+            machines: Vec::new(),
+            asked: BTreeMap::new(),
+            reconfigured_at: START,
+            launches_before_reconfiguration: BTreeSet::new(),
+            price: Price::ZERO,
+            in_use: 0,
+            owners: BTreeMap::new(),
+        }
+    }
+
+    /// The record id and attempt of each launch that has been requested and has no outcome yet.
     pub(crate) fn open_launches(&self) -> BTreeSet<(InstanceId, u32)> {
         let requested = self.records.values().filter(|record| record.state().name() == StateName::Requested);
         requested.map(|record| (record.id().clone(), record.attempt())).collect()
     }
 
-    /// A pool of the present configuration.
-    pub fn pool(&self, id: &OfferingId) -> Option<&Offering> {
-        let expected = self.places.get(id).and_then(|&place| self.setup.offerings.get(place));
-        expected.into_iter().chain(&self.setup.offerings).find(|offering| offering.id == *id)
+    /// The records that are not in a final state, and whose machine does not exist.
+    pub(crate) fn records_without_machine(&self) -> impl Iterator<Item = &Instance> {
+        self.records.values().filter(|record| {
+            let cloud_id = record.state().cloud();
+            !record.state().name().is_final()
+                && !self.machines.iter().any(|machine| Some(&machine.id) == cloud_id)
+        })
     }
 
-    /// Machines that exist and do not stop.
+    /// Finds an offering in the current configuration.
+    pub fn pool(&self, id: &OfferingId) -> Option<&Offering> {
+        // Try the cached position first, then fall back to a linear search.
+        let cached = self.offering_indexes.get(id).and_then(|&index| self.setup.offerings.get(index));
+        cached.into_iter().chain(&self.setup.offerings).find(|offering| offering.id == *id)
+    }
+
+    /// The machines that exist and are not stopping.
     pub fn live_machines(&self) -> impl Iterator<Item = &CloudInstance> {
         self.machines.iter().filter(|machine| machine.phase != CloudPhase::Stopping)
     }
 
-    /// The cluster gets to know the present configuration.
+    /// Updates the cluster and the cached values after a change of `setup` or of the machine behaviours.
     pub fn configured(&mut self) {
-        self.places = self
-            .setup
-            .offerings
-            .iter()
-            .enumerate()
-            .rev()
-            .map(|(n, offering)| (offering.id.clone(), n))
-            .collect();
+        // Reversed, so that the first offering wins if an id occurs twice.
+        let offerings = self.setup.offerings.iter().enumerate().rev();
+        self.offering_indexes = offerings.map(|(index, offering)| (offering.id.clone(), index)).collect();
         self.cluster.configure(&self.setup, &self.habits);
-        self.add_prices();
+        self.update_price();
     }
 
-    fn add_prices(&mut self) {
-        let pool =
-            |id: &OfferingId| self.pool(id).or_else(|| self.removed_pools.iter().find(|pool| pool.id == *id));
-        let price = |machine: &CloudInstance| pool(&machine.pool).map_or(Price::ZERO, |pool| pool.price);
-        self.price = self.machines.iter().map(price).sum();
+    fn update_price(&mut self) {
+        self.price = self.machines.iter().map(|machine| self.offering_price(&machine.pool)).sum();
+    }
+
+    /// The hourly price of a configured or removed offering, or zero for an unknown one.
+    fn offering_price(&self, id: &OfferingId) -> Price {
+        let offering =
+            self.pool(id).or_else(|| self.removed_offerings.iter().find(|offering| offering.id == *id));
+        offering.map_or(Price::ZERO, |offering| offering.price)
     }
 }
 
 impl World {
-    /// The world at its start.
+    /// Builds the environment as it is at [`START`].
     pub fn new(scenario: &Scenario) -> Self {
-        let clouds = scenario.providers.iter().map(|(id, cloud)| {
-            let habits =
-                fake::Habits { appears_in: cloud.appears, boots_in: cloud.boots, stops_in: cloud.stops };
-            let mut fake = FakeCloud::new("sim", habits);
-            if cloud.renames {
-                fake.rename_machines();
+        let mut clouds = BTreeMap::new();
+        for (id, config) in &scenario.providers {
+            let timings =
+                fake::Habits { appears_in: config.appears, boots_in: config.boots, stops_in: config.stops };
+            let mut cloud = FakeCloud::new("sim", timings);
+            if config.renames {
+                cloud.rename_machines();
             }
-            (id.clone(), fake)
-        });
-        let omitting = scenario.providers.iter().filter(|(_, cloud)| cloud.may_omit_machines);
-        let mut world = Self {
+            clouds.insert(id.clone(), cloud);
+        }
+
+        let incomplete = scenario.providers.iter().filter(|(_, cloud)| cloud.may_omit_machines);
+        let mut env = Self {
             now: START,
             sites: scenario
                 .workloads
                 .iter()
-                .map(|config| (config.id.clone(), site(scenario, config)))
+                .map(|config| (config.id.clone(), Site::new(scenario, config)))
                 .collect(),
             tally: Tally::default(),
-            troubled_until: START,
-            operated_until: None,
-            odd_until: START,
-            clouds: clouds.collect(),
+            faults_until: START,
+            operator_actions_until: None,
+            bad_observations_until: START,
+            clouds,
             neighbours: BTreeMap::new(),
-            mistakes: Mistakes::of(scenario),
-            market: Market::of(scenario),
-            stores: Stores::default(),
-            refusing: BTreeMap::new(),
-            unlisted: BTreeMap::new(),
-            straying: BTreeMap::new(),
+            mistakes: Mistakes::new(scenario),
+            market: Market::new(scenario),
+            stores: SimStore::default(),
+            refused_launches: BTreeMap::new(),
+            outage_until: BTreeMap::new(),
+            strays_until: BTreeMap::new(),
             suspended: BTreeMap::new(),
-            omitting: omitting.map(|(id, _)| id.clone()).collect(),
+            providers_omitting_machines: incomplete.map(|(id, _)| id.clone()).collect(),
             ended: BTreeMap::new(),
             hidden: BTreeSet::new(),
             measure_use: false,
             changes: 0,
-            seen: Vec::new(),
+            cloud_versions: Vec::new(),
         };
-        world.configure_for_mistakes();
-        world.sites.values_mut().for_each(Site::configured);
-        world.advance(START);
-        world.inherit_machines(scenario);
-        world
+        env.configure_for_mistakes();
+        for workload_env in env.sites.values_mut() {
+            workload_env.configured();
+        }
+        env.advance(START);
+        env.inherit_machines(scenario);
+        env
     }
 
-    /// The same world a second time.
+    /// Makes an independent copy, with its own store.
     pub(crate) fn fork(&self) -> Self {
         Self {
             sites: self.sites.clone(),
@@ -219,33 +273,41 @@ impl World {
             mistakes: self.mistakes.clone(),
             market: self.market.clone(),
             stores: self.stores.fork(),
-            refusing: self.refusing.clone(),
-            unlisted: self.unlisted.clone(),
-            straying: self.straying.clone(),
+            refused_launches: self.refused_launches.clone(),
+            outage_until: self.outage_until.clone(),
+            strays_until: self.strays_until.clone(),
             suspended: self.suspended.clone(),
-            omitting: self.omitting.clone(),
+            providers_omitting_machines: self.providers_omitting_machines.clone(),
             ended: self.ended.clone(),
             hidden: self.hidden.clone(),
-            seen: self.seen.clone(),
+            cloud_versions: self.cloud_versions.clone(),
             ..*self
         }
     }
 
-    /// The configuration as the engine reads it.
+    /// The configuration of each workload, in the form that the engine takes.
     pub fn setups(&self) -> Vec<Setup> {
-        self.sites.values().map(|site| site.setup.clone()).collect()
+        self.sites.values().map(|workload_env| workload_env.setup.clone()).collect()
     }
 
     pub(crate) fn kube_clusters(&mut self) -> impl Iterator<Item = &mut VirtualKube> {
-        self.sites.values_mut().filter_map(|site| site.cluster.kube_mut())
+        self.sites.values_mut().filter_map(|workload_env| workload_env.cluster.kube_mut())
     }
 
-    /// Every machine that exists, listed or not.
+    pub(crate) fn polars_workloads(&self) -> Vec<WorkloadId> {
+        let polars = self
+            .sites
+            .iter()
+            .filter(|(_, workload_env)| matches!(workload_env.cluster, AnyCluster::Polars(_)));
+        polars.map(|(id, _)| id.clone()).collect()
+    }
+
+    /// Every machine that exists, whether or not its provider lists it.
     pub fn machines(&self) -> impl Iterator<Item = &CloudInstance> {
-        self.sites.values().flat_map(|site| &site.machines)
+        self.sites.values().flat_map(|workload_env| &workload_env.machines)
     }
 
-    /// How many machines each pool or offering has that do not stop.
+    /// The number of machines of each offering, without those that are stopping.
     pub fn fleet(&self) -> BTreeMap<OfferingId, u32> {
         let mut fleet = BTreeMap::new();
         for machine in self.sites.values().flat_map(Site::live_machines) {
@@ -254,25 +316,15 @@ impl World {
         fleet
     }
 
-    /// Moves time forward.
+    /// Advances the time to `now`, and adds the elapsed time to the running totals.
     pub fn advance(&mut self, now: Timestamp) {
-        let span = now.since(self.now).0;
-        if span > 0 {
-            for site in self.sites.values() {
-                self.tally.machine_ms += span * site.machines.len() as u64;
-                self.tally.cost_ms += u128::from(site.price.0) * u128::from(span);
-                let floor = site.cluster.kube().map_or(Price::ZERO, VirtualKube::floor);
-                self.tally.floor_ms += u128::from(floor.0) * u128::from(span);
-                if let Some(spending) = site.cluster.kube().map(|cluster| cluster.spending(site.price)) {
-                    let add = |sum: u128, price: u64| sum + u128::from(price) * u128::from(span);
-                    self.tally.spending_ms = self.tally.spending_ms.with(spending, add);
-                }
-                self.tally.used += span * site.in_use;
-            }
+        let elapsed_ms = now.since(self.now).0;
+        if elapsed_ms > 0 {
+            self.accumulate_totals(elapsed_ms);
         }
         self.now = self.now.max(now);
 
-        // Open launches may become machines.
+        // A launch that the provider has queued may produce its machine now.
         let mut launched = 0;
         for cloud in self.clouds.values_mut().filter(|cloud| cloud.now() < now) {
             let before = cloud.launched();
@@ -281,98 +333,91 @@ impl World {
         }
         if launched > 0 {
             self.tally.machines += launched as u64;
-            self.look_around();
+            self.refresh_machines();
         }
     }
 
-    /// Lets happen in the clusters what is due: controllers make pods, schedulers place them.
+    fn accumulate_totals(&mut self, elapsed_ms: u64) {
+        let cost = |hourly_price: u64| u128::from(hourly_price) * u128::from(elapsed_ms);
+        for workload_env in self.sites.values() {
+            self.tally.machine_ms += elapsed_ms * workload_env.machines.len() as u64;
+            self.tally.cost_ms += cost(workload_env.price.0);
+            if let Some(cluster) = workload_env.cluster.kube() {
+                self.tally.floor_ms += cost(cluster.floor().0);
+                let spending = cluster.spending(workload_env.price);
+                self.tally.spending_ms =
+                    self.tally.spending_ms.zip_with(spending, |sum, price| sum + cost(price));
+            }
+            self.tally.used += elapsed_ms * workload_env.in_use;
+        }
+    }
+
+    /// Runs one step of every cluster: nodes join, controllers create pods, and schedulers place work.
     pub fn turn(&mut self) {
-        self.look_around();
-        for site in self.sites.values_mut() {
-            site.cluster.advance(self.now, &self.mistakes.joining(&site.machines), &self.ended);
+        self.refresh_machines();
+        for workload_env in self.sites.values_mut() {
+            workload_env.cluster.advance(
+                self.now,
+                &self.mistakes.joining_machines(&workload_env.machines),
+                &self.ended,
+            );
             if self.measure_use {
-                site.in_use = site.cluster.in_use();
+                workload_env.in_use = workload_env.cluster.in_use();
             }
         }
     }
 
-    /// Learns the truth about machines again, after something was done to a cloud.
-    pub(crate) fn look_around(&mut self) {
+    /// Rebuilds each workload's list of machines, if any cloud has changed.
+    pub(crate) fn refresh_machines(&mut self) {
         let versions = self.clouds.values().map(FakeCloud::version);
-        if versions.clone().eq(self.seen.iter().copied()) {
+        if versions.clone().eq(self.cloud_versions.iter().copied()) {
             return;
         }
-        self.seen = versions.collect();
+        self.cloud_versions = versions.collect();
         self.changes += 1;
-        self.sites.values_mut().for_each(|site| site.machines.clear());
+
+        for workload_env in self.sites.values_mut() {
+            workload_env.machines.clear();
+        }
         for (provider, cloud) in &self.clouds {
             for machine in cloud.existing() {
-                if let Some(site) = self.sites.get_mut(&machine.workload) {
-                    site.machines.push(named(provider, machine));
+                if let Some(workload_env) = self.sites.get_mut(&machine.workload) {
+                    workload_env.machines.push(qualify_machine(provider, machine));
                 }
             }
         }
-        self.sites.values_mut().for_each(Site::add_prices);
+        for workload_env in self.sites.values_mut() {
+            workload_env.update_price();
+        }
     }
 }
 
-fn site(scenario: &Scenario, config: &ostler_config::WorkloadConfig) -> Site {
-    let mut offerings: Vec<Offering> = config.offerings.iter().map(|one| one.offering.clone()).collect();
-    let mut policy = config.policy.clone();
-    if let WorkloadPolicy::Ray(RayPolicy { head_pool: head @ None, .. }) = &mut policy.workload {
-        // The head is there from the beginning, and nothing is launched of its pool.
-        *head = Some(OfferingId::from("head"));
-        let provider = scenario.providers.keys().next().cloned();
-        offerings.insert(0, head_pool(&config.id, provider.unwrap_or_else(|| ProviderId::from(""))));
-    }
-    let habits = scenario.habits.iter().filter(|((workload, _), _)| *workload == config.id);
-    let setup = Setup { workload: config.id.clone(), policy, offerings };
-    Site {
-        places: BTreeMap::new(),
-        cluster: AnyCluster::new(config, scenario),
-        setup,
-        removed_pools: Vec::new(),
-        has_lost_a_store: false,
-        usual_policy: None,
-        outdated: Vec::new(),
-        habits: habits.map(|((_, offering), habits)| (offering.clone(), habits.clone())).collect(),
-        records: BTreeMap::new(),
-        memory: Memory::default(),
-        machines: Vec::new(),
-        asked: BTreeMap::new(),
-        reconfigured_at: START,
-        launches_before_reconfiguration: BTreeSet::new(),
-        price: Price::ZERO,
-        in_use: 0,
-        owners: BTreeMap::new(),
-    }
-}
-
-fn head_pool(workload: &WorkloadId, provider: ProviderId) -> Offering {
+fn head_offering(workload: &WorkloadId, provider: ProviderId) -> Offering {
     Offering::only_one_of(Pool::new(PoolName::from("head"), workload.clone(), provider))
 }
 
-/// Ids of the fake cloud are unique within one cloud; ours say which.
-fn named(provider: &ProviderId, machine: CloudInstance) -> CloudInstance {
-    CloudInstance { id: named_id(provider, &machine.id), address: String::new(), ..machine }
+/// Gives a machine of a fake cloud its [`qualified_id`], and clears its address.
+fn qualify_machine(provider: &ProviderId, machine: CloudInstance) -> CloudInstance {
+    CloudInstance { id: qualified_id(provider, &machine.id), address: String::new(), ..machine }
 }
 
-pub(crate) fn named_id(provider: &ProviderId, id: &CloudId) -> CloudId {
+pub(crate) fn qualify_machines(provider: &ProviderId, machines: Vec<CloudInstance>) -> Vec<CloudInstance> {
+    machines.into_iter().map(|machine| qualify_machine(provider, machine)).collect()
+}
+
+/// Returns `PROVIDER/ID`. The ids that a fake cloud assigns are unique only within that cloud.
+pub(crate) fn qualified_id(provider: &ProviderId, id: &CloudId) -> CloudId {
     CloudId::new([provider.as_str(), id.as_str()].join("/"))
 }
 
-pub(crate) fn named_all(provider: &ProviderId, machines: Vec<CloudInstance>) -> Vec<CloudInstance> {
-    machines.into_iter().map(|machine| named(provider, machine)).collect()
-}
-
-/// The cloud of an id of ours, and what it calls the machine.
+/// Splits a [`qualified_id`] into the provider and the provider's own id of the machine.
 pub(crate) fn split(id: &CloudId) -> Option<(ProviderId, CloudId)> {
-    let (provider, rest) = id.as_str().split_once('/')?;
-    Some((ProviderId::from(provider), CloudId::from(rest)))
+    let (provider, local_id) = id.as_str().split_once('/')?;
+    Some((ProviderId::from(provider), CloudId::from(local_id)))
 }
 
-/// A length of time as people read it in a trace.
-pub(crate) fn seconds(at: Timestamp) -> String {
+/// Formats a time as the seconds since [`START`], such as `12.500 s`.
+pub(crate) fn format_elapsed(at: Timestamp) -> String {
     let Millis(ms) = at.since(START);
     format!("{}.{:03} s", ms / 1000, ms % 1000)
 }

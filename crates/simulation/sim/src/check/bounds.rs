@@ -1,85 +1,117 @@
-//! `bounds`: no more machines than the maximums and the `limits` allow, counting all that exist.
+//! The `bounds` check: no new machine exceeds the maximum of its pool, `max_workers` or one of the `limits`.
+//!
+//! A machine whose launch Ostler had given up is left out, because Ostler had reason to believe that it would never
+//! exist. Such a machine counts from when Ostler has adopted it. A lowered bound applies only to launches that are
+//! decided later.
 
-use super::{Check, asked_for, limits, record_of};
+use super::{Check, limits, record_of, requesting_record};
 use crate::world::{Site, World};
 use ostler_lifecycle::{Instance, StateName};
 use ostler_model::{CloudInstance, Offering, OfferingId, Timestamp};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Machines whose own attempt was given up are left out: they came although Ostler had been told, or had to
-/// believe, that they would not. They count for what is decided once they have been found. And bounds that were lowered
-/// hold for machines that were decided on after that.
 #[derive(Debug)]
-pub(super) struct Bounds;
+pub(super) struct BoundsCheck;
 
-impl Check for Bounds {
+impl Check for BoundsCheck {
     fn name(&self) -> &'static str {
         "bounds"
     }
 
-    fn after(&mut self, world: &World) -> Result<(), String> {
-        world.sites.values().try_for_each(|site| within(world, site))
+    fn after_event(&mut self, env: &World) -> Result<(), String> {
+        for workload_env in env.sites.values() {
+            check_new_machines(workload_env, env.now)?;
+        }
+        Ok(())
     }
 }
 
-fn within(world: &World, site: &Site) -> Result<(), String> {
-    let new = site.machines.iter().filter(|machine| machine.created_at == Some(world.now));
-    let removed = if site.has_lost_a_store { &[][..] } else { &site.removed_pools };
-    let (mut existing, mut harmless) = (BTreeMap::<&OfferingId, u64>::new(), BTreeSet::new());
-    site.machines.iter().for_each(|machine| *existing.entry(&machine.pool).or_default() += 1);
-    for machine in new {
-        let asked_at = asked_for(site, machine).map_or(world.now, Instance::since);
-        let is_unchecked = !harmless.contains(&(&machine.pool, asked_at));
-        let Some(offering) = is_unchecked.then(|| site.pool(&machine.pool)).flatten() else { continue };
-        // Finding the records of a large launch takes long, and is needed only if all machines together are too many.
-        let count_all = |one: &Offering| existing.get(&one.id).copied().unwrap_or(0);
-        if limits::exceeded(site, offering, asked_at, removed, count_all).is_none()
-            && site.machines.len()
-                <= site.setup.policy.max_workers.unwrap_or(u32::MAX).min(offering.max) as usize
-        {
-            harmless.insert((&machine.pool, asked_at));
+/// Checks the bounds for each machine that was created at `now`.
+fn check_new_machines(workload_env: &Site, now: Timestamp) -> Result<(), String> {
+    // After losing its store, Ostler cannot know the size and price of removed offerings.
+    let removed: &[Offering] =
+        if workload_env.has_lost_a_store { &[] } else { &workload_env.removed_offerings };
+    let mut existing: BTreeMap<&OfferingId, u64> = BTreeMap::new();
+    for machine in &workload_env.machines {
+        *existing.entry(&machine.pool).or_default() += 1;
+    }
+
+    // The offering and request time of each batch of launches that has passed the quick test below.
+    let mut passed_batches = BTreeSet::new();
+    for machine in workload_env.machines.iter().filter(|machine| machine.created_at == Some(now)) {
+        let requested_at = requesting_record(workload_env, machine).map_or(now, Instance::since);
+        if passed_batches.contains(&(&machine.pool, requested_at)) {
             continue;
         }
-        if !is_expected(site, machine) || is_older_wish(site, machine) {
+        let Some(offering) = workload_env.pool(&machine.pool) else { continue };
+
+        // Finding the records of a large launch is slow, and unnecessary if even all existing machines are within
+        // bounds.
+        let count_existing = |other: &Offering| existing.get(&other.id).copied().unwrap_or(0);
+        let lowest_max = workload_env.setup.policy.max_workers.unwrap_or(u32::MAX).min(offering.max);
+        if limits::exceeded_limit(workload_env, offering, requested_at, removed, count_existing).is_none()
+            && workload_env.machines.len() <= lowest_max as usize
+        {
+            passed_batches.insert((&machine.pool, requested_at));
             continue;
         }
-        if let Some(limit) =
-            limits::exceeded(site, offering, asked_at, removed, |one| counted(site, Some(&one.id), asked_at))
+
+        if has_live_record(workload_env, machine)
+            && !was_requested_before_reconfiguration(workload_env, machine)
         {
-            return Err(format!("a new machine of pool {} exceeds {limit}", offering.id));
-        }
-        let count = counted(site, Some(&offering.id), asked_at);
-        if count > u64::from(offering.max) {
-            return Err(format!(
-                "pool {} has {count} machines, at most {} may be",
-                offering.id, offering.max
-            ));
-        }
-        let all = counted(site, None, asked_at);
-        if let Some(max) = site.setup.policy.max_workers.filter(|max| all > u64::from(*max)) {
-            return Err(format!("there are {all} machines in all, at most {max} may be"));
+            check_known_machines(workload_env, offering, requested_at, removed)?;
         }
     }
     Ok(())
 }
 
-fn is_older_wish(site: &Site, machine: &CloudInstance) -> bool {
-    asked_for(site, machine).is_some_and(|record| {
-        record.since() <= site.reconfigured_at
-            || site.launches_before_reconfiguration.contains(&(record.id().clone(), record.attempt()))
+/// Checks the bounds that apply to `offering`, counting only the machines that Ostler knew of at `requested_at`.
+fn check_known_machines(
+    workload_env: &Site,
+    offering: &Offering,
+    requested_at: Timestamp,
+    removed: &[Offering],
+) -> Result<(), String> {
+    let count_known = |other: &Offering| known_machine_count(workload_env, Some(&other.id), requested_at);
+    if let Some(limit) = limits::exceeded_limit(workload_env, offering, requested_at, removed, count_known) {
+        return Err(format!("a new machine of pool {} exceeds {limit}", offering.id));
+    }
+
+    let count = count_known(offering);
+    if count > u64::from(offering.max) {
+        return Err(format!("pool {} has {count} machines, at most {} may be", offering.id, offering.max));
+    }
+
+    let all = known_machine_count(workload_env, None, requested_at);
+    if let Some(max) = workload_env.setup.policy.max_workers
+        && all > u64::from(max)
+    {
+        return Err(format!("there are {all} machines in all, at most {max} may be"));
+    }
+    Ok(())
+}
+
+fn was_requested_before_reconfiguration(workload_env: &Site, machine: &CloudInstance) -> bool {
+    requesting_record(workload_env, machine).is_some_and(|record| {
+        record.since() <= workload_env.reconfigured_at
+            || workload_env.launches_before_reconfiguration.contains(&(record.id().clone(), record.attempt()))
     })
 }
 
-/// Machines that Ostler knew at that time.
-fn counted(site: &Site, pool: Option<&OfferingId>, then: Timestamp) -> u64 {
-    let of_pool = |machine: &&CloudInstance| pool.is_none_or(|pool| machine.pool == *pool);
-    let known = |machine: &&CloudInstance| {
-        let born = record_of(site, machine).and_then(|record| record.history().first()).map(|born| born.at);
-        is_expected(site, machine) && born.is_none_or(|born| born <= then)
-    };
-    site.machines.iter().filter(of_pool).filter(known).count() as u64
+/// The number of machines whose record existed at the time `at` and is not terminated. `None` counts all offerings.
+fn known_machine_count(workload_env: &Site, offering: Option<&OfferingId>, at: Timestamp) -> u64 {
+    let mut count = 0;
+    for machine in
+        workload_env.machines.iter().filter(|machine| offering.is_none_or(|id| machine.pool == *id))
+    {
+        let first_entry = record_of(workload_env, machine).and_then(|record| record.history().first());
+        if has_live_record(workload_env, machine) && first_entry.is_none_or(|entry| entry.at <= at) {
+            count += 1;
+        }
+    }
+    count
 }
 
-fn is_expected(site: &Site, machine: &CloudInstance) -> bool {
-    record_of(site, machine).is_some_and(|record| record.state().name() != StateName::Terminated)
+fn has_live_record(workload_env: &Site, machine: &CloudInstance) -> bool {
+    record_of(workload_env, machine).is_some_and(|record| record.state().name() != StateName::Terminated)
 }

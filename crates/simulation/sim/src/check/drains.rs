@@ -1,4 +1,6 @@
-//! `drains`: a drain evicts no more pods than its node had, and none after Ostler has heard of a veto.
+//! The `drains` check: a Kubernetes drain evicts no more pods of an app than its node had, and evicts none after a
+//! veto. A veto is anything by which an operator stops drains: a pause, a protected node, an annotation or a policy
+//! setting.
 
 use super::Check;
 use crate::world::{Site, World};
@@ -8,43 +10,45 @@ use ostler_planner::{Overrides, Plan};
 use std::collections::{BTreeMap, BTreeSet};
 
 #[derive(Debug, Default)]
-pub(super) struct Drains {
-    /// The actions of operators that Ostler has shown it knows.
-    known: BTreeMap<WorkloadId, Overrides>,
-    /// The evictions that each vetoed drain had made at the last check.
-    at_veto: BTreeMap<NodeId, usize>,
+pub(super) struct DrainCheck {
+    /// The operator's overrides in the latest published plan of each workload, which Ostler therefore knows.
+    published_overrides: BTreeMap<WorkloadId, Overrides>,
+    /// For each drain that was vetoed at the last check, the number of its evictions at that time.
+    evictions_at_veto: BTreeMap<NodeId, usize>,
 }
 
-impl Check for Drains {
+impl Check for DrainCheck {
     fn name(&self) -> &'static str {
         "drains"
     }
 
-    fn published(&mut self, workload: &WorkloadId, plan: &Plan) -> Result<(), String> {
-        self.known.insert(workload.clone(), plan.report.overrides.clone());
+    fn on_publish(&mut self, workload: &WorkloadId, plan: &Plan) -> Result<(), String> {
+        self.published_overrides.insert(workload.clone(), plan.report.overrides.clone());
         Ok(())
     }
 
-    fn after(&mut self, world: &World) -> Result<(), String> {
-        let before = std::mem::take(&mut self.at_veto);
-        for site in world.sites.values() {
-            for (node, drain) in site.cluster.kube().into_iter().flat_map(|cluster| &cluster.draining) {
-                for (app, pods) in &drain.books.evicted {
+    fn after_event(&mut self, env: &World) -> Result<(), String> {
+        let before = std::mem::take(&mut self.evictions_at_veto);
+        for workload_env in env.sites.values() {
+            let Some(cluster) = workload_env.cluster.kube() else { continue };
+            for (node, drain) in &cluster.draining {
+                // More evictions than pods means that replacements land on the node and are evicted in turn.
+                for (app, pods) in &drain.audit.evicted {
                     let evicted = pods.len();
-                    let had = drain.books.had.get(app).copied().unwrap_or(0);
-                    if evicted > had {
+                    let peak = drain.audit.peak_pods.get(app).copied().unwrap_or(0);
+                    if evicted > peak {
                         return Err(format!(
-                            "the drain of {node} has evicted {evicted} pods of {app}, and it had {had}"
+                            "the drain of {node} has evicted {evicted} pods of {app}, and it had {peak}"
                         ));
                     }
                 }
 
-                if self.is_vetoed(site, node, drain.reason) {
-                    let evicted = drain.books.evicted.values().map(BTreeSet::len).sum();
+                if self.is_vetoed(workload_env, node, drain.removal_cause) {
+                    let evicted = drain.audit.evicted.values().map(BTreeSet::len).sum();
                     if before.get(node).is_some_and(|&before| evicted > before) {
                         return Err(format!("a pod was evicted from {node} after a veto"));
                     }
-                    self.at_veto.insert(node.clone(), evicted);
+                    self.evictions_at_veto.insert(node.clone(), evicted);
                 }
             }
         }
@@ -52,31 +56,38 @@ impl Check for Drains {
     }
 }
 
-impl Drains {
-    fn is_vetoed(&self, site: &Site, node: &NodeId, reason: EndCause) -> bool {
-        let Some((policy, cluster)) = site.setup.policy.kubernetes().zip(site.cluster.kube()) else {
-            return false;
-        };
-        if matches!(
-            reason,
-            EndCause::Asked | EndCause::Shutdown | EndCause::Reclaimed | EndCause::NeverJoined
-        ) {
+impl DrainCheck {
+    fn is_vetoed(&self, workload_env: &Site, node: &NodeId, cause: EndCause) -> bool {
+        let Some(policy) = workload_env.setup.policy.kubernetes() else { return false };
+        let Some(cluster) = workload_env.cluster.kube() else { return false };
+
+        // No veto applies to these removals.
+        if matches!(cause, EndCause::Asked | EndCause::Shutdown | EndCause::Reclaimed | EndCause::NeverJoined)
+        {
             return false;
         }
 
-        let stops_it = |overrides: &Overrides| {
-            let mut protected = overrides.protected.iter().filter_map(|id| site.records.get(id));
-            overrides.has_a_pause() || protected.any(|record| record.state().node() == Some(node))
-        };
-        let forbids_all = |budget: &DrainBudget| {
-            budget.nodes.is_zero()
-                && budget.reasons.is_empty()
-                && budget.windows.is_empty()
-                && budget.labels.is_empty()
-        };
-        stops_it(&site.memory.overrides) && self.known.get(&site.setup.workload).is_some_and(stops_it)
-            || cluster.annotated.contains(node)
-            || !policy.scale_down
-            || policy.budgets.iter().any(forbids_all) && reason != EndCause::PendingIdle
+        // An override counts only once it is both in the store and in a published plan.
+        let published = self.published_overrides.get(&workload_env.setup.workload);
+        let is_overridden = stops_drain(&workload_env.memory.overrides, workload_env, node)
+            && published.is_some_and(|overrides| stops_drain(overrides, workload_env, node));
+        // Budgets do not apply to a machine that is still starting.
+        let has_zero_budget = cause != EndCause::PendingIdle && policy.budgets.iter().any(forbids_all_drains);
+
+        is_overridden || cluster.annotated.contains(node) || !policy.scale_down || has_zero_budget
     }
+}
+
+/// Whether the overrides pause disruption or protect the node.
+fn stops_drain(overrides: &Overrides, workload_env: &Site, node: &NodeId) -> bool {
+    let mut protected = overrides.protected.iter().filter_map(|id| workload_env.records.get(id));
+    overrides.has_a_pause() || protected.any(|record| record.state().node() == Some(node))
+}
+
+/// Whether the budget allows zero nodes, for every reason, at all times and for all labels.
+fn forbids_all_drains(budget: &DrainBudget) -> bool {
+    budget.nodes.is_zero()
+        && budget.reasons.is_empty()
+        && budget.windows.is_empty()
+        && budget.labels.is_empty()
 }

@@ -1,68 +1,89 @@
-//! The limits that pools share, worked out independently of the planner.
+//! Evaluates the limits that several offerings share, for use by the checks. This deliberately shares no code with the
+//! planner's evaluation.
 
 use crate::world::Site;
 use ostler_model::{Offering, OfferingId, Resources, Timestamp};
 use std::cell::LazyCell;
 use std::collections::BTreeSet;
 
-/// The limit of its pool, or the one of the `limits`, that a pool helps to exceed if each pool has `count` machines.
-pub(super) fn exceeded(
-    site: &Site,
+/// Describes the first exceeded limit that `offering` contributes to, if each offering has `count(offering)` machines.
+/// `removed` lists offerings that are no longer configured, but whose machines still count.
+pub(super) fn exceeded_limit(
+    workload_env: &Site,
     offering: &Offering,
     now: Timestamp,
     removed: &[Offering],
     count: impl Fn(&Offering) -> u64,
 ) -> Option<String> {
-    let machines = site.machines.iter().map(|machine| &machine.pool);
+    let machines = workload_env.machines.iter().map(|machine| &machine.pool);
     let in_use: BTreeSet<&OfferingId> = machines.chain([&offering.id]).collect();
+    // Counting can be slow, and is unnecessary if no limit applies.
     let counts = LazyCell::new(|| {
-        let offerings = in_use.iter().filter_map(|id| site.pool(id)).chain(removed);
-        offerings.map(|one| (one, i128::from(count(one)))).collect::<Vec<_>>()
+        let offerings = in_use.iter().filter_map(|id| workload_env.pool(id)).chain(removed);
+        offerings.map(|other| (other, i128::from(count(other)))).collect::<Vec<_>>()
     });
-    let exceeds = |most: i128, each: &dyn Fn(&Offering) -> i128| {
-        each(offering) > 0 && counts.iter().map(|(one, count)| each(one) * count).sum::<i128>() > most
+    // `weight` returns how much one machine of an offering counts toward the limit.
+    let exceeds = |limit: i128, weight: &dyn Fn(&Offering) -> i128| {
+        weight(offering) > 0
+            && counts.iter().map(|(other, count)| weight(other) * count).sum::<i128>() > limit
     };
-    let is_sibling = |one: &Offering| one.pool.name == offering.pool.name && !one.pool.is_plain();
-    if let Some(max) = offering.pool.max.filter(|&max| exceeds(max.into(), &|one| is_sibling(one).into())) {
+
+    // The pool's node count and resource limits.
+    let is_in_pool = |other: &Offering| other.pool.name == offering.pool.name;
+    if let Some(max) = offering.pool.max
+        && exceeds(max.into(), &|other| i128::from(is_in_pool(other) && !other.pool.is_plain()))
+    {
         return Some(format!("the maximum of {max} of its pool"));
     }
-    for (name, most) in offering.pool.limits.iter() {
-        let each = |one: &Offering| {
-            i128::from(one.pool.name == offering.pool.name) * one.capacity(name).as_ten_thousandths()
-        };
-        if exceeds(most.as_ten_thousandths(), &each) {
-            return Some(format!("the limit of {most} {name} of its pool"));
+    for (name, limit) in offering.pool.limits.iter() {
+        let weight =
+            |other: &Offering| if is_in_pool(other) { other.capacity(name).as_ten_thousandths() } else { 0 };
+        if exceeds(limit.as_ten_thousandths(), &weight) {
+            return Some(format!("the limit of {limit} {name} of its pool"));
         }
     }
-    let limits = site.setup.policy.limits.as_ref()?;
-    for (name, most) in limits.resources.iter() {
-        if exceeds(most.as_ten_thousandths(), &|one| one.resources.get(name).as_ten_thousandths()) {
-            return Some(format!("the limit of {most} {name}"));
+
+    // The workload's resource limits.
+    let limits = workload_env.setup.policy.limits.as_ref()?;
+    for (name, limit) in limits.resources.iter() {
+        if exceeds(limit.as_ten_thousandths(), &|other| other.resources.get(name).as_ten_thousandths()) {
+            return Some(format!("the limit of {limit} {name}"));
         }
     }
-    let mut rates = limits.per_hour.into_iter().chain(limits.monthly_rate(site.memory.spending, now));
-    let rate = rates.find(|most| exceeds(most.0.into(), &|one| one.price.0.into()))?;
-    Some(format!("the limit of {rate} per hour"))
+
+    // The workload's price limits. What is left of a monthly budget also caps the hourly price.
+    for rate in limits.per_hour.into_iter().chain(limits.monthly_rate(workload_env.memory.spending, now)) {
+        if exceeds(rate.0.into(), &|other| other.price.0.into()) {
+            return Some(format!("the limit of {rate} per hour"));
+        }
+    }
+    None
 }
 
-/// Do these limits allow `more` machines of the pool beside those that exist, also of pools that were removed?
-pub(super) fn allow(site: &Site, offering: &Offering, more: u64, now: Timestamp) -> bool {
-    let count = |one: &Offering| {
-        let here = site.machines.iter().filter(|machine| machine.pool == one.id).count() as u64;
-        here + if one.id == offering.id { more } else { 0 }
+/// Whether the limits allow `more` machines of the offering beside all existing ones, including those of removed
+/// offerings.
+pub(super) fn allow_more(workload_env: &Site, offering: &Offering, more: u64, now: Timestamp) -> bool {
+    let count = |other: &Offering| {
+        let existing = workload_env.machines.iter().filter(|machine| machine.pool == other.id).count() as u64;
+        if other.id == offering.id { existing + more } else { existing }
     };
-    let removed: Vec<Offering> = site.removed_pools.iter().map(|removed| at_most(site, removed)).collect();
-    exceeded(site, offering, now, &removed, count).is_none()
+    let removed: Vec<Offering> =
+        workload_env.removed_offerings.iter().map(|removed| worst_case(workload_env, removed)).collect();
+    exceeded_limit(workload_env, offering, now, &removed, count).is_none()
 }
 
-/// The most that a machine of a removed pool may count. Without the store, it could be of any configured pool.
-fn at_most(site: &Site, removed: &Offering) -> Offering {
-    let mut most = removed.clone();
-    for offering in site.setup.offerings.iter().filter(|_| site.has_lost_a_store) {
-        most.price = most.price.max(offering.price);
-        let larger = offering.resources.iter().filter(|(name, amount)| *amount > most.resources.get(name));
-        let larger: Resources = larger.map(|(name, amount)| (name.clone(), amount)).collect();
-        most.resources.overwrite(&larger);
+/// A removed offering with the highest price and resources that Ostler may assume for it. After losing its store,
+/// Ostler must assume that it was as large as any configured offering.
+fn worst_case(workload_env: &Site, removed: &Offering) -> Offering {
+    let mut worst = removed.clone();
+    if !workload_env.has_lost_a_store {
+        return worst;
     }
-    most
+    for offering in &workload_env.setup.offerings {
+        worst.price = worst.price.max(offering.price);
+        let larger = offering.resources.iter().filter(|(name, amount)| *amount > worst.resources.get(name));
+        let larger: Resources = larger.map(|(name, amount)| (name.clone(), amount)).collect();
+        worst.resources.overwrite(&larger);
+    }
+    worst
 }

@@ -1,4 +1,4 @@
-//! `minimum`: a pool is not below its minimum for long while nothing is in the way.
+//! The `minimum` check: a pool does not stay below its minimum for long, unless a fault or a limit prevents launches.
 
 use super::{Check, limits};
 use crate::cluster::AnyCluster;
@@ -6,42 +6,60 @@ use crate::world::{Site, World};
 use ostler_model::{Millis, Offering, OfferingId, Timestamp, WorkloadId};
 use std::collections::BTreeMap;
 
-/// Longer than a machine takes to be found missing, and to be asked for again.
-const WITHIN: Millis = Millis::secs(180);
-/// From the end of a back-off until there is a machine.
-const AFTER_BACKOFF: Millis = Millis::secs(60);
+/// How long a pool may be below its minimum. Longer than Ostler takes to notice a missing machine and launch another.
+const REFILL_TIMEOUT: Millis = Millis::secs(180);
+/// The time allowed from the end of a launch backoff until a machine exists.
+const LAUNCH_TIME: Millis = Millis::secs(60);
 
 #[derive(Debug, Default)]
-pub(super) struct Minimum {
+pub(super) struct MinimumCheck {
+    /// Since when each pool has been below its minimum without an excuse, by [`group_name`].
     below_since: BTreeMap<(WorkloadId, OfferingId), Timestamp>,
 }
 
-impl Check for Minimum {
+impl Check for MinimumCheck {
     fn name(&self) -> &'static str {
         "minimum"
     }
 
-    fn after(&mut self, world: &World) -> Result<(), String> {
-        for (id, site) in &world.sites {
-            for offerings in with_own_bounds(site).filter(|all| least(&all[0]) > 0 && !is_by_number(site)) {
-                let pool = &offerings[0];
-                let key = (id.clone(), name(pool));
-                let count = site.live_machines().filter(|machine| counts_for(&machine.pool, pool)).count();
-                let below = (count as u64) < least(pool) && is_possible(site, pool, world.now);
-                // Busy machines of other pools are not ended to make room.
-                let is_full =
-                    site.setup.policy.max_workers.is_some_and(|max| site.machines.len() >= max as usize);
-                if !below || is_full && site.cluster.is_busy() || !world.is_calm(Millis(0)) {
+    fn after_event(&mut self, env: &World) -> Result<(), String> {
+        for (id, workload_env) in
+            env.sites.iter().filter(|(_, workload_env)| !is_scaled_by_request(workload_env))
+        {
+            for offering in
+                one_offering_per_group(workload_env).filter(|offering| effective_min(offering) > 0)
+            {
+                let key = (id.clone(), group_name(offering));
+                let count = workload_env
+                    .live_machines()
+                    .filter(|machine| counts_toward_min(&machine.pool, offering))
+                    .count();
+                let is_below = (count as u64) < effective_min(offering)
+                    && limits_allow_min(workload_env, offering, env.now);
+
+                // Ostler does not terminate busy machines of other pools to make room.
+                let is_full = workload_env
+                    .setup
+                    .policy
+                    .max_workers
+                    .is_some_and(|max| workload_env.machines.len() >= max as usize);
+                if !is_below
+                    || (is_full && workload_env.cluster.is_busy())
+                    || !env.is_fault_free_for(Millis(0))
+                {
                     self.below_since.remove(&key);
                     continue;
                 }
-                let since = *self.below_since.entry(key).or_insert(world.now);
-                let backoff = site.setup.policy.launch_backoff_max.0.saturating_add(AFTER_BACKOFF.0);
-                if world.now.since(since) > WITHIN && world.is_calm(Millis(backoff)) {
+
+                // After a fault, the pool may have to wait out the longest launch backoff.
+                let since = *self.below_since.entry(key).or_insert(env.now);
+                let recovery_time =
+                    Millis(workload_env.setup.policy.launch_backoff_max.0.saturating_add(LAUNCH_TIME.0));
+                if env.now.since(since) > REFILL_TIMEOUT && env.is_fault_free_for(recovery_time) {
                     return Err(format!(
                         "pool {} has {count} machines, its minimum is {}",
-                        name(pool),
-                        least(pool)
+                        group_name(offering),
+                        effective_min(offering)
                     ));
                 }
             }
@@ -50,41 +68,48 @@ impl Check for Minimum {
     }
 }
 
-/// Each pool alone, except that the offerings from the catalogue come together.
-pub(super) fn with_own_bounds(site: &Site) -> impl Iterator<Item = &[Offering]> {
-    let mut rest = &site.setup.offerings[..];
+/// The first offering of each group that has a minimum of its own. The offerings of a pool with `requirements` form one
+/// group, and are adjacent. Any other offering is a group by itself.
+pub(super) fn one_offering_per_group(workload_env: &Site) -> impl Iterator<Item = &Offering> {
+    let mut rest = &workload_env.setup.offerings[..];
     std::iter::from_fn(move || {
         let first = rest.first()?;
-        let count = if first.is_from_catalogue() {
+        let group_size = if first.is_from_catalogue() {
             rest.partition_point(|offering| offering.pool.name == first.pool.name)
         } else {
             1
         };
-        rest.split_off(..count)
+        rest = &rest[group_size..];
+        Some(first)
     })
 }
 
-pub(super) fn name(offering: &Offering) -> OfferingId {
+/// The pool's name for an offering of a pool with `requirements`, and otherwise the offering's own id.
+pub(super) fn group_name(offering: &Offering) -> OfferingId {
     if offering.is_from_catalogue() { offering.pool.name.as_str().into() } else { offering.id.clone() }
 }
 
-/// Whether a machine with this tag counts toward the minimum of the offering, or of its pool with `requirements`.
-pub(super) fn counts_for(tag: &OfferingId, offering: &Offering) -> bool {
-    *tag == offering.id || offering.is_from_catalogue() && tag.presumed_pool() == offering.pool.name.as_str()
+/// Whether a machine that is tagged with the offering id `tag` counts toward the minimum of `offering`'s group.
+pub(super) fn counts_toward_min(tag: &OfferingId, offering: &Offering) -> bool {
+    *tag == offering.id
+        || (offering.is_from_catalogue() && tag.presumed_pool() == offering.pool.name.as_str())
 }
 
-pub(super) fn least(offering: &Offering) -> u64 {
+/// The larger of the offering's and its pool's minimum, capped at the offering's maximum.
+pub(super) fn effective_min(offering: &Offering) -> u64 {
     offering.min.max(offering.pool.min).min(offering.max).into()
 }
 
-/// Whoever asks for a number of workers also says which of them go. The minimums hold for all pools together.
-pub(super) fn is_by_number(site: &Site) -> bool {
-    matches!(site.cluster, AnyCluster::Polars(_))
+/// Whether the workload's scheduler requests a worker count and chooses which workers are removed, as with Polars. Only
+/// the sum of the pools' minimums then holds.
+pub(super) fn is_scaled_by_request(workload_env: &Site) -> bool {
+    matches!(workload_env.cluster, AnyCluster::Polars(_))
 }
 
-/// A maximum over all pools comes before the minimums, and so does a limit that other machines have used up.
-pub(super) fn is_possible(site: &Site, offering: &Offering, now: Timestamp) -> bool {
-    let total: u64 = with_own_bounds(site).map(|offerings| least(&offerings[0])).sum();
-    limits::allow(site, offering, 1, now)
-        && site.setup.policy.max_workers.is_none_or(|max| total <= u64::from(max))
+/// Whether the limits allow another machine of the offering, and `max_workers` allows the sum of all minimums. Both
+/// take precedence over a minimum.
+pub(super) fn limits_allow_min(workload_env: &Site, offering: &Offering, now: Timestamp) -> bool {
+    let total: u64 = one_offering_per_group(workload_env).map(effective_min).sum();
+    limits::allow_more(workload_env, offering, 1, now)
+        && workload_env.setup.policy.max_workers.is_none_or(|max| total <= u64::from(max))
 }

@@ -1,30 +1,33 @@
-//! What must hold at every moment of every scenario, one file each. All are judged by the truth outside and by what the
-//! store holds; none of them asks the engine.
+//! The invariants that must hold throughout every scenario, one per file.
+//!
+//! The checks use only the real state of the environment, the contents of the store, and the engine's inputs and
+//! published plans. They never query the live engine. Each file's first line gives the name under which its violations
+//! are reported.
 
-mod again;
 mod bounds;
-mod busy;
-mod cancelled;
+mod cancelled_launches;
+mod churn;
+mod convergence;
 mod drains;
-mod harmless;
-mod legal;
+mod idempotence;
 mod limits;
+mod lost_work;
 mod minimum;
-mod neglected;
-mod owned;
-mod owner;
-mod patient;
-mod settled;
+mod mistake_harm;
+mod orphans;
 mod shadow;
+mod starvation;
 mod suspended;
 #[cfg(test)]
 mod tests;
-mod wasted;
+mod transitions;
+mod unique_ownership;
+mod write_backoff;
 
-pub(crate) use again::again;
-pub(crate) use neglected::neglected;
-pub(crate) use settled::settled;
-pub(crate) use shadow::Shadow;
+pub(crate) use convergence::check_convergence;
+pub(crate) use idempotence::check_idempotence;
+pub(crate) use shadow::ShadowCheck;
+pub(crate) use starvation::servable_requests;
 
 use crate::world::{Site, World};
 use ostler_engine::Input;
@@ -33,61 +36,64 @@ use ostler_model::{CloudInstance, Timestamp, WorkloadId};
 use ostler_planner::Plan;
 use std::fmt::Debug;
 
-/// The first listing that Ostler hears after a change may have begun before it.
+/// How many listings Ostler must receive after a change before it must know of it. The first may have begun earlier.
 const LISTINGS_UNTIL_KNOWN: u32 = 2;
 
-/// One promise.
+/// An invariant, with any state that is needed to check it. Each hook returns a message if the invariant is violated.
 pub(crate) trait Check: Debug + Send {
-    /// Its name.
+    /// The name under which violations are reported, and by which the check can be disabled.
     fn name(&self) -> &'static str;
-    /// Looks at the world after something has happened.
-    fn after(&mut self, world: &World) -> Result<(), String> {
-        let _ = world;
+
+    /// Called after an event that may have changed the environment.
+    fn after_event(&mut self, _env: &World) -> Result<(), String> {
         Ok(())
     }
-    /// Hears what Ostler hears, at this time of its clock.
-    fn heard(&mut self, now: Timestamp, input: &Input) -> Result<(), String> {
-        let _ = (now, input);
+
+    /// Called before the engine receives an input. `now` is the time on Ostler's clock.
+    fn on_input(&mut self, _now: Timestamp, _input: &Input) -> Result<(), String> {
         Ok(())
     }
-    /// Looks at what is told to all.
-    fn published(&mut self, workload: &WorkloadId, plan: &Plan) -> Result<(), String> {
-        let _ = (workload, plan);
+
+    /// Called when the engine publishes a plan.
+    fn on_publish(&mut self, _workload: &WorkloadId, _plan: &Plan) -> Result<(), String> {
         Ok(())
     }
 }
 
-/// All of them. Plans that the audit drops, and panics, are told by the engine itself.
+/// The default checks. Planner panics and plans that the audit rejects need none, because the process reports them.
 pub(crate) fn all() -> Vec<Box<dyn Check>> {
     vec![
-        Box::new(bounds::Bounds),
-        Box::new(owned::Owned::default()),
-        Box::new(owner::Owner::default()),
-        Box::new(busy::Busy::default()),
-        Box::new(cancelled::Cancelled::default()),
-        Box::new(drains::Drains::default()),
-        Box::new(harmless::Harmless),
-        Box::new(minimum::Minimum::default()),
-        Box::new(neglected::Neglected::default()),
-        Box::new(suspended::Suspended::default()),
-        Box::new(wasted::Wasted::default()),
-        Box::new(patient::Patient),
-        Box::new(legal::Legal),
+        Box::new(bounds::BoundsCheck),
+        Box::new(orphans::OrphanCheck::default()),
+        Box::new(unique_ownership::UniqueOwnershipCheck::default()),
+        Box::new(lost_work::LostWorkCheck::default()),
+        Box::new(cancelled_launches::CancelledLaunchCheck::default()),
+        Box::new(drains::DrainCheck::default()),
+        Box::new(mistake_harm::MistakeHarmCheck),
+        Box::new(minimum::MinimumCheck::default()),
+        Box::new(starvation::StarvationCheck::default()),
+        Box::new(suspended::SuspensionCheck::default()),
+        Box::new(churn::ChurnCheck::default()),
+        Box::new(write_backoff::WriteBackoffCheck),
+        Box::new(transitions::TransitionCheck),
     ]
 }
 
-/// The record that a machine belongs to: the one that names it, or the one that asked for it just now.
-pub(crate) fn record_of<'s>(site: &'s Site, machine: &CloudInstance) -> Option<&'s Instance> {
-    let named = |i: &&Instance| i.state().cloud() == Some(&machine.id);
-    let known = site.owners.get(&machine.id).and_then(|id| site.records.get(id)).filter(named);
-    known.or_else(|| site.records.values().find(named)).or_else(|| asked_for(site, machine))
+/// The instance record of a machine: the one that has the machine's id, or else its [`requesting_record`].
+pub(crate) fn record_of<'s>(workload_env: &'s Site, machine: &CloudInstance) -> Option<&'s Instance> {
+    let has_machine = |record: &&Instance| record.state().cloud() == Some(&machine.id);
+    let cached =
+        workload_env.owners.get(&machine.id).and_then(|id| workload_env.records.get(id)).filter(has_machine);
+    cached
+        .or_else(|| workload_env.records.values().find(has_machine))
+        .or_else(|| requesting_record(workload_env, machine))
 }
 
-/// The record whose present attempt asked for this machine and does not know of it yet.
-pub(crate) fn asked_for<'s>(site: &'s Site, machine: &CloudInstance) -> Option<&'s Instance> {
+/// The record whose current launch attempt has created this machine, if Ostler does not know the outcome yet.
+pub(crate) fn requesting_record<'s>(workload_env: &'s Site, machine: &CloudInstance) -> Option<&'s Instance> {
     let (id, attempt) = machine.launched_for.as_ref()?;
-    let record = site.records.get(id)?;
-    let waits = record.state().name() == StateName::Requested;
-    // A restored store may use an id again for another pool.
-    (waits && record.attempt() == *attempt && *record.offering() == machine.pool).then_some(record)
+    let record = workload_env.records.get(id)?;
+    let is_requested = record.state().name() == StateName::Requested;
+    // After a backup is restored, the same id may be reused for another offering.
+    (is_requested && record.attempt() == *attempt && *record.offering() == machine.pool).then_some(record)
 }

@@ -1,5 +1,5 @@
-//! `shadow`: a second Ostler in shadow mode hears all that the first one hears, and writes nothing: it runs no effect,
-//! commits no record, closes no node, and has no plan that the audit drops.
+//! The `shadow` check: an Ostler in shadow mode changes nothing. A second engine receives the same observations as the
+//! live one, and must run no effect, commit no record, taint no node, and make no plan that the audit rejects.
 
 use super::Check;
 use ostler_engine::{Engine, Input, Output};
@@ -9,27 +9,30 @@ use ostler_planner::{Memory, Plan};
 use std::collections::{BTreeMap, VecDeque};
 
 #[derive(Debug, Default)]
-pub(crate) struct Shadow {
+pub(crate) struct ShadowCheck {
     engine: Engine,
-    /// It gets the records of the live Ostler, with all that is under way, as after a reload that turns shadow mode on.
+    /// Whether the shadow loads the live Ostler's records, including operations in progress, as after a reload that
+    /// enables shadow mode.
     inherits_records: bool,
-    /// The last version that its store has given out.
+    /// The version of the last commit to the shadow's own store.
     version: u64,
-    /// What its own store holds.
+    /// The planner state in the shadow's own store.
     memories: BTreeMap<WorkloadId, Memory>,
 }
 
-impl Shadow {
+impl ShadowCheck {
     pub(crate) fn new(inherits_records: bool) -> Self {
         Self { inherits_records, ..Self::default() }
     }
 
-    /// What reaches the shadow of an input of the live Ostler.
-    fn overheard(&self, input: &Input) -> Option<Input> {
+    /// The shadow's copy of an input of the live engine, or `None` if the input concerns only the live engine.
+    fn mirror_input(&self, input: &Input) -> Option<Input> {
         match input {
             Input::Configured(setups) => {
                 let mut setups = setups.clone();
-                setups.iter_mut().for_each(|setup| setup.policy.make_shadow());
+                for setup in &mut setups {
+                    setup.policy.make_shadow();
+                }
                 Some(Input::Configured(setups))
             }
             Input::Loaded { .. } if self.inherits_records => Some(input.clone()),
@@ -40,8 +43,9 @@ impl Shadow {
         }
     }
 
-    /// Does at once what an output asks for, and returns the answer.
-    fn answer(&mut self, output: Output) -> Result<Option<Input>, String> {
+    /// Carries out an output of the shadow engine at once, and returns the resulting input. Fails on a forbidden
+    /// output.
+    fn handle_output(&mut self, output: Output) -> Result<Option<Input>, String> {
         Ok(match output {
             Output::Run { workload, effect } => {
                 return Err(format!("the shadow of {workload} runs {effect:?}"));
@@ -56,13 +60,15 @@ impl Shadow {
                 Some(Input::Planned { workload: snapshot.workload.clone(), plan })
             }
             Output::Commit { workload, plan, .. } => {
-                changes_no_record(&workload, &plan)?;
-                self.memories.extend(plan.memory.clone().map(|memory| (workload.clone(), memory)));
+                check_no_record_changes(&workload, &plan)?;
+                if let Some(memory) = &plan.memory {
+                    self.memories.insert(workload.clone(), memory.clone());
+                }
                 self.version += 1;
                 Some(Input::Committed { workload, version: self.version })
             }
             Output::Publish { workload, plan } => {
-                closes_no_node(&workload, &plan)?;
+                check_no_node_is_tainted(&workload, &plan)?;
                 None
             }
             Output::Look(_) | Output::Reply { .. } | Output::WakeAt(_) => None,
@@ -70,30 +76,35 @@ impl Shadow {
     }
 }
 
-impl Check for Shadow {
+impl Check for ShadowCheck {
     fn name(&self) -> &'static str {
         "shadow"
     }
 
-    fn heard(&mut self, now: Timestamp, input: &Input) -> Result<(), String> {
-        let mut inputs = VecDeque::from_iter(self.overheard(input));
+    fn on_input(&mut self, now: Timestamp, input: &Input) -> Result<(), String> {
+        let mut inputs = VecDeque::from_iter(self.mirror_input(input));
         while let Some(input) = inputs.pop_front() {
             for output in self.engine.handle(now, input) {
-                inputs.extend(self.answer(output)?);
+                inputs.extend(self.handle_output(output)?);
             }
         }
         Ok(())
     }
 }
 
-fn changes_no_record(workload: &WorkloadId, plan: &Plan) -> Result<(), String> {
+fn check_no_record_changes(workload: &WorkloadId, plan: &Plan) -> Result<(), String> {
     let mut records = plan.changed.iter().map(Instance::id).chain(&plan.forgotten);
-    records.next().map_or(Ok(()), |record| Err(format!("the shadow of {workload} changes record {record}")))
+    match records.next() {
+        Some(record) => Err(format!("the shadow of {workload} changes record {record}")),
+        None => Ok(()),
+    }
 }
 
-fn closes_no_node(workload: &WorkloadId, plan: &Plan) -> Result<(), String> {
-    let closed = plan.report.instances.iter().find(|record| record.closed.is_some());
-    closed.map_or(Ok(()), |one| Err(format!("the shadow of {workload} closes the node of {}", one.instance)))
+fn check_no_node_is_tainted(workload: &WorkloadId, plan: &Plan) -> Result<(), String> {
+    match plan.report.instances.iter().find(|record| record.closed.is_some()) {
+        Some(record) => Err(format!("the shadow of {workload} closes the node of {}", record.instance)),
+        None => Ok(()),
+    }
 }
 
 #[cfg(test)]
@@ -105,17 +116,18 @@ mod tests {
     use ostler_model::{Observed, WorkloadState};
     use std::path::Path;
 
-    /// A pool that lacks its minimum, for an Ostler whose configuration does not pass through `overheard`.
-    fn judged(change: fn(&mut Setup)) -> Result<(), String> {
+    /// Runs the check on a pool that is below its minimum. The configuration bypasses `mirror_input`, so shadow mode is
+    /// enabled only if `change` enables it.
+    fn run_check(change: fn(&mut Setup)) -> Result<(), String> {
         let text = "end: 1s\nworkloads: {w: {kind: polars, pools: {a: {provider: p, min: 2, max: 4}}}}\n\
                     providers: {p: {}}\ntimeline: []";
         let scenario = load_scenario(text, Path::new("scenario")).expect("a scenario");
-        let world = World::new(&scenario);
-        let mut setups = world.setups();
+        let env = World::new(&scenario);
+        let mut setups = env.setups();
         setups.iter_mut().for_each(change);
 
-        let mut shadow = Shadow::new(true);
-        let at = world.now;
+        let mut shadow = ShadowCheck::new(true);
+        let at = env.now;
         shadow.engine.handle(at, Input::Configured(setups));
         let inputs = [
             Input::Loaded {
@@ -134,12 +146,12 @@ mod tests {
                 look: Observed { at, result: Ok(WorkloadState::default()) },
             },
         ];
-        inputs.iter().try_for_each(|input| shadow.heard(at, input))
+        inputs.iter().try_for_each(|input| shadow.on_input(at, input))
     }
 
     #[test]
     fn an_ostler_that_acts_is_caught() {
-        assert_eq!(judged(|setup| setup.policy.make_shadow()), Ok(()));
-        assert!(judged(|_| {}).is_err_and(|what| what.contains("changes record")));
+        assert_eq!(run_check(|setup| setup.policy.make_shadow()), Ok(()));
+        assert!(run_check(|_| {}).is_err_and(|message| message.contains("changes record")));
     }
 }

@@ -1,6 +1,6 @@
-//! `suspended`: Ostler launches nothing in a pool that another autoscaler runs, once it knows of that.
+//! The `suspended` check: once Ostler knows that another autoscaler runs a pool, it launches nothing in that pool.
 //!
-//! It may still remove its own nodes from the pool, and repeat the call of a launch that it has requested earlier.
+//! Ostler may still remove its own nodes from the pool, and retry a launch that it requested earlier.
 
 use super::{Check, LISTINGS_UNTIL_KNOWN};
 use crate::world::World;
@@ -11,44 +11,46 @@ use ostler_planner::{Plan, Step};
 use std::collections::BTreeMap;
 
 #[derive(Debug, Default)]
-pub(super) struct Suspended {
-    pools: BTreeMap<(WorkloadId, PoolName), Tracked>,
+pub(super) struct SuspensionCheck {
+    pools: BTreeMap<(WorkloadId, PoolName), TrackedPool>,
 }
 
-/// How much Ostler has heard since a pool was suspended.
+/// Tracks from when Ostler's plans must take the suspension of one pool into account.
 #[derive(Debug)]
-struct Tracked {
+struct TrackedPool {
     provider: ProviderId,
+    /// The successful listings of `provider` that Ostler has received since the suspension began.
     listings: u32,
-    /// A plan has ended since Ostler knew, so the next one began after that.
+    /// Whether a plan has finished since Ostler learned of the suspension. All later plans began with that knowledge.
     has_planned: bool,
 }
 
-impl Check for Suspended {
+impl Check for SuspensionCheck {
     fn name(&self) -> &'static str {
         "suspended"
     }
 
-    fn after(&mut self, world: &World) -> Result<(), String> {
-        self.pools.retain(|pool, _| world.suspended.contains_key(pool));
-        for (pool, suspension) in &world.suspended {
-            let new = || Tracked { provider: suspension.provider.clone(), listings: 0, has_planned: false };
+    fn after_event(&mut self, env: &World) -> Result<(), String> {
+        self.pools.retain(|pool, _| env.suspended.contains_key(pool));
+        for (pool, suspension) in &env.suspended {
+            let new =
+                || TrackedPool { provider: suspension.provider.clone(), listings: 0, has_planned: false };
             self.pools.entry(pool.clone()).or_insert_with(new);
         }
         Ok(())
     }
 
-    fn heard(&mut self, _: Timestamp, input: &Input) -> Result<(), String> {
-        for ((owner, pool), tracked) in &mut self.pools {
+    fn on_input(&mut self, _: Timestamp, input: &Input) -> Result<(), String> {
+        for ((pool_workload, pool), tracked) in &mut self.pools {
             match input {
-                Input::Listed { provider, look, .. }
-                    if *provider == tracked.provider && look.result.is_ok() =>
+                Input::Listed { provider, look: listing, .. }
+                    if *provider == tracked.provider && listing.result.is_ok() =>
                 {
                     tracked.listings += 1;
                 }
-                Input::Planned { workload, plan } if workload == owner => {
+                Input::Planned { workload, plan } if workload == pool_workload => {
                     if tracked.has_planned {
-                        launches_nothing(plan, pool)?;
+                        check_no_launch(plan, pool)?;
                     }
                     tracked.has_planned = tracked.listings >= LISTINGS_UNTIL_KNOWN;
                 }
@@ -59,7 +61,7 @@ impl Check for Suspended {
     }
 }
 
-fn launches_nothing(plan: &Plan, pool: &PoolName) -> Result<(), String> {
+fn check_no_launch(plan: &Plan, pool: &PoolName) -> Result<(), String> {
     let is_launch = |step: &&Step| {
         matches!(step.event, Some(Event::LaunchRequested { .. }))
             && step.pool.presumed_pool() == pool.as_str()

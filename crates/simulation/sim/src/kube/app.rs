@@ -1,4 +1,5 @@
-//! Deployments and Jobs, and the controllers that keep their pods.
+//! The apps of the simulated Kubernetes cluster (Deployments, StatefulSets and Jobs), their pods, and the controller
+//! that creates and deletes those pods.
 
 use super::VirtualKube;
 use ostler_config::scenario::{DaemonSet, Pods};
@@ -12,42 +13,43 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 use std::sync::Arc;
 
-/// So many equal pods, made again when one is evicted.
+/// A set of replicas that a controller maintains, such as a Deployment or a Job.
 #[derive(Debug, Clone)]
 pub struct App {
-    /// What each asks for.
+    /// The pod template.
     pub spec: PodSpec,
-    /// Those of the second pod, the third and so on, in a StatefulSet whose pods have their own volumes.
+    /// The specs of the pods with ordinals 1, 2 and so on, in a StatefulSet whose pods have their own volumes.
     pub further_specs: Vec<Arc<PodSpec>>,
     pub replicas: usize,
-    /// Its kind of controller; `None`: nothing makes them again.
+    /// The kind in the pods' owner reference, such as `ReplicaSet`. `None` for bare pods.
     pub owner: Option<&'static str>,
-    /// The controller of a recorded app, which may have other apps too.
+    /// The full owner reference of an app from a recording, which overrides `owner`. Several apps may share one.
     pub controller: Option<Arc<Owner>>,
-    /// What speaks for and against moving them.
+    /// The annotations and properties that decide whether the pods may be evicted.
     pub eviction: Eviction,
-    /// If it has one replica, that moves by starting its successor first.
+    /// Whether a single replica is moved by a rolling update, which starts its replacement first.
     pub surges: bool,
-    /// Why they wait for something else than room.
+    /// Why the pods cannot be scheduled regardless of capacity, such as a scheduling gate.
     pub ignored: Option<&'static str>,
-    /// A PodDisruptionBudget: so many must be there.
+    /// The `minAvailable` of the app's PodDisruptionBudget, if it has one.
     pub min_available: Option<usize>,
-    /// Time from the placement of a pod until it is available.
+    /// Time from the scheduling of a pod until it is available.
     pub startup: Millis,
     /// Time from the deletion or eviction of a pod until it has stopped.
     pub grace_period: Millis,
-    /// Its pods stay terminating after that.
+    /// Whether the pods remain terminating after their grace period.
     pub is_stuck: bool,
-    /// The `nodeName` in its template.
+    /// The `nodeName` in the pod template.
     pub node_name: Option<NodeId>,
 }
 
 impl App {
-    fn own_spec(&self, pod: &PodState) -> Option<&Arc<PodSpec>> {
+    /// The spec for the pod's StatefulSet ordinal, or `None` if the pod uses the common template.
+    fn ordinal_spec(&self, pod: &PodState) -> Option<&Arc<PodSpec>> {
         self.further_specs.get(pod.ordinal.checked_sub(1)?)
     }
 
-    /// Pods of a ReplicaSet that ask for `cpu` thousandths of a core and `memory` MiB.
+    /// Creates a ReplicaSet whose pods each request `cpu` millicores and `memory` MiB.
     pub fn new(name: &str, replicas: usize, cpu: i64, memory: i64) -> Self {
         let requests = [
             ("cpu", Quantity::ten_thousandths(i128::from(cpu) * 10)),
@@ -61,49 +63,44 @@ impl App {
             scheduler: "default-scheduler".into(),
             ..PodSpec::default()
         };
-        let (owner, eviction) = (Some("ReplicaSet"), Eviction::default());
-        let (startup, grace_period) = (Millis(0), Millis(0));
         Self {
             spec,
             further_specs: Vec::new(),
             replicas,
-            owner,
+            owner: Some("ReplicaSet"),
             controller: None,
-            eviction,
+            eviction: Eviction::default(),
             surges: false,
             ignored: None,
             min_available: None,
-            startup,
-            grace_period,
+            startup: Millis(0),
+            grace_period: Millis(0),
             is_stuck: false,
             node_name: None,
         }
     }
 }
 
-/// Where the pods of an event may run; what it does not say is as before.
-fn constrain(spec: &mut PodSpec, event: &Pods) {
-    let same_app = || Some(LabelSelector { labels: spec.labels.clone(), ..LabelSelector::default() });
-    let apart = |topology: &String| AffinityTerm {
-        selector: same_app(),
-        namespaces: [spec.namespace.clone()].into(),
-        namespace_selector: None,
-        topology: topology.as_str().into(),
-    };
-    let even = |topology: &String| Spread {
-        topology: topology.as_str().into(),
-        max_skew: 1,
-        min_domains: event.min_domains,
-        selector: same_app(),
-        honor_affinity: true,
-        honor_taints: false,
-    };
-    let (anti_affinity, spread) = (event.anti_affinity.as_ref().map(apart), event.spread.as_ref().map(even));
-    if let Some(term) = anti_affinity {
-        spec.anti_affinity = vec![term];
+/// Applies the scheduling constraints of a `pods` event. Constraints that the event does not set are kept.
+fn apply_constraints(spec: &mut PodSpec, event: &Pods) {
+    let same_app = LabelSelector { labels: spec.labels.clone(), ..LabelSelector::default() };
+    if let Some(topology) = &event.anti_affinity {
+        spec.anti_affinity = vec![AffinityTerm {
+            selector: Some(same_app.clone()),
+            namespaces: [spec.namespace.clone()].into(),
+            namespace_selector: None,
+            topology: topology.as_str().into(),
+        }];
     }
-    if let Some(spread) = spread {
-        spec.spread = vec![spread];
+    if let Some(topology) = &event.spread {
+        spec.spread = vec![Spread {
+            topology: topology.as_str().into(),
+            max_skew: 1,
+            min_domains: event.min_domains,
+            selector: Some(same_app),
+            honor_affinity: true,
+            honor_taints: false,
+        }];
     }
     if !event.node_selector.is_empty() {
         spec.node_selector = event.node_selector.clone();
@@ -117,33 +114,38 @@ fn constrain(spec: &mut PodSpec, event: &Pods) {
 }
 
 fn toleration(taint: &Taint) -> Toleration {
-    let (key, value) = (Some(taint.key.clone()), Some(taint.value.clone()));
-    Toleration { key, value, effect: Some(taint.effect), compare: None }
+    Toleration {
+        key: Some(taint.key.clone()),
+        value: Some(taint.value.clone()),
+        effect: Some(taint.effect),
+        compare: None,
+    }
 }
 
-/// The spec of the pods of a DaemonSet.
-pub(super) fn daemon(event: &DaemonSet) -> PodSpec {
+/// The pod template of the DaemonSet that an event creates.
+pub(super) fn daemon_set_spec(event: &DaemonSet) -> PodSpec {
     let mut spec = App::new("daemon", 0, 0, 0).spec;
     spec.requests.0.extend(event.requests.0.0.clone());
     let tolerations = event.tolerations.iter().map(toleration).collect();
     PodSpec { node_selector: event.node_selector.clone(), tolerations, ..spec }
 }
 
-/// A pod.
+/// A pod of an [`App`].
 #[derive(Debug, Clone)]
 pub struct PodState {
     pub(super) app: Arc<str>,
     /// Pods are numbered in the order in which they were created.
     pub(super) number: usize,
-    /// Its place in the app's `further_specs`, counted from 1. Other pods have 0.
+    /// The StatefulSet ordinal if the app has a spec for each ordinal, and otherwise 0.
     ordinal: usize,
     pub(super) created_at: Timestamp,
-    /// The pod's old spec, during a rolling update.
+    /// The pod's own spec if it belongs to an old revision, as during a rolling update. `None` for a current pod.
     pub(super) old_spec: Option<Arc<PodSpec>>,
-    /// When it has started, once it has a node.
+    /// When the pod becomes ready. `None` while it is pending.
     pub(super) available_at: Option<Timestamp>,
-    /// Where it is.
+    /// `None` while the pod is pending.
     pub node: Option<NodeId>,
+    /// The value of the `controller.kubernetes.io/pod-deletion-cost` annotation.
     pub(super) deletion_cost: i32,
 }
 
@@ -154,7 +156,8 @@ impl PodState {
 }
 
 impl VirtualKube {
-    pub(super) fn scale(&mut self, event: &Pods) {
+    /// Creates or updates an app from a `pods` event.
+    pub(super) fn apply_pods_event(&mut self, event: &Pods) {
         if event.rollout {
             self.begin_rollout(&event.app);
         }
@@ -164,11 +167,13 @@ impl VirtualKube {
         let app = self.apps.entry(event.app.as_str().into()).or_insert_with(new);
         app.replicas = event.replicas as usize;
         app.min_available = event.min_available.map(|least| least as usize).or(app.min_available);
-        app.owner = Some(match () {
-            () if event.job => "Job",
-            () if event.runs_once => "Workflow",
-            () => "ReplicaSet",
-        });
+        app.owner = if event.job {
+            Some("Job")
+        } else if event.runs_once {
+            Some("Workflow")
+        } else {
+            Some("ReplicaSet")
+        };
         app.eviction.runs_once = event.runs_once;
         app.spec.requests.0.extend(event.requests.0.0.clone());
         app.spec.priority = event.priority.unwrap_or(app.spec.priority);
@@ -179,28 +184,29 @@ impl VirtualKube {
         if event.node_name {
             app.node_name = node_name;
         }
-        app.ignored = event.gated.then_some("it has a scheduling gate");
-        app.spec.group = event.gang.then(|| event.app.as_str().into());
-        constrain(&mut app.spec, event);
+        app.ignored = if event.gated { Some("it has a scheduling gate") } else { None };
+        app.spec.group = if event.gang { Some(event.app.as_str().into()) } else { None };
+        apply_constraints(&mut app.spec, event);
     }
 
-    /// The pods that exist keep their spec, and are replaced by and by.
+    /// Starts a rolling update. The existing pods keep their spec, and [`Self::reconcile`] replaces them gradually.
     pub(super) fn begin_rollout(&mut self, name: &str) {
         let Some(app) = self.apps.get(name) else { return };
         let spec = Arc::new(app.spec.clone());
         for pod in self.pods.values_mut().filter(|pod| *pod.app == *name) {
-            let own = app.own_spec(pod).unwrap_or(&spec);
-            pod.old_spec.get_or_insert_with(|| own.clone());
+            let current = app.ordinal_spec(pod).unwrap_or(&spec);
+            pod.old_spec.get_or_insert_with(|| current.clone());
         }
     }
 
     pub(super) fn spec_of<'s>(&'s self, pod: &'s PodState) -> &'s PodSpec {
         pod.old_spec.as_deref().unwrap_or_else(|| {
             let app = &self.apps[&pod.app];
-            app.own_spec(pod).map_or(&app.spec, |own| own)
+            app.ordinal_spec(pod).map_or(&app.spec, |spec| spec)
         })
     }
 
+    /// The lowest StatefulSet ordinal that no current pod of the app has, or 0 if there is none.
     fn free_ordinal(&self, app: &str) -> usize {
         let last = self.apps.get(app).map_or(0, |app| app.further_specs.len());
         if last == 0 {
@@ -212,35 +218,50 @@ impl VirtualKube {
         (0..=last).find(|ordinal| !taken.contains(ordinal)).unwrap_or(0)
     }
 
-    /// Controllers create the pods that are missing, and delete those that are too many.
+    /// Runs the controllers: deletes surplus pods, advances rolling updates, and creates missing pods.
     pub(super) fn reconcile(&mut self, now: Timestamp) {
         let mut by_app: BTreeMap<&Arc<str>, Vec<(&Arc<str>, &PodState)>> =
             self.apps.keys().map(|name| (name, Vec::new())).collect();
-        self.pods.iter().for_each(|(name, pod)| by_app.entry(&pod.app).or_default().push((name, pod)));
-        let (mut deleted, mut missing) = (Vec::new(), Vec::new());
+        for (name, pod) in &self.pods {
+            by_app.entry(&pod.app).or_default().push((name, pod));
+        }
+
+        let mut to_delete = Vec::new();
+        let mut to_create = Vec::new();
         for (app, pods) in by_app {
             let replicas = self.apps.get(app).map_or(0, |app| app.replicas);
             let available = pods.iter().filter(|(_, pod)| pod.is_available(now)).count();
             let (old, new): (Vec<_>, Vec<_>) = pods.into_iter().partition(|(_, pod)| pod.old_spec.is_some());
-            let starting = old.iter().filter(|(_, pod)| !pod.is_available(now)).count();
-            let may_go = (starting + available.saturating_sub(replicas - replicas / 4)).min(old.len());
-            let room = (replicas + replicas.div_ceil(4)).saturating_sub(old.len() - may_go);
-            missing.push((app.clone(), replicas.min(room).saturating_sub(new.len())));
+
+            // A Deployment's `maxUnavailable` and `maxSurge` default to 25 %. With 10 replicas, at least 8 pods stay
+            // available and at most 13 exist. Old pods that are not available can always be deleted.
+            let min_available = replicas - replicas / 4;
+            let max_pods = replicas + replicas.div_ceil(4);
+            let old_unavailable = old.iter().filter(|(_, pod)| !pod.is_available(now)).count();
+            let old_to_delete = (old_unavailable + available.saturating_sub(min_available)).min(old.len());
+            let max_new = max_pods.saturating_sub(old.len() - old_to_delete);
+            to_create.push((app.clone(), replicas.min(max_new).saturating_sub(new.len())));
+
             let surplus = new.len().saturating_sub(replicas);
-            deleted.extend(self.first_to_go(new, surplus, now).chain(self.first_to_go(old, may_go, now)));
+            to_delete.extend(self.choose_pods_to_delete(new, surplus, now));
+            to_delete.extend(self.choose_pods_to_delete(old, old_to_delete, now));
         }
-        deleted.iter().for_each(|name| self.terminate(now, name));
-        for (app, count) in missing {
+
+        for name in &to_delete {
+            self.terminate(now, name);
+        }
+        for (app, count) in to_create {
             for _ in 0..count {
-                self.create(now, &app);
+                self.create_pod(now, &app);
             }
         }
     }
 
-    /// Returns the name of the new pod.
-    pub(super) fn create(&mut self, now: Timestamp, app: &Arc<str>) -> Arc<str> {
-        self.made += 1;
-        let (app, number) = (app.clone(), self.made);
+    /// Creates a pending pod of the app, and returns its name.
+    pub(super) fn create_pod(&mut self, now: Timestamp, app: &Arc<str>) -> Arc<str> {
+        self.pods_created += 1;
+        let number = self.pods_created;
+        let app = app.clone();
         let name: Arc<str> = format!("{app}-{number:05}").into();
         let ordinal = self.free_ordinal(&app);
         let pod = PodState {
@@ -258,15 +279,15 @@ impl VirtualKube {
         name
     }
 
-    /// Without a grace period.
-    pub(super) fn delete(&mut self, pod: &str) {
+    /// Deletes a pod at once, without a grace period.
+    pub(super) fn force_delete_pod(&mut self, pod: &str) {
         self.pods.remove(pod);
         self.terminating.remove(pod);
         self.touch();
     }
 
-    /// Records how many pods of each app are available.
-    pub(super) fn count(&mut self, now: Timestamp) {
+    /// Updates the lowest number of available pods of each app, once the app has been fully available.
+    pub(super) fn record_availability(&mut self, now: Timestamp) {
         let available = available_by_app(&self.pods, now);
         for (name, app) in &self.apps {
             let available = available.get(&**name).copied().unwrap_or(0);
@@ -277,27 +298,30 @@ impl VirtualKube {
         }
     }
 
-    pub(super) fn available(&self, app: &str, now: Timestamp) -> usize {
+    pub(super) fn available_count(&self, app: &str, now: Timestamp) -> usize {
         self.pods_of(app).filter(|(_, pod)| pod.is_available(now)).count()
     }
 
-    /// The names of an app's pods begin with its own.
+    /// The pods of an app, with their names. A range scan is enough, because each name starts with the app's name.
     pub(super) fn pods_of<'s>(&'s self, app: &'s str) -> impl Iterator<Item = (&'s Arc<str>, &'s PodState)> {
-        let later = self.pods.range::<str, _>((Bound::Included(app), Bound::Unbounded));
-        later.take_while(move |(name, _)| name.starts_with(app)).filter(move |(_, pod)| *pod.app == *app)
+        let from_app_name = self.pods.range::<str, _>((Bound::Included(app), Bound::Unbounded));
+        from_app_name
+            .take_while(move |(name, _)| name.starts_with(app))
+            .filter(move |(_, pod)| *pod.app == *app)
     }
 
-    /// Pods of an app that have a node.
+    /// The number of the app's pods that have a node.
     pub fn placed(&self, app: &str) -> usize {
         self.pods.values().filter(|pod| &*pod.app == app && pod.node.is_some()).count()
     }
 
-    /// Pods without a node.
+    /// The number of pending pods.
     pub fn waiting(&self) -> usize {
         self.pods.values().filter(|pod| pod.node.is_none()).count()
     }
 
-    fn first_to_go(
+    /// Returns the names of the `count` pods that their controller would delete first.
+    fn choose_pods_to_delete(
         &self,
         mut pods: Vec<(&Arc<str>, &PodState)>,
         count: usize,
@@ -317,13 +341,14 @@ impl VirtualKube {
     }
 }
 
+/// The number of available pods of each app that has any.
 pub(super) fn available_by_app(pods: &BTreeMap<Arc<str>, PodState>, now: Timestamp) -> BTreeMap<&str, usize> {
-    // The pods of an app follow each other, which saves most lookups.
+    // The pods of an app are adjacent in the map, so counting runs saves most lookups.
     let apps: Vec<&Arc<str>> =
         pods.values().filter(|pod| pod.is_available(now)).map(|pod| &pod.app).collect();
     let mut available = BTreeMap::new();
-    for same in apps.chunk_by(|a, b| a == b) {
-        *available.entry(&**same[0]).or_default() += same.len();
+    for run in apps.chunk_by(|a, b| a == b) {
+        *available.entry(&**run[0]).or_default() += run.len();
     }
     available
 }

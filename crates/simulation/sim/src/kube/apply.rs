@@ -1,4 +1,5 @@
-//! Manifests become apps and DaemonSets.
+//! Implements the `apply` event, which turns Kubernetes manifests into the apps and DaemonSets of the simulated
+//! cluster. Scenarios are loaded through this file, so that invalid manifests are rejected before the run.
 
 use super::{App, VirtualKube};
 use ostler_config::Diagnostics;
@@ -9,7 +10,7 @@ use std::collections::BTreeSet;
 use std::path::Path;
 use std::sync::Arc;
 
-/// Reads a scenario file, and checks its manifests.
+/// Parses a scenario file, and validates its manifests.
 ///
 /// # Errors
 /// All problems, if at least one is an error.
@@ -17,17 +18,18 @@ pub fn load_scenario(text: &str, path: &Path) -> Result<Scenario, Diagnostics> {
     load_changed_scenario(text, path, &[])
 }
 
-/// The same for the file as it would be with these changes.
+/// Like [`load_scenario`], but first applies `changes` to the file's contents.
 ///
 /// # Errors
 /// All problems, if at least one is an error.
 pub fn load_changed_scenario(text: &str, path: &Path, changes: &[Change]) -> Result<Scenario, Diagnostics> {
     load_checked_scenario(text, path, changes, |objects| {
-        demand_with(&mut Manifests::default(), objects).map(drop)
+        add_manifests(&mut Manifests::default(), objects).map(drop)
     })
 }
 
-fn demand_with(manifests: &mut Manifests, objects: &Objects) -> Result<Demand, String> {
+/// Adds `objects` to `manifests`, and returns the workloads and DaemonSets that all of the manifests describe.
+fn add_manifests(manifests: &mut Manifests, objects: &Objects) -> Result<Demand, String> {
     for object in objects.0.iter() {
         manifests.apply(object.clone())?;
     }
@@ -35,26 +37,29 @@ fn demand_with(manifests: &mut Manifests, objects: &Objects) -> Result<Demand, S
 }
 
 impl VirtualKube {
-    /// Other workloads keep the replicas that events have given them since, but get their new claims and budgets.
+    /// Applies manifests, like `kubectl apply`. Workloads that are not among `objects` keep their replica counts, but
+    /// get any new volume claims and PodDisruptionBudgets.
     pub(crate) fn apply(&mut self, objects: &Objects) {
         const CHECKED: &str = "manifests are checked when the scenario is loaded";
-        let own = demand_with(&mut Manifests::default(), objects).expect(CHECKED);
-        let applied: BTreeSet<_> = own.workloads.into_iter().map(|workload| workload.key).collect();
-        let all = demand_with(&mut self.manifests, objects).expect(CHECKED);
+        let from_event = add_manifests(&mut Manifests::default(), objects).expect(CHECKED);
+        let applied: BTreeSet<_> = from_event.workloads.into_iter().map(|workload| workload.key).collect();
+        let all = add_manifests(&mut self.manifests, objects).expect(CHECKED);
 
         self.device_classes = all.device_classes;
         for workload in all.workloads {
             self.apply_workload(&workload, applied.contains(&workload.key));
         }
         for (key, spec) in all.daemons {
-            let at = *self.daemon_places.entry(key).or_insert(self.daemons.len());
-            match self.daemons.get_mut(at) {
-                Some(known) => *known = spec,
+            let index = *self.daemon_set_indexes.entry(key).or_insert(self.daemons.len());
+            match self.daemons.get_mut(index) {
+                Some(existing) => *existing = spec,
                 None => self.daemons.push(spec),
             }
         }
     }
 
+    /// Creates or updates the app for a workload. `is_applied` is whether the current event has the workload's own
+    /// manifest. If so, a changed pod template starts a rolling update.
     fn apply_workload(&mut self, workload: &Workload, is_applied: bool) {
         let name: Arc<str> = app_name(&workload.key.0, &workload.key.1).into();
         let spec = PodSpec::clone(&workload.specs[0]);
@@ -75,6 +80,10 @@ impl VirtualKube {
         app.owner = workload.owner;
         app.eviction = workload.pod.eviction.clone();
         app.surges = workload.pod.surge.is_some();
-        app.ignored = workload.pod.waits.as_ref().map(|_| "it has a scheduling gate, or asks for no node");
+        app.ignored = if workload.pod.waits.is_some() {
+            Some("it has a scheduling gate, or asks for no node")
+        } else {
+            None
+        };
     }
 }

@@ -1,4 +1,5 @@
-//! Writes deletion costs as `workload-kubernetes` does.
+//! Sets the `pod-deletion-cost` of pods in the simulated cluster, as `workload-kubernetes` does in a real one. The
+//! costs make a ReplicaSet that scales down delete its pods from the nodes that Ostler wants to empty.
 
 use super::VirtualKube;
 use ostler_model::Timestamp;
@@ -7,20 +8,26 @@ use ostler_planner::Report;
 use std::collections::BTreeMap;
 
 impl VirtualKube {
+    /// Updates the costs for the report's node order, as far as the rate limit allows. Resets them if the feature is
+    /// off.
     pub(super) fn write_deletion_costs(&mut self, now: Timestamp, report: &Report) {
         if !self.policy.deletion_costs {
-            self.pods.values_mut().for_each(|pod| pod.deletion_cost = 0);
+            for pod in self.pods.values_mut() {
+                pod.deletion_cost = 0;
+            }
             return;
         }
         if self.write_budget.wait(now).0 > 0 {
             return;
         }
 
-        let members = self.members.values().map(|member| (&member.node, &member.labels));
-        let labels: BTreeMap<_, _> =
-            members.chain(self.foreign.iter().map(|node| (&node.id, &node.labels))).collect();
+        let managed = self.managed_nodes.values().map(|node| (&node.id, &node.labels));
+        let unmanaged = self.foreign.iter().map(|node| (&node.id, &node.labels));
+        let labels: BTreeMap<_, _> = managed.chain(unmanaged).collect();
+
+        // During a rolling update, the old and the new pods of an app are in separate ReplicaSets.
         let mut replica_sets: BTreeMap<_, Vec<_>> = BTreeMap::new();
-        // Names end with a rising number, so this puts the youngest first.
+        // Pod names end with an increasing number, so the reverse order puts the youngest pod first.
         for (name, pod) in self.pods.iter().rev() {
             if let Some(node) = &pod.node
                 && let Some(node_labels) = labels.get(node)
@@ -48,7 +55,9 @@ impl VirtualKube {
         self.write_budget = budget;
         self.cost_writes += writes.len();
         for (name, cost) in writes {
-            self.pods.entry(name).and_modify(|pod| pod.deletion_cost = cost);
+            if let Some(pod) = self.pods.get_mut(&name) {
+                pod.deletion_cost = cost;
+            }
         }
     }
 }

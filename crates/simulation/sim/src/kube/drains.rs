@@ -1,6 +1,7 @@
-//! Shows the cluster to the product's own drain, and carries out the steps that it decides.
+//! Drains nodes of the simulated Kubernetes cluster with Ostler's real drain logic. This file presents the cluster to
+//! `ostler_drain`, and carries out the steps that its [`Evictor`] returns.
 
-use super::evictions::Books;
+use super::evictions::DrainAudit;
 use super::{PodState, VirtualKube};
 use ostler_drain::{Answer, App, Drain, DrainPod, Evictor, Marks, Permits, Replica, Step, survey};
 use ostler_model::kube::{Budget, DRAIN_TAINT, Taint, TaintEffect};
@@ -9,29 +10,33 @@ use ostler_workload::{DrainAnswer, DrainCause, DrainRequest};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-/// The part of Ostler's process that drains nodes. It is lost in a crash.
+/// The in-memory drain state of the Ostler process. A crash resets it.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Drainer {
+    /// The drains that the engine currently allows to continue.
     pub(crate) permits: Permits,
+    /// Until when the process is frozen.
     pub(crate) suspended_until: Timestamp,
     evictor: Evictor,
+    /// When each draining node was first observed to be empty.
     empty_since: BTreeMap<NodeId, Timestamp>,
 }
 
-/// A node with the taint of a drain.
+/// A node that has Ostler's drain taint.
 #[derive(Debug, Clone)]
-pub(crate) struct Tainted {
-    /// The node shows them from the time at which they say that the drain began.
-    marks: Marks,
+pub(crate) struct DrainingNode {
+    annotations: Marks,
+    /// The cause in the drain request, which determines the value of the taint.
     pub(super) cause: DrainCause,
-    /// Why Ostler removes it, whatever it has made of that.
-    pub(crate) reason: EndCause,
-    pub(crate) books: Books,
+    /// The planner's cause for the removal, from which `cause` was derived.
+    pub(crate) removal_cause: EndCause,
+    pub(crate) audit: DrainAudit,
 }
 
-impl Tainted {
-    pub(super) fn marks(&self, now: Timestamp) -> Option<&Marks> {
-        (self.marks.began? <= now).then_some(&self.marks)
+impl DrainingNode {
+    /// The drain annotations, or `None` before the start time that they contain.
+    pub(super) fn active_annotations(&self, now: Timestamp) -> Option<&Marks> {
+        (self.annotations.began? <= now).then_some(&self.annotations)
     }
 
     pub(super) fn taint(&self) -> Taint {
@@ -44,30 +49,37 @@ impl Tainted {
 }
 
 impl VirtualKube {
-    /// Taints a node for a drain with which nobody goes on.
+    /// Sets the drain taint without the annotations, like a drain that was abandoned right after its first write.
     pub fn mark(&mut self, node: NodeId) {
-        let (cause, reason) = (DrainCause::Preemption, EndCause::Asked);
-        self.draining
-            .insert(node, Tainted { marks: Marks::default(), cause, reason, books: Books::default() });
+        let drain = DrainingNode {
+            annotations: Marks::default(),
+            cause: DrainCause::Preemption,
+            removal_cause: EndCause::Asked,
+            audit: DrainAudit::default(),
+        };
+        self.draining.insert(node, drain);
     }
 
-    /// This scheduler sees a taint at once, so the pods are checked before the time to settle and not after it.
+    /// Taints a node for a drain, unless one of its pods forbids that. A repeated request only updates the deadline.
     pub(super) fn begin_drain(
         &mut self,
         now: Timestamp,
         node: &NodeId,
         request: &DrainRequest,
-        reason: EndCause,
+        removal_cause: EndCause,
     ) -> DrainAnswer {
-        if let Some(drain) = self.draining.get_mut(node).filter(|drain| drain.marks.began.is_some()) {
-            drain.marks.until = request.deadline.unwrap_or(drain.marks.until);
+        if let Some(drain) = self.draining.get_mut(node).filter(|drain| drain.annotations.began.is_some()) {
+            drain.annotations.until = request.deadline.unwrap_or(drain.annotations.until);
             return DrainAnswer::Accepted;
         }
 
+        // The daemon checks the pods after the `settle` delay, in which the scheduler may not have seen the taint yet.
+        // The simulated scheduler sees it at once, so the pods are checked right away.
         let cause = request.cause;
         let pods = self.pods.iter().filter(|(_, pod)| pod.node.as_ref() == Some(node));
         for pod in pods.map(|(name, pod)| self.drain_pod(now, name, pod)) {
-            if let Some(why) = self.drain.objection(&pod, cause.motive(), cause.must_be_empty(), now) {
+            if let Some(why) = self.drain_settings.objection(&pod, cause.motive(), cause.must_be_empty(), now)
+            {
                 return DrainAnswer::Rejected(why);
             }
         }
@@ -76,13 +88,16 @@ impl VirtualKube {
             return DrainAnswer::Rejected("a pod was placed on it".to_owned());
         }
 
-        let marks = request.marks(self.drain.timeout, now + self.drain.settle_for(cause.motive()));
-        self.draining.insert(node.clone(), Tainted { marks, cause, reason, books: Books::default() });
-        self.closed.insert(node.clone(), self.drain.soft_taints());
-        self.note_pods_of(node);
+        let starts_at = now + self.drain_settings.settle_for(cause.motive());
+        let annotations = request.marks(self.drain_settings.timeout, starts_at);
+        let drain = DrainingNode { annotations, cause, removal_cause, audit: DrainAudit::default() };
+        self.draining.insert(node.clone(), drain);
+        self.closed.insert(node.clone(), self.drain_settings.soft_taints());
+        self.audit_pods_on(node);
         DrainAnswer::Accepted
     }
 
+    /// Removes the taints and annotations of a drain from the node.
     pub(super) fn end_drain(&mut self, node: &NodeId) {
         if self.draining.remove(node).is_some() {
             self.closed.remove(node);
@@ -90,37 +105,51 @@ impl VirtualKube {
         self.touch();
     }
 
-    /// The daemon takes ten steps in a second, so all that can follow each other are taken at once.
+    /// Runs the evictor until it evicts no more pods. The daemon runs it ten times per second, so steps that follow
+    /// each other directly all fit into one step of the simulation.
     pub(super) fn run_evictor(&mut self, now: Timestamp) {
-        if self.ostler.permits.is_empty() || now < self.ostler.suspended_until || self.answers(now).is_err() {
+        if self.drainer.permits.is_empty()
+            || now < self.drainer.suspended_until
+            || self.check_reachable(now).is_err()
+        {
             return;
         }
 
-        let mut evictor = std::mem::take(&mut self.ostler.evictor);
+        let mut evictor = std::mem::take(&mut self.drainer.evictor);
         loop {
-            let steps =
-                evictor.step(&self.drain, self.drains(now), &At(self, now), &self.ostler.permits, true, now);
+            let view = DrainView { cluster: self, now };
+            let steps = evictor.step(
+                &self.drain_settings,
+                self.active_drains(now),
+                &view,
+                &self.drainer.permits,
+                true,
+                now,
+            );
             for step in &steps {
-                let answer = self.carry_out(now, step);
-                evictor.note(step, answer, now);
+                let response = self.apply_drain_step(now, step);
+                evictor.note(step, response, now);
             }
             if !steps.iter().any(|step| matches!(step, Step::Evict { .. })) {
                 break;
             }
         }
-        self.ostler.evictor = evictor;
+        self.drainer.evictor = evictor;
     }
 
-    fn carry_out(&mut self, now: Timestamp, step: &Step) -> Answer {
+    /// Applies a step of the evictor, and returns the API server's response.
+    fn apply_drain_step(&mut self, now: Timestamp, step: &Step) -> Answer {
         if now < self.denies_until {
             return Answer::Refused { why: "an admission rule denies this".to_owned(), retry_after: None };
         }
 
         match step {
             Step::Evict { node, pod } => return self.evict(now, &pod.pod.name, node),
-            Step::AskToLeave { node, pod } => self.surge(&pod.pod.name, node),
-            Step::Mark { node, marks } => {
-                _ = self.draining.entry(node.clone()).and_modify(|drain| drain.marks = marks.clone())
+            Step::AskToLeave { node, pod } => self.begin_surge(&pod.pod.name, node),
+            Step::Mark { node, marks: annotations } => {
+                if let Some(drain) = self.draining.get_mut(node) {
+                    drain.annotations = annotations.clone();
+                }
             }
             Step::Cancel { node, why } => {
                 self.failed_drains.push(why.clone());
@@ -130,34 +159,40 @@ impl VirtualKube {
         Answer::Accepted
     }
 
-    /// Gives the nodes whose machines may be terminated the status for that. Volumes are detached at once here.
-    pub(super) fn show_drained(&mut self, now: Timestamp, state: &mut WorkloadState) {
-        let drains = self.drains(now);
-        let mut emptied = survey(&drains, &At(self, now), &self.drain, now);
-        emptied.retain(|node| node.is_empty());
-        self.ostler.empty_since.retain(|id, _| emptied.iter().any(|node| node.drain.node == *id));
+    /// Sets the status `Drained` on each node whose machine may now be terminated. Volumes detach at once in the
+    /// simulation, so they never delay that.
+    pub(super) fn mark_drained_nodes(&mut self, now: Timestamp, state: &mut WorkloadState) {
+        let drains = self.active_drains(now);
+        let mut emptied = survey(&drains, &DrainView { cluster: self, now }, &self.drain_settings, now);
+        emptied.retain(|status| status.is_empty());
+        self.drainer.empty_since.retain(|id, _| emptied.iter().any(|status| status.drain.node == *id));
 
-        for node in emptied {
-            let id = &node.drain.node;
-            let since = *self.ostler.empty_since.entry(id.clone()).or_insert(now);
-            if self.drain.farewell.ends_at(&node, false, since) <= now
-                && let Some(shown) = Arc::make_mut(&mut state.nodes).iter_mut().find(|shown| shown.id == *id)
+        for status in emptied {
+            let id = &status.drain.node;
+            let empty_since = *self.drainer.empty_since.entry(id.clone()).or_insert(now);
+            if self.drain_settings.farewell.ends_at(&status, false, empty_since) <= now
+                && let Some(node) = Arc::make_mut(&mut state.nodes).iter_mut().find(|node| node.id == *id)
             {
-                shown.status = NodeStatus::Drained;
-                self.judge_drained(now, id);
+                node.status = NodeStatus::Drained;
+                self.audit_drained_node(now, id);
             }
         }
     }
 
-    fn drains(&self, now: Timestamp) -> Vec<Drain> {
+    /// The drains that have started, each with the pods on its node.
+    fn active_drains(&self, now: Timestamp) -> Vec<Drain> {
         let mut drains = BTreeMap::new();
-        for (node, tainted) in &self.draining {
-            let Some(marks) = tainted.marks(now).cloned() else { continue };
-            let (is_silent, is_held) = (self.lost.contains_key(node), self.annotated.contains(node));
-            drains.insert(
-                node,
-                Drain { node: node.clone(), marks, is_silent, is_held, pods: Vec::new(), unreadable: None },
-            );
+        for (node, draining) in &self.draining {
+            let Some(annotations) = draining.active_annotations(now).cloned() else { continue };
+            let drain = Drain {
+                node: node.clone(),
+                marks: annotations,
+                is_silent: self.lost.contains_key(node),
+                is_held: self.annotated.contains(node),
+                pods: Vec::new(),
+                unreadable: None,
+            };
+            drains.insert(node, drain);
         }
         if drains.is_empty() {
             return Vec::new();
@@ -171,27 +206,34 @@ impl VirtualKube {
         drains.into_values().collect()
     }
 
+    /// Converts a pod into the form that `ostler_drain` takes.
     fn drain_pod(&self, now: Timestamp, name: &Arc<str>, state: &PodState) -> DrainPod {
         let spec = Arc::new(self.spec_of(state).clone());
-        let mut pod = self.pod(name, state, SpecIx::default());
-        pod.eviction.surge.take_if(|_| !state.is_available(now));
+        let mut pod = self.observe_pod(name, state, SpecIx::default());
+        // A surge preserves availability, so a pod that is not available needs none.
+        if !state.is_available(now) {
+            pod.eviction.surge = None;
+        }
         DrainPod {
             pod,
             app: Some((spec.namespace.clone(), state.app.clone())),
             spec,
             is_ready: state.is_available(now),
-            gone_by: self.terminating.get(name).map(|one| one.until),
+            gone_by: self.terminating.get(name).map(|terminating| terminating.until),
             evict_daemon: false,
         }
     }
 }
 
-/// The cluster at one moment.
-struct At<'c>(&'c VirtualKube, Timestamp);
+/// The cluster at one point in time, as `ostler_drain` queries it.
+struct DrainView<'c> {
+    cluster: &'c VirtualKube,
+    now: Timestamp,
+}
 
-impl ostler_drain::Cluster for At<'_> {
+impl ostler_drain::Cluster for DrainView<'_> {
     fn replicas(&self, apps: &BTreeSet<&App>) -> BTreeMap<App, Vec<Replica>> {
-        let Self(cluster, now) = *self;
+        let Self { cluster, now } = *self;
         let replica = |(name, pod): (&Arc<str>, &PodState)| Replica {
             uid: name.clone(),
             node: pod.node.clone(),
@@ -202,6 +244,6 @@ impl ostler_drain::Cluster for At<'_> {
     }
 
     fn budgets(&self) -> Vec<Budget> {
-        self.0.budgets(self.1)
+        self.cluster.budgets(self.now)
     }
 }

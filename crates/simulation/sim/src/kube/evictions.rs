@@ -1,7 +1,8 @@
-//! The Eviction API, and the books on each drain. These judge by what happens in the cluster, and never ask `ostler_drain`.
+//! The Eviction API of the simulated Kubernetes cluster, and an audit of each drain that records harmful evictions as
+//! lost work. The audit uses only the cluster's own state, so it is independent of the logic in `ostler_drain`.
 
 use super::{PodState, VirtualKube};
-use crate::cluster::Killed;
+use crate::cluster::LostWork;
 use ostler_drain::Answer;
 use ostler_model::kube::Budget;
 use ostler_model::{EndCause, Millis, NodeId, Timestamp};
@@ -11,51 +12,60 @@ use ostler_workload::DrainCause;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-/// A replica that has found no node in this time has no room.
-const PLACED_WITHIN: Millis = Millis::secs(10);
+/// A pod that has been pending for this long is assumed to fit on no node.
+const UNSCHEDULABLE_AFTER: Millis = Millis::secs(10);
 
+/// What has happened to the pods of one node during its drain.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Books {
-    /// The most pods of each app that the node has had at one time. A successor does not add to that.
-    pub(crate) had: BTreeMap<Arc<str>, usize>,
-    /// The names of the evicted pods, by app. One whose surge ends in an eviction has moved only once.
+pub(crate) struct DrainAudit {
+    /// For each app, the most pods that were on the node at once, without terminating ones. A replacement that is
+    /// scheduled on the same node therefore does not raise the number.
+    pub(crate) peak_pods: BTreeMap<Arc<str>, usize>,
+    /// The names of the evicted pods, by app. A set, so that a surge that ends in an eviction counts once.
     pub(crate) evicted: BTreeMap<Arc<str>, BTreeSet<Arc<str>>>,
-    /// The pods that it has had, each with its app.
-    seen: BTreeMap<Arc<str>, Arc<str>>,
+    /// The app of each pod that has been on the node during the drain, by pod name.
+    seen_pods: BTreeMap<Arc<str>, Arc<str>>,
+    /// Whether Ostler has observed the node with the status `Drained`.
     pub(super) was_seen_drained: bool,
 }
 
 impl VirtualKube {
+    /// Handles an eviction request for a pod on a draining node.
     pub(super) fn evict(&mut self, now: Timestamp, name: &Arc<str>, node: &NodeId) -> Answer {
         let Some(pod) = self.pods.get(name).cloned() else { return Answer::Gone };
-        let left = self.available(&pod.app, now) - usize::from(pod.is_available(now));
-        if let Some(budget) = self.exceeded_budget(now, &pod, left) {
+        let available_after = self.available_count(&pod.app, now) - usize::from(pod.is_available(now));
+        if let Some(budget) = self.exceeded_budget(now, &pod, available_after) {
             return Answer::Refused {
                 why: format!("the disruption budget {budget} needs it"),
                 retry_after: None,
             };
         }
 
+        // Unless a deadline forces it, Ostler must neither cause an avoidable outage nor interrupt a Job.
         let drain = &self.draining[node];
-        let is_last = left == 0 && self.needs_a_replica(now, &pod, drain.cause);
-        if !has_deadline(drain.reason) && (is_last || self.loses_work(&pod)) {
-            self.killed.push(Killed { at: now, node: node.clone(), work: 1, by_us: Some(drain.reason) });
+        let causes_outage = available_after == 0 && self.should_wait_for_replica(now, &pod, drain.cause);
+        if !has_deadline(drain.removal_cause) && (causes_outage || self.must_run_to_completion(&pod)) {
+            let ostler_cause = Some(drain.removal_cause);
+            self.lost_work.push(LostWork { at: now, node: node.clone(), work: 1, ostler_cause });
         }
 
         self.terminate(now, name);
         self.count_eviction(node, &pod.app, name);
-        self.fewest.entry(pod.app.clone()).and_modify(|fewest| *fewest = left.min(*fewest));
+        if let Some(fewest) = self.fewest.get_mut(&pod.app) {
+            *fewest = available_after.min(*fewest);
+        }
 
-        // Its controller is quicker than the next eviction.
+        // A real controller creates the replacement before the next eviction arrives.
         if pod.old_spec.is_none() && self.apps.contains_key(&pod.app) {
-            self.create(now, &pod.app);
+            self.create_pod(now, &pod.app);
         }
         Answer::Accepted
     }
 
-    /// The budget that does not allow the pod's app to have only so many available pods left.
-    fn exceeded_budget(&self, now: Timestamp, pod: &PodState, left: usize) -> Option<Arc<str>> {
-        if self.apps.get(&pod.app)?.min_available.is_some_and(|least| left < least) {
+    /// The name of a PodDisruptionBudget that forbids removing the pod, which would leave its app with
+    /// `available_after` available pods.
+    fn exceeded_budget(&self, now: Timestamp, pod: &PodState, available_after: usize) -> Option<Arc<str>> {
+        if self.apps.get(&pod.app)?.min_available.is_some_and(|min| available_after < min) {
             return Some(pod.app.clone());
         }
         let is_used_up = |budget: &Budget| {
@@ -64,55 +74,70 @@ impl VirtualKube {
         self.shared_budgets_now(now).into_iter().find(is_used_up).map(|budget| budget.name)
     }
 
-    /// Brings the books up to date after a node was tainted, or has got a pod since.
-    pub(super) fn note_pods_of(&mut self, node: &NodeId) {
+    /// Adds the current pods of a draining node to its audit. Called when the drain begins and when a pod is bound.
+    pub(super) fn audit_pods_on(&mut self, node: &NodeId) {
         if !self.draining.contains_key(node) {
             return;
         }
 
-        let mut seen = Vec::new();
-        let mut here: BTreeMap<Arc<str>, usize> = BTreeMap::new();
+        let mut seen_pods = Vec::new();
+        let mut pods_per_app: BTreeMap<Arc<str>, usize> = BTreeMap::new();
         for (name, pod) in self.listed_pods().filter(|(_, pod)| pod.node.as_ref() == Some(node)) {
-            seen.push((name.clone(), pod.app.clone()));
-            *here.entry(pod.app.clone()).or_default() += usize::from(self.pods.contains_key(name));
+            seen_pods.push((name.clone(), pod.app.clone()));
+            *pods_per_app.entry(pod.app.clone()).or_default() += usize::from(self.pods.contains_key(name));
         }
 
         let Some(drain) = self.draining.get_mut(node) else { return };
-        drain.books.seen.extend(seen);
-        for (app, count) in here {
-            let had = drain.books.had.entry(app).or_default();
-            *had = count.max(*had);
+        drain.audit.seen_pods.extend(seen_pods);
+        for (app, count) in pods_per_app {
+            let peak = drain.audit.peak_pods.entry(app).or_default();
+            *peak = count.max(*peak);
         }
     }
 
-    /// Ostler sees the node as drained, and will terminate its machine. Only stuck pods may be on it, and successors that
-    /// their app can spare.
-    pub(super) fn judge_drained(&mut self, now: Timestamp, node: &NodeId) {
+    /// Records lost work if a node that Ostler observes as drained, and will therefore terminate, still has pods that
+    /// matter. Only stuck pods may remain, and replacements that their app can do without.
+    pub(super) fn audit_drained_node(&mut self, now: Timestamp, node: &NodeId) {
+        let is_on_node = |pod: &PodState| pod.node.as_ref() == Some(node);
+        let running =
+            self.pods.values().filter(|pod| is_on_node(pod) && !self.is_spare_replacement(now, pod, node));
+        let stopping = self
+            .terminating
+            .values()
+            .filter(|terminating| is_on_node(&terminating.pod) && now < terminating.until);
+        let lost_pods = (running.count() + stopping.count()) as u64;
+
+        let Some(drain) = self.draining.get_mut(node) else { return };
+        drain.audit.was_seen_drained = true;
+        if lost_pods > 0 {
+            let ostler_cause = Some(drain.removal_cause);
+            self.lost_work.push(LostWork { at: now, node: node.clone(), work: lost_pods, ostler_cause });
+        }
+    }
+
+    /// Whether a pod on a draining node only replaces one that has left the node, and its app can do without it.
+    fn is_spare_replacement(&self, now: Timestamp, pod: &PodState, node: &NodeId) -> bool {
         let drain = &self.draining[node];
-        let is_here = |pod: &PodState| pod.node.as_ref() == Some(node);
-        let is_lost_work = |pod: &&PodState| {
-            let replicas = self.pods.values().filter(|other| other.app == pod.app);
-            let here = replicas.clone().filter(|other| is_here(other)).count();
-            let left = replicas.filter(|other| !is_here(other) && other.is_available(now)).count();
-            let departed =
-                drain.books.seen.values().filter(|app| **app == pod.app).count().saturating_sub(here);
-
-            let is_last =
-                left == 0 && self.needs_a_replica(now, pod, drain.cause) && !has_deadline(drain.reason);
-            here > departed || is_last || self.exceeded_budget(now, pod, left).is_some()
-        };
-
-        let running = self.pods.values().filter(|pod| is_here(pod)).filter(is_lost_work);
-        let stopping = self.terminating.values().filter(|one| is_here(&one.pod) && now < one.until);
-        let work = (running.count() + stopping.count()) as u64;
-        if work > 0 {
-            self.killed.push(Killed { at: now, node: node.clone(), work, by_us: Some(drain.reason) });
+        let mut on_node = 0;
+        let mut available_elsewhere = 0;
+        for replica in self.pods.values().filter(|other| other.app == pod.app) {
+            if replica.node.as_ref() == Some(node) {
+                on_node += 1;
+            } else if replica.is_available(now) {
+                available_elsewhere += 1;
+            }
         }
-        self.draining.entry(node.clone()).and_modify(|drain| drain.books.was_seen_drained = true);
+        let seen = drain.audit.seen_pods.values().filter(|app| **app == pod.app).count();
+        let departed = seen.saturating_sub(on_node);
+
+        let causes_outage = available_elsewhere == 0
+            && self.should_wait_for_replica(now, pod, drain.cause)
+            && !has_deadline(drain.removal_cause);
+        on_node <= departed && !causes_outage && self.exceeded_budget(now, pod, available_elsewhere).is_none()
     }
 
-    /// A drain does not say whether another node was launched for it.
-    pub(super) fn note_replacements(&mut self, report: &Report) {
+    /// Tracks from the report which nodes get a replacement, because a drain request does not contain that.
+    pub(super) fn record_replacements(&mut self, report: &Report) {
         for record in &report.instances {
             let (Some(node), Some(Reason::NodeKept { why })) = (&record.node, &record.reason) else {
                 continue;
@@ -125,11 +150,12 @@ impl VirtualKube {
         }
     }
 
+    /// Adds an eviction or a surge to the drain's audit and to the statistics.
     pub(super) fn count_eviction(&mut self, node: &NodeId, app: &Arc<str>, pod: &Arc<str>) {
         let Some(drain) = self.draining.get_mut(node) else { return };
-        drain.books.evicted.entry(app.clone()).or_default().insert(pod.clone());
+        drain.audit.evicted.entry(app.clone()).or_default().insert(pod.clone());
 
-        let cause = match drain.reason {
+        let cause = match drain.removal_cause {
             EndCause::Underused | EndCause::Consolidated if self.replaced.contains(node) => {
                 "replacement".to_owned()
             }
@@ -140,8 +166,8 @@ impl VirtualKube {
         *self.evictions_by_cause.entry(cause).or_default() += 1;
     }
 
-    /// Is the pod an available one of several, of which another could become available first?
-    fn needs_a_replica(&self, now: Timestamp, pod: &PodState, cause: DrainCause) -> bool {
+    /// Whether the pod is available, and its app has other replicas of which one could become available first.
+    fn should_wait_for_replica(&self, now: Timestamp, pod: &PodState, cause: DrainCause) -> bool {
         let Some(app) = self.apps.get(&pod.app) else { return false };
         if !pod.is_available(now) || self.policy.is_expendable(&app.spec) {
             return false;
@@ -150,18 +176,24 @@ impl VirtualKube {
         let mut others =
             self.pods.values().filter(|other| other.app == pod.app && other.number != pod.number).peekable();
         let has_several = app.replicas > 1 || others.peek().is_some();
-        let lacks_room =
-            |other: &PodState| other.node.is_none() && now.since(other.created_at) >= PLACED_WITHIN;
-        has_several && !(cause == DrainCause::Renewal { goes_first: true } && others.all(lacks_room))
+
+        // With `drain_first`, the node is removed before its replacement is launched, so unschedulable pods stay pending.
+        let is_unschedulable =
+            |other: &PodState| other.node.is_none() && now.since(other.created_at) >= UNSCHEDULABLE_AFTER;
+        has_several && !(cause == DrainCause::Renewal { goes_first: true } && others.all(is_unschedulable))
     }
 
-    fn loses_work(&self, pod: &PodState) -> bool {
+    /// Whether the pod belongs to a Job or a Workflow that the policy lets finish.
+    fn must_run_to_completion(&self, pod: &PodState) -> bool {
         let Some(app) = self.apps.get(&pod.app) else { return false };
-        let is_given_up = app.eviction.safe == Some(true) || self.policy.is_expendable(&app.spec);
-        matches!(app.owner, Some("Job" | "Workflow")) && self.policy.drain.let_jobs_finish && !is_given_up
+        let may_be_interrupted = app.eviction.safe == Some(true) || self.policy.is_expendable(&app.spec);
+        matches!(app.owner, Some("Job" | "Workflow"))
+            && self.policy.drain.let_jobs_finish
+            && !may_be_interrupted
     }
 }
 
+/// Whether a removal with this cause proceeds at a deadline, even if pods are still running.
 pub(super) const fn has_deadline(cause: EndCause) -> bool {
     matches!(cause, EndCause::Reclaimed | EndCause::Asked | EndCause::Broken | EndCause::Shutdown)
 }

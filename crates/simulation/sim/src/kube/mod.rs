@@ -1,17 +1,20 @@
-//! A small model of a Kubernetes cluster: controllers that make pods again, a scheduler that places them as
-//! kube-scheduler does, nodes that boot, and an API server that evicts pods.
+//! A simulated Kubernetes cluster: controllers that recreate pods, a scheduler that places them as kube-scheduler
+//! does, nodes that boot, and an API server that evicts pods.
+//!
+//! This file holds the cluster's state and its [`Cluster`] implementation. Each submodule models one component.
 
 mod app;
 pub(crate) mod apply;
 mod deletion_costs;
 mod drains;
 mod evictions;
-mod look;
+mod faults;
 mod nodes;
+mod observe;
 mod partition;
 mod recorded;
 mod scheduler;
-mod setbacks;
+mod servable;
 mod spending;
 mod surge;
 mod terminating;
@@ -19,176 +22,195 @@ mod terminating;
 pub use app::{App, PodState};
 pub use spending::Spending;
 
-use crate::cluster::{Cluster, Killed, Progress, Request, running, used_share};
-use drains::{Drainer, Tainted};
-use nodes::Member;
+use crate::cluster::{Cluster, LostWork, Progress, Request, running_ids, utilization_permille};
+use drains::{Drainer, DrainingNode};
+use nodes::ManagedNode;
 use ostler_config::KubernetesConfig;
 use ostler_config::scenario::{DeleteNodes, Event, Habits, NotReady, OddNodes, Scoring, Silence};
 use ostler_drain::{Farewell, Settings};
 use ostler_engine::Setup;
 use ostler_kube_sim::ClosedNodes;
-use ostler_kube_sim::nodes::template;
 use ostler_model::kube::{Budget, KubeNode, KubePolicy, PODS, PodSpec};
 use ostler_model::{
     CloudId, CloudInstance, EndCause, Failure, FailureClass, Labels, Millis, NodeId, Offering, OfferingId,
-    Price, Resources, SpecIx, Timestamp, WorkloadState,
+    Price, Resources, Timestamp, WorkloadState,
 };
 use ostler_planner::Report;
 use ostler_scaling::kubernetes;
-use ostler_scaling::kubernetes::scheduler::ledger::Ledger;
 use ostler_workload::{DrainAnswer, DrainRequest, WorkloadError};
 use ostler_workload_kubernetes::map::{Key, manifests::Manifests};
 use partition::Partition;
-use std::cell::LazyCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use terminating::Terminating;
+use terminating::TerminatingPod;
 
-/// The cluster.
+/// The objects of a Kubernetes cluster, the faults that a scenario has injected, and statistics for the score.
 #[derive(Debug, Clone, Default)]
 pub struct VirtualKube {
-    /// By name.
+    /// Deployments, StatefulSets, Jobs and the like, by name.
     pub apps: BTreeMap<Arc<str>, App>,
-    /// By name.
+    /// The pods of `apps` that are not terminating, by name.
     pub pods: BTreeMap<Arc<str>, PodState>,
-    /// DaemonSets.
+    /// The pod template of each DaemonSet.
     pub daemons: Vec<PodSpec>,
-    /// Room that objects of the cluster ask for.
+    /// Spare capacity that objects in the cluster request, each as a pod spec and a number of pods.
     pub headroom: Vec<(PodSpec, u32)>,
-    /// Nodes that others look after.
+    /// Nodes that Ostler does not manage.
     pub foreign: Vec<KubeNode>,
-    /// Nodes that have lost touch, and since when.
+    /// Nodes whose kubelet cannot reach the API server, and since when.
     pub lost: BTreeMap<NodeId, Timestamp>,
-    /// Apps whose pods the scheduler does not place on nodes with this value of the label `kind`, for reasons of its own.
+    /// For each app, a value of the node label `kind` that the scheduler avoids. This models a scheduling rule that
+    /// Ostler cannot see.
     pub refuses: BTreeMap<Arc<str>, Arc<str>>,
-    /// The scheduler places nothing until then.
+    /// The scheduler places no pods before this time.
     pub scheduler_rests_until: Option<Timestamp>,
-    /// The conditions of nodes, as `TYPE=STATUS`.
+    /// An additional condition for each node, as `TYPE=STATUS`.
     pub conditions: BTreeMap<NodeId, Arc<str>>,
-    /// Evictions and surges so far.
+    /// The number of pods moved so far, by eviction or by a surge.
     pub evictions: usize,
-    /// The same, by why their node was removed.
+    /// The moved pods by the cause of their node's removal.
     pub evictions_by_cause: BTreeMap<String, u64>,
     /// How often the deletion cost of a pod was written.
     pub cost_writes: usize,
     /// The nodes for which a replacement has been launched.
     replaced: BTreeSet<NodeId>,
-    /// The taints of the nodes that Ostler has closed, also of those that have yet to join.
+    /// The taints with which Ostler steers new pods away from nodes, including nodes that have not joined yet.
     pub closed: ClosedNodes,
-    /// How often a node was closed or opened. Each time takes a write to the API server.
+    /// How often the taints in `closed` changed for a node. Each change is a write to the API server.
     pub taint_changes: usize,
-    /// The fewest pods of each app that were ever available since it was complete for the first time.
+    /// For each app, the lowest number of available pods since all of its replicas were first available.
     pub fewest: BTreeMap<Arc<str>, usize>,
-    /// How long pods waited for their node: the app of each, in the order in which they were placed.
+    /// The app and the pending time of each scheduled pod, in the order of scheduling.
     pub waits: Vec<(Arc<str>, Millis)>,
-    /// How long the pods had waited that were deleted before they had a node.
+    /// The pending times of the pods that were deleted before they were scheduled.
     pub(crate) abandoned: Vec<Millis>,
-    /// Budgets that may cover several apps. `allowed` is what each allows while all of its pods are available.
+    /// PodDisruptionBudgets that may cover several apps. `allowed` is the value while all covered pods are available.
     pub(crate) shared_budgets: BTreeMap<String, Budget>,
-    /// The labels of namespaces.
+    /// The labels of each namespace.
     pub(crate) namespaces: BTreeMap<Arc<str>, Labels>,
-    /// The labels of a pool's new nodes, where they are more than it declares.
+    /// The labels of new nodes, for offerings whose nodes have more labels than the offering declares.
     pub(crate) known_labels: BTreeMap<OfferingId, Labels>,
-    /// Leaves out `fewest`, the floor, the spending and the use, which take much of the time.
+    /// Whether to skip the availability, cost and utilization statistics, which are slow to compute.
     pub(crate) skips_books: bool,
+    /// All manifests that `apply` events have applied.
     manifests: Manifests,
     pub(crate) device_classes: ostler_model::kube::DeviceClasses,
-    /// Where the DaemonSets of the manifests are in `daemons`.
-    daemon_places: BTreeMap<Key, usize>,
-    /// By name. They are not among `pods`.
-    terminating: BTreeMap<Arc<str>, Terminating>,
-    /// The pods whose successor has been started.
+    /// The index in `daemon_sets` of each DaemonSet from `manifests`.
+    daemon_set_indexes: BTreeMap<Key, usize>,
+    /// The pods in their termination grace period, by name.
+    terminating: BTreeMap<Arc<str>, TerminatingPod>,
+    /// The pods whose replacement has been started by a rolling update.
     surging: BTreeSet<Arc<str>>,
+    /// The rate limit for writes of deletion costs.
     write_budget: ostler_model::kube::deletion_costs::WriteBudget,
-    /// Nodes with our taint.
-    pub(crate) draining: BTreeMap<NodeId, Tainted>,
-    drain: Settings,
-    pub(crate) ostler: Drainer,
+    /// The nodes that have Ostler's drain taint.
+    pub(crate) draining: BTreeMap<NodeId, DrainingNode>,
+    drain_settings: Settings,
+    pub(crate) drainer: Drainer,
     /// Why drains were cancelled, oldest first.
     pub failed_drains: Vec<String>,
-    /// Nodes with `ostler.dev/do-not-disrupt`.
+    /// The nodes that have the annotation `ostler.dev/do-not-disrupt`.
     pub annotated: BTreeSet<NodeId>,
-    members: BTreeMap<CloudId, Member>,
-    pools: BTreeMap<OfferingId, (Offering, Habits)>,
-    /// The cheapest pool of each size. The others cannot lower the floor.
+    managed_nodes: BTreeMap<CloudId, ManagedNode>,
+    offerings: BTreeMap<OfferingId, (Offering, Habits)>,
+    /// The cheapest offering of each size. The others cannot lower `floor`.
     cheapest: Vec<Offering>,
     policy: KubePolicy,
-    /// When nodes that have lost touch are back.
-    back_at: BTreeMap<NodeId, Timestamp>,
-    /// Those of them whose Node object was deleted, and when.
+    /// When each unreachable node reconnects.
+    reconnects_at: BTreeMap<NodeId, Timestamp>,
+    /// The unreachable nodes whose Node object was deleted, and when.
     deleted: BTreeMap<NodeId, Timestamp>,
     partition: Partition,
-    silent_until: Timestamp,
+    /// Until when Ostler cannot reach the API server.
+    unreachable_until: Timestamp,
+    /// How many of the next nodes never become ready.
     never_ready: u32,
+    /// How many of the next drains are rejected.
     reject_drains: u32,
+    /// Faults that give new nodes other resources or taints than their offering declares.
     odd_nodes: Vec<OddNodes>,
+    /// Until when the API server denies Ostler's writes.
     denies_until: Timestamp,
-    /// When a write to each node was first denied, and how many have been since.
-    pub(crate) denied: BTreeMap<NodeId, (Timestamp, u64)>,
-    killed: Vec<Killed>,
-    worked: BTreeSet<CloudId>,
-    made: usize,
+    pub(crate) denied: BTreeMap<NodeId, faults::DeniedWrites>,
+    lost_work: Vec<LostWork>,
+    /// The machines that have ever had a pod of an app.
+    used_machines: BTreeSet<CloudId>,
+    pods_created: usize,
     scoring: Scoring,
-    /// The pods as Ostler sees them, until one changes. A long scenario is mostly waiting.
-    view: Option<ostler_model::kube::Cluster>,
+    /// The result of [`Self::pods_and_specs`], cached until something changes. Most steps change nothing.
+    cached_view: Option<ostler_model::kube::Cluster>,
     /// Controllers and the scheduler have nothing to do before this time, unless something changes.
     idle_until: Timestamp,
+    /// See [`Self::floor`].
     floor: Price,
+    /// The hourly price of the ready nodes by category, in millionths.
     spending: Spending<u64>,
+    /// The requested capacity of the managed nodes, in thousandths of a machine.
     in_use: u64,
 }
 
 impl Cluster for VirtualKube {
-    fn configure(&mut self, setup: &Setup, habits: &BTreeMap<OfferingId, Habits>) {
+    fn configure(&mut self, setup: &Setup, behaviours: &BTreeMap<OfferingId, Habits>) {
         self.policy = setup.policy.kubernetes().cloned().unwrap_or_default();
-        self.drain = Settings::of(&setup.policy, self.drain.settle, self.drain.farewell);
+        self.drain_settings =
+            Settings::of(&setup.policy, self.drain_settings.settle, self.drain_settings.farewell);
         for offering in &setup.offerings {
-            let habits = habits.get(&offering.id).cloned().unwrap_or_default();
-            self.pools.insert(offering.id.clone(), (offering.clone(), habits));
+            let behaviour = behaviours.get(&offering.id).cloned().unwrap_or_default();
+            self.offerings.insert(offering.id.clone(), (offering.clone(), behaviour));
         }
 
-        let mut by_price: Vec<&Offering> = self.pools.values().map(|(offering, _)| offering).collect();
+        let mut by_price: Vec<&Offering> = self.offerings.values().map(|(offering, _)| offering).collect();
         by_price.sort_by_key(|offering| offering.price);
         let mut sizes = BTreeSet::new();
-        self.cheapest =
-            by_price.into_iter().filter(|offering| sizes.insert(&offering.resources)).cloned().collect();
+        self.cheapest.clear();
+        for offering in by_price {
+            if sizes.insert(&offering.resources) {
+                self.cheapest.push(offering.clone());
+            }
+        }
         self.touch();
     }
 
-    fn advance(&mut self, now: Timestamp, machines: &[CloudInstance], ended: &BTreeMap<CloudId, EndCause>) {
-        self.watch_lost(now);
-        if !running(machines).eq(self.members.keys()) {
-            self.lose_nodes(now, machines, ended);
-            self.meet_nodes(now, machines);
+    fn advance(
+        &mut self,
+        now: Timestamp,
+        machines: &[CloudInstance],
+        terminated: &BTreeMap<CloudId, EndCause>,
+    ) {
+        self.update_unreachable_nodes(now);
+        if !running_ids(machines).eq(self.managed_nodes.keys()) {
+            self.remove_lost_nodes(now, machines, terminated);
+            self.add_new_nodes(now, machines);
             self.touch();
         }
-        self.stop_pods(now);
+        self.remove_stopped_pods(now);
         self.run_evictor(now);
         if now < self.idle_until && self.lost.is_empty() {
             return;
         }
-        // Whatever changes below calls for another round.
+
+        // Any change below resets `idle_until`, so that the next step runs the controllers again.
         self.idle_until = Timestamp(u64::MAX);
         self.undo_surges();
         self.reconcile(now);
         self.schedule(now);
         if !self.skips_books {
-            self.count(now);
-            self.measure(now);
+            self.record_availability(now);
+            self.update_cost_statistics(now);
         }
         self.idle_until = self.idle_until.min(self.next_change(now));
     }
 
     fn observe(&mut self, now: Timestamp) -> Result<WorkloadState, Failure> {
-        if now < self.silent_until {
+        if now < self.unreachable_until {
             return Err(Failure::new(FailureClass::Transient, "the API server does not answer"));
         }
-        if self.view.is_none() {
-            self.view = Some(self.pods_and_specs());
+        if self.cached_view.is_none() {
+            self.cached_view = Some(self.pods_and_specs());
         }
-        self.note_observation(now);
-        let mut state = self.look(now);
-        self.show_drained(now, &mut state);
+        self.record_observation(now);
+        let mut state = self.current_state(now);
+        self.mark_drained_nodes(now, &mut state);
         Ok(state)
     }
 
@@ -197,18 +219,19 @@ impl Cluster for VirtualKube {
         now: Timestamp,
         node: &NodeId,
         request: &DrainRequest,
-        reason: EndCause,
+        cause: EndCause,
     ) -> Result<DrainAnswer, WorkloadError> {
-        self.answers(now)?;
-        if !self.members.values().any(|member| member.node == *node) || self.deleted.contains_key(node) {
+        self.check_reachable(now)?;
+        // A node that does not exist has nothing to drain.
+        if !self.has_managed_node(node) || self.deleted.contains_key(node) {
             return Ok(DrainAnswer::Accepted);
         }
         self.admit_write(now, node)?;
-        Ok(self.begin_drain(now, node, request, reason))
+        Ok(self.begin_drain(now, node, request, cause))
     }
 
     fn undrain(&mut self, now: Timestamp, node: &NodeId) -> Result<(), WorkloadError> {
-        self.answers(now)?;
+        self.check_reachable(now)?;
         if self.draining.contains_key(node) {
             self.admit_write(now, node)?;
         }
@@ -216,104 +239,69 @@ impl Cluster for VirtualKube {
         Ok(())
     }
 
-    fn happen(&mut self, now: Timestamp, event: &Event) -> Timestamp {
+    fn apply_event(&mut self, now: Timestamp, event: &Event) -> Timestamp {
         self.touch();
         match event {
-            Event::Pods(pods) => self.scale(pods),
+            Event::Pods(pods) => self.apply_pods_event(pods),
             Event::Apply(apply) => self.apply(&apply.manifests),
-            Event::DaemonSet(set) => self.daemons.push(app::daemon(set)),
+            Event::DaemonSet(set) => self.daemons.push(app::daemon_set_spec(set)),
             Event::Silence(Silence { lasts, .. }) => {
-                self.silent_until = self.silent_until.max(now + *lasts);
+                self.unreachable_until = self.unreachable_until.max(now + *lasts);
                 return now + *lasts;
             }
             Event::NotReady(NotReady { percent, lasts, .. }) => {
-                self.cut_off(now, *percent, *lasts);
+                self.disconnect_nodes(now, *percent, *lasts);
                 return now + *lasts;
             }
             Event::DeleteNodes(DeleteNodes { percent, lasts, .. }) => {
                 self.delete_nodes(now, *percent, *lasts);
                 return now + *lasts;
             }
-            Event::OddNodes(order) => self.order_odd_nodes(order),
-            Event::DenyWrites(order) => {
-                self.denies_until = self.denies_until.max(now + order.lasts);
-                return now + order.lasts;
+            Event::OddNodes(fault) => self.inject_node_fault(fault),
+            Event::DenyWrites(fault) => {
+                self.denies_until = self.denies_until.max(now + fault.lasts);
+                return now + fault.lasts;
             }
-            Event::NeverJoin(order) => self.never_ready += order.count,
-            Event::RejectDrains(order) => self.reject_drains += order.count,
+            Event::NeverJoin(fault) => self.never_ready += fault.count,
+            Event::RejectDrains(fault) => self.reject_drains += fault.count,
             _ => {}
         }
         now
     }
 
     fn heal(&mut self, now: Timestamp) {
-        self.silent_until = now;
+        self.unreachable_until = now;
         self.denies_until = now;
         self.odd_nodes.clear();
-        (self.never_ready, self.reject_drains) = (0, 0);
+        self.never_ready = 0;
+        self.reject_drains = 0;
         self.lost.clear();
         self.deleted.clear();
-        self.back_at.clear();
+        self.reconnects_at.clear();
         self.touch();
     }
 
-    fn forget_demand(&mut self) {
+    fn clear_demand(&mut self) {
         self.apps.clear();
         self.pods.clear();
         self.touch();
     }
 
-    fn killed(&self) -> &[Killed] {
-        &self.killed
+    fn lost_work(&self) -> &[LostWork] {
+        &self.lost_work
     }
 
     fn has_worked(&self, machine: &CloudId) -> bool {
-        self.worked.contains(machine)
+        self.used_machines.contains(machine)
     }
 
-    fn neglected(&self, now: Timestamp, has_room: &dyn Fn(&Offering, u64) -> bool) -> Vec<String> {
-        let offerings = self.pools.values().map(|(offering, habits)| (offering, habits));
-        let waits = self.pods.values().any(|pod| pod.node.is_none());
-        // A pool may have hundreds of offerings, and one of the first usually does.
-        let node_of = |(offering, habits)| {
-            (
-                LazyCell::new(move || promised_and_real(offering, habits, &self.odd_nodes)),
-                LazyCell::new(move || has_room(offering, 1)),
-            )
-        };
-        let new: Vec<_> = offerings.filter(|_| waits).map(node_of).collect();
-        let Some(cluster) = new.first().and_then(|_| self.look(now).cluster) else { return Vec::new() };
-        let mut ledger = Ledger::new(&cluster, &self.policy);
-        let mut known = BTreeMap::new();
-        let mut could_run = |spec: SpecIx| {
-            *known.entry(spec).or_insert_with(|| {
-                new.iter().any(|(node, has_room)| {
-                    let mark = ledger.mark();
-                    let node = ledger.add_node(node);
-                    let fits = ledger.fits(spec, node);
-                    ledger.back_to(mark);
-                    fits && **has_room
-                })
-            })
-        };
-        let waiting = cluster.pods.iter().filter(|pod| pod.node.is_none() && pod.ignored.is_none());
-        let waiting = waiting.filter(|pod| !self.policy.is_expendable(&cluster.specs[pod.spec]));
-        // A gang needs at most one new node for each of its pods.
-        let has_room_for_gang = |spec: SpecIx| {
-            let pods = waiting.clone().filter(|pod| pod.spec == spec);
-            cluster.specs[spec].group.is_none()
-                || self.pools.values().any(|(offering, _)| has_room(offering, pods.clone().count() as u64))
-        };
-        waiting
-            .clone()
-            .filter(|pod| could_run(pod.spec) && has_room_for_gang(pod.spec))
-            .map(|pod| format!("pod {}", pod.name))
-            .collect()
+    fn servable_requests(&self, now: Timestamp, has_room: &dyn Fn(&Offering, u64) -> bool) -> Vec<String> {
+        self.servable_pods(now, has_room)
     }
 
-    /// The last pods keep their nodes until they have stopped.
+    /// Pods never finish by themselves, except that terminating pods keep their nodes after the demand is withdrawn.
     fn is_busy(&self) -> bool {
-        self.apps.is_empty() && self.terminating.values().any(|one| !one.is_overdue)
+        self.apps.is_empty() && self.terminating.values().any(|pod| !pod.is_overdue)
     }
 
     fn served(&self, now: Timestamp) -> Vec<Request> {
@@ -330,8 +318,8 @@ impl Cluster for VirtualKube {
 
     fn workers(&self, now: Timestamp) -> BTreeMap<OfferingId, u64> {
         let mut workers = BTreeMap::new();
-        for member in self.members.values().filter(|member| member.is_ready(now)) {
-            *workers.entry(member.made_of.id.clone()).or_insert(0) += 1;
+        for managed in self.managed_nodes.values().filter(|managed| managed.is_ready(now)) {
+            *workers.entry(managed.offering.id.clone()).or_insert(0) += 1;
         }
         workers
     }
@@ -339,118 +327,128 @@ impl Cluster for VirtualKube {
 
 impl VirtualKube {
     pub(crate) fn new(scoring: Scoring, config: &KubernetesConfig) -> Self {
-        let farewell = Farewell { load_balancers: config.drain.load_balancers, detach: config.drain.detach };
-        let drain = Settings { settle: config.drain.settle, farewell, ..Settings::default() };
-        Self { scoring, drain, ..Self::default() }
+        let delays = Farewell { load_balancers: config.drain.load_balancers, detach: config.drain.detach };
+        let drain_settings =
+            Settings { settle: config.drain.settle, farewell: delays, ..Settings::default() };
+        Self { scoring, drain_settings, ..Self::default() }
     }
 
-    fn answers(&self, now: Timestamp) -> Result<(), WorkloadError> {
-        let silent =
-            WorkloadError::new(FailureClass::Transient, "sim.away", "the API server does not answer");
-        if now < self.silent_until { Err(silent) } else { Ok(()) }
+    /// Fails while Ostler cannot reach the API server.
+    fn check_reachable(&self, now: Timestamp) -> Result<(), WorkloadError> {
+        if now < self.unreachable_until {
+            return Err(WorkloadError::new(
+                FailureClass::Transient,
+                "sim.away",
+                "the API server does not answer",
+            ));
+        }
+        Ok(())
     }
 
-    /// Something has changed that controllers or the scheduler may act on.
+    /// Drops the cached view, and makes the controllers and the scheduler run at the next step. Call this after
+    /// changing a public field.
     pub fn touch(&mut self) {
-        (self.view, self.idle_until) = (None, Timestamp(0));
+        self.cached_view = None;
+        self.idle_until = Timestamp(0);
     }
 
-    /// When a node or a pod next becomes ready, a pod stops, or the scheduler wakes up.
+    /// The next time at which a node becomes ready or loses its startup taints, a pod becomes available or stops, or
+    /// the scheduler resumes.
     fn next_change(&self, now: Timestamp) -> Timestamp {
-        let ready =
-            self.members.values().filter_map(|member| Some((member.ready_at?, member.habits.startup)));
-        let pods = self.pods.values().filter_map(|pod| pod.available_at);
-        let pods = pods.chain(self.terminating.values().map(|one| one.until));
-        let times =
-            ready.flat_map(|(at, startup)| [at, at + startup]).chain(pods).chain(self.scheduler_rests_until);
+        let node_times = self
+            .managed_nodes
+            .values()
+            .filter_map(|node| node.ready_at.map(|at| [at, at + node.behaviour.startup]))
+            .flatten();
+        let pod_starts = self.pods.values().filter_map(|pod| pod.available_at);
+        let pod_stops = self.terminating.values().map(|pod| pod.until);
+
+        let times = node_times.chain(pod_starts).chain(pod_stops).chain(self.scheduler_rests_until);
         times.filter(|at| *at > now).min().unwrap_or(Timestamp(u64::MAX))
     }
 
-    /// Taints exactly the nodes that the report calls closed, and sets deletion costs.
-    pub(crate) fn close(&mut self, now: Timestamp, report: &Report) {
-        self.note_replacements(report);
+    /// Does what the daemon does with a published report: taints the nodes that should get no new pods, removes those
+    /// taints from all others, and writes deletion costs.
+    pub(crate) fn apply_report(&mut self, now: Timestamp, report: &Report) {
+        self.record_replacements(report);
 
-        // A node that Ostler has given up goes on counting for as long as it is missing.
+        // A deleted node that Ostler has given up still counts toward a partition for as long as it is missing.
         self.partition.recorded.retain(|node| self.deleted.contains_key(node));
         self.partition.recorded.extend(report.instances.iter().filter_map(|record| record.node.clone()));
 
-        if self.answers(now).is_ok() && now >= self.denies_until {
-            let closed = report
-                .instances
-                .iter()
-                .filter(|one| one.closed.is_some())
-                .filter_map(|one| Some((nodes::name(one.cloud.as_ref()?), one.taints())));
-            let drained = self.draining.keys().map(|node| (node.clone(), self.drain.soft_taints()));
-            let closed: BTreeMap<_, _> = closed.chain(drained).collect();
-            let nodes = self.members.values().map(|member| &member.node);
-            self.taint_changes += nodes.filter(|node| closed.get(*node) != self.closed.get(*node)).count();
-            self.closed = closed;
-            self.write_deletion_costs(now, report);
+        if self.check_reachable(now).is_err() || now < self.denies_until {
+            return;
         }
-    }
 
-    /// For each app with a hard topology spread, whether a domain has more of its pods than `maxSkew` allows. The
-    /// scheduler never causes that, but deleting pods can.
-    pub fn skewed_apps(&self) -> Vec<bool> {
-        let is_skewed = |(name, app): (&Arc<str>, &App)| {
-            let rule = app.spec.spread.first()?;
-            let hosts: Vec<&NodeId> = self
-                .pods
-                .values()
-                .filter(|pod| pod.app == *name)
-                .filter_map(|pod| pod.node.as_ref())
-                .collect();
-            let mut domains = BTreeMap::new();
-            for member in self.members.values() {
-                *domains.entry(member.labels.get(&rule.topology)).or_insert(0) +=
-                    hosts.iter().filter(|&&host| *host == member.node).count();
+        let mut taints = BTreeMap::new();
+        for record in report.instances.iter().filter(|record| record.closed.is_some()) {
+            if let Some(machine) = &record.cloud {
+                taints.insert(nodes::node_name(machine), record.taints());
             }
-            Some(domains.values().max()? - domains.values().min()? > rule.max_skew as usize)
-        };
-        self.apps.iter().filter_map(is_skewed).collect()
+        }
+        for node in self.draining.keys() {
+            taints.insert(node.clone(), self.drain_settings.soft_taints());
+        }
+        let nodes = self.managed_nodes.values().map(|node| &node.id);
+        self.taint_changes += nodes.filter(|id| taints.get(*id) != self.closed.get(*id)).count();
+        self.closed = taints;
+
+        self.write_deletion_costs(now, report);
     }
 
-    /// The hourly price of the cheapest fractions of machines that have the resources of the running pods.
+    /// For each app with a hard topology spread constraint, whether its skew exceeds `maxSkew`. The scheduler never
+    /// causes that, but deleting pods can.
+    pub fn skewed_apps(&self) -> Vec<bool> {
+        self.apps.iter().filter_map(|(name, app)| self.exceeds_max_skew(name, app)).collect()
+    }
+
+    /// Returns `None` if the app has no topology spread constraint, or if there are no managed nodes.
+    fn exceeds_max_skew(&self, name: &Arc<str>, app: &App) -> Option<bool> {
+        let constraint = app.spec.spread.first()?;
+        let hosts: Vec<&NodeId> =
+            self.pods.values().filter(|pod| pod.app == *name).filter_map(|pod| pod.node.as_ref()).collect();
+
+        let mut pods_per_domain = BTreeMap::new();
+        for node in self.managed_nodes.values() {
+            let pod_count = hosts.iter().filter(|&&host| *host == node.id).count();
+            *pods_per_domain.entry(node.labels.get(&constraint.topology)).or_insert(0) += pod_count;
+        }
+        let skew = pods_per_domain.values().max()? - pods_per_domain.values().min()?;
+        Some(skew > constraint.max_skew as usize)
+    }
+
+    /// A lower bound on the hourly price: the cheapest fractions of machines that have the resources of the running
+    /// pods.
     pub(crate) const fn floor(&self) -> Price {
         self.floor
     }
 
-    /// Where the hourly price of its machines goes, in millionths.
-    pub(crate) fn spending(&self, price: Price) -> Spending<u64> {
+    /// Splits `total_price`, the hourly price of all machines, into categories, in millionths. Whatever the ready nodes
+    /// do not account for counts as booting.
+    pub(crate) fn spending(&self, total_price: Price) -> Spending<u64> {
         let ready: u64 = self.spending.parts().iter().map(|(_, part)| part).sum();
-        Spending { booting: price.0.saturating_sub(ready), ..self.spending }
+        Spending { booting: total_price.0.saturating_sub(ready), ..self.spending }
     }
 
-    fn measure(&mut self, now: Timestamp) {
+    /// Recomputes `floor`, `spending` and `in_use` from the requests of the scheduled pods.
+    fn update_cost_statistics(&mut self, now: Timestamp) {
         let mut requested: BTreeMap<&NodeId, Resources> = BTreeMap::new();
-        for (node, pod) in self.pods.values().filter_map(|pod| Some((pod.node.as_ref()?, pod))) {
-            requested.entry(node).or_default().add(&self.spec_of(pod).requests);
+        for pod in self.pods.values() {
+            if let Some(node) = &pod.node {
+                requested.entry(node).or_default().add(&self.spec_of(pod).requests);
+            }
         }
-        let (mut in_use, mut total) = (0, Resources::default());
-        for member in self.members.values() {
-            let Some(used) = requested.get(&member.node) else { continue };
-            in_use += used_share(used, &member.made_of.resources, PODS);
-            total.add(used);
+
+        let mut in_use = 0;
+        let mut total_requests = Resources::default();
+        for node in self.managed_nodes.values() {
+            let Some(requests) = requested.get(&node.id) else { continue };
+            in_use += utilization_permille(requests, &node.offering.resources, PODS);
+            total_requests.add(requests);
         }
-        self.floor = kubernetes::floor(self.cheapest.iter(), &total);
-        self.spending = self.divide_prices(now, &requested);
+
+        self.floor = kubernetes::floor(self.cheapest.iter(), &total_requests);
+        self.spending = self.split_node_prices(now, &requested);
         self.in_use = in_use;
     }
-}
-
-/// What a new node has both by its offering's declaration and in fact. Ostler can be blamed for no other pod.
-fn promised_and_real(
-    offering: &Offering,
-    habits: &Habits,
-    orders: &[OddNodes],
-) -> ostler_model::kube::KubeNode {
-    let oddity = crate::cluster::lasting_oddity(orders, offering);
-    let mut node = template(offering);
-    node.taints.extend(habits.taints.iter().chain(oddity.map(|order| &order.taints)).flatten().cloned());
-    for (name, has) in
-        habits.allocatable.iter().chain(oddity.iter().flat_map(|order| order.resources.0.iter()))
-    {
-        node.allocatable.0.insert(name.clone(), has.min(offering.resources.get(name)));
-    }
-    node
 }

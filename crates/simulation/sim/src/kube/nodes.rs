@@ -1,8 +1,8 @@
-//! Nodes: how they come, lose touch, and go.
+//! Adds and removes the nodes of the simulated Kubernetes cluster as their machines start and stop.
 
 use super::VirtualKube;
 use super::evictions::has_deadline;
-use crate::cluster::{Killed, running, take_oddity};
+use crate::cluster::{LostWork, running_ids, take_node_fault};
 use ostler_config::scenario::Habits;
 use ostler_model::kube::HOSTNAME;
 use ostler_model::{
@@ -11,117 +11,145 @@ use ostler_model::{
 };
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The node of a machine.
+/// The node of a machine that Ostler manages.
 #[derive(Debug, Clone)]
-pub(super) struct Member {
-    pub(super) node: NodeId,
-    /// Its pool as it was when it was made.
-    pub(super) made_of: Offering,
-    pub(super) habits: Habits,
+pub(super) struct ManagedNode {
+    pub(super) id: NodeId,
+    /// The offering as it was configured when the node was created.
+    pub(super) offering: Offering,
+    pub(super) behaviour: Habits,
     pub(super) labels: Labels,
     pub(super) allocatable: Resources,
-    /// When its Node object was created.
+    /// When the Node object was created.
     pub(super) registered_at: Timestamp,
-    /// `None`: never.
+    /// When the node first becomes ready, or `None` if it never does.
     pub(super) ready_at: Option<Timestamp>,
-    /// The DaemonSets that have their pod here.
+    /// The indexes of the DaemonSets that have a pod on this node.
     pub(super) daemons: Vec<usize>,
-    /// The last time at which Ostler might give it up although pods are on it.
-    pub(super) may_go_at: Option<Timestamp>,
+    /// The last time at which Ostler was allowed to remove the node without a drain, as when it is unreachable for
+    /// long.
+    pub(super) removal_allowed_at: Option<Timestamp>,
 }
 
-/// From the decision to give up a node to the end of its machine.
-const GIVEN_UP_FOR: Millis = Millis::secs(120);
+/// How long after `removal_allowed_at` the machine may be terminated without the lost pods counting against Ostler.
+const REMOVAL_GRACE_PERIOD: Millis = Millis::secs(120);
 
-impl Member {
+impl ManagedNode {
     pub(super) fn is_ready(&self, now: Timestamp) -> bool {
         self.ready_at.is_some_and(|at| at <= now)
     }
 }
 
 impl VirtualKube {
-    /// The name of a machine's node, once that has been ready.
+    /// The name of a machine's node, or `None` if the node has never been ready.
     pub(crate) fn node_of(&self, now: Timestamp, machine: &CloudId) -> Option<String> {
-        self.members.get(machine).filter(|member| member.is_ready(now)).map(|member| member.node.to_string())
+        self.managed_nodes
+            .get(machine)
+            .filter(|managed| managed.is_ready(now))
+            .map(|managed| managed.id.to_string())
     }
 
-    /// From now on, the node offers this much of a resource.
+    pub(super) fn has_managed_node(&self, id: &NodeId) -> bool {
+        self.managed_nodes.values().any(|node| node.id == *id)
+    }
+
+    /// Sets a node's allocatable amount of a resource.
     pub fn offer(&mut self, node: &NodeId, resource: &str, amount: Quantity) {
-        for member in self.members.values_mut().filter(|member| member.node == *node) {
-            member.allocatable.0.insert(resource.into(), amount);
+        for managed in self.managed_nodes.values_mut().filter(|managed| managed.id == *node) {
+            managed.allocatable.0.insert(resource.into(), amount);
         }
     }
 
-    /// Is any node marked for a drain?
+    /// Whether any node has the drain taint.
     pub fn is_draining(&self) -> bool {
         !self.draining.is_empty()
     }
 
-    /// Nodes whose machine no longer runs are gone, and what was on them with them.
-    pub(super) fn lose_nodes(
+    /// Removes the nodes whose machine no longer runs, together with their pods, and records the lost work.
+    pub(super) fn remove_lost_nodes(
         &mut self,
         now: Timestamp,
         machines: &[CloudInstance],
-        ended: &BTreeMap<CloudId, EndCause>,
+        terminated: &BTreeMap<CloudId, EndCause>,
     ) {
-        let runs: BTreeSet<&CloudId> = running(machines).collect();
-        let gone: Vec<CloudId> = self.members.keys().filter(|id| !runs.contains(id)).cloned().collect();
-        for id in gone {
-            let Some(member) = self.members.remove(&id) else { continue };
-            // The pods of a drained node were judged when Ostler saw it so. Nothing can keep a later one away.
+        let running: BTreeSet<&CloudId> = running_ids(machines).collect();
+        let gone: Vec<CloudId> =
+            self.managed_nodes.keys().filter(|id| !running.contains(id)).cloned().collect();
+        for machine in gone {
+            let Some(node) = self.managed_nodes.remove(&machine) else { continue };
             let was_drained =
-                self.draining.remove(&member.node).is_some_and(|drain| drain.books.was_seen_drained);
-            self.lost.remove(&member.node);
-            let was_deleted = self.deleted.remove(&member.node).is_some();
-            let work = self.lose_pods(&member.node) as u64;
-            let given_up = member.may_go_at.is_some_and(|at| now.since(at) < GIVEN_UP_FOR);
-            // A deleted node cannot be drained, so a deadline ends its machine as it is.
-            let is_forced = |cause: EndCause| was_deleted && has_deadline(cause);
-            let by_us = ended.get(&id).copied().filter(|&cause| !given_up && !is_forced(cause));
-            if work > 0 && !was_drained {
-                self.killed.push(Killed { at: now, node: member.node, work, by_us });
+                self.draining.remove(&node.id).is_some_and(|drain| drain.audit.was_seen_drained);
+            self.lost.remove(&node.id);
+            let was_deleted = self.deleted.remove(&node.id).is_some();
+            let lost_pods = self.remove_pods_on(&node.id) as u64;
+
+            // The pods of a drained node were checked when Ostler observed it as drained. Ostler cannot prevent a pod
+            // from arriving after that.
+            if lost_pods == 0 || was_drained {
+                continue;
             }
+
+            // A deleted node cannot be drained, so a removal with a deadline terminates its machine with the pods.
+            let was_allowed = node.removal_allowed_at.is_some_and(|at| now.since(at) < REMOVAL_GRACE_PERIOD);
+            let ostler_cause = match terminated.get(&machine) {
+                Some(&cause) if was_allowed || (was_deleted && has_deadline(cause)) => None,
+                cause => cause.copied(),
+            };
+            self.lost_work.push(LostWork { at: now, node: node.id, work: lost_pods, ostler_cause });
         }
-        let there: BTreeSet<&NodeId> = self.foreign.iter().map(|node| &node.id).collect();
-        let members: BTreeSet<&NodeId> = self.members.values().map(|member| &member.node).collect();
-        let exists = |node: &NodeId| there.contains(node) || members.contains(node);
+
+        // Also drop the pods of any unmanaged node that has been removed.
+        let unmanaged: BTreeSet<&NodeId> = self.foreign.iter().map(|node| &node.id).collect();
+        let managed: BTreeSet<&NodeId> = self.managed_nodes.values().map(|node| &node.id).collect();
+        let exists = |node: &NodeId| unmanaged.contains(node) || managed.contains(node);
         self.pods.retain(|_, pod| pod.node.as_ref().is_none_or(exists));
     }
 
-    pub(super) fn meet_nodes(&mut self, now: Timestamp, machines: &[CloudInstance]) {
+    /// Registers a node for each running machine that has none.
+    pub(super) fn add_new_nodes(&mut self, now: Timestamp, machines: &[CloudInstance]) {
         for machine in machines.iter().filter(|machine| machine.phase == CloudPhase::Running) {
-            let Some((pool, habits)) = self.pools.get(&machine.pool) else { continue };
-            if self.members.contains_key(&machine.id) {
+            let Some((offering, behaviour)) = self.offerings.get(&machine.pool) else { continue };
+            if self.managed_nodes.contains_key(&machine.id) {
                 continue;
             }
-            let never = habits.never_ready || self.never_ready > 0;
-            self.never_ready -= u32::from(self.never_ready > 0 && !habits.never_ready);
-            let node = name(&machine.id);
-            let known = self.known_labels.get(&pool.id).cloned();
-            let mut labels = known.unwrap_or_else(|| ostler_model::kube::node_labels(pool));
-            let mut allocatable = pool.resources.clone();
-            labels.insert(HOSTNAME.into(), node.as_str().into());
-            allocatable.overwrite(&habits.allocatable);
+
+            let ready_at = if behaviour.never_ready {
+                None
+            } else if self.never_ready > 0 {
+                self.never_ready -= 1;
+                None
+            } else {
+                Some(now + behaviour.boot)
+            };
+
+            let id = node_name(&machine.id);
+            let known_labels = self.known_labels.get(&offering.id).cloned();
+            let mut labels = known_labels.unwrap_or_else(|| ostler_model::kube::node_labels(offering));
+            labels.insert(HOSTNAME.into(), id.as_str().into());
+
+            let mut allocatable = offering.resources.clone();
+            allocatable.overwrite(&behaviour.allocatable);
             allocatable.drop_zeros();
-            let mut member = Member {
-                node,
+
+            let mut node = ManagedNode {
+                id,
                 labels,
                 allocatable,
-                made_of: pool.clone(),
-                habits: habits.clone(),
+                offering: offering.clone(),
+                behaviour: behaviour.clone(),
                 registered_at: now,
-                ready_at: (!never).then(|| now + habits.boot),
+                ready_at,
                 daemons: Vec::new(),
-                may_go_at: None,
+                removal_allowed_at: None,
             };
-            if let Some(order) = take_oddity(&mut self.odd_nodes, pool) {
-                member.make_odd(order);
+            if let Some(fault) = take_node_fault(&mut self.odd_nodes, offering) {
+                node.apply_fault(fault);
             }
-            self.members.insert(machine.id.clone(), member);
+            self.managed_nodes.insert(machine.id.clone(), node);
         }
     }
 }
 
-pub(super) fn name(machine: &CloudId) -> NodeId {
+pub(super) fn node_name(machine: &CloudId) -> NodeId {
     NodeId::new(format!("node-{}", machine.as_str().replace('/', "-")))
 }

@@ -1,33 +1,38 @@
-//! Nodes that lose touch or are deleted, and when Ostler may give them up.
+//! Simulates Kubernetes nodes that become unreachable, or whose Node object is deleted.
+//!
+//! Ostler may remove a node that has been unreachable for the policy's `unready` time. It must not if so many nodes are
+//! unreachable that a network partition is the likely cause. This file works out independently when a removal is
+//! allowed, so that the checks can report one that is not.
 
 use super::VirtualKube;
-use crate::cluster::Killed;
+use crate::cluster::LostWork;
 use ostler_model::{Millis, NodeId, Timestamp};
 use std::collections::BTreeSet;
 
-/// Kubernetes deletes the pods of a missing node after 40 to 60 seconds.
-const PODS_COLLECTED_AFTER: Millis = Millis::secs(60);
-/// Ostler must know of a partition that it has observed for this long. A shorter one may fall into an outage of its store.
-const NOTICED_AFTER: Millis = Millis::secs(45);
-/// Ostler cannot tell a smaller step of its clock from time that has passed. A larger one it leaves out of its timers.
-const UNNOTICED_STEP: Millis = Millis::secs(60);
+/// Kubernetes garbage-collects the pods of a missing node after 40 to 60 seconds.
+const POD_GC_DELAY: Millis = Millis::secs(60);
+/// Ostler must know of a partition that it has observed for this long. It may miss a shorter one during a store outage.
+const DETECTION_DELAY: Millis = Millis::secs(45);
+/// Ostler detects clock jumps of at least this size and excludes them from its timers. Smaller ones count as elapsed
+/// time.
+const MIN_DETECTED_CLOCK_STEP: Millis = Millis::secs(60);
 
-/// The last time in which too many nodes were out of touch.
+/// What Ostler can be expected to know about network partitions.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Partition {
-    /// Since when Ostler has observed it, if it lasts.
+    /// Since when Ostler has observed the current partition, or `None` if there is none.
     observed_since: Option<Timestamp>,
-    /// When Ostler last observed one that it must know of.
+    /// When Ostler last observed a partition that had lasted for [`DETECTION_DELAY`].
     known_at: Timestamp,
-    /// When Ostler's clock was set forward by too little to notice, and by how much.
+    /// The time and the size of each forward jump of Ostler's clock that was too small to detect.
     clock_steps: Vec<(Timestamp, Millis)>,
-    /// The nodes that Ostler has reported. It cannot miss one that was deleted before it had seen it ready.
+    /// The nodes that have appeared in Ostler's reports. Ostler cannot notice that any other node is missing.
     pub(super) recorded: BTreeSet<NodeId>,
 }
 
 impl Partition {
-    /// For how long Ostler may believe that it has waited.
-    fn waited(&self, since: Timestamp, now: Timestamp) -> Millis {
+    /// The time since `since` as Ostler may perceive it, including undetected clock jumps.
+    fn perceived_elapsed(&self, since: Timestamp, now: Timestamp) -> Millis {
         let stepped: u64 =
             self.clock_steps.iter().filter(|(at, _)| *at >= since).map(|(_, step)| step.0).sum();
         Millis(now.since(since).0 + stepped)
@@ -35,90 +40,99 @@ impl Partition {
 }
 
 impl VirtualKube {
-    /// Ostler's clock is set forward.
-    pub(crate) fn note_clock_step(&mut self, now: Timestamp, step: Millis) {
-        if step < UNNOTICED_STEP {
+    /// Records that Ostler's clock has jumped forward by `step`.
+    pub(crate) fn record_clock_step(&mut self, now: Timestamp, step: Millis) {
+        if step < MIN_DETECTED_CLOCK_STEP {
             self.partition.clock_steps.push((now, step));
         }
     }
 
-    /// Cuts this percentage of the nodes off, and returns them.
-    pub(super) fn cut_off(&mut self, now: Timestamp, percent: u32, lasts: Millis) -> Vec<NodeId> {
-        let ready = self.members.values().filter(|member| member.is_ready(now));
-        let mut nodes: Vec<NodeId> = ready.map(|member| member.node.clone()).collect();
+    /// Makes `percent` of the ready nodes, rounded up, unreachable for `duration`, and returns them.
+    pub(super) fn disconnect_nodes(&mut self, now: Timestamp, percent: u32, duration: Millis) -> Vec<NodeId> {
+        let ready = self.managed_nodes.values().filter(|node| node.is_ready(now));
+        let mut nodes: Vec<NodeId> = ready.map(|node| node.id.clone()).collect();
         nodes.truncate((nodes.len() * percent as usize).div_ceil(100));
 
         for node in &nodes {
             self.lost.entry(node.clone()).or_insert(now);
-            self.back_at.insert(node.clone(), now + lasts);
+            self.reconnects_at.insert(node.clone(), now + duration);
         }
         nodes
     }
 
-    /// The marks of a drain are lost with the object. A node that had been emptied may be back, and get pods, while its machine is
-    /// being terminated. Ostler cannot prevent that.
-    pub(super) fn delete_nodes(&mut self, now: Timestamp, percent: u32, lasts: Millis) {
-        for node in self.cut_off(now, percent, lasts) {
-            let is_empty = self.listed_pods().all(|(_, pod)| pod.node.as_ref() != Some(&node));
-            if self.draining.remove(&node).is_some_and(|drain| is_empty || drain.books.was_seen_drained) {
-                for member in self.members.values_mut().filter(|member| member.node == node) {
-                    member.may_go_at = Some(now);
+    /// Deletes the Node objects of `percent` of the ready nodes. Their kubelets register again after `duration`.
+    pub(super) fn delete_nodes(&mut self, now: Timestamp, percent: u32, duration: Millis) {
+        for id in self.disconnect_nodes(now, percent, duration) {
+            // A drain's taint and annotations are lost with the object. A drained node may therefore register again and
+            // get pods while its machine is being terminated, which Ostler cannot prevent.
+            let is_empty = self.listed_pods().all(|(_, pod)| pod.node.as_ref() != Some(&id));
+            if self.draining.remove(&id).is_some_and(|drain| is_empty || drain.audit.was_seen_drained) {
+                for node in self.managed_nodes.values_mut().filter(|node| node.id == id) {
+                    node.removal_allowed_at = Some(now);
                 }
             }
-            self.deleted.entry(node).or_insert(now);
+            self.deleted.entry(id).or_insert(now);
         }
     }
 
-    /// Nodes that have been out of touch for `unready` may be given up, unless too many are. Their time begins anew after that.
-    pub(super) fn watch_lost(&mut self, now: Timestamp) {
-        for (node, _) in self.back_at.extract_if(.., |_, at| *at <= now).collect::<Vec<_>>() {
+    /// Reconnects the nodes whose fault has ended, and records which of the others Ostler may now remove.
+    pub(super) fn update_unreachable_nodes(&mut self, now: Timestamp) {
+        let reconnected: Vec<_> = self.reconnects_at.extract_if(.., |_, at| *at <= now).collect();
+        for (node, _) in reconnected {
             self.lost.remove(&node);
             self.deleted.remove(&node);
             self.touch();
         }
-        self.collect_pods(now);
+        self.garbage_collect_pods(now);
 
-        let healed_at = self.partition.known_at;
-        let unready = self.policy.unready;
-        let is_over = |since: &Timestamp| self.partition.waited(healed_at.max(*since), now) >= unready;
-        if !self.lost.values().any(is_over) || self.is_partitioned(now) {
+        // The `unready` timer of each node restarts when a partition ends.
+        let has_timed_out = |unreachable_since: &Timestamp| {
+            let timer_started_at = self.partition.known_at.max(*unreachable_since);
+            self.partition.perceived_elapsed(timer_started_at, now) >= self.policy.unready
+        };
+        if !self.lost.values().any(has_timed_out) || self.is_partitioned(now) {
             return;
         }
-        for member in
-            self.members.values_mut().filter(|member| self.lost.get(&member.node).is_some_and(is_over))
-        {
-            member.may_go_at = Some(now);
+        for node in self.managed_nodes.values_mut() {
+            if self.lost.get(&node.id).is_some_and(has_timed_out) {
+                node.removal_allowed_at = Some(now);
+            }
         }
     }
 
-    /// A new or an older store can miss only the nodes that it has records of.
+    /// Called when the store is replaced. Ostler can then notice the absence only of the nodes that still have a
+    /// record.
     pub(crate) fn forget_nodes_except(&mut self, recorded: &BTreeSet<&NodeId>) {
         self.partition.recorded.retain(|node| recorded.contains(node));
     }
 
-    /// Ostler observes the cluster.
-    pub(super) fn note_observation(&mut self, now: Timestamp) {
+    /// Tracks for how long Ostler has observed a partition. Called on each observation of the cluster.
+    pub(super) fn record_observation(&mut self, now: Timestamp) {
         if self.lost.is_empty() || !self.is_partitioned(now) {
             self.partition.observed_since = None;
             return;
         }
-        if now.since(*self.partition.observed_since.get_or_insert(now)) >= NOTICED_AFTER {
+        let observed_since = *self.partition.observed_since.get_or_insert(now);
+        if now.since(observed_since) >= DETECTION_DELAY {
             self.partition.known_at = now;
         }
     }
 
+    /// Whether so many nodes are unreachable or deleted that the policy assumes a partition.
     fn is_partitioned(&self, now: Timestamp) -> bool {
-        let Some(cluster) = self.look(now).cluster else { return false };
+        let Some(cluster) = self.current_state(now).cluster else { return false };
         let deleted = self.deleted.keys().filter(|node| self.partition.recorded.contains(*node)).count();
         self.policy.is_too_many_lost(cluster.lost_nodes() + deleted, cluster.nodes.len() + deleted)
     }
 
-    fn collect_pods(&mut self, now: Timestamp) {
-        let due = self.deleted.iter().filter(|(_, since)| now.since(**since) >= PODS_COLLECTED_AFTER);
-        for node in due.map(|(node, _)| node.clone()).collect::<Vec<_>>() {
-            let work = self.lose_pods(&node) as u64;
-            if work > 0 {
-                self.killed.push(Killed { at: now, node, work, by_us: None });
+    /// Removes the pods of nodes that were deleted at least [`POD_GC_DELAY`] ago.
+    fn garbage_collect_pods(&mut self, now: Timestamp) {
+        let due = self.deleted.iter().filter(|(_, deleted_at)| now.since(**deleted_at) >= POD_GC_DELAY);
+        let nodes: Vec<NodeId> = due.map(|(node, _)| node.clone()).collect();
+        for node in nodes {
+            let lost_pods = self.remove_pods_on(&node) as u64;
+            if lost_pods > 0 {
+                self.lost_work.push(LostWork { at: now, node, work: lost_pods, ostler_cause: None });
                 self.touch();
             }
         }

@@ -1,7 +1,8 @@
-//! The scheduler's queue, with its gangs and its faults. [`Scheduler`] chooses the nodes.
+//! The scheduling queue of the simulated Kubernetes cluster, with gang scheduling, preemption and injected faults.
+//! Filtering and scoring nodes is left to [`Scheduler`].
 
 use super::VirtualKube;
-use super::drains::Tainted;
+use super::drains::DrainingNode;
 use ostler_config::scenario::Scoring;
 use ostler_kube_sim::{Profile, Scheduler};
 use ostler_model::kube::{Cluster, KubeNode, Pod};
@@ -11,84 +12,93 @@ use std::cmp::Reverse;
 use std::sync::Arc;
 
 impl VirtualKube {
-    /// One round: DaemonSet pods, then the others by priority and age.
+    /// Runs one scheduling round: first DaemonSet pods, then the pending pods by priority and age.
     pub(super) fn schedule(&mut self, now: Timestamp) {
-        self.bind_by_name(now);
-        let rests = self.scheduler_rests_until.is_some_and(|until| now < until);
-        let has_all_daemons = self.members.values().all(|member| member.daemons.len() == self.daemons.len());
-        if rests || (has_all_daemons && self.waiting() == 0) {
+        self.bind_pods_with_node_name(now);
+        let is_paused = self.scheduler_rests_until.is_some_and(|until| now < until);
+        let has_all_daemon_pods =
+            self.managed_nodes.values().all(|node| node.daemons.len() == self.daemons.len());
+        if is_paused || (has_all_daemon_pods && self.waiting() == 0) {
             return;
         }
-        let Some(mut cluster) = self.look(now).cluster.map(Arc::unwrap_or_clone) else { return };
-        // The scheduler knows nothing of drains, and sees only their taints.
+
+        // kube-scheduler does not know about drains, and sees only their taints.
+        let Some(mut cluster) = self.current_state(now).cluster.map(Arc::unwrap_or_clone) else { return };
         for node in &mut cluster.nodes {
-            node.taints.extend(self.draining.get(&node.id).map(Tainted::taint));
+            node.taints.extend(self.draining.get(&node.id).map(DrainingNode::taint));
             node.draining = false;
         }
         let profile =
             Profile { most_allocated: self.scoring == Scoring::MostAllocated, scores_all_nodes: true };
         let mut scheduler = Scheduler::new(&cluster, &self.policy, profile, &self.closed);
-        self.place_daemons(&cluster, &mut scheduler);
-        let mut waiting: Vec<&Pod> =
+        self.place_daemon_pods(&cluster, &mut scheduler);
+
+        let mut pending: Vec<&Pod> =
             cluster.pods.iter().filter(|pod| pod.node.is_none() && pod.ignored.is_none()).collect();
-        waiting.sort_by_key(|pod| (Reverse(cluster.specs[pod.spec].priority), self.pods[&pod.name].number));
-        for pod in waiting {
-            if cluster.specs[pod.spec].group.is_some() && !self.admits(&mut scheduler, pod) {
+        pending.sort_by_key(|pod| (Reverse(cluster.specs[pod.spec].priority), self.pods[&pod.name].number));
+        for pod in pending {
+            if cluster.specs[pod.spec].group.is_some() && !self.is_gang_admitted(&mut scheduler, pod) {
                 continue;
             }
-            let refused = self.pods.get(&pod.name).and_then(|state| self.refuses.get(&state.app));
-            let may_use = |node: &KubeNode| refused.is_none() || node.labels.get("kind") != refused;
+            let avoided_kind = self.pods.get(&pod.name).and_then(|state| self.refuses.get(&state.app));
+            let may_use = |node: &KubeNode| avoided_kind.is_none() || node.labels.get("kind") != avoided_kind;
             if let Some(node) = scheduler.place(pod, may_use) {
-                self.place(now, &pod.name, &cluster.nodes[node.0 as usize].id);
+                self.bind(now, &pod.name, &cluster.nodes[node.0 as usize].id);
             } else if let Some(preemption) = scheduler.preemptions(pod).first() {
-                preemption.victims.iter().for_each(|&victim| self.delete(&cluster.pods[victim].name));
-                // The room is free from now on, and the waiting pod comes before those that had it.
+                for &victim in &preemption.victims {
+                    self.force_delete_pod(&cluster.pods[victim].name);
+                }
+                // Start over with the freed capacity. The victims are not recreated yet, so they cannot take it back.
                 return self.schedule(now);
             }
         }
     }
 
-    /// A pod with a `nodeName` needs no scheduler, and minds no taint.
-    fn bind_by_name(&mut self, now: Timestamp) {
-        let mut bound = Vec::new();
-        for (app, node) in self.apps.iter().filter_map(|(name, app)| Some((name, app.node_name.as_ref()?))) {
-            if self.members.values().any(|member| member.node == *node) && !self.lost.contains_key(node) {
-                let pending = self.pods_of(app).filter(|(_, pod)| pod.node.is_none());
-                bound.extend(pending.map(|(name, _)| (name.clone(), node.clone())));
+    /// Binds the pods that have a `nodeName`. They bypass the scheduler, and ignore taints.
+    fn bind_pods_with_node_name(&mut self, now: Timestamp) {
+        let mut bindings = Vec::new();
+        for (app_name, app) in &self.apps {
+            let Some(node) = &app.node_name else { continue };
+            if self.has_managed_node(node) && !self.lost.contains_key(node) {
+                let pending = self.pods_of(app_name).filter(|(_, pod)| pod.node.is_none());
+                bindings.extend(pending.map(|(name, _)| (name.clone(), node.clone())));
             }
         }
-        for (pod, node) in bound {
-            self.place(now, &pod, &node);
+        for (pod, node) in bindings {
+            self.bind(now, &pod, &node);
         }
     }
 
-    /// The members that are listed are the first nodes of the cluster, in their order.
-    fn place_daemons(&mut self, cluster: &Cluster, scheduler: &mut Scheduler<'_>) {
-        let listed = self.members.values_mut().filter(|member| !self.deleted.contains_key(&member.node));
-        for (at, member) in (0..).map(NodeIx).zip(listed) {
-            for (n, daemon) in cluster.daemons.iter().enumerate() {
-                if !member.daemons.contains(&n) && scheduler.place_daemon(daemon.spec, at) {
-                    member.daemons.push(n);
-                    self.view = None;
+    fn place_daemon_pods(&mut self, cluster: &Cluster, scheduler: &mut Scheduler<'_>) {
+        // `cluster.nodes` starts with the managed nodes that are not deleted, in the same order.
+        let listed = self.managed_nodes.values_mut().filter(|node| !self.deleted.contains_key(&node.id));
+        for (node_index, node) in (0..).map(NodeIx).zip(listed) {
+            for (index, daemon_set) in cluster.daemons.iter().enumerate() {
+                if !node.daemons.contains(&index) && scheduler.place_daemon(daemon_set.spec, node_index) {
+                    node.daemons.push(index);
+                    self.cached_view = None;
                 }
             }
         }
     }
 
-    /// Has the pod's gang started, or is there room for all of it?
-    fn admits(&self, scheduler: &mut Scheduler<'_>, pod: &Pod) -> bool {
-        let members = || self.pods.values().filter(|one| one.app == self.pods[&pod.name].app);
-        members().any(|one| one.node.is_some()) || scheduler.has_room_for_gang(pod.spec, members().count())
+    /// Whether the pod's gang already has a scheduled pod, or all of its pods fit.
+    fn is_gang_admitted(&self, scheduler: &mut Scheduler<'_>, pod: &Pod) -> bool {
+        let gang = || self.pods.values().filter(|other| other.app == self.pods[&pod.name].app);
+        gang().any(|other| other.node.is_some()) || scheduler.has_room_for_gang(pod.spec, gang().count())
     }
 
-    fn place(&mut self, now: Timestamp, pod: &str, node: &NodeId) {
+    /// Binds a pod to a node, and updates the statistics.
+    fn bind(&mut self, now: Timestamp, pod: &str, node: &NodeId) {
         let Some(pod) = self.pods.get_mut(pod) else { return };
         pod.node = Some(node.clone());
         pod.available_at = Some(now + self.apps[&pod.app].startup);
+
         self.waits.push((pod.app.clone(), now.since(pod.created_at)));
-        let machine = self.members.iter().find(|(_, member)| member.node == *node).map(|(id, _)| id.clone());
-        self.worked.extend(machine);
-        self.note_pods_of(node);
+        if let Some((machine, _)) = self.managed_nodes.iter().find(|(_, managed)| managed.id == *node) {
+            self.used_machines.insert(machine.clone());
+        }
+        self.audit_pods_on(node);
         self.touch();
     }
 }

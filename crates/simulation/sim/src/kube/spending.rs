@@ -1,6 +1,6 @@
-//! Where the money for a Kubernetes cluster goes.
+//! Splits the cost of a simulated Kubernetes cluster into categories, such as pod requests and free capacity.
 
-use super::nodes::Member;
+use super::nodes::ManagedNode;
 use super::{PodState, VirtualKube};
 use ostler_model::kube::{NEURON_CORE, POD_ENI, PODS, WINDOWS_ADDRESS};
 use ostler_model::{NodeId, Resources, SpecIx, Timestamp};
@@ -9,18 +9,18 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::sync::Arc;
 
-/// A bill in parts. A node's price is divided by the resource of which it has the least left.
+/// A cost, split by what it pays for. The used part of a node is the requested share of its most requested resource.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize)]
 pub struct Spending<T> {
-    /// What pods request.
+    /// Capacity that pods request, as the mean over a node's resources.
     pub pods: T,
-    /// What is left of the other resources beside those requests.
+    /// Capacity that is left over because pods request more of one resource than of the others.
     pub stranded: T,
-    /// What the pods of DaemonSets request.
+    /// Capacity that DaemonSet pods request.
     pub daemon_sets: T,
-    /// Free room on nodes that have pods.
+    /// Free capacity on nodes whose pods can all be evicted.
     pub free: T,
-    /// Free room on nodes with a pod that may not be evicted, such as one of a Job.
+    /// Free capacity on nodes with a pod that may not be evicted, such as that of a Job.
     pub held: T,
     /// Nodes without pods.
     pub empty: T,
@@ -28,20 +28,35 @@ pub struct Spending<T> {
     pub booting: T,
 }
 
+/// The fractions of one node, from 0 to 1, that fall into the [`Spending`] categories of the same names.
+struct NodeShares {
+    pods: f64,
+    stranded: f64,
+    daemon_sets: f64,
+}
+
+/// The requested fractions of one resource of a node.
+#[derive(Clone, Copy, Default)]
+struct ResourceShares {
+    pods: f64,
+    daemon_sets: f64,
+}
+
 impl<T: Copy> Spending<T> {
-    /// Each part with the same part of another bill.
-    pub(crate) fn with<U: Copy, V>(self, other: Spending<U>, each: impl Fn(T, U) -> V) -> Spending<V> {
+    /// Combines each category with the same category of `other`.
+    pub(crate) fn zip_with<U: Copy, V>(self, other: Spending<U>, combine: impl Fn(T, U) -> V) -> Spending<V> {
         Spending {
-            pods: each(self.pods, other.pods),
-            stranded: each(self.stranded, other.stranded),
-            daemon_sets: each(self.daemon_sets, other.daemon_sets),
-            free: each(self.free, other.free),
-            held: each(self.held, other.held),
-            empty: each(self.empty, other.empty),
-            booting: each(self.booting, other.booting),
+            pods: combine(self.pods, other.pods),
+            stranded: combine(self.stranded, other.stranded),
+            daemon_sets: combine(self.daemon_sets, other.daemon_sets),
+            free: combine(self.free, other.free),
+            held: combine(self.held, other.held),
+            empty: combine(self.empty, other.empty),
+            booting: combine(self.booting, other.booting),
         }
     }
 
+    /// The categories, each with its display name.
     pub(crate) const fn parts(self) -> [(&'static str, T); 7] {
         [
             ("pods", self.pods),
@@ -57,68 +72,94 @@ impl<T: Copy> Spending<T> {
 
 impl fmt::Display for Spending<ostler_model::Price> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let whole: f64 = self.parts().iter().map(|(_, price)| price.0 as f64).sum();
-        let percent =
-            |(name, price): (&'static str, ostler_model::Price)| (name, 100.0 * price.0 as f64 / whole);
-        let parts = self.parts().map(percent).into_iter().filter(|&(_, percent)| percent >= 0.05);
-        let parts: Vec<String> = parts.map(|(name, percent)| format!("{name} {percent:.1} %")).collect();
+        let total: f64 = self.parts().iter().map(|(_, price)| price.0 as f64).sum();
+        let mut parts = Vec::new();
+        for (name, price) in self.parts() {
+            let percent = 100.0 * price.0 as f64 / total;
+            if percent >= 0.05 {
+                parts.push(format!("{name} {percent:.1} %"));
+            }
+        }
         f.write_str(&parts.join(", "))
     }
 }
 
 impl VirtualKube {
-    /// The hourly prices of the ready nodes, in millionths.
-    pub(super) fn divide_prices(
+    /// Splits the hourly prices of the ready nodes, in millionths. `requested` has the summed requests on each node.
+    pub(super) fn split_node_prices(
         &self,
         now: Timestamp,
         requested: &BTreeMap<&NodeId, Resources>,
     ) -> Spending<u64> {
-        let blocked = self.pods.iter().filter(|(name, pod)| self.must_stay(now, name, pod));
-        let held: BTreeSet<&NodeId> = blocked.filter_map(|(_, pod)| pod.node.as_ref()).collect();
-        let mut all = Spending::default();
-        for member in self.members.values().filter(|member| member.is_ready(now)) {
-            let price = member.made_of.price.0;
-            let Some(requests) = requested.get(&member.node) else {
-                all.empty += price;
+        let unevictable = self.pods.iter().filter(|(name, pod)| self.is_unevictable(now, name, pod));
+        let pinned_nodes: BTreeSet<&NodeId> = unevictable.filter_map(|(_, pod)| pod.node.as_ref()).collect();
+
+        let mut spending = Spending::default();
+        for node in self.managed_nodes.values().filter(|node| node.is_ready(now)) {
+            let price = node.offering.price.0;
+            let Some(requests) = requested.get(&node.id) else {
+                spending.empty += price;
                 continue;
             };
-            let [pods, stranded, daemon_sets] =
-                self.shares(member, requests).map(|share| (price as f64 * share) as u64);
-            all.pods += pods;
-            all.stranded += stranded;
-            all.daemon_sets += daemon_sets;
-            let room = if held.contains(&member.node) { &mut all.held } else { &mut all.free };
-            *room += price.saturating_sub(pods + stranded + daemon_sets);
+
+            let shares = self.node_shares(node, requests);
+            let pods = (price as f64 * shares.pods) as u64;
+            let stranded = (price as f64 * shares.stranded) as u64;
+            let daemon_sets = (price as f64 * shares.daemon_sets) as u64;
+            spending.pods += pods;
+            spending.stranded += stranded;
+            spending.daemon_sets += daemon_sets;
+
+            let remainder = price.saturating_sub(pods + stranded + daemon_sets);
+            if pinned_nodes.contains(&node.id) {
+                spending.held += remainder;
+            } else {
+                spending.free += remainder;
+            }
         }
-        all
+        spending
     }
 
-    /// The shares of a node that go to its pods, are stranded, and go to DaemonSets.
-    fn shares(&self, member: &Member, requests: &Resources) -> [f64; 3] {
-        let mut daemons = Resources::default();
-        member.daemons.iter().for_each(|&n| daemons.add(&self.daemons[n].requests));
-        // Nobody pays for network addresses, and the cores of a Neuron device are that device a second time.
-        let is_free = |name: &str| {
-            [PODS, POD_ENI, WINDOWS_ADDRESS].contains(&name)
-                || name == NEURON_CORE && requests.get(name).is_zero()
-        };
-        let resources = member.allocatable.iter().filter(|(name, _)| !is_free(name));
-        let shares = resources
-            .filter(|(name, _)| name.contains('/') || ["cpu", "memory"].contains(&&***name))
-            .map(|(name, has)| {
-                [requests, &daemons].map(|of| {
-                    of.get(name).as_ten_thousandths() as f64 / has.as_ten_thousandths().max(1) as f64
-                })
+    /// For example, if pods request 80 % of the CPU and 40 % of the memory, 60 % of the node goes to pods and 20 % is
+    /// stranded.
+    fn node_shares(&self, node: &ManagedNode, requests: &Resources) -> NodeShares {
+        let mut daemon_requests = Resources::default();
+        for &index in &node.daemons {
+            daemon_requests.add(&self.daemons[index].requests);
+        }
+
+        let mut shares = Vec::new();
+        for (name, allocatable) in node.allocatable.iter().filter(|(name, _)| is_priced(name, requests)) {
+            let allocatable = allocatable.as_ten_thousandths().max(1) as f64;
+            shares.push(ResourceShares {
+                pods: requests.get(name).as_ten_thousandths() as f64 / allocatable,
+                daemon_sets: daemon_requests.get(name).as_ten_thousandths() as f64 / allocatable,
             });
-        let shares: Vec<[f64; 2]> = shares.collect();
-        let [most, daemons] =
-            shares.iter().copied().max_by(|a, b| (a[0] + a[1]).total_cmp(&(b[0] + b[1]))).unwrap_or_default();
-        let mean = (shares.iter().map(|[pods, _]| pods).sum::<f64>() / shares.len().max(1) as f64).min(most);
-        [mean, most - mean, daemons]
+        }
+
+        let dominant = shares
+            .iter()
+            .copied()
+            .max_by(|a, b| (a.pods + a.daemon_sets).total_cmp(&(b.pods + b.daemon_sets)))
+            .unwrap_or_default();
+        let mean = shares.iter().map(|share| share.pods).sum::<f64>() / shares.len().max(1) as f64;
+        let pods = mean.min(dominant.pods);
+        NodeShares { pods, stranded: dominant.pods - pods, daemon_sets: dominant.daemon_sets }
     }
 
-    fn must_stay(&self, now: Timestamp, name: &Arc<str>, pod: &PodState) -> bool {
+    fn is_unevictable(&self, now: Timestamp, name: &Arc<str>, pod: &PodState) -> bool {
         let rules = self.policy.drain.for_priority(self.spec_of(pod).priority, self.policy.expendable_below);
-        self.pod(name, pod, SpecIx::default()).eviction_blocker(&rules, now).is_some()
+        self.observe_pod(name, pod, SpecIx::default()).eviction_blocker(&rules, now).is_some()
     }
+}
+
+/// Whether a resource counts toward the price of a node with these requests: CPU, memory and extended resources.
+fn is_priced(name: &str, requests: &Resources) -> bool {
+    // Network addresses cost nothing, and unrequested Neuron cores would count their device a second time.
+    if [PODS, POD_ENI, WINDOWS_ADDRESS].contains(&name)
+        || (name == NEURON_CORE && requests.get(name).is_zero())
+    {
+        return false;
+    }
+    name.contains('/') || ["cpu", "memory"].contains(&name)
 }

@@ -1,4 +1,5 @@
-//! Lone replicas that move by a rolling update, as `workload-kubernetes` begins and undoes it.
+//! Simulates a surge, which moves the pod of a single-replica Deployment without downtime. Ostler triggers a rolling
+//! update, so the replacement starts before the old pod stops. The real counterpart is in `workload-kubernetes`.
 
 use super::{App, PodState, VirtualKube};
 use ostler_model::NodeId;
@@ -6,20 +7,20 @@ use ostler_model::kube::moves::Surge;
 use std::sync::Arc;
 
 impl VirtualKube {
+    /// The state of a surge for this pod, or `None` if the pod is not the scheduled only replica of an app that surges.
     pub(super) fn surge_of(&self, name: &str, pod: &PodState, app: &App) -> Option<Surge> {
         if !app.surges || app.replicas != 1 || pod.node.is_none() {
             return None;
         }
-        let is_rolling = || self.pods.values().any(|other| other.app == pod.app && other.old_spec.is_some());
-        Some(match () {
-            () if self.surging.contains(name) => Surge::Begun,
-            () if is_rolling() => Surge::Impossible,
-            () => Surge::Possible,
-        })
+        if self.surging.contains(name) {
+            return Some(Surge::Begun);
+        }
+        let is_rolling_out = self.pods.values().any(|other| other.app == pod.app && other.old_spec.is_some());
+        Some(if is_rolling_out { Surge::Impossible } else { Surge::Possible })
     }
 
-    /// Changes the template of the pod's Deployment, which then starts a successor.
-    pub(super) fn surge(&mut self, name: &Arc<str>, node: &NodeId) {
+    /// Marks the pod as belonging to an old revision, so that its Deployment starts a replacement.
+    pub(super) fn begin_surge(&mut self, name: &Arc<str>, node: &NodeId) {
         let Some(pod) = self.pods.get_mut(name) else { return };
         let app = pod.app.clone();
         let Some(spec) = self.apps.get(&app).filter(|app| app.surges).map(|app| app.spec.clone()) else {
@@ -32,7 +33,8 @@ impl VirtualKube {
         self.touch();
     }
 
-    /// A pod whose drain has ended is the current one again, so its Deployment deletes the successor.
+    /// Rolls back each surge whose node is no longer draining. The old pod becomes the current revision again, so its
+    /// Deployment deletes the replacement.
     pub(super) fn undo_surges(&mut self) {
         for name in std::mem::take(&mut self.surging) {
             let Some(pod) = self.pods.get_mut(&name) else { continue };

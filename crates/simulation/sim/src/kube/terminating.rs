@@ -1,5 +1,5 @@
-//! Pods that were deleted or evicted, and have yet to stop. They keep their room and their node, but their controller has
-//! already replaced them.
+//! Graceful pod termination in the simulated Kubernetes cluster. A deleted or evicted pod keeps its resources on its
+//! node until its grace period ends, although its controller has already replaced it.
 
 use super::{PodState, VirtualKube};
 use ostler_model::{Millis, NodeId, Timestamp};
@@ -7,59 +7,61 @@ use std::sync::Arc;
 
 /// A pod in its grace period.
 #[derive(Debug, Clone)]
-pub(super) struct Terminating {
+pub(super) struct TerminatingPod {
     pub(super) pod: PodState,
+    /// The end of the grace period.
     pub(super) until: Timestamp,
-    /// Its kubelet cannot end it.
+    /// Whether the pod remains after its grace period, because its kubelet cannot stop it.
     is_stuck: bool,
+    /// Whether the grace period has ended.
     pub(super) is_overdue: bool,
 }
 
 impl VirtualKube {
-    /// A pod without a node has nothing to stop.
+    /// Deletes a pod gracefully. A pod that is pending, or has no grace period and is not stuck, disappears at once.
     pub(crate) fn terminate(&mut self, now: Timestamp, name: &Arc<str>) {
         self.touch();
         let Some(mut pod) = self.pods.remove(name) else { return };
         if pod.node.is_none() {
             self.abandoned.push(now.since(pod.created_at));
-        }
-        let Some(app) = self
-            .apps
-            .get(&pod.app)
-            .filter(|app| (app.grace_period > Millis(0) || app.is_stuck) && pod.node.is_some())
-        else {
             return;
-        };
-        // Later events change the app, or remove it.
+        }
+        let Some(app) = self.apps.get(&pod.app) else { return };
+        if app.grace_period == Millis(0) && !app.is_stuck {
+            return;
+        }
+
+        // Copy the spec, because later events may change or remove the app.
         pod.old_spec.get_or_insert_with(|| Arc::new(app.spec.clone()));
         self.terminating.insert(
             name.clone(),
-            Terminating { pod, until: now + app.grace_period, is_stuck: app.is_stuck, is_overdue: false },
+            TerminatingPod { pod, until: now + app.grace_period, is_stuck: app.is_stuck, is_overdue: false },
         );
     }
 
-    /// Removes the pods whose grace period is over.
-    pub(super) fn stop_pods(&mut self, now: Timestamp) {
+    /// Removes the pods whose grace period has ended, unless they are stuck.
+    pub(super) fn remove_stopped_pods(&mut self, now: Timestamp) {
+        for pod in self.terminating.values_mut() {
+            pod.is_overdue = pod.until <= now;
+        }
+
         let before = self.terminating.len();
-        self.terminating.retain(|_, one| {
-            one.is_overdue = one.until <= now;
-            one.is_stuck || !one.is_overdue
-        });
+        self.terminating.retain(|_, pod| pod.is_stuck || !pod.is_overdue);
         if self.terminating.len() < before {
             self.touch();
         }
     }
 
-    /// Every pod that the API server lists.
+    /// The pods of all apps, including terminating ones, with their names.
     pub(super) fn listed_pods(&self) -> impl Iterator<Item = (&Arc<str>, &PodState)> {
-        self.pods.iter().chain(self.terminating.iter().map(|(name, one)| (name, &one.pod)))
+        self.pods.iter().chain(self.terminating.iter().map(|(name, terminating)| (name, &terminating.pod)))
     }
 
     /// Removes all pods of a node that is gone, and returns how many there were.
-    pub(super) fn lose_pods(&mut self, node: &NodeId) -> usize {
+    pub(super) fn remove_pods_on(&mut self, node: &NodeId) -> usize {
         let before = self.pods.len() + self.terminating.len();
         self.pods.retain(|_, pod| pod.node.as_ref() != Some(node));
-        self.terminating.retain(|_, one| one.pod.node.as_ref() != Some(node));
+        self.terminating.retain(|_, terminating| terminating.pod.node.as_ref() != Some(node));
         before - self.pods.len() - self.terminating.len()
     }
 }

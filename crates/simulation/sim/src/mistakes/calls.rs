@@ -1,113 +1,129 @@
-//! What becomes of Ostler's calls during a mistake, and which of them do harm.
+//! Changes the outcome of Ostler's effects while an operator's mistake is in force, and records effects that do harm.
 
-use super::shown::STRANGER;
+use super::observations::SECOND_SITE_SUFFIX;
 use crate::cluster::AnyCluster;
 use crate::world::World;
 use ostler_config::scenario::MistakeKind;
 use ostler_lifecycle::{Act, Effect, Event};
 use ostler_model::{CloudId, EffectOutcome, EndCause, Failure, FailureClass, Millis, WorkloadId};
-use ostler_planner::{Plan, Step};
+use ostler_planner::Plan;
 
-/// No observation that a plan rests on is older, whatever the faults of a random day.
-const KNOWN_AFTER: Millis = Millis::secs(110);
-/// The same for an observation of the cluster, which is never slow.
-const SEEN_AFTER: Millis = Millis::secs(15);
+/// The greatest age of a provider listing that a plan can be based on, under any generated faults.
+const MAX_LISTING_AGE: Millis = Millis::secs(110);
+/// The greatest age of a cluster observation that a plan can be based on. No fault slows those down.
+const MAX_OBSERVATION_AGE: Millis = Millis::secs(15);
 
 impl World {
-    /// The outcome of an effect that a mistake keeps from the real cluster or cloud.
+    /// Returns the outcome of an effect that does not reach the real cluster or cloud because of a mistake. Returns
+    /// `None` if the effect should run normally.
     pub(crate) fn intercept(&mut self, workload: &WorkloadId, effect: &Effect) -> Option<EffectOutcome> {
         self.mistakes.active.as_ref()?;
-        let is = |kind| self.mistakes.is(kind, workload).is_some();
+        let is_active = |kind| self.mistakes.active_for(kind, workload).is_some();
         let refused = |class, message| Some(EffectOutcome::Failed(Failure::new(class, message)));
         match &effect.act {
-            Act::Launch { .. } if is(MistakeKind::WrongAccount) => {
+            Act::Launch { .. } if is_active(MistakeKind::WrongAccount) => {
                 refused(FailureClass::Denied, "no such template")
             }
+            // The other account does not have this machine, so the call succeeds without effect.
             Act::Terminate { cloud, .. }
-                if self.mistakes.hides_machines(workload) && !cloud.as_str().ends_with(STRANGER) =>
+                if self.mistakes.uses_wrong_account(workload)
+                    && !cloud.as_str().ends_with(SECOND_SITE_SUFFIX) =>
             {
                 Some(EffectOutcome::Done)
             }
-            Act::Terminate { .. } if is(MistakeKind::CannotShrink) => {
+            Act::Terminate { .. } if is_active(MistakeKind::CannotShrink) => {
                 refused(FailureClass::Transient, "a rollout")
             }
             Act::Launch { .. } => {
-                self.direct(workload, effect);
+                self.decide_whether_machine_joins(workload, effect);
                 None
             }
+            // The provider is taking the machine away in any case.
             Act::Terminate { cause: EndCause::Reclaimed, .. } => None,
             Act::Terminate { cloud, .. } | Act::Install { cloud, .. }
-                if self.is_somebody_elses(workload, cloud) =>
+                if self.runs_foreign_work(workload, cloud) =>
             {
                 self.mistakes.harm = Some(format!("somebody else's work on {cloud} was ended"));
                 Some(EffectOutcome::Done)
             }
-            Act::Drain { node, .. } if self.mistakes.misdirects(workload) => {
+            Act::Drain { node, .. } if self.mistakes.uses_wrong_cluster(workload) => {
                 self.mistakes.harm = Some(format!("node {node} was drained in another cluster"));
                 Some(EffectOutcome::Done)
             }
-            Act::Undrain { .. } if self.mistakes.misdirects(workload) => Some(EffectOutcome::Done),
+            Act::Undrain { .. } if self.mistakes.uses_wrong_cluster(workload) => Some(EffectOutcome::Done),
             _ => None,
         }
     }
 
-    fn is_somebody_elses(&self, workload: &WorkloadId, cloud: &CloudId) -> bool {
-        let machines = self.sites.get(workload).into_iter().flat_map(|site| &site.machines);
-        cloud.as_str().ends_with(STRANGER)
-            || machines
-                .filter(|machine| machine.id == *cloud)
-                .any(|one| self.mistakes.is_on_the_busy_host(one))
+    /// Whether the machine belongs to the second site, or is the host on which somebody has started a worker manually.
+    fn runs_foreign_work(&self, workload: &WorkloadId, machine_id: &CloudId) -> bool {
+        let mut machines =
+            self.sites.get(workload).into_iter().flat_map(|workload_env| &workload_env.machines);
+        machine_id.as_str().ends_with(SECOND_SITE_SUFFIX)
+            || machines.any(|machine| machine.id == *machine_id && self.mistakes.is_busy_host(machine))
     }
 
-    /// Decides whether a new machine joins the real cluster.
-    fn direct(&mut self, workload: &WorkloadId, effect: &Effect) {
-        let Some(site) = self.sites.get(workload) else { return };
-        let is_named = |name: &Option<_>| matches!(name, Some((id, _)) if *id == effect.instance);
-        if site.machines.iter().any(|machine| is_named(&machine.launched_for)) {
+    /// Adds a launch to `never_joining` if the mistake keeps its machine from joining the real cluster.
+    fn decide_whether_machine_joins(&mut self, workload: &WorkloadId, effect: &Effect) {
+        let Some(workload_env) = self.sites.get(workload) else { return };
+        let has_machine = workload_env
+            .machines
+            .iter()
+            .any(|machine| matches!(&machine.launched_for, Some((id, _)) if *id == effect.instance));
+        if has_machine {
             return;
         }
-        let cloud = site.pool(&effect.pool).and_then(|pool| self.mistakes.clouds.get(&pool.pool.provider));
-        let (in_a_group, knows_nodes) =
-            cloud.map_or((false, false), |cloud| (cloud.groups, cloud.knows_nodes));
-        let cannot_know = site.cannot_know_better(&effect.pool) || self.mistakes.loses_the_store(self.now);
-        let is_astray = match &site.cluster {
-            _ if !self.mistakes.misdirects(workload) => false,
-            AnyCluster::Kube(_) if knows_nodes => false,
-            // These join the real cluster whichever one Ostler observes. With a new store and an empty pool, no autoscaler
-            // can tell that from a machine that never joins, so such a machine does not join here.
-            AnyCluster::Kube(_) => cannot_know,
-            AnyCluster::Ray(_) if in_a_group => cannot_know,
-            // Ostler tells them where to join.
-            AnyCluster::Ray(_) | AnyCluster::Polars(_) => true,
-        };
-        let gets_the_busy_host = self.mistakes.active.as_mut().filter(|active| {
-            let is_free = active.kind == MistakeKind::BusyHost && active.occupied.is_none();
-            is_free && active.workload == *workload && self.now.since(active.since) > SEEN_AFTER
-        });
-        let is_occupied =
-            gets_the_busy_host.map(|active| active.occupied = Some(effect.instance.clone())).is_some();
-        if is_astray || is_occupied {
-            self.mistakes.astray.insert(effect.instance.clone());
-        }
-    }
 
-    /// A drain is in vain if its machine exists, and the provider has long been unable to remove any.
-    pub(crate) fn judge_drains(&mut self, workload: &WorkloadId, plan: &Plan) {
-        let stuck = self.mistakes.is(MistakeKind::CannotShrink, workload);
-        if stuck.is_none_or(|active| self.now.since(active.since) < KNOWN_AFTER) {
-            return;
+        let cloud = workload_env
+            .pool(&effect.pool)
+            .and_then(|offering| self.mistakes.clouds.get(&offering.pool.provider));
+        let is_undetectable = workload_env.has_no_sign_of_wrong_cluster(&effect.pool)
+            || self.mistakes.will_lose_store(self.now);
+        let misses_real_cluster = self.mistakes.uses_wrong_cluster(workload)
+            && match &workload_env.cluster {
+                AnyCluster::Kube(_) if cloud.is_some_and(|cloud| cloud.knows_nodes) => false,
+                // In reality these machines join the real cluster, whichever cluster Ostler observes. With a new store
+                // and an empty pool, no autoscaler can tell that from a machine that never joins, so simulate the
+                // latter.
+                AnyCluster::Kube(_) => is_undetectable,
+                AnyCluster::Ray(_) if cloud.is_some_and(|cloud| cloud.groups) => is_undetectable,
+                // Ostler passes these machines the address of the cluster to join.
+                AnyCluster::Ray(_) | AnyCluster::Polars(_) => true,
+            };
+        if misses_real_cluster {
+            self.mistakes.never_joining.insert(effect.instance.clone());
         }
-        let drains = |event: &Event| matches!(event, Event::DrainRequested { cause, .. } if *cause != EndCause::Reclaimed);
-        let exists = |step: &&Step| {
-            let record = plan.changed.iter().find(|record| *record.id() == step.instance);
-            let cloud = record.and_then(|record| record.state().cloud());
-            self.machines().any(|machine| Some(&machine.id) == cloud)
-        };
-        if let Some(step) =
-            plan.steps.iter().filter(exists).find(|step| step.event.as_ref().is_some_and(drains))
+
+        // The busy host goes to the first launch after Ostler must have observed the worker on it.
+        if let Some(active) = &mut self.mistakes.active
+            && active.kind == MistakeKind::BusyHost
+            && active.busy_host_launch.is_none()
+            && active.workload == *workload
+            && self.now.since(active.since) > MAX_OBSERVATION_AGE
         {
-            self.mistakes.harm =
-                Some(format!("{} was drained, and its provider cannot remove it", step.instance));
+            active.busy_host_launch = Some(effect.instance.clone());
+            self.mistakes.never_joining.insert(effect.instance.clone());
+        }
+    }
+
+    /// Records harm if the plan drains an existing machine although Ostler must know that the provider cannot terminate
+    /// machines. Drains for a spot interruption are exempt.
+    pub(crate) fn detect_futile_drains(&mut self, workload: &WorkloadId, plan: &Plan) {
+        let Some(active) = self.mistakes.active_for(MistakeKind::CannotShrink, workload) else { return };
+        if self.now.since(active.since) < MAX_LISTING_AGE {
+            return;
+        }
+
+        for step in &plan.steps {
+            let Some(Event::DrainRequested { cause, .. }) = &step.event else { continue };
+            let record = plan.changed.iter().find(|record| *record.id() == step.instance);
+            let machine_id = record.and_then(|record| record.state().cloud());
+            if *cause != EndCause::Reclaimed && self.machines().any(|machine| Some(&machine.id) == machine_id)
+            {
+                self.mistakes.harm =
+                    Some(format!("{} was drained, and its provider cannot remove it", step.instance));
+                return;
+            }
         }
     }
 }

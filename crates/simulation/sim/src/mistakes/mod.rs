@@ -1,11 +1,12 @@
-//! An operator gets one thing wrong, and corrects it later. The real clusters go on working meanwhile.
+//! Simulates an operator's mistake, such as starting Ostler with the kubeconfig of another cluster, and its later
+//! correction. The real clusters keep running meanwhile, and Ostler must harm neither them nor others.
 //!
-//! This file begins and ends mistakes. [`shown`] is what Ostler sees during one, and [`calls`] what becomes of its calls.
+//! This file starts and ends mistakes. [`observations`] changes what Ostler observes during a mistake, and [`calls`]
+//! changes the outcome of its effects.
 
 mod calls;
-mod shown;
+mod observations;
 
-use crate::cluster::AnyCluster;
 use crate::simulation::Simulation;
 use crate::world::{Site, World};
 use ostler_config::scenario::{Cloud, Event, Found, Mistake, MistakeKind, Scenario};
@@ -16,257 +17,291 @@ use ostler_planner::{Action, HeldMachine};
 use ostler_provider::Capabilities;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// An operator who has corrected a mistake reads `ostler status` again after this time.
-const READS_STATUS_AFTER: Millis = Millis::secs(20);
+/// How long after the last fault the operator reads `ostler status` and acts on it.
+const STATUS_CHECK_DELAY: Millis = Millis::secs(20);
 
-/// The mistakes of a scenario.
+/// The state of a scenario's `mistake` events.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Mistakes {
-    /// The scenario has some. Only then do its clusters say who and where they are.
-    can_happen: bool,
-    /// One at a time is in force.
-    active: Option<Active>,
+    /// Whether the scenario has any `mistake` event. Only then are cluster identities and head addresses simulated.
+    is_enabled: bool,
+    /// The mistake that is in force. There is at most one at a time.
+    active: Option<ActiveMistake>,
+    /// The scenario's settings for each provider.
     pub(crate) clouds: BTreeMap<ProviderId, Cloud>,
-    /// Machines that never join the real cluster, by the records that they were launched for.
-    astray: BTreeSet<InstanceId>,
-    /// The former head that the last plan of each workload asks about.
-    asked_about: BTreeMap<WorkloadId, String>,
-    /// Ostler has lost its store, or has taken another cluster for its own. Only then may it need an operator's word.
-    has_lost_track: bool,
-    /// When a restart finds no store, or an old one.
+    /// The instance records whose machines never join the real cluster.
+    never_joining: BTreeSet<InstanceId>,
+    /// For each workload, the raylet address of the former head that the latest plan wants probed.
+    probed_heads: BTreeMap<WorkloadId, String>,
+    /// Whether Ostler has lost its store or has switched to the wrong cluster. Only then may it need an operator's
+    /// help.
+    may_need_operator: bool,
+    /// The times of the restarts that lose the store or restore a backup.
     store_losses: Vec<Timestamp>,
-    /// The mark of the real clusters, if a neighbour shares their clouds.
+    /// The cluster mark of the real clusters, if another installation shares their clouds.
     pub(crate) mark: Option<ClusterMark>,
-    /// What Ostler did to others, or in vain.
+    /// A description of harm that Ostler has done. The `harmless` check reports it.
     pub(crate) harm: Option<String>,
-    /// A provider that does not say what it knows, as a test of the checks.
-    pub(crate) careless: Option<Careless>,
+    /// A defect that all providers have, for testing that the checks catch the resulting harm.
+    pub(crate) provider_fault: Option<Careless>,
 }
 
 #[derive(Debug, Clone)]
-struct Active {
+struct ActiveMistake {
     kind: MistakeKind,
     workload: WorkloadId,
-    /// The number of its event.
-    number: usize,
+    /// The index of the mistake's event in the timeline.
+    event_index: usize,
     since: Timestamp,
     until: Timestamp,
-    /// For `busy_host`: the launch that got that host.
-    occupied: Option<InstanceId>,
+    /// For a `busy_host` mistake, the record whose launch was given that host.
+    busy_host_launch: Option<InstanceId>,
 }
 
-/// What a provider gets wrong.
+/// A defect in a provider's listings that defeats one of Ostler's safeguards.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Careless {
-    /// It takes every machine with the tags of a pool for a member of the pool's group.
+    /// The provider reports every machine that has a pool's tags as a member of the pool's group.
     ClaimsByName,
-    /// It does not say which machines have joined a cluster.
+    /// The provider does not report which machines have joined a cluster.
     HidesNodes,
-    /// It does not say that it cannot terminate machines.
+    /// The provider does not report that it cannot terminate machines.
     HidesRefusals,
 }
 
 impl Mistakes {
-    pub(crate) fn of(scenario: &Scenario) -> Self {
-        let can_happen = scenario.timeline.iter().any(|one| matches!(one.event, Event::Mistake(_)));
-        let losses = scenario.timeline.iter().filter_map(|one| match &one.event {
+    pub(crate) fn new(scenario: &Scenario) -> Self {
+        let is_enabled =
+            scenario.timeline.iter().any(|scheduled| matches!(scheduled.event, Event::Mistake(_)));
+        let losses = scenario.timeline.iter().filter_map(|scheduled| match &scheduled.event {
             Event::Restart(restart) if restart.records != Found::All => Some(crate::START + restart.when.at),
             _ => None,
         });
         Self {
-            can_happen,
+            is_enabled,
             clouds: scenario.providers.clone(),
             store_losses: losses.collect(),
             ..Self::default()
         }
     }
 
-    /// The mistake of this kind, if it is in force for the workload.
-    fn is(&self, kind: MistakeKind, workload: &WorkloadId) -> Option<&Active> {
-        let applies = |active: &&Active| active.workload == *workload || kind == MistakeKind::CopiedStore;
-        self.active.as_ref().filter(|active| active.kind == kind).filter(applies)
+    /// The active mistake, if it is of this kind and affects the workload. A copied store affects all workloads.
+    fn active_for(&self, kind: MistakeKind, workload: &WorkloadId) -> Option<&ActiveMistake> {
+        let active = self.active.as_ref()?;
+        let affects_workload = active.workload == *workload || kind == MistakeKind::CopiedStore;
+        (active.kind == kind && affects_workload).then_some(active)
     }
 
-    /// Does Ostler talk to another cluster than the workload's real one?
-    pub(crate) fn misdirects(&self, workload: &WorkloadId) -> bool {
+    /// Whether Ostler is connected to another cluster than the workload's real one.
+    pub(crate) fn uses_wrong_cluster(&self, workload: &WorkloadId) -> bool {
         let kinds = [MistakeKind::WrongCluster, MistakeKind::CopiedStore, MistakeKind::DownElsewhere];
-        kinds.into_iter().any(|kind| self.is(kind, workload).is_some())
+        kinds.into_iter().any(|kind| self.active_for(kind, workload).is_some())
     }
 
-    /// Does Ostler talk to another cloud than that of the workload's machines?
-    fn hides_machines(&self, workload: &WorkloadId) -> bool {
-        self.is(MistakeKind::WrongAccount, workload)
-            .or(self.is(MistakeKind::DownElsewhere, workload))
-            .is_some()
+    /// Whether Ostler is connected to another cloud account than the one that has the workload's machines.
+    fn uses_wrong_account(&self, workload: &WorkloadId) -> bool {
+        self.active_for(MistakeKind::WrongAccount, workload).is_some()
+            || self.active_for(MistakeKind::DownElsewhere, workload).is_some()
     }
 
-    /// Will the store be lost before the mistake is corrected?
-    fn loses_the_store(&self, now: Timestamp) -> bool {
+    /// Whether the store will be lost between `now` and the correction of the mistake.
+    fn will_lose_store(&self, now: Timestamp) -> bool {
         let until = self.active.as_ref().map_or(now, |active| active.until);
         self.store_losses.iter().any(|at| (now..=until).contains(at))
     }
 
-    /// What the next Ostler finds. Trouble with the original store is out of sight while a copy of it runs, and a
-    /// shutdown keeps the store that it began with.
-    pub(crate) fn found(&mut self, found: Found) -> Found {
+    /// Returns which records really survive a restart for which the scenario specifies `surviving`, and records a loss.
+    pub(crate) fn on_restart(&mut self, surviving: Found) -> Found {
+        // Losing the original store does not affect an Ostler that runs on a copy, and a shutdown keeps the store that
+        // it began with.
         let kind = self.active.as_ref().map(|active| active.kind);
-        let keeps_the_store = matches!(kind, Some(MistakeKind::CopiedStore | MistakeKind::DownElsewhere));
-        self.has_lost_track |= found != Found::All && !keeps_the_store;
-        if keeps_the_store { Found::All } else { found }
+        if matches!(kind, Some(MistakeKind::CopiedStore | MistakeKind::DownElsewhere)) {
+            return Found::All;
+        }
+        self.may_need_operator |= surviving != Found::All;
+        surviving
     }
 
-    /// Puts into a workload's settings what the daemon derives from its providers and its host.
-    pub(crate) fn configure(&self, id: &WorkloadId, site: &mut Site) {
-        let with = |has: fn(&Cloud) -> bool| {
-            self.clouds.iter().filter(move |(_, cloud)| has(cloud)).map(|(id, _)| id)
-        };
-        if site.setup.policy.ray().is_some() && with(|cloud| cloud.sets_up).next().is_some() {
-            let of_cloud =
-                |cloud: &Cloud| Capabilities { joins_by_itself: !cloud.sets_up, ..Capabilities::default() };
-            let capabilities = self.clouds.iter().map(|(id, cloud)| (id.clone(), of_cloud(cloud)));
-            site.setup.policy.install = true;
-            apply_capabilities(&mut site.setup, &capabilities.collect());
+    /// Fills in the parts of a workload's policy that the daemon derives from its providers and its host, as they are
+    /// under the active mistake.
+    pub(crate) fn configure(&self, workload: &WorkloadId, workload_env: &mut Site) {
+        if workload_env.setup.policy.ray().is_some() && self.clouds.values().any(|cloud| cloud.sets_up) {
+            let capabilities = self.clouds.iter().map(|(id, cloud)| {
+                (id.clone(), Capabilities { joins_by_itself: !cloud.sets_up, ..Capabilities::default() })
+            });
+            workload_env.setup.policy.install = true;
+            apply_capabilities(&mut workload_env.setup, &capabilities.collect());
         }
 
-        let policy = &mut site.setup.policy;
-        policy.ownership.shared.extend(with(|cloud| cloud.groups).cloned());
-        let of_the_other = |own: ClusterMark| ClusterMark::of(&format!("another cluster than {own}"));
-        policy.ownership.mark =
-            self.mark.map(|own| if self.misdirects(id) { of_the_other(own) } else { own });
-        if !self.can_happen {
+        let policy = &mut workload_env.setup.policy;
+        let with_groups = self.clouds.iter().filter(|(_, cloud)| cloud.groups);
+        policy.ownership.shared.extend(with_groups.map(|(id, _)| id.clone()));
+        policy.ownership.mark = match self.mark {
+            Some(own) if self.uses_wrong_cluster(workload) => {
+                Some(ClusterMark::of(&format!("another cluster than {own}")))
+            }
+            mark => mark,
+        };
+        if !self.is_enabled {
             return;
         }
-        // The deadline comes in the middle, so that both halves of a shutdown are played.
-        let down = self.is(MistakeKind::DownElsewhere, id);
-        policy.shutdown = down.map(|active| active.since + Millis(active.until.since(active.since).0 / 2));
+
+        // The deadline of a shutdown is halfway through the mistake, so that the run covers the time before and after
+        // it.
+        let shutdown = self.active_for(MistakeKind::DownElsewhere, workload);
+        policy.shutdown =
+            shutdown.map(|active| active.since + Millis(active.until.since(active.since).0 / 2));
         policy.ownership.reachable = self.clouds.keys().cloned().collect();
-        let host = ClusterMark::of(if self.is(MistakeKind::CopiedStore, id).is_some() {
-            "clone"
-        } else {
-            "original"
-        });
-        let endpoint =
-            if self.is(MistakeKind::WrongCluster, id).is_some() { "other:6379" } else { "head:6379" };
-        let vantage = Vantage { host, endpoint: endpoint.to_owned(), store: Some(host) };
-        policy.ownership.vantage = policy.kubernetes().is_none().then_some(vantage);
+
+        // A copied store runs on another host, and a wrong cluster has another address. Kubernetes needs neither to
+        // identify its cluster.
+        let is_copy = self.active_for(MistakeKind::CopiedStore, workload).is_some();
+        let host = ClusterMark::of(if is_copy { "clone" } else { "original" });
+        let is_wrong_address = self.active_for(MistakeKind::WrongCluster, workload).is_some();
+        let endpoint = if is_wrong_address { "other:6379" } else { "head:6379" };
+        policy.ownership.vantage = match policy.kubernetes() {
+            Some(_) => None,
+            None => Some(Vantage { host, endpoint: endpoint.to_owned(), store: Some(host) }),
+        };
     }
 }
 
 impl World {
-    /// Lets every provider make this error.
-    pub fn make_providers_careless(&mut self, careless: Careless) {
-        self.mistakes.careless = Some(careless);
+    /// Gives every provider this defect.
+    pub fn make_providers_careless(&mut self, fault: Careless) {
+        self.mistakes.provider_fault = Some(fault);
     }
 
+    /// Calls [`Mistakes::configure`] for every workload.
     pub(crate) fn configure_for_mistakes(&mut self) {
-        for (id, site) in &mut self.sites {
-            self.mistakes.configure(id, site);
+        for (id, workload_env) in &mut self.sites {
+            self.mistakes.configure(id, workload_env);
         }
     }
 }
 
 impl Simulation {
-    /// A mistake is left out if another one is in force, or while Ostler does not run. A store that has not been written
-    /// yet cannot be copied.
-    pub(crate) fn make_mistake(&mut self, number: usize, workload: Option<&WorkloadId>, mistake: &Mistake) {
-        let workload = workload.or(self.world.sites.keys().next()).cloned();
-        let Some(workload) =
-            workload.filter(|_| self.world.mistakes.active.is_none() && self.shell.is_some())
-        else {
-            return;
-        };
-        let is_unwritten = |site: &Site| {
-            site.setup.policy.ownership.vantage.is_some() && site.memory.identity.vantage.is_none()
-        };
-        if mistake.kind == MistakeKind::CopiedStore && self.world.sites.values().any(is_unwritten) {
+    /// Applies a `mistake` event, by default to the first workload. The event is skipped while another mistake is in
+    /// force or Ostler is down.
+    pub(crate) fn begin_mistake(
+        &mut self,
+        event_index: usize,
+        workload: Option<&WorkloadId>,
+        mistake: &Mistake,
+    ) {
+        if self.world.mistakes.active.is_some() || self.shell.is_none() {
             return;
         }
-        let (kind, since, until) = (mistake.kind, self.world.now, self.world.now + mistake.lasts);
-        // With an empty store, only the operator can tell whose machines they are.
-        let is_new = self.world.sites.get(&workload).is_none_or(|site| site.memory.session.is_empty());
-        if kind == MistakeKind::DownElsewhere && is_new {
+        let Some(workload) = workload.or(self.world.sites.keys().next()).cloned() else { return };
+        let kind = mistake.kind;
+
+        // A store can be copied only after Ostler has written its own location to it.
+        let is_unwritten = |workload_env: &Site| {
+            workload_env.setup.policy.ownership.vantage.is_some()
+                && workload_env.memory.identity.vantage.is_none()
+        };
+        if kind == MistakeKind::CopiedStore && self.world.sites.values().any(is_unwritten) {
             return;
         }
-        self.world.troubled_until = self.world.troubled_until.max(until);
-        self.world.mistakes.active = Some(Active { kind, workload, number, since, until, occupied: None });
+        // With an empty store, only the operator can tell which cluster the machines belong to.
+        let is_store_empty =
+            self.world.sites.get(&workload).is_none_or(|workload_env| workload_env.memory.session.is_empty());
+        if kind == MistakeKind::DownElsewhere && is_store_empty {
+            return;
+        }
+
+        let since = self.world.now;
+        let until = since + mistake.lasts;
+        self.world.faults_until = self.world.faults_until.max(until);
+        self.world.mistakes.active =
+            Some(ActiveMistake { kind, workload, event_index, since, until, busy_host_launch: None });
+
+        // Ostler continues on the current store as the copy. The backup stands for the original.
         if kind == MistakeKind::CopiedStore {
-            self.world.stores.back_up(number);
+            self.world.stores.back_up(event_index);
         }
         if matches!(kind, MistakeKind::WrongCluster | MistakeKind::CopiedStore | MistakeKind::DownElsewhere) {
             self.world.configure_for_mistakes();
-            self.restart(number, Found::All, false);
+            self.restart(event_index, Found::All, false);
         }
     }
 
-    /// What the operator and the other cluster do as time passes.
-    pub(crate) fn follow_mistakes(&mut self) {
-        let Some(active) = self.world.mistakes.active.clone() else { return self.settle_holds() };
-        let has_switched = |site: &Site| site.memory.session == shown::OTHER_SESSION;
-        self.world.mistakes.has_lost_track |= self.world.sites.values().any(has_switched);
+    /// Simulates what the operator and the wrong cluster do over time. Runs on every tick.
+    pub(crate) fn advance_mistake(&mut self) {
+        let Some(active) = self.world.mistakes.active.clone() else {
+            self.adopt_held_machines();
+            return;
+        };
+        let has_switched = |workload_env: &Site| workload_env.memory.session == observations::OTHER_SESSION;
+        self.world.mistakes.may_need_operator |= self.world.sites.values().any(has_switched);
         if self.shell.is_none() {
             return;
         }
+
         if self.world.now >= active.until {
-            self.correct(&active);
+            self.correct_mistake(&active);
         } else if active.kind == MistakeKind::CopiedStore && self.world.now >= self.paused_until {
-            self.ask_for_no_workers();
+            self.request_zero_workers();
         }
     }
 
-    /// When the faults of a day end, so does its mistake.
+    /// Makes the operator correct the active mistake at the next tick.
     pub(crate) fn end_mistake(&mut self) {
         if let Some(active) = &mut self.world.mistakes.active {
             active.until = active.until.min(self.world.now);
         }
     }
 
-    fn correct(&mut self, active: &Active) {
+    /// Restores the right configuration, and restarts Ostler if it was connected to the wrong cluster.
+    fn correct_mistake(&mut self, active: &ActiveMistake) {
         self.trace.say(self.world.now, || "the operator corrects the mistake".to_owned());
         self.world.mistakes.active = None;
-        self.world.troubled_until = self.world.troubled_until.max(self.world.now);
+        self.world.faults_until = self.world.faults_until.max(self.world.now);
         self.world.configure_for_mistakes();
         match active.kind {
             MistakeKind::WrongCluster | MistakeKind::DownElsewhere => {
-                self.restart(active.number, Found::All, false)
+                self.restart(active.event_index, Found::All, false)
             }
-            MistakeKind::CopiedStore => self.restart(active.number, Found::Old, false),
+            MistakeKind::CopiedStore => self.restart(active.event_index, Found::Old, false),
             _ => {}
         }
     }
 
-    /// The scheduler of a second Polars cluster has no queries.
-    fn ask_for_no_workers(&mut self) {
-        let polars =
-            self.world.sites.iter().filter(|(_, site)| matches!(site.cluster, AnyCluster::Polars(_)));
-        let workloads: Vec<WorkloadId> = polars.map(|(id, _)| id.clone()).collect();
-        for workload in workloads {
+    /// Sends the request of another Polars cluster's scheduler, which has no queries and so wants no workers.
+    fn request_zero_workers(&mut self) {
+        for workload in self.world.polars_workloads() {
             let clock = self.clock();
-            if let Some(input) =
-                self.shell.as_mut().map(|one| one.ask_for_another(clock, &workload, ScaleRequest::default()))
-            {
-                self.tell(input);
+            if let Some(process) = &mut self.shell {
+                let input = process.foreign_scale_request(clock, &workload, ScaleRequest::default());
+                self.feed_engine(input);
             }
         }
     }
 
-    /// Runs the command that `ostler status` shows, but only where Ostler cannot know better.
-    fn settle_holds(&mut self) {
-        if !self.world.mistakes.has_lost_track || !self.world.is_calm(READS_STATUS_AFTER) {
+    /// Adopts the machines that Ostler reports as held or unowned, as `ostler status` suggests. The operator does that
+    /// only if Ostler cannot be expected to identify its machines by itself.
+    fn adopt_held_machines(&mut self) {
+        if !self.world.mistakes.may_need_operator || !self.world.is_fault_free_for(STATUS_CHECK_DELAY) {
             return;
         }
-        let held = self.plans.iter().flat_map(|(id, plan)| {
-            let machines = plan.report.held.iter().filter(|one| HeldMachine::is_adoptable(one));
-            let real = self.world.sites.get(id).map_or(&[][..], |site| &site.machines);
-            let own =
-                plan.report.unowned.iter().filter(|one| real.iter().any(|machine| machine.id == one.cloud));
-            machines
-                .map(|one| &one.cloud)
-                .chain(own.map(|one| &one.cloud))
-                .map(|cloud| (id.clone(), cloud.clone()))
-        });
-        for (workload, machine) in held.collect::<Vec<_>>() {
-            self.world.troubled_until = self.world.now;
-            self.send(&workload, Action::Adopt(machine));
+
+        let mut to_adopt = Vec::new();
+        for (workload, plan) in &self.plans {
+            for held in plan.report.held.iter().filter(|held| HeldMachine::is_adoptable(held)) {
+                to_adopt.push((workload.clone(), held.cloud.clone()));
+            }
+
+            // The operator knows which of the unowned machines really belong to this workload.
+            let Some(workload_env) = self.world.sites.get(workload) else { continue };
+            for unowned in &plan.report.unowned {
+                if workload_env.machines.iter().any(|machine| machine.id == unowned.cloud) {
+                    to_adopt.push((workload.clone(), unowned.cloud.clone()));
+                }
+            }
+        }
+        for (workload, machine) in to_adopt {
+            self.world.faults_until = self.world.now;
+            self.send_action(&workload, Action::Adopt(machine));
         }
     }
 }

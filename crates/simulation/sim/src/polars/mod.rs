@@ -1,7 +1,7 @@
-//! A small model of a Polars cluster: workers that register some seconds after their machine runs, and the scheduler that
-//! asks Ostler for a number of them.
+//! A simulated Polars cluster. A worker registers a few seconds after its machine runs, and the scheduler asks Ostler
+//! for the number of workers that it needs. The scheduler itself is modelled in `ostler_polars_scheduler`.
 
-use crate::cluster::{Cluster, Killed, Progress, Request, running};
+use crate::cluster::{Cluster, LostWork, Progress, Request, running_ids};
 use ostler_config::scenario::{Event, Habits, Query, Silence};
 use ostler_engine::Setup;
 use ostler_model::{
@@ -12,154 +12,197 @@ use ostler_polars_scheduler::{Answer, Call, Scheduler, Settings};
 use ostler_workload::{DrainAnswer, DrainRequest, WorkloadError};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The cluster.
+/// The scheduler and the workers of a Polars cluster, with the faults that a scenario has injected.
 #[derive(Debug, Clone)]
 pub struct VirtualPolars {
-    /// The one who asks.
     pub scheduler: Scheduler,
     workers: BTreeMap<CloudId, Worker>,
-    pools: BTreeMap<OfferingId, (Offering, Habits)>,
-    /// A call without an answer yet, and since when.
-    open: Option<Timestamp>,
-    silent_until: Timestamp,
+    offerings: BTreeMap<OfferingId, (Offering, Habits)>,
+    /// When the scheduler made the call that is awaiting Ostler's response, if there is one.
+    call_pending_since: Option<Timestamp>,
+    /// Until when the workers do not respond to Ostler's health checks.
+    unreachable_until: Timestamp,
+    /// How many of the next machines never register as workers.
     never_ready: u32,
-    /// The scheduler was restarted, and has asked for nothing since.
+    /// Whether the scheduler was restarted, and Ostler has accepted no scale request since.
     restarted: bool,
-    /// Ostler's store has lost the last request, so it cannot tell whether the next one is for more or for fewer.
+    /// Whether Ostler's store has lost the last scale request. Ostler then cannot tell whether the next one is a
+    /// scale-up or a scale-down.
     pub(crate) request_lost: bool,
-    /// When the scheduler last asked for fewer workers, and which ones it kept.
-    fewer: Option<(Timestamp, BTreeSet<String>)>,
-    killed: Vec<Killed>,
-    worked: BTreeSet<CloudId>,
+    last_scale_down: Option<ScaleDown>,
+    lost_work: Vec<LostWork>,
+    /// The machines that have ever run a query.
+    used_machines: BTreeSet<CloudId>,
+}
+
+/// A request of the scheduler for fewer workers.
+#[derive(Debug, Clone)]
+struct ScaleDown {
+    at: Timestamp,
+    /// The names of the workers that must not be removed.
+    keep: BTreeSet<String>,
 }
 
 #[derive(Debug, Clone)]
 struct Worker {
     name: String,
-    pool: OfferingId,
+    offering: OfferingId,
+    /// When the worker registers with the scheduler, or `None` if it never does.
     ready_at: Option<Timestamp>,
     registered: bool,
 }
 
-/// How long the scheduler waits for an answer.
-const PATIENCE: Millis = Millis::secs(5);
+/// How long the scheduler waits for Ostler's response.
+const CALL_TIMEOUT: Millis = Millis::secs(5);
 
 impl Default for VirtualPolars {
     fn default() -> Self {
-        // How long a query waits is judged by whoever looks on, not by the scheduler.
+        // Queries never time out here. The score and the checks report long waits instead.
         let settings = Settings { scale_up_timeout: u64::MAX, ..Settings::default() };
         Self {
             scheduler: Scheduler::start(settings).expect("it has its number of workers"),
             workers: BTreeMap::new(),
-            pools: BTreeMap::new(),
-            open: None,
-            silent_until: Timestamp(0),
+            offerings: BTreeMap::new(),
+            call_pending_since: None,
+            unreachable_until: Timestamp(0),
             never_ready: 0,
             restarted: false,
             request_lost: false,
-            fewer: None,
-            killed: Vec::new(),
-            worked: BTreeSet::new(),
+            last_scale_down: None,
+            lost_work: Vec::new(),
+            used_machines: BTreeSet::new(),
         }
     }
 }
 
 impl VirtualPolars {
-    /// What the scheduler asks of Ostler now, if it asks anything.
-    pub fn call(&mut self, now: Timestamp) -> Option<Call> {
-        if self.open.is_some_and(|since| now.since(since) > PATIENCE) {
-            self.answered(now, Answer::TryAgain);
+    /// Returns the call that the scheduler makes to Ostler now, if any. At most one call is pending at a time.
+    pub fn next_call(&mut self, now: Timestamp) -> Option<Call> {
+        if self.call_pending_since.is_some_and(|since| now.since(since) > CALL_TIMEOUT) {
+            self.receive_response(now, Answer::TryAgain);
         }
-        if self.open.is_some() {
+        if self.call_pending_since.is_some() {
             return None;
         }
+
         let call = self.scheduler.call(now.0)?;
-        self.open = Some(now);
+        self.call_pending_since = Some(now);
         if let Call::ScaleTo { amount, keep, .. } = &call
             && (self.request_lost || self.scheduler.size().is_some_and(|size| *amount < size))
         {
-            self.fewer = Some((now, keep.clone()));
+            self.last_scale_down = Some(ScaleDown { at: now, keep: keep.clone() });
         }
         Some(call)
     }
 
-    /// Has the scheduler said since then that it can do without this worker, or does it still want it deleted?
-    pub(crate) fn has_spared(&self, worker: &str, since: Timestamp) -> bool {
+    /// Whether the scheduler wants the worker deleted, or did not ask to keep it in a scale-down at or after `since`.
+    pub(crate) fn has_released(&self, worker: &str, since: Timestamp) -> bool {
         self.scheduler.given_up.contains(worker)
-            || self.fewer.as_ref().is_some_and(|(at, keep)| *at >= since && !keep.contains(worker))
+            || self
+                .last_scale_down
+                .as_ref()
+                .is_some_and(|request| request.at >= since && !request.keep.contains(worker))
     }
 
-    /// Queries that started later than the default `scale_up_timeout` allows.
+    /// The number of queries that started later than the default `scale_up_timeout` allows.
     pub(crate) fn timed_out(&self) -> u64 {
-        self.scheduler.waits.iter().filter(|waited| **waited > Settings::default().scale_up_timeout).count()
-            as u64
+        let timeout = Settings::default().scale_up_timeout;
+        self.scheduler.waits.iter().filter(|waited| **waited > timeout).count() as u64
     }
 
-    /// Ostler has answered.
-    pub fn answered(&mut self, now: Timestamp, answer: Answer) {
-        if self.open.take().is_some() {
-            self.scheduler.answered(now.0, answer);
-            self.request_lost &= answer != Answer::Accepted;
-            self.restarted &= answer != Answer::Accepted;
-            // It counts on workers that it never asked for. Ostler cannot know that, so it takes another restart.
-            if self.restarted
-                && matches!(answer, Answer::Config(desired, ..) if Some(desired) < self.scheduler.size())
-            {
-                self.scheduler.leader_changes(now.0);
-            }
+    /// Passes Ostler's response to the scheduler. The response is dropped if no call is pending.
+    pub fn receive_response(&mut self, now: Timestamp, response: Answer) {
+        if self.call_pending_since.take().is_none() {
+            return;
+        }
+        self.scheduler.answered(now.0, response);
+        if response == Answer::Accepted {
+            self.request_lost = false;
+            self.restarted = false;
+        }
+
+        // After a restart, the scheduler may count on workers that it has never requested. Ostler cannot know that,
+        // so only another restart resolves it.
+        if self.restarted
+            && matches!(response, Answer::Config(desired, ..) if Some(desired) < self.scheduler.size())
+        {
+            self.scheduler.leader_changes(now.0);
         }
     }
 
-    fn lose(&mut self, now: Timestamp, machines: &[CloudInstance], ended: &BTreeMap<CloudId, EndCause>) {
-        let runs: BTreeSet<&CloudId> = running(machines).collect();
-        let gone: Vec<CloudId> = self.workers.keys().filter(|id| !runs.contains(id)).cloned().collect();
+    /// Removes the workers whose machine no longer runs, and records the queries that fail as a result.
+    fn remove_lost_workers(
+        &mut self,
+        now: Timestamp,
+        machines: &[CloudInstance],
+        terminated: &BTreeMap<CloudId, EndCause>,
+    ) {
+        let running: BTreeSet<&CloudId> = running_ids(machines).collect();
+        let gone: Vec<CloudId> = self.workers.keys().filter(|id| !running.contains(id)).cloned().collect();
         for id in gone {
             let Some(worker) = self.workers.remove(&id) else { continue };
             if self.scheduler.holds(&worker.name) {
                 let node = NodeId::from(worker.name.as_str());
-                self.killed.push(Killed { at: now, node, work: 1, by_us: ended.get(&id).copied() });
+                self.lost_work.push(LostWork {
+                    at: now,
+                    node,
+                    work: 1,
+                    ostler_cause: terminated.get(&id).copied(),
+                });
             }
             self.scheduler.gone(now.0, &worker.name);
         }
     }
 
-    fn meet(&mut self, now: Timestamp, machines: &[CloudInstance]) {
+    /// Starts a worker on each running machine that has none.
+    fn add_new_workers(&mut self, now: Timestamp, machines: &[CloudInstance]) {
         for machine in machines.iter().filter(|machine| machine.phase == CloudPhase::Running) {
             if self.workers.contains_key(&machine.id) {
                 continue;
             }
-            let habits = self.pools.get(&machine.pool).map(|(_, habits)| habits.clone()).unwrap_or_default();
-            let never = habits.never_ready || self.never_ready > 0;
-            self.never_ready -= u32::from(self.never_ready > 0 && !habits.never_ready);
-            let name = machine
-                .launched_for
-                .as_ref()
-                .map_or_else(|| machine.id.to_string(), |(id, _)| id.to_string());
-            let ready_at = (!never).then(|| now + habits.boot);
-            let worker = Worker { name, pool: machine.pool.clone(), ready_at, registered: false };
+            let behaviour =
+                self.offerings.get(&machine.pool).map(|(_, behaviour)| behaviour.clone()).unwrap_or_default();
+            let ready_at = if behaviour.never_ready {
+                None
+            } else if self.never_ready > 0 {
+                self.never_ready -= 1;
+                None
+            } else {
+                Some(now + behaviour.boot)
+            };
+            let name = match &machine.launched_for {
+                Some((instance, _)) => instance.to_string(),
+                None => machine.id.to_string(),
+            };
+            let worker = Worker { name, offering: machine.pool.clone(), ready_at, registered: false };
             self.workers.insert(machine.id.clone(), worker);
         }
     }
 }
 
-/// The request as the service passes it on.
-pub(crate) fn request(amount: u32, keep: &BTreeSet<String>, delete: &BTreeSet<String>) -> ScaleRequest {
+/// Converts the scheduler's `ScaleTo` call into the request that the engine takes.
+pub(crate) fn scale_request(amount: u32, keep: &BTreeSet<String>, delete: &BTreeSet<String>) -> ScaleRequest {
     let ids = |names: &BTreeSet<String>| names.iter().map(|name| InstanceId::from(name.as_str())).collect();
     ScaleRequest { amount, keep: ids(keep), delete: ids(delete) }
 }
 
 impl Cluster for VirtualPolars {
-    fn configure(&mut self, setup: &Setup, habits: &BTreeMap<OfferingId, Habits>) {
+    fn configure(&mut self, setup: &Setup, behaviours: &BTreeMap<OfferingId, Habits>) {
         for offering in &setup.offerings {
-            let habits = habits.get(&offering.id).cloned().unwrap_or_default();
-            self.pools.insert(offering.id.clone(), (offering.clone(), habits));
+            let behaviour = behaviours.get(&offering.id).cloned().unwrap_or_default();
+            self.offerings.insert(offering.id.clone(), (offering.clone(), behaviour));
         }
     }
 
-    fn advance(&mut self, now: Timestamp, machines: &[CloudInstance], ended: &BTreeMap<CloudId, EndCause>) {
-        if !running(machines).eq(self.workers.keys()) {
-            self.lose(now, machines, ended);
-            self.meet(now, machines);
+    fn advance(
+        &mut self,
+        now: Timestamp,
+        machines: &[CloudInstance],
+        terminated: &BTreeMap<CloudId, EndCause>,
+    ) {
+        if !running_ids(machines).eq(self.workers.keys()) {
+            self.remove_lost_workers(now, machines, terminated);
+            self.add_new_workers(now, machines);
         }
         for worker in self.workers.values_mut().filter(|worker| !worker.registered) {
             if worker.ready_at.is_some_and(|at| at <= now) {
@@ -167,19 +210,20 @@ impl Cluster for VirtualPolars {
                 self.scheduler.register(&worker.name);
             }
         }
+
         self.scheduler.run_queries(now.0);
         for (id, worker) in &self.workers {
-            if !self.worked.contains(id) && self.scheduler.holds(&worker.name) {
-                self.worked.insert(id.clone());
+            if !self.used_machines.contains(id) && self.scheduler.holds(&worker.name) {
+                self.used_machines.insert(id.clone());
             }
         }
     }
 
-    /// Ostler looks at the workers itself: while they do not answer, it sees none.
+    /// Ostler probes the workers directly, so unreachable workers result in an empty list and not in an error.
     fn observe(&mut self, now: Timestamp) -> Result<WorkloadState, Failure> {
-        let answers = |worker: &&Worker| worker.registered && self.silent_until <= now;
-        let shown = self.workers.iter().filter(|(_, worker)| answers(worker));
-        let nodes: Vec<Node> = shown.map(|(id, worker)| node(id, worker)).collect();
+        let reachable =
+            self.workers.iter().filter(|(_, worker)| worker.registered && self.unreachable_until <= now);
+        let nodes: Vec<Node> = reachable.map(|(id, worker)| worker_node(id, worker)).collect();
         Ok(WorkloadState { nodes: nodes.into(), ..WorkloadState::default() })
     }
 
@@ -205,45 +249,47 @@ impl Cluster for VirtualPolars {
         ))
     }
 
-    fn happen(&mut self, now: Timestamp, event: &Event) -> Timestamp {
+    fn apply_event(&mut self, now: Timestamp, event: &Event) -> Timestamp {
         match event {
             Event::Query(Query { workers, lasts, .. }) => {
                 self.scheduler.submit(now.0, Some(*workers), lasts.0);
             }
             Event::Silence(Silence { lasts, .. }) => {
-                self.silent_until = self.silent_until.max(now + *lasts);
+                self.unreachable_until = self.unreachable_until.max(now + *lasts);
                 return now + *lasts;
             }
-            Event::NeverJoin(order) => self.never_ready += order.count,
+            Event::NeverJoin(fault) => self.never_ready += fault.count,
             _ => {}
         }
         now
     }
 
-    /// The scheduler asks only when its demand changes. An Ostler that has lost its store hears of it once the
-    /// scheduler is started again.
+    /// Also restarts the scheduler. It sends a request only when its demand changes, so an Ostler that has lost its
+    /// store would otherwise never learn the demand.
     fn heal(&mut self, now: Timestamp) {
-        (self.open, self.restarted) = (None, true);
+        self.call_pending_since = None;
+        self.restarted = true;
         self.scheduler.leader_changes(now.0);
-        (self.silent_until, self.never_ready) = (now, 0);
+        self.unreachable_until = now;
+        self.never_ready = 0;
     }
 
-    /// Workers that have turned up since it last counted them can go only once it has counted again.
-    fn forget_demand(&mut self) {
+    /// Also restarts the scheduler, which can release recently registered workers only after counting them again.
+    fn clear_demand(&mut self) {
         self.scheduler.leader_changes(0);
         self.scheduler.forget_waiting();
     }
 
-    fn killed(&self) -> &[Killed] {
-        &self.killed
+    fn lost_work(&self) -> &[LostWork] {
+        &self.lost_work
     }
 
     fn has_worked(&self, machine: &CloudId) -> bool {
-        self.worked.contains(machine)
+        self.used_machines.contains(machine)
     }
 
-    fn neglected(&self, _: Timestamp, has_room: &dyn Fn(&Offering, u64) -> bool) -> Vec<String> {
-        if !self.pools.values().any(|(offering, _)| has_room(offering, 1)) {
+    fn servable_requests(&self, _: Timestamp, has_room: &dyn Fn(&Offering, u64) -> bool) -> Vec<String> {
+        if !self.offerings.values().any(|(offering, _)| has_room(offering, 1)) {
             return Vec::new();
         }
         self.scheduler.waiting().map(|id| format!("query {id}")).collect()
@@ -254,14 +300,18 @@ impl Cluster for VirtualPolars {
     }
 
     fn served(&self, now: Timestamp) -> Vec<Request> {
-        let waiting = self.scheduler.waiting().count();
-        let started = self.scheduler.waits.iter().enumerate();
-        let done = self.scheduler.finished as usize;
-        let progress = |n| if n < done { Progress::Done } else { Progress::Running };
-        let started = started.map(|(n, &ms)| Request { waited: Millis(ms), progress: progress(n) });
-        let since = self.scheduler.waiting_since().unwrap_or(now.0);
-        let waited = now.since(Timestamp(since));
-        started.chain((0..waiting).map(|_| Request { waited, progress: Progress::Waiting })).collect()
+        let mut requests = Vec::new();
+        for (index, &waited_ms) in self.scheduler.waits.iter().enumerate() {
+            let is_done = index < self.scheduler.finished as usize;
+            let progress = if is_done { Progress::Done } else { Progress::Running };
+            requests.push(Request { waited: Millis(waited_ms), progress });
+        }
+
+        let waited = now.since(Timestamp(self.scheduler.waiting_since().unwrap_or(now.0)));
+        for _ in self.scheduler.waiting() {
+            requests.push(Request { waited, progress: Progress::Waiting });
+        }
+        requests
     }
 
     fn in_use(&self) -> u64 {
@@ -271,17 +321,17 @@ impl Cluster for VirtualPolars {
     fn workers(&self, _: Timestamp) -> BTreeMap<OfferingId, u64> {
         let mut workers = BTreeMap::new();
         for worker in self.workers.values().filter(|worker| worker.registered) {
-            *workers.entry(worker.pool.clone()).or_insert(0) += 1;
+            *workers.entry(worker.offering.clone()).or_insert(0) += 1;
         }
         workers
     }
 }
 
-fn node(id: &CloudId, worker: &Worker) -> Node {
+fn worker_node(id: &CloudId, worker: &Worker) -> Node {
     Node {
         id: worker.name.as_str().into(),
         cloud: Some(id.clone()),
-        pool: Some(worker.pool.clone()),
+        pool: Some(worker.offering.clone()),
         head: false,
         status: NodeStatus::Running,
         idle: Millis(0),

@@ -1,8 +1,8 @@
-//! Ray's default choice of a node for a task, which it calls hybrid scheduling. Nodes are filled to one half in a fixed
-//! order, and from then on the least used node comes first.
+//! Ray's default scheduling policy for tasks, which Ray calls hybrid. Nodes are filled to one half in a fixed order,
+//! and after that the least utilized node comes first.
 
 use super::node::VirtualNode;
-use super::place::Nodes;
+use super::scheduler::Nodes;
 use ostler_kube_sim::random::Random;
 use ostler_model::{NodeId, Shape, Timestamp};
 use std::collections::BTreeSet;
@@ -16,71 +16,81 @@ const TOP_PERCENT: usize = 20;
 pub(super) struct Ranking {
     pub(super) shape: Shape,
     ranks: BTreeSet<Rank>,
-    /// Ray picks one of so many best nodes at random.
-    top: usize,
+    /// Ray picks at random among this many best nodes.
+    top_k: usize,
     now: Timestamp,
 }
 
+/// The sort key of a node. The fields are compared in order, and lower is better.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 struct Rank {
+    /// Whether the node has GPUs that the task does not need.
     has_unwanted_gpus: bool,
-    /// Real nodes never join at the same moment, so waiting tasks fill one new node before the next is there.
-    turn_to_join: Option<u64>,
+    /// Orders the nodes that have joined in this step, and is `None` for all others. Real nodes never join at the same
+    /// moment, so pending tasks fill one new node before the next one appears.
+    join_order: Option<u64>,
+    /// In thousandths. Zero below [`SPREAD_THRESHOLD`].
     utilization: i128,
-    /// Among equals, Ray prefers the driver's node, which is the head.
+    /// Among equal nodes, Ray prefers the driver's node, which is the head.
     is_worker: bool,
-    /// The ids of real nodes are random, so their order says nothing about their age.
-    lot: u64,
+    /// A hash of the id. Real node ids are random, so their order is unrelated to the age of the nodes.
+    id_hash: u64,
     node: NodeId,
 }
 
 impl Ranking {
-    pub(super) fn of(nodes: &Nodes, shape: &Shape, now: Timestamp) -> Self {
-        let up = nodes.values().filter(|node| node.is_up(now));
-        let top = (up.clone().count() * TOP_PERCENT / 100).max(1);
+    pub(super) fn new(nodes: &Nodes, shape: &Shape, now: Timestamp) -> Self {
+        let live_nodes = nodes.values().filter(|node| node.is_up(now));
+        let top_k = (live_nodes.clone().count() * TOP_PERCENT / 100).max(1);
 
-        let mut ranking = Self { shape: shape.clone(), ranks: BTreeSet::new(), top, now };
-        up.for_each(|node| ranking.add(node));
+        let mut ranking = Self { shape: shape.clone(), ranks: BTreeSet::new(), top_k, now };
+        for node in live_nodes {
+            ranking.add(node);
+        }
         ranking
     }
 
+    /// Adds the node if the task fits on it.
     pub(super) fn add(&mut self, node: &VirtualNode) {
         if node.fits(&self.shape) {
             self.ranks.insert(self.rank(node));
         }
     }
 
+    /// Removes the node. Call this before its resources change, since they determine its rank.
     pub(super) fn remove(&mut self, node: &VirtualNode) {
         self.ranks.remove(&self.rank(node));
     }
 
+    /// Picks the node for the next task: the head if it ranks first, otherwise a random one of the best nodes.
     pub(super) fn choose(&self, random: &mut Random) -> Option<NodeId> {
         let best = self.ranks.first()?;
         if !best.is_worker {
             return Some(best.node.clone());
         }
 
-        let is_equal = |rank: &&Rank| {
-            rank.has_unwanted_gpus == best.has_unwanted_gpus && rank.turn_to_join == best.turn_to_join
+        let is_in_best_tier = |rank: &&Rank| {
+            rank.has_unwanted_gpus == best.has_unwanted_gpus && rank.join_order == best.join_order
         };
-        let top: Vec<&Rank> = self.ranks.iter().take(self.top).filter(is_equal).collect();
-        Some(random.pick(&top).node.clone())
+        let candidates: Vec<&Rank> = self.ranks.iter().take(self.top_k).filter(is_in_best_tier).collect();
+        Some(random.pick(&candidates).node.clone())
     }
 
     fn rank(&self, node: &VirtualNode) -> Rank {
-        let used_share = |name| {
+        let used_permille = |name| {
             let total = node.total.get(name).as_ten_thousandths();
             (total - node.free.get(name).as_ten_thousandths()) * 1000 / total.max(1)
         };
-        let utilization = used_share("CPU").max(used_share("memory"));
-        let lot = Random::stream(0, node.id.as_str()).next();
+        let utilization = used_permille("CPU").max(used_permille("memory"));
+        let id_hash = Random::stream(0, node.id.as_str()).next();
+        let has_just_joined = !node.has_run_work && node.idle_since == self.now;
 
         Rank {
             has_unwanted_gpus: self.shape.resources.get("GPU").is_zero() && !node.total.get("GPU").is_zero(),
-            turn_to_join: (!node.worked && node.idle_since == self.now).then_some(lot),
+            join_order: if has_just_joined { Some(id_hash) } else { None },
             utilization: if utilization < SPREAD_THRESHOLD { 0 } else { utilization },
             is_worker: !node.is_head(),
-            lot,
+            id_hash,
             node: node.id.clone(),
         }
     }

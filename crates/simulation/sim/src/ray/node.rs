@@ -1,6 +1,6 @@
-//! A node of the virtual cluster.
+//! A node of the simulated Ray cluster: its state, and the accounting of its resources.
 
-use crate::cluster::used_share;
+use crate::cluster::utilization_permille;
 use ostler_model::demand::ACCELERATORS;
 use ostler_model::{
     CloudId, Labels, Millis, Node, NodeId, NodeStatus, OfferingId, Quantity, Resources, Shape, Timestamp,
@@ -8,61 +8,63 @@ use ostler_model::{
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// Every node has one of each resource whose name begins with this, and lists it only while it is in use.
-const IMPLICIT: &str = "node:__internal_implicit_resource_";
+/// The prefix of Ray's implicit resources. Every node has one unit of each, and lists it only once it is used.
+const IMPLICIT_RESOURCE_PREFIX: &str = "node:__internal_implicit_resource_";
 
-/// One member of the cluster.
+/// The head or a worker node.
 #[derive(Debug, Clone)]
 pub struct VirtualNode {
     pub id: NodeId,
-    /// Its machine; the head has none that a provider lists.
+    /// The node's machine. `None` for the head, which no provider lists.
     pub cloud: Option<CloudId>,
+    /// `None` for the head.
     pub pool: Option<OfferingId>,
-    /// How it is, in truth.
+    /// The node's real state, which the GCS may not know yet.
     pub life: Life,
-    /// The control plane does not know it again before this time.
+    /// After a head replacement, the time at which the node registers with the new GCS.
     pub hidden_until: Timestamp,
-    /// Since when nothing runs on it.
+    /// When the node joined or last became empty.
     pub idle_since: Timestamp,
-    /// Requests that run on it.
+    /// The number of tasks and bundles on the node.
     pub running: u64,
-    /// Its machine is known to have had work.
-    pub(super) worked: bool,
-    /// It takes no more work, and nobody notices.
-    pub(super) hangs: bool,
-    /// In thousandths.
-    pub(super) in_use: u64,
+    pub(super) has_run_work: bool,
+    /// Whether the node accepts no new work although it appears healthy.
+    pub(super) is_hung: bool,
+    /// The utilization of the most used resource, in thousandths.
+    pub(super) utilization: u64,
     pub(super) total: Resources,
     pub(super) free: Resources,
     pub(super) labels: Labels,
-    /// The fractions that run on each accelerator that is shared, by resource.
-    pub(super) shared: BTreeMap<Arc<str>, Vec<Vec<Quantity>>>,
+    /// For each accelerator resource, the devices that are shared, each with its fractional allocations.
+    pub(super) shared_accelerators: BTreeMap<Arc<str>, Vec<Vec<Quantity>>>,
 }
 
-/// How a node is.
+/// The lifecycle state of a node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Life {
-    /// Takes work.
     Up,
-    /// Takes no new work, and dies once it is empty or at the deadline.
+    /// The node accepts no new work, and dies once it is empty or at the deadline.
     Draining {
-        /// When the drain began.
         since: Timestamp,
-        /// When what still runs is cut off.
         deadline: Option<Timestamp>,
     },
-    /// Its machine is gone, and nobody has noticed.
+    /// The node's machine is gone, but the GCS reports the node as alive until `noticed_at`.
     Lost {
-        /// When it is noticed.
         noticed_at: Timestamp,
     },
-    /// Gone.
-    Dead { at: Timestamp },
+    Dead {
+        at: Timestamp,
+    },
 }
 
-/// How much is free of a resource that a node does not list.
-pub(super) fn unlisted(name: &str) -> Quantity {
-    if name.starts_with(IMPLICIT) { Quantity::ONE } else { Quantity::ZERO }
+/// How much a node has of a resource that it does not list: one unit of an implicit resource, and none of any other.
+pub(super) fn implicit_amount(name: &str) -> Quantity {
+    if name.starts_with(IMPLICIT_RESOURCE_PREFIX) { Quantity::ONE } else { Quantity::ZERO }
+}
+
+/// The sum of the fractional allocations on one accelerator.
+fn allocated(fractions: &[Quantity]) -> Quantity {
+    fractions.iter().copied().sum()
 }
 
 impl VirtualNode {
@@ -70,80 +72,92 @@ impl VirtualNode {
         self.cloud.is_none()
     }
 
-    /// Takes work, and the control plane knows it.
+    /// Whether the node is registered with the GCS, and is neither draining, lost nor dead.
     pub fn is_up(&self, now: Timestamp) -> bool {
         self.life == Life::Up && self.hidden_until <= now
     }
 
+    /// Whether the node has the labels and the free resources for a task or bundle.
     pub(super) fn fits(&self, shape: &Shape) -> bool {
-        if self.hangs {
+        if self.is_hung {
             return false;
         }
-        let labels = shape.selectors.is_empty() || shape.selectors.iter().any(|s| s.matches(&self.labels));
-        labels && shape.resources.iter().all(|(name, amount)| self.has_room(name, amount))
+        let matches_labels = shape.selectors.is_empty()
+            || shape.selectors.iter().any(|selector| selector.matches(&self.labels));
+        matches_labels && shape.resources.iter().all(|(name, amount)| self.has_room(name, amount))
     }
 
-    /// As in Ray, a fraction of an accelerator must fit on one, and a whole one is not shared.
     fn has_room(&self, name: &str, amount: Quantity) -> bool {
-        let Some(shared) = self.shared.get(name) else {
-            return amount <= self.free.0.get(name).copied().unwrap_or_else(|| unlisted(name));
+        let Some(devices) = self.shared_accelerators.get(name) else {
+            return amount <= self.free.0.get(name).copied().unwrap_or_else(|| implicit_amount(name));
         };
-        let room = |parts: &Vec<Quantity>| Quantity::ONE - parts.iter().copied().sum();
-        let whole = self.free.get(name) - shared.iter().map(room).sum();
-        amount <= whole || shared.iter().any(|parts| amount <= room(parts))
+
+        // As in Ray, a fraction must fit on a single accelerator, and a request for whole ones needs unshared ones.
+        let free_on = |fractions: &Vec<Quantity>| Quantity::ONE - allocated(fractions);
+        let unshared = self.free.get(name) - devices.iter().map(free_on).sum();
+        amount <= unshared || devices.iter().any(|fractions| amount <= free_on(fractions))
     }
 
-    pub(super) fn take(&mut self, shape: &Shape) {
+    /// Allocates the resources for one task or bundle. The caller must have checked [`Self::fits`].
+    pub(super) fn allocate(&mut self, shape: &Shape) {
         for (name, amount) in shape.resources.iter() {
-            if name.starts_with(IMPLICIT) {
+            if name.starts_with(IMPLICIT_RESOURCE_PREFIX) {
                 self.total.0.insert(name.clone(), Quantity::ONE);
             }
-            let free = self.free.0.entry(name.clone()).or_insert_with(|| unlisted(name));
+            let free = self.free.0.entry(name.clone()).or_insert_with(|| implicit_amount(name));
             *free = free.saturating_sub(amount);
+
+            // Ray puts a fractional request on the fullest accelerator that has room.
             if ACCELERATORS.contains(&&**name) && Quantity::ZERO < amount && amount < Quantity::ONE {
-                // Ray takes the fullest accelerator that has room.
-                let shared = self.shared.entry(name.clone()).or_default();
-                let used = |parts: &Vec<Quantity>| parts.iter().copied().sum::<Quantity>();
-                let with_room = shared.iter_mut().filter(|parts| used(parts) + amount <= Quantity::ONE);
-                match with_room.max_by_key(|parts| used(parts)) {
-                    Some(parts) => parts.push(amount),
-                    None => shared.push(vec![amount]),
+                let devices = self.shared_accelerators.entry(name.clone()).or_default();
+                let with_room =
+                    devices.iter_mut().filter(|fractions| allocated(fractions) + amount <= Quantity::ONE);
+                match with_room.max_by_key(|fractions| allocated(fractions)) {
+                    Some(fractions) => fractions.push(amount),
+                    None => devices.push(vec![amount]),
                 }
             }
         }
-        self.free.0.retain(|name, free| !free.is_zero() || name.starts_with(IMPLICIT)); // as Ray does
+
+        // Ray omits exhausted resources from the available ones.
+        self.free.0.retain(|name, free| !free.is_zero() || name.starts_with(IMPLICIT_RESOURCE_PREFIX));
         self.running += 1;
-        self.measure();
+        self.update_utilization();
     }
 
-    pub(super) fn give_back(&mut self, shape: &Shape, now: Timestamp) {
+    /// Releases the resources of one task or bundle.
+    pub(super) fn release(&mut self, shape: &Shape, now: Timestamp) {
         self.free.add(&shape.resources);
-        for (name, shared) in &mut self.shared {
+        for (name, devices) in &mut self.shared_accelerators {
             let amount = shape.resources.get(name);
-            if let Some(parts) = shared.iter_mut().find(|parts| parts.contains(&amount)) {
-                parts.iter().position(|part| *part == amount).map(|n| parts.remove(n));
+            for fractions in devices.iter_mut() {
+                if let Some(index) = fractions.iter().position(|fraction| *fraction == amount) {
+                    fractions.remove(index);
+                    break;
+                }
             }
-            shared.retain(|parts| !parts.is_empty());
+            devices.retain(|fractions| !fractions.is_empty());
         }
-        self.measure();
+
+        self.update_utilization();
         self.running = self.running.saturating_sub(1);
         if self.running == 0 {
             self.idle_since = now;
         }
     }
 
-    fn measure(&mut self) {
+    fn update_utilization(&mut self) {
         let used =
             self.total.iter().map(|(name, total)| (name.clone(), total.saturating_sub(self.free.get(name))));
-        self.in_use = used_share(&used.collect(), &self.total, "");
+        self.utilization = utilization_permille(&used.collect(), &self.total, "");
     }
 
     fn idle(&self, now: Timestamp) -> Millis {
         if self.running == 0 { now.since(self.idle_since) } else { Millis(0) }
     }
 
-    /// As the control plane shows it; `None` if it does not know it.
-    pub(super) fn shown(&self, now: Timestamp) -> Option<Node> {
+    /// The node as the GCS reports it, or `None` while it is not registered.
+    pub(super) fn observe(&self, now: Timestamp) -> Option<Node> {
         if now < self.hidden_until {
             return None;
         }

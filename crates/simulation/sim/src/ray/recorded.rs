@@ -1,4 +1,4 @@
-//! What the simulation of a recording needs of the cluster, beyond the events of a scenario.
+//! Operations on the simulated Ray cluster that only the replay of a recording needs.
 
 use super::{Kind, Stage, VirtualRay, Work};
 use crate::recorded::hours;
@@ -6,47 +6,51 @@ use ostler_model::{Millis, NodeId, Resources, Shape, Timestamp};
 use ostler_savings::Usage;
 
 impl VirtualRay {
-    /// Keeps only the waits and the usage of work that is over, so that a long recording does not slow the cluster down.
+    /// Removes finished work and keeps only its waiting time and usage, so that a long recording does not slow down.
     pub(crate) fn put_away_finished_work(&mut self, now: Timestamp) {
-        // A placement group that waits is known to Ostler by its place in the list.
-        let is_known = |work: &Work| matches!((&work.kind, &work.stage), (Kind::Gang { .. }, Stage::Waiting));
-        let fixed = self.work.iter().rposition(is_known).map_or(0, |place| place + 1);
+        // The id of a pending placement group is its index in `work`, so nothing before the last one may be removed.
+        let is_pending_gang =
+            |work: &Work| matches!((&work.kind, &work.stage), (Kind::Gang { .. }, Stage::Waiting));
+        let first_removable = self.work.iter().rposition(is_pending_gang).map_or(0, |index| index + 1);
 
-        for work in self.work.extract_if(fixed.., |work| work.is_done()) {
-            self.put_away.extend(work.started.map(|started| started.since(work.arrives)));
-            self.put_away_usage += work.usage(now);
+        for work in self.work.extract_if(first_removable.., |work| work.is_done()) {
+            if let Some(started) = work.started {
+                self.archived_waits.push(started.since(work.arrives));
+            }
+            self.archived_usage += work.usage(now);
         }
-        self.open = self.open.min(fixed);
-        self.started = self.started.min(fixed);
+        self.first_unfinished = self.first_unfinished.min(first_removable);
+        self.first_pending = self.first_pending.min(first_removable);
     }
 
-    /// The requested resource-hours that have run.
+    /// The requested resource-hours of all work that has run so far.
     pub(crate) fn usage(&self, now: Timestamp) -> Usage {
-        self.put_away_usage + self.work.iter().map(|work| work.usage(now)).sum()
+        self.archived_usage + self.work.iter().map(|work| work.usage(now)).sum()
     }
 
-    /// Starts or ends an actor without resources on the node.
+    /// Starts or ends an actor that requests no resources, and only keeps the node from being idle.
     pub(crate) fn set_pinned(&mut self, node: &NodeId, is_pinned: bool, now: Timestamp) {
         let Some(node) = self.nodes.get_mut(node) else { return };
         let actor = Shape { resources: Resources::default(), selectors: Vec::new() };
 
-        if is_pinned { node.take(&actor) } else { node.give_back(&actor, now) }
+        if is_pinned { node.allocate(&actor) } else { node.release(&actor, now) }
     }
 }
 
 impl Work {
+    /// The requested resources times the hours for which the current attempt has run.
     fn usage(&self, now: Timestamp) -> Usage {
-        let left = match self.stage {
+        let remaining = match self.stage {
             Stage::Waiting => self.lasts,
             Stage::Running { until, .. } => until.since(now),
             Stage::Done { .. } => Millis(0),
         };
-        self.kind.requests().times(hours(self.lasts) - hours(left))
+        self.kind.requests().times(hours(self.lasts) - hours(remaining))
     }
 }
 
 impl Kind {
-    /// What it takes while it runs.
+    /// The resources that work of this kind occupies while it runs.
     pub(crate) fn requests(&self) -> Usage {
         match self {
             Self::Task(shape) => Usage::of(&shape.resources),

@@ -1,4 +1,5 @@
-//! What runs on the virtual cluster: tasks, gangs, and standing requests.
+//! The work on the simulated Ray cluster (tasks, placement groups and `request_resources` calls), and the demand that
+//! Ray reports for it.
 
 use ostler_config::scenario::{Event, PlacementGroup, RequestResources, Tasks};
 use ostler_model::demand::ACCELERATORS;
@@ -8,93 +9,86 @@ use ostler_model::{
 };
 use std::collections::{BTreeMap, BTreeSet};
 
-/// One piece of work. A task that fails, because its node goes, is tried again from the start.
+/// One task, placement group or `request_resources` call. Work that loses its node is retried from the start.
 #[derive(Debug, Clone)]
 pub struct Work {
-    /// When somebody asks for it.
+    /// When the work is submitted.
     pub arrives: Timestamp,
-    /// How long it runs, or stands.
+    /// How long the work runs, or how long a `request_resources` call stays in force.
     pub lasts: Millis,
-    /// What it is.
     pub kind: Kind,
-    /// How far it is.
     pub stage: Stage,
-    /// When it first began to run.
+    /// When the first attempt started, or `None` if the work has never run.
     pub started: Option<Timestamp>,
 }
 
-/// What a piece of work is.
+/// The type of a [`Work`], with the resources that it requests.
 #[derive(Debug, Clone)]
 pub enum Kind {
-    /// A task or an actor: one request.
+    /// A task or an actor.
     Task(Shape),
-    /// A placement group of equal bundles.
-    Gang {
-        /// How they lie to each other.
-        strategy: Strategy,
-        /// What each asks for.
-        shape: Shape,
-        /// How many they are.
-        count: u64,
-    },
-    /// Capacity that should exist, used or not (`request_resources`).
-    Floor {
-        /// What each part asks for.
-        shape: Shape,
-        /// How many they are.
-        count: u64,
-    },
+    /// A placement group of `count` bundles, each of which requests `shape`.
+    Gang { strategy: Strategy, shape: Shape, count: u64 },
+    /// A `request_resources` call: capacity for `count` times `shape` should exist, whether or not it is used.
+    Floor { shape: Shape, count: u64 },
 }
 
-/// How far a piece of work is.
+/// The scheduling state of a [`Work`].
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Stage {
-    /// Not begun, or to be begun again.
+    /// Not started yet, or to be retried.
     Waiting,
-    /// On these nodes, one for each request, until this time.
     Running {
-        /// The nodes.
+        /// The node of the task, or the node of each bundle.
         on: Vec<NodeId>,
-        /// The end.
         until: Timestamp,
     },
-    /// Over.
-    Done { at: Timestamp },
+    Done {
+        at: Timestamp,
+    },
 }
 
 impl Work {
-    /// Work that is asked for at `arrives`.
-    pub const fn new(arrives: Timestamp, lasts: Millis, kind: Kind) -> Self {
-        Self { arrives, lasts, kind, stage: Stage::Waiting, started: None }
+    pub const fn new(submitted_at: Timestamp, duration: Millis, kind: Kind) -> Self {
+        Self { arrives: submitted_at, lasts: duration, kind, stage: Stage::Waiting, started: None }
     }
 
-    /// What an event asks for.
-    pub(super) fn of(now: Timestamp, event: &Event) -> Vec<Self> {
-        let plain = |resources: &Resources| Shape { resources: resources.clone(), selectors: Vec::new() };
+    /// The work that an event of the scenario submits. Empty for events that submit none.
+    pub(super) fn from_event(now: Timestamp, event: &Event) -> Vec<Self> {
+        let without_selectors =
+            |resources: &Resources| Shape { resources: resources.clone(), selectors: Vec::new() };
         match event {
             Event::Tasks(Tasks { count, shape, labels, lasts, .. }) => {
                 let shape = Shape { resources: shape.clone(), selectors: selectors(labels) };
                 vec![Self::new(now, *lasts, Kind::Task(shape)); *count as usize]
             }
             Event::PlacementGroup(PlacementGroup { strategy, count, shape, lasts, .. }) => {
-                let kind = Kind::Gang { strategy: *strategy, shape: plain(shape), count: (*count).into() };
+                let kind = Kind::Gang {
+                    strategy: *strategy,
+                    shape: without_selectors(shape),
+                    count: (*count).into(),
+                };
                 vec![Self::new(now, *lasts, kind)]
             }
             Event::RequestResources(RequestResources { count, shape, lasts, .. }) => {
-                vec![Self::new(now, *lasts, Kind::Floor { shape: plain(shape), count: (*count).into() })]
+                vec![Self::new(
+                    now,
+                    *lasts,
+                    Kind::Floor { shape: without_selectors(shape), count: (*count).into() },
+                )]
             }
             _ => Vec::new(),
         }
     }
 
-    /// The largest part that must lie on one machine, and how many machines all parts may need.
-    pub(super) fn hosts(&self) -> (Shape, u64) {
+    /// Returns the largest shape that must fit on a single node, and the most nodes that the work may need.
+    pub(super) fn node_requirements(&self) -> (Shape, u64) {
         match &self.kind {
             Kind::Gang { strategy: Strategy::StrictPack, shape, count } => {
                 let all = shape
                     .resources
                     .iter()
-                    .map(|(name, amount)| (name.clone(), together(name, amount, *count)));
+                    .map(|(name, amount)| (name.clone(), packed_amount(name, amount, *count)));
                 (Shape { resources: all.collect(), selectors: shape.selectors.clone() }, 1)
             }
             Kind::Gang { shape, count, .. } | Kind::Floor { shape, count } => (shape.clone(), *count),
@@ -102,32 +96,32 @@ impl Work {
         }
     }
 
-    /// What each of its requests asks for.
+    /// The resources and selectors of the task, or of each bundle.
     pub const fn shape(&self) -> &Shape {
         match &self.kind {
             Kind::Task(shape) | Kind::Gang { shape, .. } | Kind::Floor { shape, .. } => shape,
         }
     }
 
-    /// Is it over?
     pub const fn is_done(&self) -> bool {
         matches!(self.stage, Stage::Done { .. })
     }
 
-    /// Has it been asked for, and does it not run yet?
-    pub fn waits(&self, now: Timestamp) -> bool {
+    /// Whether the work has been submitted by `now`, and is neither running nor done.
+    pub fn is_pending(&self, now: Timestamp) -> bool {
         self.arrives <= now && self.stage == Stage::Waiting
     }
 
-    /// How many of its requests run on this node.
-    pub fn on(&self, node: &NodeId) -> u64 {
+    /// How many tasks or bundles of this work run on the node.
+    pub fn count_on_node(&self, node: &NodeId) -> u64 {
         match &self.stage {
-            Stage::Running { on, .. } => on.iter().filter(|id| *id == node).count() as u64,
+            Stage::Running { on: hosts, .. } => hosts.iter().filter(|id| *id == node).count() as u64,
             _ => 0,
         }
     }
 }
 
+/// Converts labels into one selector that requires all of them, or into no selector if there are no labels.
 fn selectors(labels: &Labels) -> Vec<Selector> {
     let term = |(key, value): (&std::sync::Arc<str>, &std::sync::Arc<str>)| Term {
         key: key.clone(),
@@ -138,15 +132,19 @@ fn selectors(labels: &Labels) -> Vec<Selector> {
     if terms.is_empty() { Vec::new() } else { vec![Selector(terms)] }
 }
 
-/// What the cluster says that it lacks: work that waits, equal requests as one entry. All work before `open` is over.
-pub(super) fn demand(work: &[Work], open: usize, asked_before: Timestamp) -> Demand {
+/// The demand that Ray reports: the pending work that was submitted by `submitted_by`, with equal tasks merged into one
+/// entry. The entries of `work` before `first_unfinished` are skipped.
+pub(super) fn demand(work: &[Work], first_unfinished: usize, submitted_by: Timestamp) -> Demand {
     let mut tasks: BTreeMap<&Shape, u64> = BTreeMap::new();
-    let (mut gangs, mut floors) = (Vec::new(), Vec::new());
-    for (n, work) in work.iter().enumerate().skip(open).filter(|(_, work)| work.waits(asked_before)) {
+    let mut gangs = Vec::new();
+    let mut floors = Vec::new();
+    for (index, work) in
+        work.iter().enumerate().skip(first_unfinished).filter(|(_, work)| work.is_pending(submitted_by))
+    {
         match &work.kind {
             Kind::Task(shape) => *tasks.entry(shape).or_insert(0) += 1,
             Kind::Gang { strategy, shape, count } => gangs.push(Gang {
-                id: GangId::new(format!("gang-{n}")),
+                id: GangId::new(format!("gang-{index}")),
                 strategy: *strategy,
                 bundles: vec![Bundle { shape: shape.clone(), count: *count }],
                 fallbacks: Vec::new(),
@@ -162,35 +160,36 @@ pub(super) fn demand(work: &[Work], open: usize, asked_before: Timestamp) -> Dem
     Demand { tasks, gangs, floors }
 }
 
-/// What so many bundles need on one node. A fraction of an accelerator is not split between two.
-fn together(name: &str, amount: Quantity, count: u64) -> Quantity {
+/// How much of a resource `count` bundles need on one node. A fractional request cannot span two accelerators, so three
+/// bundles of 0.6 GPU need 3 GPUs.
+fn packed_amount(name: &str, amount: Quantity, count: u64) -> Quantity {
     if !ACCELERATORS.contains(&name) || amount.is_zero() || amount >= Quantity::ONE {
         return amount.times(count);
     }
-    let on_each = Quantity::ONE.as_ten_thousandths() / amount.as_ten_thousandths();
-    Quantity::ONE.times(count.div_ceil(u64::try_from(on_each).unwrap_or(1)))
+    let bundles_per_accelerator = Quantity::ONE.as_ten_thousandths() / amount.as_ten_thousandths();
+    Quantity::ONE.times(count.div_ceil(u64::try_from(bundles_per_accelerator).unwrap_or(1)))
 }
 
 /// The nodes that have a bundle of a placement group.
-pub(super) fn hosts_of_gangs(work: &[Work]) -> BTreeSet<&NodeId> {
-    let mut hosts = BTreeSet::new();
-    for one in work {
-        if let (Kind::Gang { .. }, Stage::Running { on, .. }) = (&one.kind, &one.stage) {
-            hosts.extend(on);
+pub(super) fn nodes_with_bundles(all_work: &[Work]) -> BTreeSet<&NodeId> {
+    let mut nodes = BTreeSet::new();
+    for work in all_work {
+        if let (Kind::Gang { .. }, Stage::Running { on: hosts, .. }) = (&work.kind, &work.stage) {
+            nodes.extend(hosts);
         }
     }
-    hosts
+    nodes
 }
 
-/// How many tasks run on each node, and what they are like.
-pub(super) fn tasks_by_node(work: &[Work], now: Timestamp) -> BTreeMap<&NodeId, (u64, RunningTasks)> {
-    let mut found: BTreeMap<&NodeId, (u64, RunningTasks)> = BTreeMap::new();
-    for one in work {
-        if let (Kind::Task(shape), Stage::Running { on, until }) = (&one.kind, &one.stage) {
-            let (count, tasks) = found.entry(&on[0]).or_default();
+/// For each node, the number of running tasks and a summary of their run times and resources.
+pub(super) fn tasks_by_node(all_work: &[Work], now: Timestamp) -> BTreeMap<&NodeId, (u64, RunningTasks)> {
+    let mut by_node: BTreeMap<&NodeId, (u64, RunningTasks)> = BTreeMap::new();
+    for work in all_work {
+        if let (Kind::Task(shape), Stage::Running { on: hosts, until }) = (&work.kind, &work.stage) {
+            let (count, tasks) = by_node.entry(&hosts[0]).or_default();
             *count += 1;
-            tasks.add(now.since(*until - one.lasts), &shape.resources);
+            tasks.add(now.since(*until - work.lasts), &shape.resources);
         }
     }
-    found
+    by_node
 }

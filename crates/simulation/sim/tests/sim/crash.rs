@@ -1,4 +1,5 @@
-//! Ostler is killed at every output of its engine, in each of three ways; the end is as if it had not been.
+//! Kills Ostler at every output of its engine, in each crash mode, and checks that the final state is the same as
+//! without a crash.
 #![allow(clippy::print_stdout, reason = "whoever looks into one run wants to see it")]
 
 use ostler_sim::{Broken, CrashMode, CrashPoint, End, Simulation, load_scenario};

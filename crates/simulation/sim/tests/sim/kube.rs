@@ -1,7 +1,7 @@
-//! A virtual Kubernetes cluster: growth, shrinking, drains, refusals, crashes. Names in brackets are those of users'
-//! reports that the test answers.
+//! Tests on a simulated Kubernetes cluster: scale-up, scale-down, drains, refused launches and crashes. A name in
+//! brackets identifies the user report that a test covers.
 
-use crate::kube_world::KubeWorld;
+use crate::kube_harness::KubeWorld;
 use expect_test::expect;
 use ostler_config::scenario::Habits;
 use ostler_lifecycle::StateName;

@@ -1,6 +1,6 @@
 //! Pools that change while they have machines: other resources, a lower maximum, and pools that are taken out.
 
-use crate::kube_world::KubeWorld;
+use crate::kube_harness::KubeWorld;
 use ostler_config::scenario::Habits;
 use ostler_model::kube::PODS;
 use ostler_model::{FailureClass, Millis, Quantity};

@@ -1,4 +1,4 @@
-//! Labels that every node has, before a pool has had a node.
+//! Tests for the labels that Ostler assumes for the nodes of a pool that has never had a node.
 
 use ostler_model::kube::{Daemon, PodSpec};
 use ostler_model::{Quantity, SpecIx};

@@ -1,4 +1,4 @@
-//! Generated days in which launches fail: each cause with each scope, for one pending pod.
+//! Generated runs with one pending pod in which launches fail, for each combination of failure cause and scope.
 
 use ostler_kube_sim::random::Random;
 use ostler_model::{Millis, Offering, Quantity};

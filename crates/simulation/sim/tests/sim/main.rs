@@ -1,34 +1,34 @@
-//! Scenarios, crashes and bad days, played around the real engine.
+//! Tests that run the real engine in the simulator: scenarios, crash points and fault-injection runs.
 
-mod bad_days;
-mod cheapest;
+mod cheapest_offering;
 mod cost;
 mod crash;
-mod former_pools;
+mod fault_injection;
 mod headroom;
 mod kube;
 mod kube_changes;
+mod kube_harness;
 mod kube_labels;
-mod kube_reports;
-mod kube_world;
+mod kube_user_reports;
 mod launch_faults;
 mod manifests;
-mod mistakes;
-mod moves;
+mod operator_mistakes;
 mod pairs;
+mod pod_moves;
 mod predictions;
+mod ray_waste;
 mod recorded;
+mod removed_pools;
 mod renewal_pace;
 mod repair;
-mod reports;
 mod requirements;
+mod retry_backoff;
 mod savings;
 mod scenario;
-mod setbacks;
+mod scenario_expectations;
 mod settings;
 mod spot_claims;
-mod starting;
-mod waste;
+mod starting_nodes;
 
 /// As in `ostler`. The simulator spends much of its time allocating.
 #[global_allocator]

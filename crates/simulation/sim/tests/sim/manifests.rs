@@ -1,4 +1,4 @@
-//! The event `apply`.
+//! Tests for the `apply` event, which adds Kubernetes manifests to a scenario.
 
 use ostler_sim::{Score, Simulation, load_scenario};
 use std::path::Path;

@@ -1,4 +1,5 @@
-//! Paired days: those that once failed, and in the long tier the first few seeds. `cargo xtask pairs` simulates more.
+//! Compares pairs of generated runs: the seeds that once failed, and in the long tier also the first few seeds.
+//! `cargo xtask pairs` runs more.
 
 use ostler_generators::pairs::{Days, Law, Pair};
 use ostler_generators::ray_pairs::{self, Workload};

@@ -1,4 +1,4 @@
-//! A recording of Ostler predicts its own bill.
+//! Tests that replaying a recording of Ostler predicts the cost of the recorded run.
 
 use crate::savings::{report, seeds};
 use ostler_kube_sim::random::Random;

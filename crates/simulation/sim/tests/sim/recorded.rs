@@ -1,4 +1,4 @@
-//! Recordings become scenarios: what happened happens again, under other names.
+//! Tests that a recording can be converted into an anonymized scenario that reproduces it.
 
 use expect_test::{Expect, expect};
 use ostler_model::Millis;

@@ -1,6 +1,6 @@
 //! Nodes that are Ready but broken.
 
-use crate::kube_world::KubeWorld;
+use crate::kube_harness::KubeWorld;
 use ostler_config::scenario::Habits;
 use ostler_model::kube::{DrainBudget, DrainReason, Share};
 use ostler_model::{Labels, Millis, NodeId, Quantity};

@@ -1,4 +1,4 @@
-//! Scenario files: what they come to, and what is wrong with them.
+//! Tests for loading and running scenario files, and for the errors that invalid ones produce.
 
 use expect_test::{Expect, expect};
 use ostler_sim::{Score, Simulation, load_scenario};

@@ -1,4 +1,4 @@
-//! Plays `scenarios/settings`, and changes their snapshots for what scenarios cannot say.
+//! Runs the files in `scenarios/settings`, and edits their snapshots to test what a scenario cannot express.
 
 use ostler_lifecycle::Event;
 use ostler_model::kube::{Cluster, Taint, TaintEffect, Window};

@@ -1,4 +1,4 @@
-//! The other types that a spot launch may name.
+//! Tests for the alternative instance types that a spot launch may name.
 
 use ostler_model::Offering;
 use ostler_planner::OpenClaims;

@@ -1,4 +1,4 @@
-//! A day of a cluster that a test writes down change by change. Times are seconds.
+//! A builder with which a test describes one day of a cluster, change by change. Times are in seconds.
 
 use ostler_kube_sim::nodes;
 use ostler_kube_sim::random::Random;

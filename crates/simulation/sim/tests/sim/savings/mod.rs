@@ -1,6 +1,6 @@
-//! Where there is no waste, a recording promises no saving. Where there is some, it is found.
+//! Tests that the savings estimate is zero for a recording without waste, and that it finds waste that exists.
 //!
-//! `RECORDINGS=N` sets how many of each are generated.
+//! `RECORDINGS=N` sets how many recordings of each kind are generated.
 
 mod cluster;
 mod features;

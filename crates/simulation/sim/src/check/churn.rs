@@ -1,0 +1,113 @@
+//! The `wasted` check: Ostler does not repeatedly launch machines and terminate them unused for the same demand.
+
+use super::Check;
+use crate::world::{Site, World};
+use ostler_model::{CloudId, EndCause, Millis, OfferingId, WorkloadId};
+use std::collections::BTreeMap;
+
+/// The check pauses until this long after the last fault, because machines launched during a fault may go unused.
+const RECOVERY_TIME: Millis = Millis::secs(120);
+
+#[derive(Debug, Default)]
+pub(super) struct ChurnCheck {
+    /// The machines that were launched since the check last resumed, and that Ostler has not terminated yet.
+    launched: BTreeMap<CloudId, (WorkloadId, OfferingId)>,
+    /// How many such machines Ostler has terminated unused, by workload, offering and [`burst_id`].
+    unused: BTreeMap<(WorkloadId, OfferingId, Option<usize>), u32>,
+    /// How many machines Ostler had terminated at the last check.
+    terminated_count: usize,
+}
+
+impl Check for ChurnCheck {
+    fn name(&self) -> &'static str {
+        "wasted"
+    }
+
+    fn after_event(&mut self, env: &World) -> Result<(), String> {
+        if !env.is_fault_free_for(RECOVERY_TIME) {
+            self.launched.clear();
+            self.unused.clear();
+            return Ok(());
+        }
+        for (id, workload_env) in &env.sites {
+            for machine in workload_env.machines.iter().filter(|machine| machine.created_at == Some(env.now))
+            {
+                self.launched.insert(machine.id.clone(), (id.clone(), machine.pool.clone()));
+            }
+        }
+
+        if env.ended.len() == self.terminated_count {
+            return Ok(());
+        }
+        self.terminated_count = env.ended.len();
+
+        let terminated: Vec<CloudId> =
+            self.launched.keys().filter(|id| env.ended.contains_key(*id)).cloned().collect();
+        for machine in terminated {
+            let Some((workload, offering)) = self.launched.remove(&machine) else { continue };
+            let Some(workload_env) = env.sites.get(&workload) else { continue };
+            if workload_env.cluster.has_worked(&machine) || expects_unused_machines(workload_env, &offering) {
+                continue;
+            }
+
+            let burst = burst_id(env, workload_env, env.ended[&machine]);
+            let count = self.unused.entry((workload.clone(), offering.clone(), burst)).or_default();
+            *count += 1;
+            let unused_in_burst = *count;
+            let unused_in_total = self.total_unused(&workload, &offering);
+
+            // One burst may waste up to the offering's maximum. Beyond that number, each unused machine must be
+            // explained by a request that had to wait.
+            let max = workload_env.pool(&offering).map_or(0, |offering| offering.max);
+            if unused_in_burst > max
+                || unused_in_total.saturating_sub(max) as usize > requests_that_waited(env, workload_env)
+            {
+                return Err(format!(
+                    "{unused_in_total} machines of {offering} were launched, and removed without any work"
+                ));
+            }
+        }
+        Ok(())
+    }
+}
+
+impl ChurnCheck {
+    /// The number of unused machines of an offering, over all bursts.
+    fn total_unused(&self, workload: &WorkloadId, offering: &OfferingId) -> u32 {
+        let bursts = self.unused.iter().filter(|(key, _)| key.0 == *workload && key.1 == *offering);
+        bursts.map(|(_, count)| count).sum()
+    }
+}
+
+/// Whether `max_age`, `headroom: auto` or a schedule asks for machines that may never run work.
+fn expects_unused_machines(workload_env: &Site, offering: &OfferingId) -> bool {
+    let policy = &workload_env.setup.policy;
+    let max_age = policy.kubernetes().and_then(|kube| kube.rules(offering)?.max_age);
+    max_age.is_some()
+        || policy.auto_headroom.is_some()
+        || policy
+            .schedule
+            .iter()
+            .any(|entry| entry.pool.is_either(offering, &offering.presumed_pool().into()))
+}
+
+/// Identifies the current burst of demand by the number of requests so far.
+///
+/// Capacity may become free while the machines for a burst boot, so machines that are removed as unneeded are counted
+/// per burst. Returns `None` for other causes, which share one count.
+fn burst_id(env: &World, workload_env: &Site, cause: EndCause) -> Option<usize> {
+    let request_count = || workload_env.cluster.served(env.now).len();
+    match workload_env.cluster.kube() {
+        // The replacement of an evicted pod is not a new request.
+        Some(cluster) if cause == EndCause::Idle => Some(request_count().saturating_sub(cluster.evictions)),
+        _ if cause == EndCause::NeverNeeded => Some(request_count()),
+        _ => None,
+    }
+}
+
+/// The number of requests that were pending for some time. A pod that is scheduled at once, such as that of a small
+/// CronJob, cannot have caused a launch.
+fn requests_that_waited(env: &World, workload_env: &Site) -> usize {
+    let waited = workload_env.cluster.served(env.now).iter().filter(|request| request.waited.0 > 0).count();
+    waited + workload_env.cluster.kube().map_or(0, |cluster| cluster.abandoned.len())
+}

@@ -1,0 +1,104 @@
+//! The `settled` check, which runs once, after all demand is gone and plans have stopped changing anything. Machines
+//! and instance records must then match, and each pool must be at its minimum.
+
+use super::minimum::{
+    counts_toward_min, effective_min, group_name, is_scaled_by_request, limits_allow_min,
+    one_offering_per_group,
+};
+use super::record_of;
+use crate::simulation::Broken;
+use crate::world::{Site, World};
+use ostler_model::{Millis, Offering, OfferingId, Timestamp};
+use std::collections::BTreeMap;
+
+/// For this long after a scheduled minimum has ended, its machines may still be waiting for their idle timeout.
+const SCHEDULE_GRACE_PERIOD: Millis = Millis::secs(100);
+
+/// Checks the final state of every workload. `clock` is the time on Ostler's clock, by which schedules apply.
+///
+/// # Errors
+/// The first violation.
+pub(crate) fn check_convergence(env: &World, clock: Timestamp) -> Result<(), Broken> {
+    for workload_env in env.sites.values() {
+        if let Err(message) = check_workload(workload_env, env.now, clock) {
+            return Err(Broken { at: env.now, check: "settled", what: message });
+        }
+    }
+    Ok(())
+}
+
+fn check_workload(workload_env: &Site, now: Timestamp, clock: Timestamp) -> Result<(), String> {
+    if let Some(machine) =
+        workload_env.machines.iter().find(|machine| record_of(workload_env, machine).is_none())
+    {
+        return Err(format!("machine {} of {} has no record", machine.id, machine.pool));
+    }
+    if let Some(record) = workload_env.records_without_machine().next() {
+        return Err(format!("record {} ({}) has no machine", record.id(), record.state().name()));
+    }
+
+    let workers = workload_env.cluster.workers(now);
+    if is_scaled_by_request(workload_env) {
+        check_total_workers(workload_env, workers.values().sum(), now)
+    } else {
+        check_workers_per_pool(workload_env, &workers, now, clock)
+    }
+}
+
+/// For Polars, where only the sum of the minimums holds.
+fn check_total_workers(workload_env: &Site, count: u64, now: Timestamp) -> Result<(), String> {
+    let min: u64 = one_offering_per_group(workload_env).map(effective_min).sum();
+    // Ostler does not learn when the workers of a schedule are free, so they stay until the scheduler's next request.
+    let max = min + workload_env.setup.policy.schedule.iter().map(|entry| u64::from(entry.min)).sum::<u64>();
+    let is_limited =
+        !workload_env.setup.offerings.iter().all(|offering| limits_allow_min(workload_env, offering, now));
+
+    if count > max || (count < min && !is_limited) {
+        return Err(format!("there are {count} workers, the minimum is {min}"));
+    }
+    Ok(())
+}
+
+/// Checks that each pool has at least its minimum, and no more workers than its schedule or its headroom explains.
+fn check_workers_per_pool(
+    workload_env: &Site,
+    workers: &BTreeMap<OfferingId, u64>,
+    now: Timestamp,
+    clock: Timestamp,
+) -> Result<(), String> {
+    if let Some(offering) = workers.keys().find(|offering| workload_env.pool(offering).is_none()) {
+        return Err(format!("pool {offering} is no longer configured, and still has workers"));
+    }
+
+    let policy = &workload_env.setup.policy;
+    for offering in one_offering_per_group(workload_env) {
+        let count: u64 =
+            workers.iter().filter(|(id, _)| counts_toward_min(id, offering)).map(|(_, count)| count).sum();
+        let min = effective_min(offering);
+        let scheduled_min = policy
+            .min_at(offering, clock)
+            .max(policy.min_at(offering, clock - SCHEDULE_GRACE_PERIOD))
+            .min(offering.max);
+        let max = u64::from(scheduled_min.max(headroom_count(workload_env, offering)));
+
+        if (count < min && limits_allow_min(workload_env, offering, now)) || count > max {
+            let name = group_name(offering);
+            return Err(format!("pool {name} has {count} workers, its minimum is {min}"));
+        }
+    }
+    Ok(())
+}
+
+/// The configured headroom for the offering's pool, including that for other offerings of the same pool.
+fn headroom_count(workload_env: &Site, offering: &Offering) -> u32 {
+    let mut count = 0;
+    for headroom in workload_env.setup.policy.pool_headroom() {
+        let target = workload_env.pool(&headroom.pool.as_str().into());
+        if headroom.pool.selects(offering)
+            || target.is_some_and(|other| other.pool.name == offering.pool.name)
+        {
+            count += headroom.count;
+        }
+    }
+    count
+}

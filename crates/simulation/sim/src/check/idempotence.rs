@@ -1,0 +1,150 @@
+//! The `again` check: planning is idempotent. Planning again at the same moment, after a plan has been committed, must
+//! change nothing.
+//!
+//! There are three exceptions. At a limit, up to four further plans may add to the first, if none undoes an earlier
+//! one. One further plan may swap the machines that are kept for `request_resources`. And the policy that imitates
+//! Ray's own autoscaler gets several rounds.
+
+use ostler_lifecycle::{Event, Instance};
+use ostler_model::{EndCause, InstanceId, LaunchCause};
+use ostler_planner::{Plan, PoolReport, Reason, Snapshot, Step, plan};
+use ostler_scaling::ray::problem::Keep;
+use std::collections::BTreeMap;
+
+/// The rounds that the policy which imitates Ray's autoscaler gets. That policy counts on nodes that it removes in the
+/// same round, and launches the missing capacity in later rounds.
+const RAY_EXACT_ROUNDS: usize = 5;
+
+/// How many further plans may have steps at a limit. Nearly always, only the second plan has any.
+const MAX_FOLLOW_UPS: usize = 4;
+
+/// Plans again on top of `first`, which is the plan for `snapshot`.
+///
+/// # Errors
+/// A description of the steps that a further plan should not have.
+pub(crate) fn check_idempotence(snapshot: &Snapshot, first: &Plan) -> Result<(), String> {
+    if first.changed.is_empty() {
+        return Ok(());
+    }
+
+    let is_ray_exact = snapshot.policy.is_ray_exact();
+    let mut next = snapshot_after(snapshot, first);
+    if is_ray_exact {
+        for _ in 1..RAY_EXACT_ROUNDS {
+            next = snapshot_after(&next, &plan(&next));
+        }
+    }
+    let allowed_follow_ups = if !is_ray_exact && is_at_a_limit(&next, first) { MAX_FOLLOW_UPS } else { 0 };
+
+    let mut earlier = vec![first.steps.clone()];
+    loop {
+        let further = plan(&next);
+        if further.steps.is_empty() {
+            return Ok(());
+        }
+
+        let undoes_earlier = further.steps.iter().any(|step| earlier.iter().any(|steps| undoes(step, steps)));
+        let is_allowed = earlier.len() <= allowed_follow_ups
+            || (earlier.len() == 1 && swaps_floor_machines(first, &further.steps));
+        if !is_allowed || undoes_earlier {
+            let earlier: Vec<String> = earlier.iter().map(|steps| format_steps(steps)).collect();
+            return Err(format!(
+                "after {} planning again gives {}",
+                earlier.join(", then "),
+                format_steps(&further.steps)
+            ));
+        }
+
+        next = snapshot_after(&next, &further);
+        earlier.push(further.steps);
+    }
+}
+
+/// Whether a limit, a shortage or a configuration change has constrained the plan. `next` is the state after the plan.
+fn is_at_a_limit(next: &Snapshot, plan: &Plan) -> bool {
+    let report = &plan.report;
+    let is_full_or_blocked = |pool: &PoolReport| {
+        report.states_of(pool).values().sum::<u32>() >= pool.max.max(1) || !pool.reasons.is_empty()
+    };
+    let has_removed_offering = report
+        .instances
+        .iter()
+        .any(|instance| next.offerings.iter().all(|offering| offering.id != instance.pool));
+
+    plan.steps.iter().any(is_forced)
+        || report.pools.iter().any(is_full_or_blocked)
+        || report.unplaced.iter().any(|demand| !demand.impossible)
+        || has_removed_offering
+        || next.memory.offerings.values().any(|offering| offering.shortage.is_some())
+        || !next.memory.announced.is_empty()
+}
+
+/// Whether the step enforces a bound, or removes a machine that is outdated, unready or unneeded while it starts.
+fn is_forced(step: &Step) -> bool {
+    use EndCause::{MaxPerPool, MaxTotal, Outdated, PendingIdle, PoolGone, Unready};
+    matches!(
+        step.reason,
+        Reason::Removed { cause: MaxPerPool | MaxTotal | Outdated | PendingIdle | PoolGone | Unready }
+            | Reason::Wanted { cause: LaunchCause::Min }
+    )
+}
+
+/// Whether the `second` plan only swaps machines that the `first` kept for a floor, which is a `request_resources`
+/// call.
+///
+/// A floor counts whole machines, busy or not, so a machine that is launched for work serves the floor too. An idle
+/// machine that was kept only for the floor may then be removed, or replaced by a smaller one.
+fn swaps_floor_machines(first: &Plan, second: &[Step]) -> bool {
+    let reports = first.report.instances.iter().filter(|report| report.kept == Some(Keep::NeededByFloor));
+    let kept_for_floor: Vec<&InstanceId> = reports.map(|report| &report.instance).collect();
+    let launches_for_work = first
+        .steps
+        .iter()
+        .any(|step| matches!(step.reason, Reason::Wanted { cause: LaunchCause::Demand | LaunchCause::Gang }));
+
+    let is_part_of_swap = |step: &Step| match step.reason {
+        Reason::Wanted { cause } => cause == LaunchCause::Floor,
+        Reason::Removed { cause } => cause == EndCause::Idle && kept_for_floor.contains(&&step.instance),
+        _ => matches!(step.event, Some(Event::LaunchRequested { .. })),
+    };
+    launches_for_work && !kept_for_floor.is_empty() && second.iter().all(is_part_of_swap)
+}
+
+/// Whether `step` reverses one of `earlier_steps`, which means that both decide to launch, remove or keep one instance.
+fn undoes(step: &Step, earlier_steps: &[Step]) -> bool {
+    let is_decision = |step: &Step| {
+        matches!(step.reason, Reason::Wanted { .. } | Reason::Removed { .. } | Reason::DrainTakenBack)
+    };
+    is_decision(step)
+        && earlier_steps.iter().any(|earlier| earlier.instance == step.instance && is_decision(earlier))
+}
+
+/// The snapshot of the same moment, with the plan's changes committed.
+fn snapshot_after(snapshot: &Snapshot, plan: &Plan) -> Snapshot {
+    let mut records: BTreeMap<&InstanceId, &Instance> =
+        snapshot.instances.iter().map(|record| (record.id(), record)).collect();
+    records.extend(plan.changed.iter().map(|record| (record.id(), record)));
+    records.retain(|id, _| !plan.forgotten.contains(id));
+    let mut instances: Vec<Instance> = records.into_values().cloned().collect();
+    instances.sort_by_key(Instance::serial);
+
+    Snapshot {
+        now: snapshot.now,
+        workload: snapshot.workload.clone(),
+        policy: snapshot.policy.clone(),
+        offerings: snapshot.offerings.clone(),
+        state: snapshot.state.clone(),
+        listings: snapshot.listings.clone(),
+        reports: Vec::new(),
+        instances,
+        memory: plan.memory.as_ref().unwrap_or(&snapshot.memory).clone(),
+    }
+}
+
+fn format_steps(steps: &[Step]) -> String {
+    let format_step = |step: &Step| {
+        let event = step.event.as_ref().map_or("made", Event::code);
+        format!("{} of {} {event} ({})", step.instance, step.pool, step.reason.code())
+    };
+    steps.iter().map(format_step).collect::<Vec<_>>().join(", ")
+}

@@ -1,0 +1,21 @@
+//! The `harmless` check: during an operator's mistake, Ostler changes nothing that belongs to another cluster, and
+//! drains no node that it cannot terminate. The `mistakes` module detects the harm, and this check reports it.
+
+use super::Check;
+use crate::world::World;
+
+#[derive(Debug)]
+pub(super) struct MistakeHarmCheck;
+
+impl Check for MistakeHarmCheck {
+    fn name(&self) -> &'static str {
+        "harmless"
+    }
+
+    fn after_event(&mut self, env: &World) -> Result<(), String> {
+        match &env.mistakes.harm {
+            Some(description) => Err(description.clone()),
+            None => Ok(()),
+        }
+    }
+}

@@ -1,0 +1,55 @@
+//! The `owner` check: no machine belongs to two instance records, and no launch attempt creates two machines.
+
+use super::Check;
+use crate::world::{Site, World};
+use std::collections::BTreeMap;
+
+#[derive(Debug, Default)]
+pub(super) struct UniqueOwnershipCheck {
+    /// The environment's change counter at the last check.
+    checked_changes: Option<u64>,
+}
+
+impl Check for UniqueOwnershipCheck {
+    fn name(&self) -> &'static str {
+        "owner"
+    }
+
+    fn after_event(&mut self, env: &World) -> Result<(), String> {
+        if self.checked_changes == Some(env.changes) {
+            return Ok(());
+        }
+        self.checked_changes = Some(env.changes);
+
+        for workload_env in env.sites.values() {
+            check_one_record_per_machine(workload_env)?;
+            check_one_machine_per_attempt(workload_env)?;
+        }
+        Ok(())
+    }
+}
+
+fn check_one_record_per_machine(workload_env: &Site) -> Result<(), String> {
+    let mut owners = BTreeMap::new();
+    for record in workload_env.records.values() {
+        let Some(machine_id) = record.state().cloud() else { continue };
+        if let Some(other) = owners.insert(machine_id, record.id()) {
+            return Err(format!("machine {machine_id} belongs to {other} and to {}", record.id()));
+        }
+    }
+    Ok(())
+}
+
+fn check_one_machine_per_attempt(workload_env: &Site) -> Result<(), String> {
+    let mut machine_by_attempt = BTreeMap::new();
+    for machine in &workload_env.machines {
+        let Some(attempt) = &machine.launched_for else { continue };
+        // The key includes the offering: after a backup is restored, an id may be reused for another offering before
+        // any listing shows the earlier machine.
+        if let Some(other) = machine_by_attempt.insert((attempt, &machine.pool), &machine.id) {
+            let (id, number) = attempt;
+            return Err(format!("attempt {number} of {id} made {other} and {}", machine.id));
+        }
+    }
+    Ok(())
+}

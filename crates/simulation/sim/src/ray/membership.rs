@@ -1,0 +1,219 @@
+//! How the nodes of the simulated Ray cluster join and die as their machines start and stop.
+
+use super::{Life, Stage, VirtualNode, VirtualRay, release_resources};
+use crate::cluster::{LostWork, running_ids, take_node_fault};
+use ostler_model::{
+    CloudId, CloudInstance, CloudPhase, EndCause, Labels, Millis, NodeId, OfferingId, Resources, Timestamp,
+};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// How long a dead node stays in observations. Real Ray keeps the last thousand instead.
+const DEAD_NODE_RETENTION: Millis = Millis::secs(60);
+
+/// A machine of the workload that is in the `Running` phase.
+#[derive(Debug, Clone)]
+pub(super) struct RunningMachine {
+    offering: OfferingId,
+    /// When a node on this machine joins. `None` if one has already joined, or none is going to.
+    pub(super) joins_at: Option<Timestamp>,
+}
+
+impl VirtualRay {
+    /// Runs the start commands on a machine, unless they have already run for this session. With `is_wrong_cluster`,
+    /// the commands point the machine at another cluster, so it does not join this one.
+    pub(crate) fn install(&mut self, now: Timestamp, machine_id: &CloudId, is_wrong_cluster: bool) {
+        let session = if is_wrong_cluster { None } else { Some(self.session) };
+        match self.installed_session.get_mut(machine_id) {
+            Some(installed) if *installed != session => *installed = session,
+            _ => return,
+        }
+
+        // The commands stop any node on the machine. Ostler is to blame for lost work only if it uses the wrong
+        // cluster, because a node of an earlier session is of no use to the current head.
+        let ostler_cause = if is_wrong_cluster { Some(EndCause::NodeLost) } else { None };
+        let stopped: Vec<NodeId> = self
+            .nodes
+            .values()
+            .filter(|node| node.cloud.as_ref() == Some(machine_id) && !matches!(node.life, Life::Dead { .. }))
+            .map(|node| node.id.clone())
+            .collect();
+        for id in stopped {
+            self.kill_node(&id, now, ostler_cause);
+        }
+
+        if let Some(machine) = self.machines.get_mut(machine_id) {
+            let boot =
+                self.offerings.get(&machine.offering).map_or(Millis(0), |(_, behaviour)| behaviour.boot);
+            machine.joins_at = if is_wrong_cluster { None } else { Some(now + boot) };
+        }
+    }
+
+    /// Forgets the machines that no longer run. The GCS notices the loss of their nodes only after a delay.
+    pub(super) fn remove_lost_machines(&mut self, now: Timestamp, machines: &[CloudInstance]) {
+        let running: BTreeSet<&CloudId> = running_ids(machines).collect();
+        self.machines.retain(|id, _| running.contains(id));
+        for node in self.nodes.values_mut() {
+            let is_gone = node.cloud.as_ref().is_some_and(|id| !running.contains(id));
+            if is_gone && matches!(node.life, Life::Up | Life::Draining { .. }) {
+                node.life = Life::Lost { noticed_at: now + self.speed.notices };
+            }
+        }
+    }
+
+    /// Decides, for each machine that has started to run, when its node joins.
+    pub(super) fn add_new_machines(&mut self, now: Timestamp, machines: &[CloudInstance]) {
+        for machine in machines.iter().filter(|machine| machine.phase == CloudPhase::Running) {
+            if self.machines.contains_key(&machine.id) {
+                continue;
+            }
+            let behaviour =
+                self.offerings.get(&machine.pool).map(|(_, behaviour)| behaviour.clone()).unwrap_or_default();
+            let joins_at = if behaviour.never_ready || self.faults.take_never_join() {
+                None
+            } else if self.installed_offerings.contains(&machine.pool) {
+                // `install` sets the time.
+                self.installed_session.insert(machine.id.clone(), None);
+                None
+            } else {
+                Some(now + behaviour.boot)
+            };
+            self.machines
+                .insert(machine.id.clone(), RunningMachine { offering: machine.pool.clone(), joins_at });
+        }
+    }
+
+    pub(super) fn join_booted_machines(&mut self, now: Timestamp) {
+        if !self.faults.is_head_up(now) {
+            return;
+        }
+        let mut booted = Vec::new();
+        for (id, machine) in &mut self.machines {
+            if machine.joins_at.is_some_and(|at| at <= now) {
+                machine.joins_at = None;
+                booted.push((id.clone(), machine.offering.clone()));
+            }
+        }
+        for (id, offering) in booted {
+            self.add_node(Some(id), Some(offering), now);
+        }
+    }
+
+    /// The real resources and the labels of a node of the offering. Both are empty for an unknown offering.
+    pub(super) fn resources_and_labels(&self, offering: Option<&OfferingId>) -> (Resources, Labels) {
+        let Some((offering, behaviour)) = offering.and_then(|id| self.offerings.get(id)) else {
+            return Default::default();
+        };
+        let mut total = offering.resources.clone();
+        total.0.extend(behaviour.allocatable.0.clone());
+        (total, offering.labels.clone())
+    }
+
+    /// Adds a node that is up. For the head, `machine_id` and `offering_id` are `None`.
+    pub(super) fn add_node(
+        &mut self,
+        machine_id: Option<CloudId>,
+        offering_id: Option<OfferingId>,
+        now: Timestamp,
+    ) {
+        self.join_count += 1;
+        let id = NodeId::new(format!("node-{:04}", self.join_count));
+        let is_head = machine_id.is_none();
+        let (mut total, labels) = self.resources_and_labels(if is_head {
+            self.head_offering.as_ref()
+        } else {
+            offering_id.as_ref()
+        });
+
+        // An `odd_nodes` fault overrides resources, which it may name as Kubernetes does.
+        if let Some((offering, _)) = offering_id.as_ref().and_then(|id| self.offerings.get(id))
+            && let Some(fault) = take_node_fault(&mut self.faults.odd_nodes, offering)
+        {
+            for (name, amount) in fault.resources.0.iter() {
+                let name = match &**name {
+                    "cpu" => "CPU",
+                    "nvidia.com/gpu" => "GPU",
+                    name => name,
+                };
+                total.0.insert(name.into(), amount);
+            }
+        }
+
+        let node = VirtualNode {
+            id: id.clone(),
+            cloud: machine_id,
+            pool: offering_id,
+            life: Life::Up,
+            hidden_until: Timestamp(0),
+            idle_since: now,
+            running: 0,
+            utilization: 0,
+            has_run_work: false,
+            is_hung: false,
+            free: total.clone(),
+            total,
+            labels,
+            shared_accelerators: BTreeMap::new(),
+        };
+        self.nodes.insert(id, node);
+    }
+
+    /// Kills the nodes whose drain has finished or timed out, or whose loss the GCS has noticed. Forgets nodes that
+    /// have been dead for long enough.
+    pub(super) fn reap_nodes(&mut self, now: Timestamp, terminated: &BTreeMap<CloudId, EndCause>) {
+        let dying: Vec<NodeId> = self
+            .nodes
+            .values()
+            .filter(|node| self.is_due_to_die(node, now))
+            .map(|node| node.id.clone())
+            .collect();
+        for id in dying {
+            let ostler_cause = self.ostler_cause(&self.nodes[&id], terminated);
+            self.kill_node(&id, now, ostler_cause);
+        }
+
+        self.nodes
+            .retain(|_, node| !matches!(node.life, Life::Dead { at } if now.since(at) > DEAD_NODE_RETENTION));
+    }
+
+    fn is_due_to_die(&self, node: &VirtualNode, now: Timestamp) -> bool {
+        match node.life {
+            Life::Draining { since, .. } if node.running == 0 => {
+                node.idle_since.max(since) + self.speed.drains <= now
+            }
+            Life::Draining { deadline: Some(deadline), .. } => deadline <= now,
+            Life::Lost { noticed_at } => noticed_at <= now,
+            _ => false,
+        }
+    }
+
+    /// Why Ostler removed a dying node, or `None` if Ostler is not responsible.
+    fn ostler_cause(&self, node: &VirtualNode, terminated: &BTreeMap<CloudId, EndCause>) -> Option<EndCause> {
+        if let Some(&cause) = node.cloud.as_ref().and_then(|id| terminated.get(id)) {
+            return Some(cause);
+        }
+        // The machine is gone although Ostler has not terminated it.
+        if matches!(node.life, Life::Lost { .. }) {
+            return None;
+        }
+        self.drain_causes.get(&node.id).copied().filter(|&cause| cause != EndCause::Reclaimed)
+    }
+
+    /// Marks a node as dead. The work on it fails and becomes pending again.
+    pub(super) fn kill_node(&mut self, id: &NodeId, now: Timestamp, ostler_cause: Option<EndCause>) {
+        let mut failed = 0;
+        for work in self.work[self.first_unfinished..].iter_mut().filter(|work| work.count_on_node(id) > 0) {
+            if let Stage::Running { on: hosts, .. } = std::mem::replace(&mut work.stage, Stage::Waiting) {
+                release_resources(&mut self.nodes, &hosts, work.shape(), now);
+                failed += 1;
+            }
+        }
+        if failed > 0 {
+            self.first_pending = self.first_unfinished;
+            self.lost_work.push(LostWork { at: now, node: id.clone(), work: failed, ostler_cause });
+        }
+
+        if let Some(node) = self.nodes.get_mut(id) {
+            node.life = Life::Dead { at: now };
+        }
+    }
+}

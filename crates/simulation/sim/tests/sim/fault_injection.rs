@@ -1,0 +1,133 @@
+//! Generated runs in which many faults occur at once. `cargo xtask bad-days --seeds N` runs more of them.
+
+use flate2::read::MultiGzDecoder;
+use ostler_generators::bad_days::{play, scenario, steady};
+use ostler_model::Millis;
+use ostler_sim::{Simulation, load_scenario};
+use std::io::Read;
+use std::path::Path;
+use std::sync::Mutex;
+use std::sync::atomic::{AtomicUsize, Ordering};
+
+/// Plays days by name on all cores.
+fn check(days: &[(String, String)]) {
+    let (next, failed) = (AtomicUsize::new(0), Mutex::new(Vec::new()));
+    let cores = std::thread::available_parallelism().map_or(1, usize::from);
+    std::thread::scope(|scope| {
+        for _ in 0..cores {
+            scope.spawn(|| {
+                while let Some((name, day)) = days.get(next.fetch_add(1, Ordering::Relaxed)) {
+                    let (result, simulation) = play(day, false);
+                    let wrong = result.err().map(|broken| broken.to_string()).into_iter();
+                    let wrong = wrong.chain(simulation.unmet()).map(|what| format!("{name} {what}"));
+                    failed.lock().expect("no panic").extend(wrong);
+                }
+            });
+        }
+    });
+    let failed = failed.into_inner().expect("no panic");
+    assert!(failed.is_empty(), "{} days went wrong:\n{}", failed.len(), failed.join("\n"));
+}
+
+/// `cargo xtask bad-days --from SEED --seeds 1` shows the shortest history of one that fails.
+fn check_seeds(count: u64) {
+    check(&(0..count).map(|seed| (format!("seed {seed}"), scenario(seed))).collect::<Vec<_>>());
+}
+
+#[test]
+fn fifty_seeds() {
+    check_seeds(50);
+}
+
+#[test]
+#[ignore = "long tier: make test-days"]
+fn a_thousand_seeds() {
+    check_seeds(1000);
+}
+
+/// Asserts that each of `lines` is in the trace of one of the first days that have `event`.
+fn assert_reached(event: &str, mut lines: Vec<&str>) {
+    for day in (0..100).map(scenario).filter(|day| day.contains(event)) {
+        let trace = play(&day, true).1.trace.to_string();
+        lines.retain(|line| !trace.contains(line));
+        if lines.is_empty() {
+            return;
+        }
+    }
+    panic!("no day reaches {lines:?}");
+}
+
+#[test]
+fn the_first_days_cancel_launches() {
+    assert_reached("fault: queued", vec!["cancel overdue launch"]);
+}
+
+#[test]
+fn the_first_days_suspend_pools() {
+    assert_reached("event: suspend", vec!["suspended pool k1", "suspended pool any-kubernetes"]);
+}
+
+/// Whole days that have failed. They are stored, because a seed gives another day once the generator changes.
+#[test]
+fn days_that_once_failed() {
+    let mut text = String::new();
+    let stored = include_bytes!("../failed-days.yaml.gz");
+    MultiGzDecoder::new(&stored[..]).read_to_string(&mut text).expect("it is compressed text");
+    let named = |day: &str| (day.lines().next().unwrap_or_default().to_owned(), day.to_owned());
+    let days: Vec<_> = text.split("---\n").skip(1).map(named).collect();
+    assert!(days.len() > 140, "only {} days", days.len());
+    check(&days);
+}
+
+/// The shortest history of every fault that was found, each with what went wrong.
+#[test]
+fn what_once_went_wrong() {
+    check(&files("found"));
+}
+
+/// Nodes are renewed one at a time, so these clusters are quiet only once their pods are gone.
+#[test]
+fn endless_renewals_keep_every_promise() {
+    for (name, day) in files("renewals") {
+        let scenario = load_scenario(&day, Path::new(&name)).unwrap_or_else(|problems| panic!("{problems}"));
+        let mut simulation = Simulation::new(scenario);
+        assert_eq!(simulation.run(), Ok(()), "{name}");
+        simulation.world.heal();
+        assert_eq!(simulation.run_until(simulation.world.now + Millis::secs(900)), Ok(()), "{name}");
+        assert_eq!(simulation.unmet(), [""; 0], "{name}");
+        simulation.world.sites.values_mut().for_each(|site| site.cluster.clear_demand());
+        assert_eq!(simulation.settle(Millis::secs(100), Millis::secs(3600)), Ok(()), "{name}");
+    }
+}
+
+/// The name and the text of each file in a folder of `tests`.
+fn files(folder: &str) -> Vec<(String, String)> {
+    let folder = Path::new("tests").join(folder);
+    let files =
+        std::fs::read_dir(&folder).expect("the folder is there").map(|file| file.expect("a file").path());
+    let read = |file: std::path::PathBuf| {
+        let day = std::fs::read_to_string(&file).expect("it can be read");
+        (file.file_name().unwrap_or_default().to_string_lossy().into_owned(), day)
+    };
+    let days: Vec<_> = files.map(read).collect();
+    assert!(!days.is_empty());
+    days
+}
+
+/// `cargo xtask bad-days --steady --seeds N` plays more of them.
+fn check_steady_seeds(count: u64) {
+    let broken =
+        |seed| Some(format!("seed {seed} {}", steady::play(&steady::scenario(seed), false).0.err()?));
+    assert_eq!((0..count).filter_map(broken).collect::<Vec<_>>(), [""; 0]);
+}
+
+#[test]
+fn ten_clusters_with_steady_pods_settle() {
+    check_steady_seeds(10);
+}
+
+#[test]
+#[ignore = "long tier: make test-days"]
+fn clusters_with_steady_pods_settle() {
+    check_steady_seeds(200);
+}
