@@ -1,34 +1,35 @@
-//! What a provider observes of a group, and how its service behaves.
+//! The inputs of a reconcile pass that a provider supplies: the observed state of a replica group ([`Group`]), and the
+//! behaviour of the service that manages it ([`Rules`]).
 
 use ostler_model::{CloudId, Millis, Timestamp};
 use ostler_provider::ProviderError;
 
-/// A group at one moment.
+/// The observed state of a replica group, such as an Auto Scaling group or a KubeRay worker group.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Group {
-    /// The replica count that the service works toward.
+    /// The desired replica count that is set in the service.
     pub replicas: i64,
     /// The lowest count that the service allows.
     pub min: i64,
     /// The highest count that the service allows.
     pub max: i64,
-    /// Members in one replica.
+    /// The number of members in one replica. Above 1 for multi-host groups, such as TPU slices.
     pub hosts: i64,
-    /// The oldest first.
+    /// The pods or instances of the group, oldest first.
     pub members: Vec<Member>,
-    /// Replicas that ending members still fill, if the service creates nothing in their place until they are gone. When the count
-    /// falls, the service must take these first.
+    /// The number of replicas that terminating members still occupy, for services that create no replacement until
+    /// the old member is gone. When the count is lowered, the service must remove these replicas first.
     pub lingering: i64,
-    /// How the count may change now.
+    /// Which changes of the count are safe now.
     pub pace: Pace,
-    /// Why the group takes no launches.
+    /// If set, new launches are refused with this error, for example because the group is suspended.
     pub closed: Option<ProviderError>,
-    /// Why the service has failed to create the members that are missing.
+    /// Why the service cannot create the missing members, if it has reported a reason.
     pub failure: Option<ProviderError>,
 }
 
 impl Group {
-    /// A group without bounds, whose replicas are single machines.
+    /// Creates a group without size limits and with one member per replica.
     pub fn new(replicas: i64, members: Vec<Member>) -> Self {
         let max = i64::from(i32::MAX);
         Self {
@@ -48,70 +49,69 @@ impl Group {
 /// A pod or an instance of a group.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Member {
-    /// Its id as a machine.
+    /// The machine id under which the provider lists the member.
     pub id: CloudId,
-    /// The hosts of one replica share this name, and are removed together.
+    /// The name of the member's replica. All hosts of one replica are removed together.
     pub replica: CloudId,
-    /// Only [`Rules::grace`] depends on this time.
+    /// Used only to tell the member's age, for [`Rules::adoption_grace`].
     pub created_at: Timestamp,
-    /// Whether it can be a machine.
     pub stage: Stage,
 }
 
 impl Member {
-    /// A member that is a replica by itself.
+    /// Creates a member that is the only host of its replica.
     pub fn new(id: CloudId, created_at: Timestamp, stage: Stage) -> Self {
         Self { replica: id.clone(), id, created_at, stage }
     }
 }
 
-/// Whether a member can be a machine.
+/// The lifecycle stage of a member. Only a member that is `Up` can be assigned to a launch.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Stage {
-    /// It has no capacity yet, like a pod without a node. A launch that waits too long for it gets this error.
+    /// The member has no capacity yet, like an unscheduled pod. A launch that times out on it fails with this error.
     Pending(ProviderError),
-    /// It starts or runs.
+    /// The member is starting or running.
     Up,
-    /// It could not be created, and fills a replica until it is removed.
+    /// The member could not be created. It occupies a replica until it is removed.
     Failed(ProviderError),
-    /// The service is removing it.
+    /// The service is removing the member.
     Ending,
 }
 
-/// How the count may change.
+/// Which changes of a group's replica count are safe at the moment.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Pace {
-    /// In either direction.
+    /// The count may be raised or lowered.
     Free,
-    /// The service is replacing members and may have more of them than replicas. The count rises only for new launches.
+    /// A rolling update is in progress, so there may be more members than replicas. The count is raised only for new
+    /// launches, and is never lowered.
     Rollout,
-    /// The service has not acted on the last change yet, and another change would cancel it.
+    /// The count must not change: the service has not acted on the last change yet, and another one would cancel it.
     Frozen,
 }
 
-/// How a service behaves, and how long Ostler waits for it.
+/// The behaviour of a service, and the timeouts that Ostler applies to it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Rules {
-    /// What becomes of the member that the service creates in place of a lost machine.
     pub replacements: Replacements,
-    /// With more members than replicas, the service deletes members of its own choice.
+    /// Whether the service itself chooses which members to delete when there are more members than replicas.
     pub picks_victims: bool,
-    /// A new member is left to launches for this long before it is adopted or removed.
+    /// How long a new member is reserved for launches before it is adopted or removed.
     pub grace: Millis,
-    /// A launch is refused after waiting this long. `None`: never.
+    /// How long a launch may wait for a member before it is refused. `None` means no limit.
     pub patience: Option<Millis>,
-    /// A launch is withdrawn when nobody has asked about it for this long. `None`: only `patience` ends it.
+    /// How long a launch may be without a caller before it is withdrawn. With `None`, only `launch_timeout` applies.
     pub abandon_after: Option<Millis>,
-    /// At most this many machines are remembered after they are gone.
+    /// How many removed machines the ledger keeps. Those that the service still lists are kept even beyond this limit.
     pub remembered: usize,
 }
 
-/// What becomes of the member that a service creates in place of a lost machine, if no launch takes it.
+/// What to do with a member that the service creates to replace a lost machine, if no launch is waiting for it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Replacements {
-    /// It is adopted, and goes when it is idle.
+    /// Adopt the member as a machine. Ordinary scale-down removes it if it is idle.
     Adopted,
-    /// It is removed. This is for machines that end by themselves once they are drained, which would otherwise come back for ever.
-    /// The count then also follows the machines if somebody else lowers it.
+    /// Remove the member. This suits machines that exit once they are drained, which the service would otherwise
+    /// recreate forever. In this mode, Ostler also raises the count again if another writer lowers it too far.
     Removed,
 }

@@ -1,81 +1,87 @@
-//! What Ostler remembers about one group. Providers store it, so a change of its fields is a change of their formats.
+//! The state that Ostler stores for one replica group: which launches wait, and which machine each launch received.
+//!
+//! Providers serialize these types, so changing a field changes their stored formats.
 
 use ostler_model::{CloudId, InstanceId, LaunchToken, OfferingId, Timestamp, WorkloadId};
 use ostler_provider::OpenLaunch;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-/// Which launch each replica of a group is for.
+/// The mapping between the launches of a replica group and its machines.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Ledger {
-    /// Launches without a machine, the oldest first.
+    /// The launches that have no machine yet, oldest first.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub waiting: Vec<Waiting>,
-    /// The machines that stay, each with its launch unless it was adopted.
+    /// The active machines, each with the launch that it was assigned to. `None` means that it was adopted.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub machines: BTreeMap<CloudId, Option<LaunchToken>>,
-    /// Machines that have ended or are about to, the oldest first. A late repetition of their launch creates no other.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
+    /// Machines that were removed or are being removed, oldest first. They are kept so that a late retry of their
+    /// launch does not create a second machine.
+    #[serde(rename = "ended", skip_serializing_if = "Vec::is_empty")]
     pub ended: Vec<Ended>,
-    /// Replicas that are no longer needed, but could not be taken back safely yet.
+    /// The number of replicas that are no longer needed, but by which the count could not safely be lowered yet.
     pub surplus: i64,
 }
 
-/// A launch without a machine.
+/// A launch that is waiting for the service to create its machine.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Waiting {
-    /// The launch that will get the machine.
     pub launch: LaunchToken,
-    /// When its replica was first asked for.
+    /// When the replica was first requested. A launch that takes over the replica of another keeps this time.
     pub since: Timestamp,
 }
 
-/// A machine that has ended or is about to.
+/// A machine that was removed or is being removed.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Ended {
-    /// The answer to a repetition of its launch.
+    /// The machine's id, which is also returned to any retry of its launch.
     pub id: CloudId,
-    /// `None` if it was adopted.
+    /// The launch that the machine was assigned to. `None` means that it was adopted.
     pub launch: Option<LaunchToken>,
-    /// When it ceased to count.
+    /// When the machine stopped being active.
     pub at: Timestamp,
-    /// What it means if the service lists this id again.
+    #[serde(rename = "how")]
     pub how: End,
 }
 
-/// How a machine has ended.
+/// How far the removal of a machine has progressed. This decides what it means if the service lists the id again.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum End {
-    /// Ostler has named it for removal, and the service still lists it.
+    /// Ostler has requested the removal, and the service still lists the machine.
     Terminating,
-    /// It was named and is gone. A member with this id is a new one.
+    /// Ostler requested the removal, and the machine is gone. A member with the same id is a new machine.
     Terminated,
-    /// It ended by itself or was missing from a listing. If it comes back, it is the same machine.
+    /// The machine stopped without a request, or was missing from a listing. If it reappears, it is the same machine.
     Lost,
 }
 
 impl Ledger {
-    /// The machine that a launch got, even if it has ended since.
+    /// Returns the machine that was assigned to `launch`, even if it has been removed since.
     pub fn machine_of(&self, launch: &LaunchToken) -> Option<&CloudId> {
-        let ended = self.ended.iter().rev().map(|ended| (&ended.id, &ended.launch));
-        self.machines.iter().chain(ended).find(|(_, own)| own.as_ref() == Some(launch)).map(|(id, _)| id)
+        let removed = self.ended.iter().rev().map(|removed| (&removed.id, &removed.launch));
+        let mut all_machines = self.machines.iter().chain(removed);
+        all_machines.find(|(_, assigned)| assigned.as_ref() == Some(launch)).map(|(id, _)| id)
     }
 
-    /// The launch of a machine that stays or is ending.
+    /// Returns the launch of an active, terminating or lost machine. `None` if the machine is unknown or was adopted.
     pub fn launch_of(&self, id: &CloudId) -> Option<&LaunchToken> {
-        self.machines.get(id).or_else(|| Some(&self.ending(id)?.launch))?.as_ref()
+        match self.machines.get(id) {
+            Some(launch) => launch.as_ref(),
+            None => self.ending(id)?.launch.as_ref(),
+        }
     }
 
-    /// The entry of a member that was a machine and no longer counts.
+    /// Returns the entry of a terminating or lost machine. Terminated machines are skipped, since ids can be reused.
     pub fn ending(&self, id: &CloudId) -> Option<&Ended> {
-        self.ended.iter().rev().find(|ended| ended.id == *id && ended.how != End::Terminated)
+        self.ended.iter().rev().find(|removed| removed.id == *id && removed.how != End::Terminated)
     }
 
-    /// The machines that were named for removal and are still listed.
+    /// Returns the machines whose removal Ostler has requested, and which the service still lists.
     pub fn terminating(&self) -> impl Iterator<Item = &CloudId> {
-        self.ended.iter().filter(|ended| ended.how == End::Terminating).map(|ended| &ended.id)
+        self.ended.iter().filter(|removed| removed.how == End::Terminating).map(|removed| &removed.id)
     }
 
     /// Whether a launch is recorded and has no machine yet.
@@ -83,27 +89,30 @@ impl Ledger {
         self.waiting.iter().any(|waiting| waiting.launch == *launch)
     }
 
-    /// The launches that wait, for the listing of the group's pool.
-    pub fn open_launches(&self, workload: &WorkloadId, pool: &OfferingId) -> Vec<OpenLaunch> {
-        let open = |waiting: &Waiting| OpenLaunch {
-            workload: workload.clone(),
-            pool: pool.clone(),
-            token: waiting.launch.clone(),
-        };
-        self.waiting.iter().map(open).collect()
+    /// Returns the waiting launches in the form that a provider's listing reports.
+    pub fn open_launches(&self, workload: &WorkloadId, offering: &OfferingId) -> Vec<OpenLaunch> {
+        self.waiting
+            .iter()
+            .map(|waiting| OpenLaunch {
+                workload: workload.clone(),
+                pool: offering.clone(),
+                token: waiting.launch.clone(),
+            })
+            .collect()
     }
 
-    /// Whether the group no longer has an empty replica for a launch.
+    /// Whether the cancellation of `launch` is complete: it no longer waits, and the count has been lowered.
     pub fn has_withdrawn(&self, launch: &LaunchToken) -> bool {
         !self.is_waiting(launch) && self.surplus == 0
     }
 
-    /// Whether the count is right as it is, so that nothing has to be done unless somebody calls.
+    /// Whether the replica count needs no further change until the next launch or termination.
     pub fn is_settled(&self) -> bool {
         self.waiting.is_empty() && self.surplus == 0
     }
 
-    /// Records the launch that the tags of a member name.
+    /// Records that member `id` belongs to `launch`, as read from the member's tags. A machine that is being removed
+    /// does not become active again.
     pub fn record(&mut self, id: &CloudId, launch: LaunchToken) {
         self.waiting.retain(|waiting| waiting.launch != launch);
         if self.ending(id).is_none() {
@@ -111,44 +120,52 @@ impl Ledger {
         }
     }
 
-    /// Counts a machine again after the service has refused or failed to remove it.
+    /// Makes a terminating or lost machine active again, for example after the service has failed to remove it.
     pub fn restore(&mut self, id: &CloudId) {
-        if let Some(at) = self.ended.iter().rposition(|ended| ended.id == *id && ended.how != End::Terminated)
-        {
-            let ended = self.ended.remove(at);
-            self.machines.insert(ended.id, ended.launch);
+        let index =
+            self.ended.iter().rposition(|removed| removed.id == *id && removed.how != End::Terminated);
+        if let Some(index) = index {
+            let removed = self.ended.remove(index);
+            self.machines.insert(removed.id, removed.launch);
         }
     }
 
-    /// Takes a member from its launch again, after the service has failed to tag it. The launch gets the next free one.
+    /// Undoes the assignment of a member that the service has failed to tag. Its launch returns to the front of the
+    /// queue, and so gets the next unassigned member.
     pub fn unassign(&mut self, id: &CloudId, now: Timestamp) {
         if let Some(Some(launch)) = self.machines.remove(id) {
             self.waiting.insert(0, Waiting { launch, since: now });
         }
     }
 
-    /// Follows a machine that got its final id while it started.
+    /// Changes the id of a machine, for services that assign the final id only while the machine starts.
     pub fn rename(&mut self, old: &CloudId, new: &CloudId) {
         if let Some(launch) = self.machines.remove(old) {
             self.machines.insert(new.clone(), launch);
         }
-        self.ended.iter_mut().filter(|ended| ended.id == *old).for_each(|ended| ended.id = new.clone());
+        for removed in &mut self.ended {
+            if removed.id == *old {
+                removed.id = new.clone();
+            }
+        }
     }
 
-    /// Drops the newest launches after the service has refused to raise the count for them.
+    /// Removes and returns the `count` newest waiting launches, after the service has refused to raise the count.
     pub fn drop_newest(&mut self, count: usize) -> Vec<LaunchToken> {
         let dropped = self.waiting.split_off(self.waiting.len().saturating_sub(count));
         dropped.into_iter().map(|waiting| waiting.launch).collect()
     }
 
-    pub(crate) fn end(&mut self, id: &CloudId, how: End, at: Timestamp) {
+    /// Moves a machine from the active ones to the removed ones. Does nothing if `id` is not an active machine.
+    pub(crate) fn mark_removed(&mut self, id: &CloudId, state: End, at: Timestamp) {
         if let Some(launch) = self.machines.remove(id) {
-            self.ended.push(Ended { id: id.clone(), launch, at, how });
+            self.ended.push(Ended { id: id.clone(), launch, at, how: state });
         }
     }
 }
 
-/// The record and the attempt in a launch token, see [`LaunchToken::of`].
+/// Splits a launch token into the id of its instance record and the attempt number. This is the inverse of
+/// [`LaunchToken::from_attempt`].
 pub fn launched_for(launch: &LaunchToken) -> Option<(InstanceId, u32)> {
     let (instance, attempt) = launch.as_str().rsplit_once('.')?;
     Some((instance.into(), attempt.parse().ok()?))

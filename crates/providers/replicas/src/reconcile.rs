@@ -1,4 +1,8 @@
-//! How a group must change for the launches and terminations that callers wait for. Pure.
+//! Decides how a replica group must change to serve the pending launches and terminations.
+//!
+//! One pass of [`Ledger::reconcile`] compares the ledger with the group's members, applies the requests, and computes
+//! the new replica count and the members to remove. It does no IO: the provider stores the ledger and applies the
+//! result.
 
 use crate::group::{Group, Member, Pace, Replacements, Rules, Stage};
 use crate::ledger::{End, Ledger, Waiting, launched_for};
@@ -7,40 +11,43 @@ use ostler_provider::{LaunchSpec, ProviderError};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-/// Ended machines are remembered this long, because a launch is repeated within minutes.
-pub(crate) const REMEMBERED: Millis = Millis::secs(3600);
-/// Callers repeat a launch within seconds. After this time without one, a new launch may take over its replica.
-const UNATTENDED: Millis = Millis::secs(10);
-/// A service that works creates a member within this time.
-const BEING_FILLED: Millis = Millis::secs(10);
-/// A replacement that has been up for this long beyond its grace may have work, so it is adopted and not removed.
-const MAY_BE_BUSY: Millis = Millis::secs(25);
+/// How long removed machines stay in the ledger. This is ample, since a launch is retried within minutes.
+pub(crate) const REMOVED_RETENTION: Millis = Millis::secs(3600);
+/// How long a launch must be without a caller before a new launch may take over its replica. Callers retry within
+/// seconds.
+const TAKEOVER_AFTER: Millis = Millis::secs(10);
+/// The time within which a healthy service creates a member after the count was raised.
+const MEMBER_CREATION_TIME: Millis = Millis::secs(10);
+/// A replacement that has been up this long beyond its adoption grace may be running work, so it is never removed as
+/// a spare.
+const MAY_BE_BUSY_AFTER: Millis = Millis::secs(25);
 
-/// The launches and terminations that have no answer yet.
+/// The launches, terminations and cancellations that one reconcile pass has to process.
 #[derive(Debug, Clone, Default)]
 pub struct Requests {
-    /// Launches that somebody waits for now.
+    /// The launches for which a caller is waiting now.
     pub launches: BTreeSet<LaunchToken>,
-    /// What each launch is for, including those whose callers have stopped waiting.
+    /// The specification of each launch, including launches whose callers have stopped waiting.
     pub specs: BTreeMap<LaunchToken, Arc<LaunchSpec>>,
-    /// Ids that are not machines of the group are ignored.
+    /// The machines to terminate. Ids that are not active machines of the group are ignored.
     pub terminations: BTreeSet<CloudId>,
-    /// Launches that are to be withdrawn, unless they have a machine.
+    /// The launches to withdraw, unless they already have a machine.
     pub cancellations: BTreeSet<LaunchToken>,
-    /// How long ago the last caller of a launch stopped waiting.
+    /// For each launch without a caller, the time since its last caller stopped waiting.
     pub unattended: BTreeMap<LaunchToken, Millis>,
-    /// How long this process has worked with the group. It stands in for launches that it has not seen.
+    /// The time since this process first reconciled the group. A launch from before a restart is missing from
+    /// `unattended`, and counts as unattended for at most this long.
     pub uptime: Millis,
 }
 
 /// What the provider must do, once it has stored the ledger.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Decision {
-    /// The new count, after the removals.
+    /// The new replica count, with the removals already subtracted.
     pub replicas: i64,
-    /// Members to name to the service.
+    /// The members that the service must remove.
     pub remove: Vec<CloudId>,
-    /// Members that have just got a launch.
+    /// The members that this pass has assigned to a launch.
     pub assigned: Vec<(CloudId, LaunchToken)>,
     /// Launches that will get no machine.
     pub refused: Vec<(LaunchToken, Refusal)>,
@@ -51,16 +58,16 @@ pub struct Decision {
 pub enum Refusal {
     /// The group is at its maximum.
     Full,
-    /// A later attempt of the same record has taken its place.
+    /// A later attempt for the same instance record is already waiting.
     Replaced,
-    /// The service has created nothing within this time, and has not said why.
+    /// The service has created no member within this time, and has reported no reason.
     TimedOut(Millis),
-    /// The service has given this reason.
+    /// The service has reported this error.
     Service(ProviderError),
 }
 
 impl Ledger {
-    /// Brings the ledger up to date with the group and the requests.
+    /// Updates the ledger from the observed group and the requests, and returns how the group must change.
     pub fn reconcile(
         &mut self,
         group: &Group,
@@ -68,308 +75,398 @@ impl Ledger {
         requests: &Requests,
         now: Timestamp,
     ) -> Decision {
-        let members = group.members.iter().map(|member| (&member.id, member)).collect();
-        let (decision, admitted, stalled) = (Decision::default(), 0, group.failure.is_some());
-        let mut pass =
-            Pass { ledger: self, group, members, rules, requests, now, decision, admitted, stalled };
-        let mut before = pass.needed();
-        pass.follow_members();
+        let mut pass = Pass {
+            ledger: self,
+            group,
+            members_by_id: group.members.iter().map(|member| (&member.id, member)).collect(),
+            rules,
+            requests,
+            now,
+            decision: Decision::default(),
+            added_launches: 0,
+            is_stalled: group.failure.is_some(),
+        };
+
+        // Catch up with the service. A lost machine lowers the count only if its replacement is unwanted.
+        let mut previously_needed = pass.needed_replicas();
+        pass.sync_machines();
+        pass.handle_failed_members();
         if rules.replacements == Replacements::Adopted {
-            before = pass.needed();
+            previously_needed = pass.needed_replicas();
         }
-        pass.assign();
-        // What was there before a launch is not its machine.
-        if pass.ledger.surplus == 0 && pass.needed() >= before {
-            pass.adopt();
-            before = pass.needed();
+        pass.assign_members();
+
+        // Adopt before admitting launches, so that a member that was already there does not satisfy a new launch.
+        // If the count is about to be lowered, unassigned members may have to be removed instead.
+        if pass.ledger.surplus == 0 && pass.needed_replicas() >= previously_needed {
+            pass.adopt_members();
+            previously_needed = pass.needed_replicas();
         }
-        pass.terminate();
-        pass.cancel();
-        pass.abandon();
-        pass.admit();
-        pass.assign();
-        pass.give_up();
-        pass.resize(before);
-        pass.adopt();
-        pass.forget();
+
+        // Apply the requests. Those that free capacity come first.
+        pass.terminate_machines();
+        pass.cancel_launches();
+        pass.drop_abandoned_launches();
+        pass.admit_launches();
+        pass.assign_members();
+        pass.refuse_stuck_launches();
+
+        // Set the count, and adopt the members that were neither assigned nor removed.
+        pass.resize(previously_needed);
+        pass.adopt_members();
+        pass.prune_removed_machines();
         pass.decision
     }
 }
 
+/// The working state of one call of [`Ledger::reconcile`].
 struct Pass<'a> {
     ledger: &'a mut Ledger,
     group: &'a Group,
-    members: BTreeMap<&'a CloudId, &'a Member>,
+    members_by_id: BTreeMap<&'a CloudId, &'a Member>,
     rules: &'a Rules,
     requests: &'a Requests,
     now: Timestamp,
     decision: Decision,
-    admitted: i64,
-    /// The service is evidently not about to create the members that are missing.
-    stalled: bool,
+    /// How many launches this pass has appended to the queue.
+    added_launches: i64,
+    /// Whether there is evidence that the service is not about to create the missing members.
+    is_stalled: bool,
 }
 
 impl<'a> Pass<'a> {
-    /// The replicas for the machines that stay and the launches that wait.
-    fn needed(&self) -> i64 {
+    /// Returns the number of replicas that the active machines and the waiting launches need.
+    fn needed_replicas(&self) -> i64 {
         self.replicas_for(self.ledger.machines.len() + self.ledger.waiting.len())
     }
 
+    /// Converts a number of members to whole replicas, rounding up.
     fn replicas_for(&self, members: usize) -> i64 {
         (members as i64 + self.group.hosts - 1) / self.group.hosts
     }
 
-    /// Members that neither the service nor Ostler is removing.
-    fn staying(&self) -> Vec<&'a Member> {
-        let named: BTreeSet<_> = self.ledger.terminating().chain(&self.decision.remove).collect();
-        let stays = |member: &&Member| member.stage != Stage::Ending && !named.contains(&member.id);
-        self.group.members.iter().filter(stays).collect()
+    /// Returns the members that neither the service nor Ostler is removing, oldest first.
+    fn active_members(&self) -> Vec<&'a Member> {
+        let being_removed: BTreeSet<_> = self.ledger.terminating().chain(&self.decision.remove).collect();
+        let members = self.group.members.iter();
+        members
+            .filter(|member| member.stage != Stage::Ending && !being_removed.contains(&member.id))
+            .collect()
     }
 
-    /// Members that stay and are not machines yet.
-    fn free(&self) -> Vec<&'a Member> {
-        let new: BTreeSet<_> =
-            difference(self.members.keys().copied(), self.ledger.machines.keys()).collect();
-        let mut free = self.staying();
-        free.retain(|member| new.contains(&member.id));
-        free
+    /// Returns the active members that the ledger does not list as machines yet, oldest first.
+    fn unassigned_members(&self) -> Vec<&'a Member> {
+        let unknown_ids: BTreeSet<_> =
+            sorted_difference(self.members_by_id.keys().copied(), self.ledger.machines.keys()).collect();
+        let mut members = self.active_members();
+        members.retain(|member| unknown_ids.contains(&member.id));
+        members
     }
 
-    fn follow_members(&mut self) {
-        let stage = |id: &CloudId| self.members.get(id).map(|member| &member.stage);
-        let alive = self.members.values().filter(|member| member.stage != Stage::Ending);
-        let lost = difference(self.ledger.machines.keys(), alive.map(|member| &member.id));
-        for id in lost.cloned().collect::<Vec<_>>() {
-            self.ledger.end(&id, End::Lost, self.now);
+    /// Records which machines were lost, have finished terminating, or have reappeared.
+    fn sync_machines(&mut self) {
+        let alive = self.members_by_id.values().filter(|member| member.stage != Stage::Ending);
+        let lost: Vec<CloudId> =
+            sorted_difference(self.ledger.machines.keys(), alive.map(|member| &member.id)).cloned().collect();
+        for id in &lost {
+            self.ledger.mark_removed(id, End::Lost, self.now);
         }
-        let mut back = Vec::new();
-        for ended in &mut self.ledger.ended {
-            match (ended.how, stage(&ended.id)) {
-                (End::Terminating, None) => ended.how = End::Terminated,
-                (End::Lost, Some(Stage::Up)) => back.push(ended.id.clone()),
+
+        let mut reappeared = Vec::new();
+        for removed in &mut self.ledger.ended {
+            let stage = self.members_by_id.get(&removed.id).map(|member| &member.stage);
+            match (removed.how, stage) {
+                (End::Terminating, None) => removed.how = End::Terminated,
+                (End::Lost, Some(Stage::Up)) => reappeared.push(removed.id.clone()),
                 _ => {}
             }
         }
-        back.iter().for_each(|id| self.ledger.restore(id));
-        for member in self.free() {
+        for id in &reappeared {
+            self.ledger.restore(id);
+        }
+    }
+
+    /// Refuses the oldest waiting launch for each new member that the service could not create.
+    fn handle_failed_members(&mut self) {
+        for member in self.unassigned_members() {
             let Stage::Failed(error) = &member.stage else { continue };
             if !self.ledger.waiting.is_empty() {
-                self.refuse(0, Refusal::Service(error.clone()));
+                self.refuse_launch(0, Refusal::Service(error.clone()));
             }
-            // As a machine it is terminated below, which gives its replica back.
+            // Record the member as a machine, so that `terminate_machines` removes it and frees its replica.
             self.ledger.machines.insert(member.id.clone(), None);
         }
     }
 
-    fn assign(&mut self) {
-        let up = self.free().into_iter().filter(|member| member.stage == Stage::Up);
-        for member in up.take(self.ledger.waiting.len()) {
+    /// Assigns the unassigned members that are up to the waiting launches, oldest to oldest.
+    fn assign_members(&mut self) {
+        let available = self.unassigned_members().into_iter().filter(|member| member.stage == Stage::Up);
+        for member in available.take(self.ledger.waiting.len()) {
             let launch = self.ledger.waiting.remove(0).launch;
             self.ledger.machines.insert(member.id.clone(), Some(launch.clone()));
             self.decision.assigned.push((member.id.clone(), launch));
         }
     }
 
-    fn adopt(&mut self) {
-        for member in self.free() {
+    /// Records unassigned members that are up and past their adoption grace as machines without a launch.
+    fn adopt_members(&mut self) {
+        for member in self.unassigned_members() {
             if member.stage == Stage::Up && self.now.since(member.created_at) >= self.rules.grace {
                 self.ledger.machines.insert(member.id.clone(), None);
             }
         }
     }
 
-    fn terminate(&mut self) {
-        let goes = |member: &&Member| {
-            let is_failed = matches!(member.stage, Stage::Failed(_));
-            (is_failed || self.requests.terminations.contains(&member.id))
-                && self.ledger.machines.contains_key(&member.id)
-        };
-        let replicas = self.group.members.iter().filter(goes).map(|member| &member.replica).collect();
-        self.remove(&replicas);
+    /// Removes the replicas of the machines that have failed, or whose termination was requested.
+    fn terminate_machines(&mut self) {
+        let mut replicas = BTreeSet::new();
+        for member in &self.group.members {
+            let is_unwanted =
+                matches!(member.stage, Stage::Failed(_)) || self.requests.terminations.contains(&member.id);
+            if is_unwanted && self.ledger.machines.contains_key(&member.id) {
+                replicas.insert(&member.replica);
+            }
+        }
+        self.remove_replicas(&replicas);
     }
 
-    fn remove(&mut self, replicas: &BTreeSet<&CloudId>) {
-        for member in self.staying().into_iter().filter(|member| replicas.contains(&member.replica)) {
-            self.ledger.end(&member.id, End::Terminating, self.now);
-            self.decision.remove.push(member.id.clone());
+    /// Adds all active hosts of `replicas` to the members to remove.
+    fn remove_replicas(&mut self, replicas: &BTreeSet<&CloudId>) {
+        for member in self.active_members() {
+            if replicas.contains(&member.replica) {
+                self.ledger.mark_removed(&member.id, End::Terminating, self.now);
+                self.decision.remove.push(member.id.clone());
+            }
         }
     }
 
-    /// How long nobody has asked about a launch.
-    fn unattended(&self, waiting: &Waiting) -> Millis {
+    /// Returns how long a waiting launch has been without a caller.
+    fn unattended_for(&self, waiting: &Waiting) -> Millis {
         if self.requests.launches.contains(&waiting.launch) {
             return Millis(0);
         }
-        let unseen = || self.requests.uptime.min(self.now.since(waiting.since));
-        self.requests.unattended.get(&waiting.launch).copied().unwrap_or_else(unseen)
+        match self.requests.unattended.get(&waiting.launch) {
+            Some(&duration) => duration,
+            // This process has no call for the launch, as happens after a restart.
+            None => self.requests.uptime.min(self.now.since(waiting.since)),
+        }
     }
 
-    fn cancel(&mut self) {
-        // If the count fell while the service fills a replica, it could delete a busy member instead.
-        let is_new = |waiting: &Waiting| self.now.since(waiting.since) < BEING_FILLED;
-        if self.rules.picks_victims && self.ledger.waiting.iter().any(is_new) {
+    /// Withdraws the waiting launches whose cancellation was requested.
+    fn cancel_launches(&mut self) {
+        // If the count fell while the service is creating a member, the service could delete a busy member instead.
+        let is_recent = |waiting: &Waiting| self.now.since(waiting.since) < MEMBER_CREATION_TIME;
+        if self.rules.picks_victims && self.ledger.waiting.iter().any(is_recent) {
             return;
         }
 
-        let before = self.ledger.waiting.len();
+        let count_before = self.ledger.waiting.len();
         self.ledger.waiting.retain(|waiting| !self.requests.cancellations.contains(&waiting.launch));
-        self.stalled |= self.ledger.waiting.len() < before;
+        self.is_stalled |= self.ledger.waiting.len() < count_before;
     }
 
-    fn abandon(&mut self) {
+    /// Withdraws the launches that have had no caller for [`Rules::abandon_after`].
+    fn drop_abandoned_launches(&mut self) {
         let Some(limit) = self.rules.abandon_after else { return };
-        while let Some(n) = self.ledger.waiting.iter().position(|waiting| self.unattended(waiting) >= limit) {
-            self.ledger.waiting.remove(n);
-            self.stalled = true;
+        while let Some(index) =
+            self.ledger.waiting.iter().position(|waiting| self.unattended_for(waiting) >= limit)
+        {
+            self.ledger.waiting.remove(index);
+            self.is_stalled = true;
         }
     }
 
-    fn admit(&mut self) {
-        let ledger = &*self.ledger;
-        let with_machine = ledger.machines.values().chain(ledger.ended.iter().map(|ended| &ended.launch));
-        let known: BTreeSet<_> =
-            with_machine.flatten().chain(ledger.waiting.iter().map(|waiting| &waiting.launch)).collect();
-        let is_refused = |launch| self.decision.refused.iter().any(|(refused, _)| refused == launch);
-        let new =
-            self.requests.launches.iter().filter(|launch| !known.contains(launch) && !is_refused(*launch));
-        for launch in new.collect::<Vec<_>>() {
-            if let Err(refusal) = self.admit_one(launch) {
+    /// Queues or refuses each requested launch that the ledger does not know yet.
+    fn admit_launches(&mut self) {
+        let mut known: BTreeSet<&LaunchToken> = self.ledger.machines.values().flatten().collect();
+        known.extend(self.ledger.ended.iter().filter_map(|removed| removed.launch.as_ref()));
+        known.extend(self.ledger.waiting.iter().map(|waiting| &waiting.launch));
+        known.extend(self.decision.refused.iter().map(|(launch, _)| launch));
+
+        let new_launches: Vec<_> =
+            self.requests.launches.iter().filter(|launch| !known.contains(launch)).collect();
+        for launch in new_launches {
+            if let Err(refusal) = self.admit_launch(launch) {
                 self.decision.refused.push((launch.clone(), refusal));
             }
         }
     }
 
-    fn admit_one(&mut self, launch: &LaunchToken) -> Result<(), Refusal> {
+    /// Adds a launch to the queue, if possible in the place of a launch that no longer needs its replica.
+    fn admit_launch(&mut self, launch: &LaunchToken) -> Result<(), Refusal> {
         if let Some(error) = &self.group.closed {
             return Err(Refusal::Service(error.clone()));
         }
-        // A new attempt takes the place of the one before it, so that one record never gets two machines.
-        let waiting = &self.ledger.waiting;
-        let earlier = waiting.iter().position(|waiting| record_of(&waiting.launch) == record_of(launch));
-        if earlier.is_some_and(|n| launched_for(&waiting[n].launch) > launched_for(launch)) {
+
+        // Of two attempts for one instance record, only the later may wait, so that the record never gets two machines.
+        let queue = &self.ledger.waiting;
+        let other_attempt =
+            queue.iter().position(|waiting| instance_id(&waiting.launch) == instance_id(launch));
+        if other_attempt.is_some_and(|index| launched_for(&queue[index].launch) > launched_for(launch)) {
             return Err(Refusal::Replaced);
         }
-        let room = (self.group.max - self.group.lingering) * self.group.hosts;
-        let unattended = || waiting.iter().position(|waiting| self.unattended(waiting) >= UNATTENDED);
-        if let Some(n) = earlier.or_else(unattended) {
-            self.ledger.waiting[n].launch = launch.clone();
-        } else if (self.ledger.machines.len() + waiting.len()) as i64 >= room {
+
+        // Take over the replica of the earlier attempt, or else that of a launch without a caller.
+        let max_members = (self.group.max - self.group.lingering) * self.group.hosts;
+        let reusable = other_attempt
+            .or_else(|| queue.iter().position(|waiting| self.unattended_for(waiting) >= TAKEOVER_AFTER));
+        if let Some(index) = reusable {
+            self.ledger.waiting[index].launch = launch.clone();
+        } else if (self.ledger.machines.len() + queue.len()) as i64 >= max_members {
             return Err(Refusal::Full);
         } else {
             self.ledger.waiting.push(Waiting { launch: launch.clone(), since: self.now });
-            self.admitted += 1;
+            self.added_launches += 1;
         }
         Ok(())
     }
 
-    /// Refuses the launches that will get no machine in time, so that other pools get their turn.
-    fn give_up(&mut self) {
-        let pending = self.free().into_iter().filter_map(|member| match &member.stage {
-            Stage::Pending(error) => Some(error),
-            _ => None,
-        });
-        let pending: Vec<&ProviderError> = pending.collect();
-        // The oldest launches get the pending members, and the others have none.
-        for n in (0..self.ledger.waiting.len()).rev() {
-            let waited = self.now.since(self.ledger.waiting[n].since);
-            let is_late = self.rules.patience.is_some_and(|patience| waited >= patience);
-            match (pending.get(n), &self.group.failure) {
-                (Some(&error), _) if is_late => self.refuse(n, Refusal::Service(error.clone())),
-                (None, Some(error)) if waited > Millis(0) => self.refuse(n, Refusal::Service(error.clone())),
-                (None, _) if is_late => {
-                    self.stalled = true;
-                    self.refuse(n, Refusal::TimedOut(self.rules.patience.unwrap_or(waited)));
+    /// Refuses the launches that will get no machine in time, so that the planner can try other pools.
+    fn refuse_stuck_launches(&mut self) {
+        let mut pending_errors = Vec::new();
+        for member in self.unassigned_members() {
+            if let Stage::Pending(error) = &member.stage {
+                pending_errors.push(error);
+            }
+        }
+
+        // The n-th oldest launch waits for the n-th pending member, if there is one. Iterate backwards, since a refusal
+        // removes the launch from the queue.
+        for index in (0..self.ledger.waiting.len()).rev() {
+            let waited = self.now.since(self.ledger.waiting[index].since);
+            let has_timed_out = self.rules.patience.is_some_and(|timeout| waited >= timeout);
+            if let Some(&error) = pending_errors.get(index) {
+                if has_timed_out {
+                    self.refuse_launch(index, Refusal::Service(error.clone()));
                 }
-                _ => {}
+            } else if let Some(error) = &self.group.failure
+                && waited > Millis(0)
+            {
+                // A launch that was admitted just now still gets a try, despite the earlier failure.
+                self.refuse_launch(index, Refusal::Service(error.clone()));
+            } else if has_timed_out {
+                self.is_stalled = true;
+                self.refuse_launch(index, Refusal::TimedOut(self.rules.patience.unwrap_or(waited)));
             }
         }
     }
 
-    fn refuse(&mut self, n: usize, refusal: Refusal) {
-        self.decision.refused.push((self.ledger.waiting.remove(n).launch, refusal));
+    /// Removes the launch at `index` from the queue, and reports it as refused.
+    fn refuse_launch(&mut self, index: usize, refusal: Refusal) {
+        self.decision.refused.push((self.ledger.waiting.remove(index).launch, refusal));
     }
 
-    /// Sets the count. `before` is what was needed when it was last set; replicas beyond that are somebody else's and stay.
-    fn resize(&mut self, before: i64) {
-        let (present, needed) = (self.group.replicas, self.needed());
+    /// Decides the new replica count. `previously_needed` is the number of replicas that Ostler needed before this
+    /// pass. Any replicas beyond that and the recorded surplus were added by another writer, and are kept.
+    fn resize(&mut self, previously_needed: i64) {
+        let current = self.group.replicas;
+        let needed = self.needed_replicas();
         let removes_replacements = self.rules.replacements == Replacements::Removed;
+
+        // Lower the count only by what Ostler no longer needs. If its need fell from 3 to 2, a count of 5 becomes 4.
+        let surplus = (self.ledger.surplus + previously_needed - needed).max(0);
         let may_grow = removes_replacements || !self.ledger.waiting.is_empty();
-        let surplus = (self.ledger.surplus + before - needed).max(0);
-        let wanted = (present - surplus).max(if may_grow { needed } else { needed.min(present) });
-        let wanted = wanted.clamp(self.group.min.min(present), self.group.max.max(present));
+        let floor = if may_grow { needed } else { needed.min(current) };
+        let desired = (current - surplus).max(floor);
+
+        // Stay within the group's limits, but do not correct a count that is already outside them.
+        let desired = desired.clamp(self.group.min.min(current), self.group.max.max(current));
         if removes_replacements {
-            self.remove_spare(wanted);
+            self.remove_spare_replicas(desired);
         }
+
         self.decision.replicas = match self.group.pace {
-            Pace::Free => wanted.max(self.lowest_safe_count().min(present)).max(self.count_for_launches()),
-            Pace::Rollout => wanted.clamp(present, present + self.admitted),
-            Pace::Frozen => present,
+            Pace::Free => desired.max(self.lowest_safe_count().min(current)).max(self.count_for_launches()),
+            Pace::Rollout => desired.clamp(current, current + self.added_launches),
+            Pace::Frozen => current,
         };
-        self.ledger.surplus = (self.decision.replicas - wanted).max(0);
+        // A later pass lowers the count by whatever had to be kept now.
+        self.ledger.surplus = (self.decision.replicas - desired).max(0);
     }
 
-    /// The count at which the service creates a member for each launch that waits. What exceeds the need becomes surplus, so it is
-    /// given back as soon as no launch waits.
+    /// Returns the count at which the service creates a member for each waiting launch, or 0 if no launch waits. The
+    /// extra replicas for terminating members become surplus, so they are released as soon as no launch waits.
     fn count_for_launches(&self) -> i64 {
         if self.ledger.waiting.is_empty() {
             return 0;
         }
-        (self.needed() + self.group.lingering).min(self.group.max)
+        (self.needed_replicas() + self.group.lingering).min(self.group.max)
     }
 
+    /// Returns the lowest count at which the service deletes no member of its own choice.
     fn lowest_safe_count(&self) -> i64 {
-        let staying = self.replicas_for(self.staying().len());
-        if !self.rules.picks_victims || self.stalled {
-            return staying;
+        let active = self.replicas_for(self.active_members().len());
+        if !self.rules.picks_victims || self.is_stalled {
+            return active;
         }
-        // The service may be filling an empty replica at this moment, so only the replica of a named or ending member can go.
-        let named = self.decision.remove.len() as i64 / self.group.hosts;
-        staying.max(self.group.replicas - named - self.group.lingering)
+        // The service may be creating a member for an empty replica at this moment, so only the replicas of members
+        // that are being removed can be subtracted.
+        let removed_now = self.decision.remove.len() as i64 / self.group.hosts;
+        active.max(self.group.replicas - removed_now - self.group.lingering)
     }
 
-    /// Names replicas beyond `wanted` that no launch has taken: first pending ones, and of those the oldest, which was given up.
-    fn remove_spare(&mut self, wanted: i64) {
-        let staying = self.staying();
-        let excess = usize::try_from(self.replicas_for(staying.len()) - wanted).unwrap_or(0);
+    /// Removes unassigned replicas until only `desired` replicas are active, as far as that is safe.
+    fn remove_spare_replicas(&mut self, desired: i64) {
+        let mut members = self.active_members();
+        let excess = usize::try_from(self.replicas_for(members.len()) - desired).unwrap_or(0);
         if excess == 0 {
             return;
         }
-        let must_stay = |member: &&&Member| {
-            let age = self.now.since(member.created_at);
-            let may_be_busy = member.stage == Stage::Up && age.0 >= self.rules.grace.0 + MAY_BE_BUSY.0;
-            self.ledger.machines.contains_key(&member.id) || age < self.rules.grace || may_be_busy
-        };
-        let mut seen: BTreeSet<_> = staying.iter().filter(must_stay).map(|member| &member.replica).collect();
-        let mut spare = staying.clone();
-        spare.sort_by_key(|member| member.stage == Stage::Up);
-        let spare = spare.iter().map(|member| &member.replica).filter(|replica| seen.insert(*replica));
-        self.remove(&spare.take(excess).collect());
+
+        // One protected host protects its whole replica.
+        let protected: BTreeSet<_> =
+            members.iter().filter(|member| self.is_protected(member)).map(|member| &member.replica).collect();
+
+        // Remove pending members first. The sort is stable, so the oldest comes first: its launch is the one that
+        // timed out.
+        members.sort_by_key(|member| member.stage == Stage::Up);
+        let mut spare = BTreeSet::new();
+        for member in members {
+            if spare.len() < excess && !protected.contains(&member.replica) {
+                spare.insert(&member.replica);
+            }
+        }
+        self.remove_replicas(&spare);
     }
 
-    fn forget(&mut self) {
+    /// Whether a member must not be removed as a spare: it is a machine, is reserved for launches, or may be busy.
+    fn is_protected(&self, member: &Member) -> bool {
+        let age = self.now.since(member.created_at);
+        let may_be_busy = member.stage == Stage::Up && age.0 >= self.rules.grace.0 + MAY_BE_BUSY_AFTER.0;
+        self.ledger.machines.contains_key(&member.id) || age < self.rules.grace || may_be_busy
+    }
+
+    /// Drops the entries of removed machines that have expired, and the oldest ones beyond
+    /// [`Rules::max_removed_entries`]. An entry is always kept while the service lists its machine.
+    fn prune_removed_machines(&mut self) {
         let mut excess = self.ledger.ended.len().saturating_sub(self.rules.remembered);
-        self.ledger.ended.retain(|ended| {
-            let is_old = excess > 0 || self.now.since(ended.at) >= REMEMBERED;
-            let forget = is_old && !self.members.contains_key(&ended.id);
-            excess -= usize::from(forget && excess > 0);
-            !forget
-        });
+        for removed in std::mem::take(&mut self.ledger.ended) {
+            let is_droppable = excess > 0 || self.now.since(removed.at) >= REMOVED_RETENTION;
+            if is_droppable && !self.members_by_id.contains_key(&removed.id) {
+                excess = excess.saturating_sub(1);
+            } else {
+                self.ledger.ended.push(removed);
+            }
+        }
     }
 }
 
-fn record_of(launch: &LaunchToken) -> &str {
-    launch.as_str().rsplit_once('.').map_or(launch.as_str(), |(record, _)| record)
+/// Returns the part of a launch token that names the instance record: `i-7` for `i-7.2`.
+fn instance_id(launch: &LaunchToken) -> &str {
+    launch.as_str().rsplit_once('.').map_or(launch.as_str(), |(instance, _)| instance)
 }
 
-/// The ids that are not among the others; both are sorted. Ids of machines share long beginnings, so in a large group one
-/// walk over both is many times faster than a search for each.
-fn difference<'i, 'o>(
+/// Returns the `ids` that are not in `excluded`. Both must be sorted.
+///
+/// Machine ids share long prefixes, so in a large group one merge pass is many times faster than a lookup for each id.
+fn sorted_difference<'i, 'e>(
     ids: impl Iterator<Item = &'i CloudId>,
-    others: impl Iterator<Item = &'o CloudId>,
+    excluded: impl Iterator<Item = &'e CloudId>,
 ) -> impl Iterator<Item = &'i CloudId> {
-    let mut others = others.peekable();
+    let mut excluded = excluded.peekable();
     ids.filter(move |&id| {
-        while others.next_if(|&other| other < id).is_some() {}
-        others.next_if(|&other| other == id).is_none()
+        // Skip the excluded ids that sort before `id`. The next one then either equals `id` or sorts after it.
+        while excluded.next_if(|&other| other < id).is_some() {}
+        excluded.next_if(|&other| other == id).is_none()
     })
 }
