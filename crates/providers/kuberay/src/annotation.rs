@@ -1,62 +1,71 @@
-//! The ledgers of all worker groups, in an annotation of the RayCluster. It is written in the same patch as `replicas`, so a crash never
-//! separates the two.
+//! The RayCluster annotation in which Ostler stores the ledgers of all worker groups, which map launches to pods.
+//!
+//! The annotation is written in the same patch as `replicas`, so a crash cannot leave the two inconsistent.
 
-use crate::map::Worker;
+use crate::workers::Worker;
 use ostler_model::{CloudId, LaunchToken, Timestamp};
 use ostler_replicas::{End, Ended, Ledger, Waiting};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
 pub(crate) const ANNOTATION: &str = "ostler.dev/launches";
+/// The version of the JSON format that is written. Format 1 is still read.
 const FORMAT: u32 = 2;
-/// Format 1 did not record the group of a pod that is gone. Such pods are kept under this name until they are forgotten.
+/// The ledger name for deleted pods that were migrated from format 1, which did not record their group.
 pub(crate) const UNKNOWN_GROUP: &str = "";
 
+/// The JSON value of the annotation [`ANNOTATION`].
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Annotation {
     format: u32,
-    /// The Ostler that writes. Only the newest one may.
+    /// The Ostler process that wrote the annotation. Only the process that started last may write.
     pub(crate) writer: String,
+    /// The ledgers, by the name of their worker group.
     pub(crate) groups: BTreeMap<String, Ledger>,
 }
 
 impl Annotation {
-    /// Without an annotation, every pod that has a node may be at work.
-    pub(crate) fn adopting(workers: &[Worker]) -> Self {
-        let mut new = Self { format: FORMAT, writer: String::new(), groups: BTreeMap::new() };
+    /// Creates the first annotation of a RayCluster. Every scheduled pod is adopted, since it may be running work.
+    pub(crate) fn from_existing_workers(workers: &[Worker]) -> Self {
+        let mut annotation = Self { format: FORMAT, writer: String::new(), groups: BTreeMap::new() };
         for worker in workers.iter().filter(|worker| worker.is_up()) {
-            new.group(&worker.group).machines.insert(worker.name.as_str().into(), None);
+            annotation.ledger_mut(&worker.group).machines.insert(worker.name.as_str().into(), None);
         }
-        new
+        annotation
     }
 
-    pub(crate) fn read(text: &str, workers: &[Worker]) -> Result<Self, String> {
-        let value: serde_json::Value = serde_json::from_str(text).map_err(|why| why.to_string())?;
-        match value["format"].as_u64() {
+    /// Parses the annotation. `workers` is needed only to migrate format 1.
+    pub(crate) fn parse(text: &str, workers: &[Worker]) -> Result<Self, String> {
+        let value: serde_json::Value = serde_json::from_str(text).map_err(|error| error.to_string())?;
+        let parsed = match value["format"].as_u64() {
+            // Format 1 had no version field.
             None => Format1::deserialize(value).map(|old| old.migrate(workers)),
             Some(format) if format == u64::from(FORMAT) => Self::deserialize(value),
             Some(format) => return Err(format!("its format is {format}, and this Ostler knows {FORMAT}")),
-        }
-        .map_err(|why| why.to_string())
+        };
+        parsed.map_err(|error| error.to_string())
     }
 
-    pub(crate) fn group(&mut self, name: &str) -> &mut Ledger {
-        self.groups.entry(name.to_owned()).or_default()
+    /// Returns the ledger of a worker group, and creates it if necessary.
+    pub(crate) fn ledger_mut(&mut self, group: &str) -> &mut Ledger {
+        self.groups.entry(group.to_owned()).or_default()
     }
 }
 
+/// The annotation in format 1, which had one ledger for all worker groups.
 #[derive(Deserialize)]
 struct Format1 {
     writer: String,
     #[serde(default)]
     waiting: Vec<Waiting1>,
-    /// By group and pod, the launch; empty if there is none.
+    /// The launch token of each pod, by worker group and pod name. The token is empty for an adopted pod.
     #[serde(default)]
     pods: BTreeMap<String, BTreeMap<CloudId, String>>,
     #[serde(default)]
     ended: Vec<Ended1>,
 }
 
+/// A launch without a pod, in format 1.
 #[derive(Deserialize)]
 struct Waiting1 {
     launch: LaunchToken,
@@ -64,6 +73,7 @@ struct Waiting1 {
     since: Timestamp,
 }
 
+/// A pod that was removed or is being removed, in format 1.
 #[derive(Deserialize)]
 struct Ended1 {
     pod: CloudId,
@@ -73,20 +83,28 @@ struct Ended1 {
 }
 
 impl Format1 {
+    /// Converts the annotation to the current format, with one ledger for each worker group.
     fn migrate(self, workers: &[Worker]) -> Annotation {
-        let token = |launch: String| (!launch.is_empty()).then(|| LaunchToken::new(launch));
-        let mut new = Annotation { format: FORMAT, writer: self.writer, groups: BTreeMap::new() };
+        let mut annotation = Annotation { format: FORMAT, writer: self.writer, groups: BTreeMap::new() };
         for Waiting1 { launch, group, since } in self.waiting {
-            new.group(&group).waiting.push(Waiting { launch, since });
+            annotation.ledger_mut(&group).waiting.push(Waiting { launch, since });
         }
         for (group, pods) in self.pods {
-            new.group(&group).machines.extend(pods.into_iter().map(|(pod, launch)| (pod, token(launch))));
+            let machines = pods.into_iter().map(|(pod, launch)| (pod, optional_token(launch)));
+            annotation.ledger_mut(&group).machines.extend(machines);
         }
         for Ended1 { pod, launch, at } in self.ended {
+            // The group of a removed pod is known only while the pod still exists.
             let worker = workers.iter().find(|worker| worker.name == pod.as_str());
-            let ended = Ended { id: pod, launch: token(launch), at, how: End::Lost };
-            new.group(worker.map_or(UNKNOWN_GROUP, |worker| &worker.group)).ended.push(ended);
+            let group = worker.map_or(UNKNOWN_GROUP, |worker| &worker.group);
+            let removed = Ended { id: pod, launch: optional_token(launch), at, how: End::Lost };
+            annotation.ledger_mut(group).ended.push(removed);
         }
-        new
+        annotation
     }
+}
+
+/// Reads a launch token of format 1, where an empty string means that there is none.
+fn optional_token(launch: String) -> Option<LaunchToken> {
+    (!launch.is_empty()).then(|| LaunchToken::new(launch))
 }

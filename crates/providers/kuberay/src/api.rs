@@ -1,10 +1,12 @@
-//! The requests to the API server: as few as possible, and apart from nodes and events only such as KubeRay's own Role for
-//! autoscalers allows.
+//! The KubeRay provider's requests to the Kubernetes API server.
+//!
+//! Apart from the optional reads of nodes and events, they need only the Role that KubeRay creates for Ray's
+//! autoscaler.
 
 use crate::error::{self, CONNECTION};
-use crate::map::{CLUSTER, KIND};
-use crate::marks::Changes;
+use crate::marks::AnnotationChanges;
 use crate::object::{Event, List, Metadata, Pod, RayCluster};
+use crate::workers::{CLUSTER_LABEL, NODE_TYPE_LABEL};
 use async_trait::async_trait;
 use json_patch::Patch;
 use kube::Client;
@@ -17,34 +19,38 @@ use serde_json::json;
 use std::collections::BTreeSet;
 use std::fmt;
 
-/// The name under which the API server keeps what we write.
-pub(crate) const MANAGER: &str = "ostler";
-/// Karpenter gives a node this label once it has decided to remove it. Unlike its taint, a label can be selected.
-const ENDING_NODES: &str = "node.kubernetes.io/exclude-from-external-load-balancers=karpenter";
+/// The field manager under which the API server records Ostler's writes.
+pub(crate) const FIELD_MANAGER: &str = "ostler";
+/// Selects the nodes that Karpenter has decided to remove. Karpenter also taints them, but only a label can be
+/// selected.
+const TERMINATING_NODES_SELECTOR: &str = "node.kubernetes.io/exclude-from-external-load-balancers=karpenter";
 
-/// One RayCluster. A trait, so that tests can play the API server and the operator.
+/// Access to one RayCluster and its pods. This is a trait so that tests can fake the API server and the operator.
 #[async_trait]
 pub(crate) trait Api: fmt::Debug + Send + Sync {
-    /// The RayCluster and its pods, including the head.
+    /// Reads the RayCluster and its pods, including the head.
     async fn read(&self) -> Result<(RayCluster, Vec<Pod>), ProviderError>;
-    /// Changes the RayCluster. `false`: a `test` in the patch has failed, so nothing was changed.
+    /// Patches the RayCluster. Returns `false` on a conflict with another writer, in which case nothing was changed.
     async fn patch(&self, patch: Patch, dry_run: bool) -> Result<bool, ProviderError>;
-    /// Annotates a pod, unless it has changed since this version. Returns the pod as it is now, or `None` if it is gone.
+    /// Annotates a pod, unless it has changed since the resource `version`. In either case, returns the current pod, or
+    /// `None` if it was deleted.
     async fn annotate(
         &self,
         pod: &str,
         version: &str,
-        changes: &Changes,
+        changes: &AnnotationChanges,
     ) -> Result<Option<Pod>, ProviderError>;
-    /// The names of the nodes that Karpenter is removing.
-    async fn ending_nodes(&self) -> Result<BTreeSet<String>, ProviderError>;
-    /// The events that this component has reported about pods of the namespace.
+    /// Lists the names of the nodes that Karpenter is removing.
+    async fn terminating_nodes(&self) -> Result<BTreeSet<String>, ProviderError>;
+    /// Lists the events that the component `source` has reported about pods of the namespace.
     async fn pod_events(&self, source: &str) -> Result<Vec<Event>, ProviderError>;
 }
 
+/// The [`Api`] of a real Kubernetes cluster.
 pub(crate) struct ApiServer {
     client: Client,
     namespace: String,
+    /// The name of the RayCluster.
     cluster: String,
 }
 
@@ -60,55 +66,67 @@ impl ApiServer {
         namespace: &str,
         cluster: &str,
     ) -> Result<Self, ProviderError> {
-        let client =
-            connection.client().map_err(|why| error::error(why.cause.class(), CONNECTION, why.message))?;
+        let client = connection
+            .client()
+            .map_err(|failure| error::error(failure.cause.class(), CONNECTION, failure.message))?;
         Ok(Self { client, namespace: namespace.to_owned(), cluster: cluster.to_owned() })
     }
 
+    /// Returns `namespace/name` of the RayCluster, for messages.
     fn name(&self) -> String {
         format!("{}/{}", self.namespace, self.cluster)
     }
 
-    fn clusters(&self) -> Request {
+    /// Returns a request builder for the RayClusters of the namespace.
+    fn ray_clusters(&self) -> Request {
         Request::new(format!("/apis/ray.io/v1/namespaces/{}/rayclusters", self.namespace))
     }
 
-    /// The RayCluster as the API server has it.
-    async fn get<T: DeserializeOwned>(&self) -> Result<T, ProviderError> {
-        let request =
-            self.clusters().get(&self.cluster, &GetParams::default()).map_err(kube::Error::BuildRequest);
-        let answer = async { self.client.request(request?).await }.await;
-        answer.map_err(|why| error::request("read the RayCluster", &self.name(), &why))
+    /// Reads the RayCluster, and deserializes it as `T`.
+    async fn get_cluster<T: DeserializeOwned>(&self) -> Result<T, ProviderError> {
+        let result = match self.ray_clusters().get(&self.cluster, &GetParams::default()) {
+            Ok(request) => self.client.request(request).await,
+            Err(source) => Err(kube::Error::BuildRequest(source)),
+        };
+        result.map_err(|source| error::from_kube_error("read the RayCluster", &self.name(), &source))
     }
 
+    /// Returns a request builder for a core resource of the namespace, such as `pods`.
     fn in_namespace(&self, plural: &str) -> Request {
         Request::new(format!("/api/v1/namespaces/{}/{plural}", self.namespace))
     }
 
+    /// Lists the objects of `resource`. `action` describes the request in error messages.
     async fn list<T: DeserializeOwned>(
         &self,
-        what: &str,
-        of: Request,
+        action: &str,
+        resource: Request,
         params: ListParams,
     ) -> Result<Vec<T>, ProviderError> {
-        let request = of.list(&params).map_err(kube::Error::BuildRequest);
-        let answer = async { self.client.request::<List<T>>(request?).await }.await;
-        answer.map(|list| list.items).map_err(|why| error::request(what, &self.name(), &why))
+        let result = match resource.list(&params) {
+            Ok(request) => self.client.request::<List<T>>(request).await,
+            Err(source) => Err(kube::Error::BuildRequest(source)),
+        };
+        result.map(|list| list.items).map_err(|source| error::from_kube_error(action, &self.name(), &source))
     }
 
-    async fn annotated(&self, pod: &str, version: &str, changes: &Changes) -> Result<Pod, kube::Error> {
-        let params = PatchParams { field_manager: Some(MANAGER.to_owned()), ..PatchParams::default() };
+    /// Annotates a pod and returns it. If the pod has changed since the resource `version`, only reads it again.
+    async fn annotate_or_reread(
+        &self,
+        pod: &str,
+        version: &str,
+        changes: &AnnotationChanges,
+    ) -> Result<Pod, kube::Error> {
+        let params = PatchParams { field_manager: Some(FIELD_MANAGER.to_owned()), ..PatchParams::default() };
         let patch = kube::api::Patch::Merge(
             json!({"metadata": {"resourceVersion": version, "annotations": changes}}),
         );
-        let pods = self.in_namespace("pods");
         match annotate_pod(&self.client, &self.namespace, pod, &params, &patch).await {
-            Err(why) if status(&why) == Some(409) => {
-                self.client
-                    .request(pods.get(pod, &GetParams::default()).map_err(kube::Error::BuildRequest)?)
-                    .await
+            Err(source) if status(&source) == Some(409) => {
+                let request = self.in_namespace("pods").get(pod, &GetParams::default());
+                self.client.request(request.map_err(kube::Error::BuildRequest)?).await
             }
-            answer => answer,
+            result => result,
         }
     }
 }
@@ -116,11 +134,11 @@ impl ApiServer {
 #[async_trait]
 impl Api for ApiServer {
     async fn read(&self) -> Result<(RayCluster, Vec<Pod>), ProviderError> {
-        let ours =
-            ListParams::default().labels(&format!("{CLUSTER}={},{KIND} in (head,worker)", self.cluster));
+        let ray_pods = ListParams::default()
+            .labels(&format!("{CLUSTER_LABEL}={},{NODE_TYPE_LABEL} in (head,worker)", self.cluster));
         tokio::try_join!(
-            self.get(),
-            self.list("list the pods of the RayCluster", self.in_namespace("pods"), ours)
+            self.get_cluster(),
+            self.list("list the pods of the RayCluster", self.in_namespace("pods"), ray_pods)
         )
     }
 
@@ -128,19 +146,19 @@ impl Api for ApiServer {
         &self,
         pod: &str,
         version: &str,
-        changes: &Changes,
+        changes: &AnnotationChanges,
     ) -> Result<Option<Pod>, ProviderError> {
-        match self.annotated(pod, version, changes).await {
+        match self.annotate_or_reread(pod, version, changes).await {
             Ok(pod) => Ok(Some(pod)),
-            Err(why) if status(&why) == Some(404) => Ok(None),
-            Err(why) => Err(error::request(&format!("annotate pod {pod}"), &self.name(), &why)),
+            Err(source) if status(&source) == Some(404) => Ok(None),
+            Err(source) => Err(error::from_kube_error(&format!("annotate pod {pod}"), &self.name(), &source)),
         }
     }
 
-    async fn ending_nodes(&self) -> Result<BTreeSet<String>, ProviderError> {
-        // Any version will do, so the API server answers from its cache.
-        let ending = ListParams::default().labels(ENDING_NODES).match_any();
-        let nodes: Vec<Metadata> = self.list("list nodes", Request::new("/api/v1/nodes"), ending).await?;
+    async fn terminating_nodes(&self) -> Result<BTreeSet<String>, ProviderError> {
+        // Accept any resource version, so that the API server responds from its cache.
+        let params = ListParams::default().labels(TERMINATING_NODES_SELECTOR).match_any();
+        let nodes: Vec<Metadata> = self.list("list nodes", Request::new("/api/v1/nodes"), params).await?;
         Ok(nodes.into_iter().map(|node| node.metadata.name).collect())
     }
 
@@ -151,31 +169,35 @@ impl Api for ApiServer {
 
     async fn patch(&self, patch: Patch, dry_run: bool) -> Result<bool, ProviderError> {
         let params =
-            PatchParams { dry_run, field_manager: Some(MANAGER.to_owned()), ..PatchParams::default() };
+            PatchParams { dry_run, field_manager: Some(FIELD_MANAGER.to_owned()), ..PatchParams::default() };
         let patch = kube::api::Patch::<()>::Json(patch);
-        let request =
-            self.clusters().patch(&self.cluster, &params, &patch).map_err(kube::Error::BuildRequest);
-        match async { self.client.request::<serde::de::IgnoredAny>(request?).await }.await {
+        let result = match self.ray_clusters().patch(&self.cluster, &params, &patch) {
+            Ok(request) => self.client.request::<serde::de::IgnoredAny>(request).await,
+            Err(source) => Err(kube::Error::BuildRequest(source)),
+        };
+        match result {
             Ok(_) => Ok(true),
             Err(kube::Error::Api(status)) if is_conflict(&status) => Ok(false),
-            Err(why) => Err(error::request("change the RayCluster", &self.name(), &why)),
+            Err(source) => Err(error::from_kube_error("change the RayCluster", &self.name(), &source)),
         }
     }
 }
 
-/// The API server answers a failed `test` with 422 and a generic text. An invalid or refused RayCluster is a 422 too, but that one
-/// has causes or names a webhook.
+/// Whether a patch failed because of a concurrent write.
+///
+/// The API server reports a failed `test` operation as a 422 with a generic message. An invalid or denied RayCluster is
+/// a 422 too, but that one lists causes or names an admission webhook.
 fn is_conflict(status: &Status) -> bool {
     let has_causes = status.details.as_ref().is_some_and(|details| !details.causes.is_empty());
     status.code == 409 || status.code == 422 && !has_causes && !status.message.contains("denied the request")
 }
 
-/// Reads a RayCluster as it is.
+/// Reads a whole RayCluster as JSON, for callers that need more of it than the provider does.
 #[derive(Debug)]
 pub struct ClusterReader(ApiServer);
 
 impl ClusterReader {
-    /// Connects with the first request. Needs a Tokio runtime.
+    /// Creates the reader, which connects on its first request. Needs a Tokio runtime.
     ///
     /// # Errors
     /// `OSTLER-P501` if the kubeconfig or the service account cannot be used.
@@ -183,11 +205,11 @@ impl ClusterReader {
         ApiServer::open(connection, namespace, cluster).map(Self)
     }
 
-    /// The RayCluster.
+    /// Reads the RayCluster.
     ///
     /// # Errors
-    /// It does not exist, or cannot be read.
+    /// The RayCluster does not exist, or cannot be read.
     pub async fn read(&self) -> Result<serde_json::Value, ProviderError> {
-        self.0.get().await
+        self.0.get_cluster().await
     }
 }

@@ -1,38 +1,50 @@
-//! The codes of this provider. `docs/reference/errors.md` explains them to users.
+//! The error codes of the KubeRay provider, and the conversion of Kubernetes API errors. `docs/reference/errors.md`
+//! explains the codes to users.
 
 use ostler_kube_client::{Cause, KubeError};
 use ostler_model::FailureClass;
 use ostler_provider::ProviderError;
 
-/// What the service account of the head pod needs, and gets from KubeRay.
-const NEEDS: &str =
+/// The permissions that errors recommend. KubeRay grants them to the service account of the head pod.
+const REQUIRED_PERMISSIONS: &str =
     "get and patch for rayclusters, and get, list and patch for pods, in the namespace of the RayCluster";
 
+/// The connection settings are unusable, or two workloads share the provider.
 pub(crate) const CONNECTION: &str = "OSTLER-P501";
+/// The RayCluster does not exist, or KubeRay is not installed.
 pub(crate) const NO_CLUSTER: &str = "OSTLER-P502";
-pub(crate) const REQUEST: &str = "OSTLER-P503";
+/// The API server rejected a request, or did not respond.
+pub(crate) const REQUEST_FAILED: &str = "OSTLER-P503";
+/// The RayCluster has no worker group with the pool's name.
 pub(crate) const NO_GROUP: &str = "OSTLER-P504";
-pub(crate) const FULL: &str = "OSTLER-P505";
+/// The worker group is suspended, has a scale gate, or is at `maxReplicas`.
+pub(crate) const CANNOT_GROW: &str = "OSTLER-P505";
+/// The operator did not create a pod.
 pub(crate) const NOT_CREATED: &str = "OSTLER-P506";
+/// A pod was not scheduled in time, or the node autoscaler will launch no node for it.
 pub(crate) const NOT_SCHEDULED: &str = "OSTLER-P507";
-pub(crate) const REPLACED: &str = "OSTLER-P508";
-pub(crate) const LEDGER: &str = "OSTLER-P509";
-pub(crate) const OVERTAKEN: &str = "OSTLER-P510";
+/// Another Ostler has taken over the RayCluster.
+pub(crate) const TAKEN_OVER: &str = "OSTLER-P508";
+/// The ledger annotation cannot be parsed.
+pub(crate) const DAMAGED_LEDGER: &str = "OSTLER-P509";
+/// A later attempt has replaced the launch.
+pub(crate) const LAUNCH_REPLACED: &str = "OSTLER-P510";
+/// A launch or cancellation has not finished yet, and will be retried.
 pub(crate) const STILL_WAITING: &str = "OSTLER-P511";
 
 pub(crate) fn error(class: FailureClass, code: &'static str, message: impl Into<String>) -> ProviderError {
     ProviderError::new(class, code, message)
 }
 
-/// Why the API server did not do `what`.
-pub(crate) fn request(what: &str, cluster: &str, why: &kube::Error) -> ProviderError {
-    let KubeError { cause, message } = KubeError::new(what, why, NEEDS);
+/// Converts the failure of an API request. `action` describes the request, for example "read the RayCluster".
+pub(crate) fn from_kube_error(action: &str, cluster: &str, source: &kube::Error) -> ProviderError {
+    let KubeError { cause, message } = KubeError::new(action, source, REQUIRED_PERMISSIONS);
     match cause {
         Cause::NotFound => {
             let message = format!("{message}; check the name and namespace of RayCluster {cluster}");
             error(cause.class(), NO_CLUSTER, message)
         }
         Cause::UnknownKind => error(cause.class(), NO_CLUSTER, format!("{message} Install KubeRay first")),
-        _ => error(cause.class(), REQUEST, message),
+        _ => error(cause.class(), REQUEST_FAILED, message),
     }
 }

@@ -1,10 +1,11 @@
-//! Keeps the marks of the pods in step with what Ray says of their nodes.
+//! The background task that keeps the do-not-disrupt annotations ("marks") of Ray pods in sync with Ray's node states.
 //!
-//! Polling cannot mark a worker before its first task. So a worker is marked as soon as its pod is seen, and stays so until Ray
-//! has reported it idle for a while. Whatever is not known counts as work.
+//! Polling Ray cannot mark a worker in time for its first task. A worker is therefore marked as busy as soon as its pod
+//! is listed, and stays marked until Ray has reported it idle for a while. A worker whose state is unknown counts as
+//! busy.
 
 use crate::api::Api;
-use crate::marks::{Annotations, Changes, Says, changes};
+use crate::marks::{Activity, AnnotationChanges, Annotations, required_changes};
 use crate::object::Pod;
 use ostler_model::kube::moves::{STATEFUL, WORKER};
 use ostler_model::{Backoff, Millis, Node, NodeStatus};
@@ -15,190 +16,250 @@ use std::time::{Duration, Instant};
 use tokio::sync::Notify;
 use tokio::task::JoinSet;
 
-/// So many pods are annotated together, at most once in a [`ROUND`]: 100 in a second.
-const WRITES_IN_A_ROUND: usize = 10;
-const ROUND: Duration = Duration::from_millis(100);
-/// One failed observation must not cause two writes for each idle worker.
-const BLIND_AFTER: Duration = Duration::from_secs(15);
-/// After a pod could not be annotated. Its mark protects its work, so the wait stays short.
-const BACKOFF: Backoff = Backoff { first: Millis::secs(5), most: Millis::secs(60) };
-const DEADLINE: Duration = Duration::from_secs(10);
+/// The number of pods that are annotated concurrently. With [`BATCH_INTERVAL`], this allows 100 writes a second.
+const BATCH_SIZE: usize = 10;
+const BATCH_INTERVAL: Duration = Duration::from_millis(100);
+/// How long an observation of Ray stays valid. Without this tolerance, one failed observation would mark and unmark
+/// every idle worker.
+const STALE_AFTER: Duration = Duration::from_secs(15);
+/// The backoff after a failed write. It stays short, because a pod's work is unprotected until the pod is marked.
+const WRITE_BACKOFF: Backoff = Backoff { first: Millis::secs(5), most: Millis::secs(60) };
+const WRITE_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Whether pods are marked.
+/// Whether and for how long pods are marked, from the settings `mark_busy` and `unmark_after`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Marking {
-    /// A worker is marked until it has been idle for this long. `None`: always.
-    Until(Option<Millis>),
-    /// No pod is, and the marks of an earlier run are removed.
+    /// A worker stays marked until it has been idle for this long. With `None`, it stays marked forever.
+    UntilIdleFor(Option<Millis>),
+    /// No pod is marked, and the marks of an earlier run are removed.
     Off,
 }
 
+/// Annotates the pods of one RayCluster. The provider supplies pods and Ray nodes, and [`Self::run`] does the writes.
 #[derive(Debug)]
 pub(crate) struct Marker {
     api: Arc<dyn Api>,
     marking: Marking,
-    seen: Mutex<Seen>,
-    news: Notify,
+    cache: Mutex<Cache>,
+    /// Wakes [`Self::run`] after an update of the cache.
+    cache_updated: Notify,
 }
 
+/// The latest known state of the pods and of Ray.
 #[derive(Debug)]
-struct Seen {
-    pods: BTreeMap<String, Known>,
-    /// Ray's nodes at the last observation that succeeded.
+struct Cache {
+    /// The pods that are not being deleted, by name.
+    pods: BTreeMap<String, CachedPod>,
+    /// Ray's nodes at the last successful observation. `None` before the first one.
     nodes: Option<Arc<Vec<Node>>>,
-    /// When that was, or when Ostler started.
+    /// When `nodes` was observed, or else when the marker was created.
     observed_at: Instant,
 }
 
-/// A pod that is not ending.
 #[derive(Debug, Clone)]
-struct Known {
+struct CachedPod {
     is_head: bool,
-    version: String,
+    resource_version: String,
     annotations: Annotations,
-    /// It shows all that happened before this time.
+    /// The entry includes all changes of the pod up to this time.
     as_of: Instant,
-    failure: Option<Failure>,
+    /// Set if the last write to the pod failed.
+    failure: Option<WriteFailure>,
 }
 
-/// A pod could not be annotated.
+/// The latest failed attempt to annotate a pod.
 #[derive(Debug, Clone)]
-struct Failure {
+struct WriteFailure {
     at: Instant,
-    in_a_row: u32,
-    why: String,
+    /// The number of consecutive failures, which determines the backoff.
+    count: u32,
+    message: String,
 }
 
-impl Known {
+/// A change of one pod's annotations that is due.
+struct PendingWrite {
+    pod: String,
+    resource_version: String,
+    changes: AnnotationChanges,
+    activity: Activity,
+    /// Whether Ray reports a live node for the pod.
+    has_joined: bool,
+}
+
+impl CachedPod {
     fn new(pod: &Pod, as_of: Instant) -> Self {
-        let version = pod.metadata.resource_version.clone().unwrap_or_default();
-        let annotations = pod.metadata.annotations.clone().unwrap_or_default();
-        Self { is_head: pod.is_head(), version, annotations, as_of, failure: None }
+        Self {
+            is_head: pod.is_head(),
+            resource_version: pod.metadata.resource_version.clone().unwrap_or_default(),
+            annotations: pod.metadata.annotations.clone().unwrap_or_default(),
+            as_of,
+            failure: None,
+        }
+    }
+
+    fn is_backing_off(&self, now: Instant) -> bool {
+        self.failure.as_ref().is_some_and(|failure| now < failure.at + WRITE_BACKOFF.pause(failure.count))
     }
 }
 
 impl Marker {
     pub(crate) fn new(api: Arc<dyn Api>, marking: Marking) -> Self {
-        let seen = Seen { pods: BTreeMap::new(), nodes: None, observed_at: Instant::now() };
-        Self { api, marking, seen: Mutex::new(seen), news: Notify::new() }
+        let cache = Cache { pods: BTreeMap::new(), nodes: None, observed_at: Instant::now() };
+        Self { api, marking, cache: Mutex::new(cache), cache_updated: Notify::new() }
     }
 
-    /// A listing that began before a write may not show it.
-    pub(crate) fn listed(&self, pods: &[Pod], began: Instant) {
-        let mut seen = self.seen.lock();
-        let mut before = std::mem::take(&mut seen.pods);
+    /// Replaces the cached pods with the result of a list request that started at `listed_at`.
+    pub(crate) fn update_pods(&self, pods: &[Pod], listed_at: Instant) {
+        let mut cache = self.cache.lock();
+        let mut previous = std::mem::take(&mut cache.pods);
         for pod in pods.iter().filter(|pod| pod.metadata.deletion_timestamp.is_none()) {
             let name = pod.metadata.name.clone().unwrap_or_default();
-            let known = match before.remove(&name) {
-                Some(known) if known.as_of > began => known,
-                known => Known { failure: known.and_then(|known| known.failure), ..Known::new(pod, began) },
+            let entry = match previous.remove(&name) {
+                // A list request that started before the marker's last write may not include that write.
+                Some(cached) if cached.as_of > listed_at => cached,
+                Some(cached) => CachedPod { failure: cached.failure, ..CachedPod::new(pod, listed_at) },
+                None => CachedPod::new(pod, listed_at),
             };
-            seen.pods.insert(name, known);
+            cache.pods.insert(name, entry);
         }
-        self.news.notify_one();
+        self.cache_updated.notify_one();
     }
 
-    pub(crate) fn observed(&self, nodes: Arc<Vec<Node>>, at: Instant) {
-        let mut seen = self.seen.lock();
-        (seen.nodes, seen.observed_at) = (Some(nodes), at);
-        self.news.notify_one();
+    /// Records a successful observation of Ray's nodes.
+    pub(crate) fn update_nodes(&self, nodes: Arc<Vec<Node>>, observed_at: Instant) {
+        let mut cache = self.cache.lock();
+        cache.nodes = Some(nodes);
+        cache.observed_at = observed_at;
+        self.cache_updated.notify_one();
     }
 
+    /// Returns warnings for `ostler status`: that Ray cannot be observed, or that a pod cannot be annotated.
     pub(crate) fn warnings(&self, now: Instant) -> Vec<String> {
-        let seen = self.seen.lock();
-        let is_blind =
-            seen.is_blind(now) && self.marking != Marking::Off && seen.pods.values().any(|pod| !pod.is_head);
-        let blind = is_blind.then(|| {
-            "Ray does not say which workers are idle, so all of them are marked and keep their nodes. Repair the head, or \
-             delete the pods"
-                .to_owned()
-        });
-        let failure = seen.pods.values().find_map(|pod| pod.failure.as_ref());
-        let failure = failure.map(|Failure { why, .. }| {
-            format!("node autoscalers do not learn which workers are busy: {why}")
-        });
-        blind.into_iter().chain(failure).collect()
+        let cache = self.cache.lock();
+        let mut warnings = Vec::new();
+        if cache.is_stale(now) && self.marking != Marking::Off && cache.pods.values().any(|pod| !pod.is_head)
+        {
+            warnings.push(
+                "Ray does not say which workers are idle, so all of them are marked and keep their nodes. Repair the head, or \
+                 delete the pods"
+                    .to_owned(),
+            );
+        }
+        if let Some(WriteFailure { message, .. }) = cache.pods.values().find_map(|pod| pod.failure.as_ref()) {
+            warnings.push(format!("node autoscalers do not learn which workers are busy: {message}"));
+        }
+        warnings
     }
 
-    /// Runs until it is dropped.
+    /// Writes the due annotations after each update of the cache. Runs until the future is dropped.
     pub(crate) async fn run(self: Arc<Self>) {
         loop {
-            self.news.notified().await;
-            while self.round(Instant::now()).await > 0 {
-                tokio::time::sleep(ROUND).await;
+            self.cache_updated.notified().await;
+            while self.write_batch(Instant::now()).await > 0 {
+                tokio::time::sleep(BATCH_INTERVAL).await;
             }
         }
     }
 
-    /// Returns how many pods it has tried to annotate.
-    pub(crate) async fn round(&self, now: Instant) -> usize {
+    /// Annotates one batch of pods concurrently. Returns the number of attempted writes.
+    pub(crate) async fn write_batch(&self, now: Instant) -> usize {
         let mut writes = JoinSet::new();
-        for (name, version, changes) in self.due(now) {
+        for write in self.next_batch(now) {
             let api = self.api.clone();
             writes.spawn(async move {
-                let answer =
-                    match tokio::time::timeout(DEADLINE, api.annotate(&name, &version, &changes)).await {
-                        Ok(answer) => answer.map_err(|error| error.to_string()),
-                        Err(_) => Err("the API server does not answer".to_owned()),
-                    };
-                (name, answer)
+                let request = api.annotate(&write.pod, &write.resource_version, &write.changes);
+                let result = match tokio::time::timeout(WRITE_TIMEOUT, request).await {
+                    Ok(result) => result.map_err(|error| error.to_string()),
+                    Err(_) => Err("the API server does not answer".to_owned()),
+                };
+                (write.pod, result)
             });
         }
-        let answers = writes.join_all().await;
-        let pods = &mut self.seen.lock().pods;
-        for (name, answer) in &answers {
-            match (answer, pods.get_mut(name)) {
-                (Ok(Some(pod)), Some(known)) => *known = Known::new(pod, Instant::now()),
-                (Err(why), Some(known)) => {
-                    let before = known.failure.as_ref().map_or(0, |failure| failure.in_a_row);
-                    known.failure =
-                        Some(Failure { at: now, in_a_row: before.saturating_add(1), why: why.clone() });
+        let results = writes.join_all().await;
+
+        let pods = &mut self.cache.lock().pods;
+        for (name, result) in &results {
+            let Some(cached) = pods.get_mut(name) else { continue };
+            match result {
+                Ok(Some(pod)) => *cached = CachedPod::new(pod, Instant::now()),
+                // The pod was deleted.
+                Ok(None) => {
+                    pods.remove(name);
                 }
-                _ => drop(pods.remove(name)),
+                Err(message) => {
+                    let count = cached.failure.as_ref().map_or(0, |failure| failure.count).saturating_add(1);
+                    cached.failure = Some(WriteFailure { at: now, count, message: message.clone() });
+                }
             }
         }
-        answers.len()
+        results.len()
     }
 
-    /// Workers that Ray reports at work come first, and those that are to lose their marks last.
-    fn due(&self, now: Instant) -> Vec<(String, String, Changes)> {
-        let mut seen = self.seen.lock();
-        let (is_blind, nodes) = (seen.is_blind(now), seen.nodes.clone());
-        let current = nodes.as_deref().filter(|_| !is_blind).map_or(&[][..], Vec::as_slice);
-        let idle = idle_times(current);
-        let stateful = stateful_pods(current);
-        let mut due = Vec::new();
-        for (name, pod) in &mut seen.pods {
-            let idle = idle.get(name.as_str()).copied();
-            let says = match self.marking {
-                Marking::Off => Says::Nothing,
-                _ if pod.is_head => Says::Head,
-                // After a restart, the marks of the last run stand until Ray has answered.
-                _ if nodes.is_none() && !is_blind && pod.annotations.contains_key(WORKER) => continue,
-                Marking::Until(Some(after)) if idle.flatten().is_some_and(|idle| idle >= after) => Says::Idle,
-                Marking::Until(_) if stateful.contains(name.as_str()) => Says::Stateful,
-                // Only Ray can say that its actors are gone.
-                Marking::Until(_) if is_blind && pod.annotations.contains_key(STATEFUL) => Says::Stateful,
-                Marking::Until(_) => Says::Busy,
+    /// Returns the most urgent writes that are due, at most [`BATCH_SIZE`].
+    fn next_batch(&self, now: Instant) -> Vec<PendingWrite> {
+        let mut cache = self.cache.lock();
+        let is_stale = cache.is_stale(now);
+        let last_nodes = cache.nodes.clone();
+        let awaits_first_observation = last_nodes.is_none() && !is_stale;
+
+        // A stale observation proves no worker idle.
+        let nodes: &[Node] = match &last_nodes {
+            Some(nodes) if !is_stale => nodes,
+            _ => &[],
+        };
+        let idle_times = idle_times(nodes);
+        let stateful = stateful_pods(nodes);
+
+        let mut writes = Vec::new();
+        for (name, pod) in &mut cache.pods {
+            let has_joined = idle_times.contains_key(name.as_str());
+            let idle_for = idle_times.get(name.as_str()).copied().flatten();
+            let activity = match self.marking {
+                Marking::Off => Activity::Unreported,
+                _ if pod.is_head => Activity::Head,
+                // After a restart, keep the marks of the previous run until Ray has been observed.
+                _ if awaits_first_observation && pod.annotations.contains_key(WORKER) => continue,
+                Marking::UntilIdleFor(Some(limit)) if idle_for.is_some_and(|idle| idle >= limit) => {
+                    Activity::Idle
+                }
+                Marking::UntilIdleFor(_) if stateful.contains(name.as_str()) => Activity::Stateful,
+                // A worker stays stateful until Ray confirms that its actors are gone.
+                Marking::UntilIdleFor(_) if is_stale && pod.annotations.contains_key(STATEFUL) => {
+                    Activity::Stateful
+                }
+                Marking::UntilIdleFor(_) => Activity::Busy,
             };
-            let changes = changes(&pod.annotations, says);
+
+            let changes = required_changes(&pod.annotations, activity);
             if changes.is_empty() {
                 pod.failure = None;
-            } else if pod.failure.as_ref().is_none_or(|last| last.at + BACKOFF.pause(last.in_a_row) <= now) {
-                due.push(((says, idle.is_none()), (name.clone(), pod.version.clone(), changes)));
+            } else if !pod.is_backing_off(now) {
+                let resource_version = pod.resource_version.clone();
+                writes.push(PendingWrite {
+                    pod: name.clone(),
+                    resource_version,
+                    changes,
+                    activity,
+                    has_joined,
+                });
             }
         }
-        due.sort_by_key(|&(turn, _)| turn);
-        due.into_iter().take(WRITES_IN_A_ROUND).map(|(_, write)| write).collect()
+
+        // Protect busy workers first, starting with those that have joined Ray. Removing marks comes last.
+        writes.sort_by_key(|write| (write.activity, !write.has_joined));
+        writes.truncate(BATCH_SIZE);
+        writes
     }
 }
 
-impl Seen {
-    fn is_blind(&self, now: Instant) -> bool {
-        now.saturating_duration_since(self.observed_at) >= BLIND_AFTER
+impl Cache {
+    /// Whether Ray has not been observed for [`STALE_AFTER`].
+    fn is_stale(&self, now: Instant) -> bool {
+        now.saturating_duration_since(self.observed_at) >= STALE_AFTER
     }
 }
 
+/// Returns the names of the pods whose Ray nodes have actors or placement group bundles.
 fn stateful_pods(nodes: &[Node]) -> BTreeSet<&str> {
     nodes
         .iter()
@@ -207,17 +268,16 @@ fn stateful_pods(nodes: &[Node]) -> BTreeSet<&str> {
         .collect()
 }
 
-/// By pod, for how long its node has been idle. `None`: it is not idle.
+/// Returns how long each pod with a live Ray node has been idle, by pod name. `None` means that it is not idle.
 fn idle_times(nodes: &[Node]) -> BTreeMap<&str, Option<Millis>> {
     let mut times = BTreeMap::new();
     for node in nodes.iter().filter(|node| node.status != NodeStatus::Dead) {
-        let (Some(pod), idle) = (&node.cloud, (node.status == NodeStatus::Idle).then_some(node.idle)) else {
-            continue;
-        };
-        times
-            .entry(pod.as_str())
-            .and_modify(|least: &mut Option<Millis>| *least = idle.min(*least))
-            .or_insert(idle);
+        let Some(pod) = &node.cloud else { continue };
+        let idle_for = if node.status == NodeStatus::Idle { Some(node.idle) } else { None };
+
+        // If a pod has several nodes, the busiest one counts. `None` sorts before any duration.
+        let shortest = times.entry(pod.as_str()).or_insert(idle_for);
+        *shortest = idle_for.min(*shortest);
     }
     times
 }

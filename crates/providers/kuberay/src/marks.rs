@@ -1,49 +1,69 @@
-//! The annotations with which a pod tells node autoscalers that it may be at work. Pure.
+//! Computes the annotations ("marks") that stop node autoscalers from disrupting a busy Ray pod.
+//!
+//! Karpenter and Cluster Autoscaler each have their own annotation, and Ostler's node autoscaler reads
+//! `ostler.dev/worker`. `marker.rs` decides how busy each pod is, and writes the changes.
 
 use ostler_model::kube::moves::{BUSY, IDLE, MARKS, OWN_MARKS, STATEFUL, WORKER, is_own_mark};
 use std::collections::BTreeMap;
 
 pub(crate) type Annotations = BTreeMap<String, String>;
-/// New values. `None` removes an annotation.
-pub(crate) type Changes = BTreeMap<&'static str, Option<String>>;
+/// The annotations of a merge patch. `None` removes an annotation.
+pub(crate) type AnnotationChanges = BTreeMap<&'static str, Option<String>>;
 
-/// With `true` under one of these, the user allows evictions, and a mark for another autoscaler would contradict that.
+/// The annotations with which a user allows evictions. If one is `true`, Ostler adds no do-not-disrupt annotation.
 const SAFE_TO_EVICT: [&str; 2] =
     ["ostler.dev/safe-to-evict", "cluster-autoscaler.kubernetes.io/safe-to-evict"];
 
-/// What a pod should say.
+/// The activity that a pod's annotations should report. Pods are annotated in the order of these variants.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Says {
-    /// It is busy, and has actors or bundles.
+pub(crate) enum Activity {
+    /// A busy worker that has actors or placement group bundles.
     Stateful,
+    /// A worker that is not known to have been idle for long enough.
     Busy,
-    /// The head is always marked, and cannot be asked to leave.
+    /// The head pod. It is always protected, and cannot be asked to leave its node.
     Head,
+    /// A worker that has been idle for long enough to lose its protection.
     Idle,
-    Nothing,
+    /// Marking is turned off, so all of Ostler's annotations are removed.
+    Unreported,
 }
 
-/// Annotations that the user has set are never changed.
-pub(crate) fn changes(annotations: &Annotations, says: Says) -> Changes {
-    let value = |key: &str| annotations.get(key).map(String::as_str);
-    let is_ours = |key: &str| {
-        value(key).is_none_or(|mark| is_own_mark(value(OWN_MARKS).unwrap_or_default(), key, mark))
-    };
-    let is_marked = matches!(says, Says::Stateful | Says::Busy | Says::Head)
-        && SAFE_TO_EVICT.iter().all(|key| value(key) != Some("true"));
-    let ours: Vec<_> = MARKS.into_iter().filter(|(key, _)| is_ours(key)).collect();
-    let keys: Vec<&str> = ours.iter().map(|&(key, _)| key).collect();
+/// Returns the changes that make a pod's `annotations` report `activity`. The user's annotations are never changed.
+pub(crate) fn required_changes(annotations: &Annotations, activity: Activity) -> AnnotationChanges {
+    let current = |key: &str| annotations.get(key).map(String::as_str);
+    let needs_protection = matches!(activity, Activity::Stateful | Activity::Busy | Activity::Head)
+        && SAFE_TO_EVICT.iter().all(|key| current(key) != Some("true"));
 
-    let mut wanted: Changes =
-        ours.iter().map(|&(key, mark)| (key, is_marked.then(|| mark.to_owned()))).collect();
-    wanted.insert(OWN_MARKS, (is_marked && !keys.is_empty()).then(|| keys.join(",")));
-    let state = match says {
-        Says::Stateful | Says::Busy => Some(BUSY),
-        Says::Idle => Some(IDLE),
-        Says::Head | Says::Nothing => None,
+    // Set or remove each do-not-disrupt annotation that is absent or that Ostler has set.
+    let previously_managed = current(OWN_MARKS).unwrap_or_default();
+    let mut changes = AnnotationChanges::new();
+    let mut managed_keys = Vec::new();
+    for (key, value) in MARKS {
+        let is_set_by_user =
+            current(key).is_some_and(|existing| !is_own_mark(previously_managed, key, existing));
+        if is_set_by_user {
+            continue;
+        }
+        if needs_protection {
+            changes.insert(key, Some(value.to_owned()));
+            managed_keys.push(key);
+        } else {
+            changes.insert(key, None);
+        }
+    }
+    // Record which annotations Ostler has set, so that a later pass can tell them from the user's.
+    changes.insert(OWN_MARKS, if managed_keys.is_empty() { None } else { Some(managed_keys.join(",")) });
+
+    // Report the worker's state to Ostler's own node autoscaler.
+    let worker_state = match activity {
+        Activity::Stateful | Activity::Busy => Some(BUSY),
+        Activity::Idle => Some(IDLE),
+        Activity::Head | Activity::Unreported => None,
     };
-    wanted.insert(WORKER, state.map(str::to_owned));
-    wanted.insert(STATEFUL, (says == Says::Stateful).then(|| "true".to_owned()));
-    wanted.retain(|key, wanted| wanted.as_deref() != value(key));
-    wanted
+    changes.insert(WORKER, worker_state.map(str::to_owned));
+    changes.insert(STATEFUL, if activity == Activity::Stateful { Some("true".to_owned()) } else { None });
+
+    changes.retain(|key, desired| desired.as_deref() != current(key));
+    changes
 }

@@ -1,10 +1,12 @@
-//! The fields of a RayCluster and of its pods that Ostler reads. All others are skipped.
+//! Minimal serde types for the Kubernetes objects that the KubeRay provider reads: the RayCluster, pods, nodes and
+//! events. The field names are those of the API, and all other fields are skipped.
 
-use crate::map::KIND;
+use crate::workers::NODE_TYPE_LABEL;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, Time};
 use serde::Deserialize;
 use serde::de::IgnoredAny;
 
+/// KubeRay's `ray.io/v1` RayCluster.
 #[derive(Debug, Clone, Deserialize)]
 pub(crate) struct RayCluster {
     pub(crate) metadata: ObjectMeta,
@@ -21,6 +23,7 @@ pub(crate) struct ClusterSpec {
     pub(crate) worker_group_specs: Option<Vec<WorkerGroup>>,
 }
 
+/// An entry of `spec.workerGroupSpecs`.
 #[derive(Debug, Clone, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct WorkerGroup {
@@ -40,6 +43,7 @@ pub(crate) struct ScaleStrategy {
     pub(crate) scale_gate: Option<Vec<ScaleGate>>,
 }
 
+/// An entry of `scaleStrategy.scaleGate`, with which another controller signals that a worker group cannot grow.
 #[derive(Debug, Clone, Deserialize)]
 pub(crate) struct ScaleGate {
     #[serde(rename = "type")]
@@ -53,6 +57,7 @@ pub(crate) struct ClusterStatus {
     pub(crate) conditions: Option<Vec<Condition>>,
 }
 
+/// A status condition of a RayCluster or a pod.
 #[derive(Debug, Clone, Deserialize)]
 pub(crate) struct Condition {
     #[serde(rename = "type")]
@@ -64,17 +69,19 @@ pub(crate) struct Condition {
     pub(crate) message: String,
 }
 
+/// The response to a list request.
 #[derive(Debug, Clone, Deserialize)]
 pub(crate) struct List<T> {
     pub(crate) items: Vec<T>,
 }
 
-/// An object of which only the name is read.
+/// Any object of which only `metadata.name` is read, such as a node.
 #[derive(Debug, Clone, Deserialize)]
 pub(crate) struct Metadata {
     pub(crate) metadata: Named,
 }
 
+/// A `core/v1` Event.
 #[derive(Debug, Clone, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct Event {
@@ -102,6 +109,7 @@ pub(crate) struct PodSpec {
     pub(crate) containers: Vec<Named>,
 }
 
+/// Any structure of which only the field `name` is read.
 #[derive(Debug, Clone, Deserialize)]
 pub(crate) struct Named {
     pub(crate) name: String,
@@ -117,6 +125,7 @@ pub(crate) struct PodStatus {
     pub(crate) container_statuses: Option<Vec<Container>>,
 }
 
+/// An entry of `status.containerStatuses`.
 #[derive(Debug, Clone, Deserialize)]
 pub(crate) struct Container {
     pub(crate) name: String,
@@ -125,12 +134,14 @@ pub(crate) struct Container {
 
 #[derive(Debug, Clone, Deserialize)]
 pub(crate) struct ContainerState {
+    /// Present if the container has exited. The details are not read.
     pub(crate) terminated: Option<IgnoredAny>,
 }
 
 impl Pod {
+    /// Whether the pod is the Ray head, and not a worker.
     pub(crate) fn is_head(&self) -> bool {
-        self.label(KIND) == Some("head")
+        self.label(NODE_TYPE_LABEL) == Some("head")
     }
 
     pub(crate) fn annotation(&self, name: &str) -> Option<&str> {

@@ -1,12 +1,15 @@
-//! The provider contract on top of the rules.
+//! Implements [`Provider`] for the worker pods of one RayCluster.
+//!
+//! Listings, launches and terminations all share one kind of reconcile pass, which reads the RayCluster and its pods,
+//! applies the pending requests, and writes the result back in one JSON patch.
 
-use crate::api::{Api, ApiServer, MANAGER};
-use crate::error::{CONNECTION, REPLACED, REQUEST, STILL_WAITING, error};
-use crate::map::other_writer;
+use crate::api::{Api, ApiServer, FIELD_MANAGER};
+use crate::error::{CONNECTION, REQUEST_FAILED, STILL_WAITING, TAKEN_OVER, error};
 use crate::marker::{Marker, Marking};
-use crate::node_layer::Others;
+use crate::node_autoscaler::ExternalAutoscalers;
 use crate::object::RayCluster;
 use crate::state::State;
+use crate::workers::other_writer;
 use async_trait::async_trait;
 use ostler_config::KubeRayConfig;
 use ostler_kube_client::{Connection, now};
@@ -23,85 +26,99 @@ use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 use tokio::task::JoinSet;
 
-/// The longest wait between two passes while a pod is expected.
-const POLL: Duration = Duration::from_secs(3);
-/// The operator, a person and others write to the RayCluster as well.
-const TRIES: usize = 10;
-/// `ostler status` tells this long of others who change `replicas`.
-const OTHER_WRITER: Duration = Duration::from_secs(600);
-/// A pod that has just been created is removed only after some seconds.
-const CANCELS_WITHIN: Duration = Duration::from_secs(20);
-/// For launches without a limit, so that callers get an answer now and then.
-const ANSWERS_WITHIN: Millis = Millis::secs(600);
+/// The longest delay between two passes while a launch waits for its pod.
+const POLL_INTERVAL: Duration = Duration::from_secs(3);
+/// How often one pass tries to patch the RayCluster. The operator, users and other controllers can cause conflicts.
+const PATCH_ATTEMPTS: usize = 10;
+/// How long `ostler status` warns after another writer has changed `replicas`.
+const OTHER_WRITER_WARNING_DURATION: Duration = Duration::from_secs(600);
+/// How long a cancellation may take. A pod that has just been created can be removed only after several seconds.
+const CANCEL_TIMEOUT: Duration = Duration::from_secs(20);
+/// How long one call of `launch` waits if launches have no timeout, so that the call still returns eventually.
+const DEFAULT_CALL_TIMEOUT: Millis = Millis::secs(600);
 
-/// The workers of one RayCluster. A pool is the worker group of the same name.
+/// The provider for the workers of one RayCluster. Each pool maps to the worker group of the same name.
 #[derive(Debug)]
 pub struct KubeRayProvider {
     api: Arc<dyn Api>,
     access: Access,
     namespace: String,
-    patience: Option<Millis>,
-    /// Names this process in the ledger.
+    /// How long a launch may wait for a scheduled pod. `None` means no limit.
+    launch_timeout: Option<Millis>,
+    /// Identifies this process in the ledger annotation, so that it notices when another Ostler takes over.
     writer: String,
+    /// The only workload that uses this provider. Empty until `configure` is called.
     workload: Mutex<WorkloadId>,
     scaler: Scaler<State>,
-    last: Mutex<Last>,
+    last_pass: Mutex<LastPass>,
     marker: Arc<Marker>,
-    /// The marker's task. It starts with the first observation of the workload, so a command that only lists marks nothing.
-    marking: OnceLock<JoinSet<()>>,
-    others: tokio::sync::Mutex<Others>,
+    /// The marker's background task, which is aborted on drop. It starts with the first observation of the workload,
+    /// so a command that only lists machines annotates no pod.
+    marker_task: OnceLock<JoinSet<()>>,
+    external_autoscalers: tokio::sync::Mutex<ExternalAutoscalers>,
 }
 
-/// What is remembered from one pass to the next.
+/// The state that is carried from one reconcile pass to the next.
 #[derive(Debug, Default)]
-struct Last {
+struct LastPass {
+    /// Whether this process has recorded itself as the writer of the ledger annotation.
     owns_ledger: bool,
-    /// The replicas of each group as we left them.
+    /// The replica count of each worker group after the pass.
     replicas: BTreeMap<String, i64>,
-    /// Who else has changed them, by group.
-    others: BTreeMap<String, (Instant, String)>,
-    /// What the pod of each launch waits for.
-    waits: BTreeMap<InstanceId, String>,
+    /// By worker group, the latest change of `replicas` that Ostler did not make.
+    other_writers: BTreeMap<String, OtherWriterWarning>,
+    /// By instance record, why the pod of its launch is still pending.
+    pending_reasons: BTreeMap<InstanceId, String>,
+}
+
+/// A warning that another writer, such as a GitOps tool, has changed the `replicas` of a worker group.
+#[derive(Debug)]
+struct OtherWriterWarning {
+    detected_at: Instant,
+    message: String,
 }
 
 impl KubeRayProvider {
-    /// Connects to the API server with the first request. Needs a Tokio runtime.
+    /// Creates the provider, which connects to the API server on its first request. Needs a Tokio runtime.
     ///
     /// # Errors
     /// `OSTLER-P501` if the kubeconfig or the service account cannot be used.
     pub fn open(config: KubeRayConfig, access: Access) -> Result<Self, ProviderError> {
         let connection = Connection::new(&config.connection, access);
         let api = ApiServer::open(&connection, &config.namespace, &config.cluster)?;
-        let marking = if config.mark_busy { Marking::Until(config.unmark_after.0) } else { Marking::Off };
-        let provider = Self::new(Arc::new(api), config.namespace, config.give_up_after.0, marking, process());
+        let marking =
+            if config.mark_busy { Marking::UntilIdleFor(config.unmark_after.0) } else { Marking::Off };
+        let provider =
+            Self::new(Arc::new(api), config.namespace, config.give_up_after.0, marking, writer_id());
         Ok(Self { access, ..provider })
     }
 
+    /// Creates a provider with write access. Tests pass a fake `api`.
     pub(crate) fn new(
         api: Arc<dyn Api>,
         namespace: String,
-        patience: Option<Millis>,
+        launch_timeout: Option<Millis>,
         marking: Marking,
         writer: String,
     ) -> Self {
         let marker = Arc::new(Marker::new(api.clone(), marking));
-        let (scaler, last, marking, others) = Default::default();
         Self {
             api,
             access: Access::ReadWrite,
             namespace,
-            patience,
+            launch_timeout,
             writer,
             workload: Mutex::new("".into()),
-            scaler,
-            last,
+            scaler: Scaler::default(),
+            last_pass: Mutex::default(),
             marker,
-            marking,
-            others,
+            marker_task: OnceLock::new(),
+            external_autoscalers: tokio::sync::Mutex::default(),
         }
     }
 
-    /// The Ostler that was started last is the one that writes.
+    /// Fails if another Ostler has written the ledger annotation after this one. A new process always takes over, so
+    /// the one that started last wins.
     fn check_writer(&self, state: &State, owns_ledger: bool) -> Result<(), ProviderError> {
         let writer = &state.annotation.writer;
         if !owns_ledger || writer.is_empty() || *writer == self.writer {
@@ -109,81 +126,105 @@ impl KubeRayProvider {
         }
         let message =
             format!("another Ostler ({writer}) has taken over this RayCluster; stop one of the two");
-        Err(error(FailureClass::Denied, REPLACED, message))
+        Err(error(FailureClass::Denied, TAKEN_OVER, message))
     }
 
-    // Each change is one assignment, so a panic leaves no value half changed.
-    fn last(&self) -> MutexGuard<'_, Last> {
-        self.last.lock()
+    // Each update is a single assignment, so a panic never leaves a field half changed.
+    fn last_pass(&self) -> MutexGuard<'_, LastPass> {
+        self.last_pass.lock()
     }
 
-    fn launch_limit(&self) -> Millis {
-        // The refusal comes with the first look after the limit.
-        self.patience.map_or(ANSWERS_WITHIN, |patience| Millis(patience.0 + 10_000))
+    /// Returns how long one call of `launch` waits for its pod.
+    fn launch_call_timeout(&self) -> Millis {
+        // The margin lets the call receive the refusal, which comes with the first pass after the launch times out.
+        self.launch_timeout.map_or(DEFAULT_CALL_TIMEOUT, |launch_timeout| Millis(launch_timeout.0 + 10_000))
+    }
+
+    /// Reads the cluster, and sends the kind of patch that a launch needs as a server-side dry run.
+    async fn dry_run_patch(&self) -> Result<State, ProviderError> {
+        let (cluster, pods) = self.api.read().await?;
+        let mut state = State::new(&cluster, &pods, now())?;
+        // Change the writer, so that there is always something to patch.
+        state.annotation.writer = format!("{} (check)", self.writer);
+        if let Some(patch) = state.patch(&cluster) {
+            self.api.patch(patch, true).await?;
+        }
+        Ok(state)
     }
 }
 
-impl Last {
-    fn notice_other_writer(&mut self, state: &State, cluster: &RayCluster) {
-        self.others.retain(|_, (at, _)| at.elapsed() < OTHER_WRITER);
+impl LastPass {
+    /// Records a warning for each worker group whose `replicas` have changed since the last pass.
+    fn detect_other_writers(&mut self, state: &State, cluster: &RayCluster) {
+        self.other_writers.retain(|_, warning| warning.detected_at.elapsed() < OTHER_WRITER_WARNING_DURATION);
         for group in &state.groups {
-            let Some(ours) = self.replicas.get(&group.name).filter(|ours| **ours != group.target()) else {
+            let Some(&expected) = self.replicas.get(&group.name) else { continue };
+            if expected == group.target() {
                 continue;
-            };
-            let writer = other_writer(cluster, MANAGER).unwrap_or_else(|| "something else".to_owned());
-            let warning = format!(
-                "{writer} has changed `replicas` of worker group {} from {ours} to {}. Only one autoscaler may scale a RayCluster; for \
+            }
+
+            let writer = other_writer(cluster, FIELD_MANAGER).unwrap_or_else(|| "something else".to_owned());
+            let message = format!(
+                "{writer} has changed `replicas` of worker group {} from {expected} to {}. Only one autoscaler may scale a RayCluster; for \
                  GitOps tools, exclude `replicas` and `scaleStrategy` from the comparison",
                 group.name,
                 group.target()
             );
-            self.others.insert(group.name.clone(), (Instant::now(), warning));
+            self.other_writers
+                .insert(group.name.clone(), OtherWriterWarning { detected_at: Instant::now(), message });
         }
     }
 }
 
-/// All worker groups are one object, so they share each pass and its patch.
-struct Groups<'a>(&'a KubeRayProvider);
+/// All worker groups as one [`Service`]. They are part of one API object, so they share each pass and its patch.
+struct WorkerGroups<'a>(&'a KubeRayProvider);
 
 #[async_trait]
-impl Service for Groups<'_> {
+impl Service for WorkerGroups<'_> {
     type State = State;
 
     async fn reconcile(&self, requests: &Requests) -> Result<(State, Answers), ProviderError> {
         let Self(provider) = self;
-        for _ in 0..TRIES {
-            let began = Instant::now();
+        for _ in 0..PATCH_ATTEMPTS {
+            let read_at = Instant::now();
             let (cluster, pods) = provider.api.read().await?;
-            let mut state = State::read(&cluster, &pods, now())?;
-            let may_write = provider.check_writer(&state, provider.last().owns_ledger);
-            provider.marker.listed(if may_write.is_ok() { &pods } else { &[] }, began);
-            may_write?;
-            provider.others.lock().await.tell(&*provider.api, &mut state.workers).await;
+            let mut state = State::new(&cluster, &pods, now())?;
+
+            // A process that another Ostler has replaced must also stop annotating pods.
+            let writer_check = provider.check_writer(&state, provider.last_pass().owns_ledger);
+            provider.marker.update_pods(if writer_check.is_ok() { &pods } else { &[] }, read_at);
+            writer_check?;
+
+            provider.external_autoscalers.lock().await.add_signals(&*provider.api, &mut state.workers).await;
             if !provider.access.may_write() {
-                // The ledger stays with whoever scales the RayCluster, and their changes are expected.
-                let answers = state.apply(requests, provider.patience);
-                return Ok((state, answers));
+                // Another autoscaler scales the RayCluster: leave the ledger alone, and do not warn about its changes.
+                let responses = state.apply(requests, provider.launch_timeout);
+                return Ok((state, responses));
             }
 
             state.annotation.writer.clone_from(&provider.writer);
-            provider.last().notice_other_writer(&state, &cluster);
-            let answers = state.apply(requests, provider.patience);
+            provider.last_pass().detect_other_writers(&state, &cluster);
+            let responses = state.apply(requests, provider.launch_timeout);
             if let Some(patch) = state.patch(&cluster)
                 && !provider.api.patch(patch, false).await?
             {
+                // The RayCluster has changed since it was read.
                 continue;
             }
-            let mut last = provider.last();
-            (last.owns_ledger, last.waits) = (true, state.waits());
-            last.replicas = state.groups.iter().map(|group| (group.name.clone(), group.target())).collect();
-            return Ok((state, answers));
+
+            let mut last_pass = provider.last_pass();
+            last_pass.owns_ledger = true;
+            last_pass.pending_reasons = state.pending_reasons();
+            last_pass.replicas =
+                state.groups.iter().map(|group| (group.name.clone(), group.target())).collect();
+            return Ok((state, responses));
         }
         let message = "the RayCluster keeps changing while Ostler writes to it; Ostler will try again";
-        Err(error(FailureClass::Transient, REQUEST, message))
+        Err(error(FailureClass::Transient, REQUEST_FAILED, message))
     }
 
     fn poll(&self) -> Duration {
-        POLL
+        POLL_INTERVAL
     }
 }
 
@@ -193,7 +234,7 @@ impl Provider for KubeRayProvider {
         Capabilities {
             joins_by_itself: true,
             chooses_victims: false,
-            answers_within: Millis(self.launch_limit().0 + 10_000),
+            answers_within: Millis(self.launch_call_timeout().0 + 10_000),
             appears_within: Millis(0),
             // Pods may have long grace periods.
             gone_within: Millis::secs(600),
@@ -216,34 +257,42 @@ impl Provider for KubeRayProvider {
     }
 
     async fn list(&self) -> Result<Listing, ProviderError> {
-        let state = self.scaler.observe(&Groups(self), Instant::now()).await?;
+        let state = self.scaler.observe(&WorkerGroups(self), Instant::now()).await?;
         let workload = self.workload.lock().clone();
         let mut listing = state.listing(&workload);
         for (group, ledger) in &state.annotation.groups {
             listing.open_launches.extend(ledger.open_launches(&workload, &group.as_str().into()));
         }
-        listing.warnings.extend(self.last().others.values().map(|(_, warning)| warning.clone()));
+
         listing
             .warnings
-            .extend(self.marking.get().into_iter().flat_map(|_| self.marker.warnings(Instant::now())));
+            .extend(self.last_pass().other_writers.values().map(|warning| warning.message.clone()));
+        if self.marker_task.get().is_some() {
+            listing.warnings.extend(self.marker.warnings(Instant::now()));
+        }
         Ok(listing)
     }
 
     async fn launch(&self, spec: &LaunchSpec, token: &LaunchToken) -> Result<CloudId, ProviderError> {
-        tags::write("", spec, token)?; // the operator creates the pods, so there are no tags; ours would be refused all the same
-        let deadline = Instant::now() + Duration::from_millis(self.launch_limit().0);
+        // The operator creates the pods, so they get no tags. Still reject a spec that tagging providers would reject.
+        tags::write("", spec, token)?;
+
+        let deadline = Instant::now() + Duration::from_millis(self.launch_call_timeout().0);
         loop {
-            let limit = deadline.saturating_duration_since(Instant::now());
-            match self.scaler.launch(&Groups(self), spec, token, limit).await {
-                // An API server that is away for a moment does not fail the launch.
-                Err(error) if error.class == FailureClass::Transient && Instant::now() + POLL < deadline => {
-                    tokio::time::sleep(POLL).await;
+            let remaining = deadline.saturating_duration_since(Instant::now());
+            match self.scaler.launch(&WorkerGroups(self), spec, token, remaining).await {
+                Ok(Some(id)) => return Ok(id),
+                Ok(None) => {
+                    return Err(error(FailureClass::Transient, STILL_WAITING, "the pod has no node yet"));
                 }
-                answer => {
-                    return answer?.ok_or_else(|| {
-                        error(FailureClass::Transient, STILL_WAITING, "the pod has no node yet")
-                    });
+                // A short outage of the API server does not fail the launch.
+                Err(error)
+                    if error.class == FailureClass::Transient
+                        && Instant::now() + POLL_INTERVAL < deadline =>
+                {
+                    tokio::time::sleep(POLL_INTERVAL).await;
                 }
+                Err(error) => return Err(error),
             }
         }
     }
@@ -253,7 +302,7 @@ impl Provider for KubeRayProvider {
             let ledger = state.annotation.groups.get(launch.pool.as_str());
             ledger.is_none_or(|ledger| ledger.has_withdrawn(&launch.token))
         };
-        if self.scaler.cancel(&Groups(self), &launch.token, CANCELS_WITHIN, is_withdrawn).await? {
+        if self.scaler.cancel(&WorkerGroups(self), &launch.token, CANCEL_TIMEOUT, is_withdrawn).await? {
             return Ok(());
         }
 
@@ -262,44 +311,38 @@ impl Provider for KubeRayProvider {
     }
 
     async fn terminate(&self, id: &CloudId) -> Result<(), ProviderError> {
-        // The first pass answers every termination.
-        self.scaler.terminate(&Groups(self), id, Duration::ZERO).await.map(drop)
+        // One pass accepts or refuses every termination, so there is no need to wait.
+        self.scaler.terminate(&WorkerGroups(self), id, Duration::ZERO).await.map(drop)
     }
 
     async fn check(&self, pools: &[ServedPool]) -> Vec<Problem> {
-        let general = |error| vec![Problem { pool: None, error }];
-        let (cluster, pods) = match self.api.read().await {
-            Ok(read) => read,
-            Err(error) => return general(error),
-        };
-        // The same request as for a launch, but the API server does not carry it out.
-        let mut state = match State::read(&cluster, &pods, now()) {
+        let state = match self.dry_run_patch().await {
             Ok(state) => state,
-            Err(error) => return general(error),
+            Err(error) => return vec![Problem { pool: None, error }],
         };
-        state.annotation.writer = format!("{} (check)", self.writer);
-        if let Some(patch) = state.patch(&cluster)
-            && let Err(error) = self.api.patch(patch, true).await
-        {
-            return general(error);
+
+        let mut failures = Vec::new();
+        for served in pools {
+            if let Some(error) = state.missing_group_error(served.pool.as_str()) {
+                failures.push(Problem { pool: Some(served.pool.clone()), error });
+            }
         }
-        let missing = pools.iter().filter_map(|pool| {
-            let error = state.missing_group(pool.pool.as_str())?;
-            Some(Problem { pool: Some(pool.pool.clone()), error })
-        });
-        missing.collect()
+        failures
     }
 
     fn launch_details(&self, instance: &InstanceId) -> Option<String> {
-        self.last().waits.get(instance).cloned()
+        self.last_pass().pending_reasons.get(instance).cloned()
     }
 
     fn nodes(&self, workload: &WorkloadId, nodes: Option<&Arc<Vec<Node>>>) {
         if *workload != *self.workload.lock() {
             return;
         }
-        nodes.into_iter().for_each(|nodes| self.marker.observed(nodes.clone(), Instant::now()));
-        self.marking.get_or_init(|| JoinSet::from_iter([self.marker.clone().run()]));
+        if let Some(nodes) = nodes {
+            self.marker.update_nodes(nodes.clone(), Instant::now());
+        }
+        // Start the marker even if Ray could not be observed: it then marks all workers as busy.
+        self.marker_task.get_or_init(|| JoinSet::from_iter([self.marker.clone().run()]));
     }
 
     fn details(&self, id: &CloudId) -> Option<String> {
@@ -307,8 +350,8 @@ impl Provider for KubeRayProvider {
     }
 }
 
-/// This process: a new one after each start.
-fn process() -> String {
+/// Returns a name for this process that differs after each restart: its host name and start time.
+fn writer_id() -> String {
     static STARTED: OnceLock<Timestamp> = OnceLock::new();
     let host = std::env::var("HOSTNAME").unwrap_or_else(|_| "unknown host".to_owned());
     format!("{host}, started {}", STARTED.get_or_init(now).0)

@@ -1,101 +1,143 @@
-//! Worker groups as groups of replicas: how the RayCluster must change for the launches and terminations that callers wait for. Pure.
+//! Applies pending launches and terminations to the worker groups of a RayCluster.
+//!
+//! Each worker group is converted to a replica group of `ostler-replicas` and reconciled with its ledger. The decision
+//! is written to `replicas` and `workersToDelete` in the [`State`], which the caller then sends as a patch.
 
 use crate::annotation::UNKNOWN_GROUP;
-use crate::error::{FULL, NO_GROUP, NOT_CREATED, NOT_SCHEDULED, OVERTAKEN, error};
-use crate::map::{Group, Stage, Worker};
-use crate::node_layer::Answer;
+use crate::error::{CANNOT_GROW, LAUNCH_REPLACED, NO_GROUP, NOT_CREATED, NOT_SCHEDULED, error};
+use crate::node_autoscaler::ScaleUpStatus;
 use crate::state::State;
+use crate::workers::{Group, Stage, Worker};
 use ostler_model::{FailureClass, LaunchToken, Millis};
 use ostler_provider::ProviderError;
 use ostler_replicas::{self as replicas, Answers, Ledger, Member, Refusal, Replacements, Requests, Rules};
 use std::collections::BTreeSet;
 
-const RULES: Rules = Rules {
+/// The behaviour of the KubeRay operator. `picks_victims` and `launch_timeout` are overridden for each RayCluster.
+const BASE_RULES: Rules = Rules {
     replacements: Replacements::Removed,
     picks_victims: false,
-    // When a worker fails, the operator replaces it at once, and the launch that wants the replacement comes a moment later.
+    // The operator replaces a failed worker at once, and the launch that needs the replacement arrives a moment later.
     grace: Millis::secs(5),
     patience: None,
     abandon_after: Some(Millis::secs(120)),
-    // An object has room for 256 KiB of annotations.
+    // Kubernetes limits the annotations of an object to 256 KiB.
     remembered: 100,
 };
 
 impl State {
-    /// Changes the groups and their ledgers. `patience` is how long a launch may wait for a pod with a node.
-    pub(crate) fn apply(&mut self, requests: &Requests, patience: Option<Millis>) -> Answers {
-        let rules = Rules { patience, picks_victims: self.picks_victims, ..RULES };
+    /// Applies `requests` to all worker groups and their ledgers. `launch_timeout` is how long a launch may wait for a
+    /// scheduled pod; `None` means no limit.
+    pub(crate) fn apply(&mut self, requests: &Requests, launch_timeout: Option<Millis>) -> Answers {
+        let rules = Rules { patience: launch_timeout, picks_victims: self.picks_victims, ..BASE_RULES };
+
+        // Include groups that are missing from the RayCluster, but still have a ledger, pods or launches.
         let mut names: BTreeSet<String> = self.annotation.groups.keys().cloned().collect();
         names.extend(self.groups.iter().map(|group| group.name.clone()));
         names.extend(self.workers.iter().map(|worker| worker.group.clone()));
-        names.extend(requests.launches.iter().map(|launch| self.group_of(launch, requests).to_owned()));
-        let stuck = self.stuck_group().map(|group| group.name.clone());
-        let mut all = Answers::default();
+        names.extend(
+            requests.launches.iter().map(|launch| self.group_for_launch(launch, requests).to_owned()),
+        );
+
+        let stuck_group = self.first_incomplete_group().map(|group| group.name.clone());
+        let mut responses = Answers::default();
         for name in names {
-            let answers = self.apply_to(&name, stuck.as_ref() == Some(&name), &rules, requests);
-            all.launches.extend(answers.launches);
-            all.terminations.extend(answers.terminations.into_iter().filter(|(_, answer)| answer.is_err()));
+            let Answers { launches, terminations } =
+                self.apply_to_group(&name, stuck_group.as_ref() == Some(&name), &rules, requests);
+            responses.launches.extend(launches);
+            responses.terminations.extend(terminations.into_iter().filter(|(_, result)| result.is_err()));
         }
+
+        // Every group sees every termination, so a termination is accepted unless some group has refused it.
         for pod in &requests.terminations {
-            all.terminations.entry(pod.clone()).or_insert(Ok(()));
+            responses.terminations.entry(pod.clone()).or_insert(Ok(()));
         }
         self.annotation.groups.retain(|_, ledger| *ledger != Ledger::default());
-        all
+        responses
     }
 
-    fn apply_to(&mut self, name: &str, is_stuck: bool, rules: &Rules, all: &Requests) -> Answers {
-        let own = self.groups.iter().position(|group| group.name == name);
-        let naming = self.naming_group(name);
-        let mut requests = all.clone();
-        requests.launches.retain(|launch| self.group_of(launch, all) == name);
-        let refused =
-            if naming.is_none() { std::mem::take(&mut requests.terminations) } else { BTreeSet::new() };
+    /// Reconciles one worker group. `is_stuck` means that the operator's failure to create pods, if any, concerns it.
+    fn apply_to_group(
+        &mut self,
+        name: &str,
+        is_stuck: bool,
+        rules: &Rules,
+        all_requests: &Requests,
+    ) -> Answers {
+        let group_index = self.groups.iter().position(|group| group.name == name);
+        let deleting_index = self.deleting_group(name);
 
-        let mut group = self.observed(name, own.map(|index| &self.groups[index]), is_stuck);
+        // If no group can delete the pods, keep the terminations away from the ledger, and refuse them below.
+        let mut requests = all_requests.clone();
+        requests.launches.retain(|launch| self.group_for_launch(launch, all_requests) == name);
+        let impossible_terminations = if deleting_index.is_none() {
+            std::mem::take(&mut requests.terminations)
+        } else {
+            BTreeSet::new()
+        };
+
+        // A launch without a timeout keeps waiting even if the node autoscaler refuses its pod.
+        let mut group = self.replica_group(name, group_index.map(|index| &self.groups[index]), is_stuck);
         if rules.patience.is_some() {
-            self.fail_refused(name, &mut group.members);
+            self.fail_unschedulable_members(name, &mut group.members);
         }
+
         let ledger = self.annotation.groups.entry(name.to_owned()).or_default();
         let decision = ledger.reconcile(&group, rules, &requests, self.now);
-        let explain = |launch: &LaunchToken, refusal: &Refusal| explain(name, group.max, launch, refusal);
-        let mut answers = Answers::new(ledger, &requests, &decision.refused, explain);
-        for pod in refused.into_iter().filter(|pod| ledger.machines.contains_key(pod)) {
+        let explain =
+            |launch: &LaunchToken, refusal: &Refusal| refusal_error(name, group.max, launch, refusal);
+        let mut responses = Answers::new(ledger, &requests, &decision.refused, explain);
+        for pod in impossible_terminations.into_iter().filter(|pod| ledger.machines.contains_key(pod)) {
             let message = format!(
                 "the worker group of pod {pod} is no longer in the RayCluster, and KubeRay does not delete its pods: kubectl -n {} \
                  delete pod {pod}",
                 self.namespace
             );
-            answers.terminations.insert(pod, Err(error(FailureClass::Permanent, NO_GROUP, message)));
+            responses.terminations.insert(pod, Err(error(FailureClass::Permanent, NO_GROUP, message)));
         }
 
-        if let Some(index) = naming {
+        // Write the decision to `workersToDelete` and `replicas`.
+        if let Some(index) = deleting_index {
             self.groups[index].to_delete.extend(decision.remove.iter().map(ToString::to_string));
         }
-        if let Some(index) = own.filter(|_| decision.replicas != group.replicas) {
+        if let Some(index) = group_index
+            && decision.replicas != group.replicas
+        {
             self.groups[index].replicas = Some(decision.replicas);
-            // The operator counts a pod that is still stopping, unless it is named.
-            let ending = self.pods_of(name).filter(|worker| worker.stage == Stage::Ending);
-            let mut ending: Vec<String> = ending.map(|worker| worker.name.clone()).collect();
-            ending.retain(|pod| !self.groups[index].to_delete.contains(pod));
-            self.groups[index].to_delete.extend(ending);
+            // The operator counts a terminating pod toward `replicas`, unless the pod is in `workersToDelete`.
+            let unlisted: Vec<String> = self
+                .pods_of(name)
+                .filter(|worker| {
+                    worker.stage == Stage::Ending && !self.groups[index].to_delete.contains(&worker.name)
+                })
+                .map(|worker| worker.name.clone())
+                .collect();
+            self.groups[index].to_delete.extend(unlisted);
         }
-        answers
+        responses
     }
 
-    /// The group that can name the pods of this one for deletion. The operator ignores pods whose group was removed, but it deletes any
-    /// pod that a group with single hosts names.
-    pub(crate) fn naming_group(&self, name: &str) -> Option<usize> {
-        let own = self.groups.iter().position(|group| group.name == name);
-        own.or_else(|| self.groups.iter().position(|group| group.hosts == 1))
+    /// Returns the index of a group whose `workersToDelete` can delete the pods of group `name`: normally that group
+    /// itself. If the group was removed from the RayCluster, the operator ignores its pods, but still deletes any pod
+    /// that a single-host group lists.
+    pub(crate) fn deleting_group(&self, name: &str) -> Option<usize> {
+        let own_index = self.groups.iter().position(|group| group.name == name);
+        own_index.or_else(|| self.groups.iter().position(|group| group.hosts == 1))
     }
 
-    fn group_of<'a>(&self, launch: &LaunchToken, requests: &'a Requests) -> &'a str {
-        let gone = self.annotation.groups.get(UNKNOWN_GROUP).and_then(|ledger| ledger.machine_of(launch));
-        requests.specs.get(launch).filter(|_| gone.is_none()).map_or(UNKNOWN_GROUP, |spec| spec.pool.as_str())
+    /// Returns the name of the group whose ledger handles `launch`.
+    fn group_for_launch<'a>(&self, launch: &LaunchToken, requests: &'a Requests) -> &'a str {
+        // If a ledger that was migrated from format 1 has served the launch already, a retry must not get a second pod.
+        let migrated = self.annotation.groups.get(UNKNOWN_GROUP);
+        if migrated.is_some_and(|ledger| ledger.machine_of(launch).is_some()) {
+            return UNKNOWN_GROUP;
+        }
+        requests.specs.get(launch).map_or(UNKNOWN_GROUP, |spec| spec.pool.as_str())
     }
 
-    /// The operator goes through the groups in order and stops at the first pod that it cannot create.
-    fn stuck_group(&self) -> Option<&Group> {
+    /// Returns the first group that has too few pods. The operator handles the groups in order and stops at the first
+    /// pod that it cannot create, so any failure that it reports concerns this group.
+    fn first_incomplete_group(&self) -> Option<&Group> {
         self.groups.iter().find(|group| {
             let pods = self.pods_of(&group.name).filter(|worker| worker.stage != Stage::Ending);
             (pods.count() as i64) < group.target() * group.hosts
@@ -106,10 +148,11 @@ impl State {
         self.workers.iter().filter(move |worker| worker.group == group)
     }
 
-    fn observed(&self, name: &str, group: Option<&Group>, is_stuck: bool) -> replicas::Group {
+    /// Converts a worker group and its pods to a replica group. `group` is `None` if the RayCluster has no such group.
+    fn replica_group(&self, name: &str, group: Option<&Group>, is_stuck: bool) -> replicas::Group {
         let members = self.pods_of(name).map(|worker| self.member(worker)).collect();
         let Some(group) = group else {
-            let missing = self.missing_group(name);
+            let missing = self.missing_group_error(name);
             return replicas::Group {
                 max: 0,
                 closed: missing.clone(),
@@ -117,60 +160,75 @@ impl State {
                 ..replicas::Group::new(0, members)
             };
         };
-        let suspended =
-            || error(FailureClass::OutOfCapacity, FULL, format!("worker group {name} is suspended"));
-        let failure = self.creation_failure.as_ref().filter(|_| is_stuck).map(|trouble| {
-            let text = format!("KubeRay cannot create a pod for worker group {name}: {}", trouble.text);
-            error(trouble.class, NOT_CREATED, text)
-        });
-        let gated = (!group.gates.is_empty()).then(|| {
-            error(
-                FailureClass::Quota,
-                FULL,
-                format!("worker group {name} has the scaleGate {}", group.gates.join(", ")),
-            )
-        });
+
+        // A scale gate blocks new launches, and also fails those that already wait for a pod.
+        let gate_error = if group.gates.is_empty() {
+            None
+        } else {
+            let text = format!("worker group {name} has the scaleGate {}", group.gates.join(", "));
+            Some(error(FailureClass::Quota, CANNOT_GROW, text))
+        };
+        let launch_blocker = if group.suspended {
+            Some(error(FailureClass::OutOfCapacity, CANNOT_GROW, format!("worker group {name} is suspended")))
+        } else {
+            gate_error.clone()
+        };
+        let creation_failure = match &self.creation_failure {
+            Some(failure) if is_stuck => {
+                let text = format!("KubeRay cannot create a pod for worker group {name}: {}", failure.text);
+                Some(error(failure.class, NOT_CREATED, text))
+            }
+            _ => gate_error,
+        };
         replicas::Group {
             min: group.min,
             max: group.max,
             hosts: group.hosts,
-            closed: group.suspended.then(suspended).or(gated.clone()),
-            failure: failure.or(gated),
+            closed: launch_blocker,
+            failure: creation_failure,
             ..replicas::Group::new(group.target(), members)
         }
     }
 
-    /// A pod for which no node will come fails its launch at once. One that no launch waits for stays, or the operator would only
-    /// create it again.
-    fn fail_refused(&self, group: &str, members: &mut [Member]) {
-        let launches = self.annotation.groups.get(group).map_or(0, |ledger| ledger.waiting.len());
-        let refused = self.pods_of(group).zip(members).filter_map(|(worker, member)| {
-            match (&worker.stage, &worker.told.answer) {
-                (Stage::Unscheduled(_), Some(Answer::Refused(why))) => Some((member, why)),
-                _ => None,
+    /// Marks pods as failed if the node autoscaler will launch no node for them, so that their launches fail at once.
+    ///
+    /// At most one pod is marked for each waiting launch. The operator would only recreate any other pod.
+    fn fail_unschedulable_members(&self, group: &str, members: &mut [Member]) {
+        let mut launches_left = self.annotation.groups.get(group).map_or(0, |ledger| ledger.waiting.len());
+        for (worker, member) in self.pods_of(group).zip(members) {
+            if launches_left > 0
+                && matches!(worker.stage, Stage::Unscheduled(_))
+                && let Some(ScaleUpStatus::Refused(reason)) = &worker.signals.scale_up
+            {
+                let text = format!("no node can be added for pod {}: {reason}", member.id);
+                member.stage =
+                    replicas::Stage::Failed(error(FailureClass::OutOfCapacity, NOT_SCHEDULED, text));
+                launches_left -= 1;
             }
-        });
-        for (member, why) in refused.take(launches) {
-            let text = format!("no node can be added for pod {}: {why}", member.id);
-            member.stage = replicas::Stage::Failed(error(FailureClass::OutOfCapacity, NOT_SCHEDULED, text));
         }
     }
 
+    /// Converts a worker pod to a member of a replica group.
     fn member(&self, worker: &Worker) -> Member {
         let stage = match &worker.stage {
-            Stage::Unscheduled(trouble) => {
+            Stage::Unscheduled(failure) => {
                 let waited = self.now.since(worker.created_at);
-                let text = format!("pod {} found no node within {waited}: {}", worker.name, trouble.text);
-                replicas::Stage::Pending(error(trouble.class, NOT_SCHEDULED, text))
+                let text = format!("pod {} found no node within {waited}: {}", worker.name, failure.text);
+                replicas::Stage::Pending(error(failure.class, NOT_SCHEDULED, text))
             }
             Stage::Starting | Stage::Running => replicas::Stage::Up,
             Stage::Ending => replicas::Stage::Ending,
         };
-        let (id, replica) = (worker.name.as_str().into(), worker.replica.as_str().into());
-        Member { id, replica, created_at: worker.created_at, stage }
+        Member {
+            id: worker.name.as_str().into(),
+            replica: worker.replica.as_str().into(),
+            created_at: worker.created_at,
+            stage,
+        }
     }
 
-    pub(crate) fn missing_group(&self, name: &str) -> Option<ProviderError> {
+    /// Returns an error if the RayCluster has no worker group of this name.
+    pub(crate) fn missing_group_error(&self, name: &str) -> Option<ProviderError> {
         if self.groups.iter().any(|group| group.name == name) {
             return None;
         }
@@ -183,14 +241,17 @@ impl State {
     }
 }
 
-fn explain(group: &str, max: i64, launch: &LaunchToken, refusal: &Refusal) -> ProviderError {
+/// Converts the refusal of a launch to this provider's error. `max` is the group's `maxReplicas`.
+fn refusal_error(group: &str, max: i64, launch: &LaunchToken, refusal: &Refusal) -> ProviderError {
     match refusal {
-        Refusal::Full => {
-            error(FailureClass::Quota, FULL, format!("worker group {group} is at its maxReplicas of {max}"))
-        }
+        Refusal::Full => error(
+            FailureClass::Quota,
+            CANNOT_GROW,
+            format!("worker group {group} is at its maxReplicas of {max}"),
+        ),
         Refusal::Replaced => error(
             FailureClass::Permanent,
-            OVERTAKEN,
+            LAUNCH_REPLACED,
             format!("launch {launch} was replaced by a later attempt"),
         ),
         Refusal::TimedOut(waited) => {

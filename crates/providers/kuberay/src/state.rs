@@ -1,14 +1,17 @@
-//! The RayCluster and its pods at one moment: read, listed, and written back as a patch. Pure.
+//! A snapshot of the RayCluster and its pods.
+//!
+//! A reconcile pass builds a [`State`] from the API objects, changes it (`scale.rs`), and derives from it the listing
+//! of machines and the JSON patch that writes the changes back. Nothing here does IO.
 
 use crate::annotation::{ANNOTATION, Annotation};
-use crate::error::{LEDGER, error};
-use crate::map::{Group, Stage, Trouble, Worker, creation_failure, groups};
-use crate::node_layer::{self, Answer};
+use crate::error::{DAMAGED_LEDGER, error};
+use crate::node_autoscaler::{self, ScaleUpStatus};
 use crate::object::{Pod, RayCluster};
+use crate::workers::{Group, PodFailure, Stage, Worker, creation_failure, worker_groups};
 use json_patch::jsonptr::PointerBuf;
 use json_patch::{AddOperation, Patch, PatchOperation, TestOperation};
 use ostler_model::{
-    CloudId, CloudInstance, CloudPhase, FailureClass, InstanceId, NodeKind, Timestamp, WorkloadId,
+    CloudId, CloudInstance, CloudPhase, EndNotice, FailureClass, InstanceId, NodeKind, Timestamp, WorkloadId,
 };
 use ostler_provider::{Listing, ProviderError};
 use ostler_replicas::launched_for;
@@ -16,48 +19,51 @@ use serde::Serialize;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 
+/// The worker groups, worker pods and ledgers of a RayCluster at one moment.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct State {
     pub(crate) now: Timestamp,
-    /// In the order of the RayCluster.
+    /// The worker groups, in the order of `spec.workerGroupSpecs`.
     pub(crate) groups: Vec<Group>,
-    /// The oldest first.
+    /// The worker pods of all groups, oldest first.
     pub(crate) workers: Vec<Worker>,
     pub(crate) annotation: Annotation,
     pub(crate) namespace: String,
-    /// Without in-tree autoscaling, the operator deletes the first pods of its list when there are more than `replicas`.
+    /// Whether the operator chooses pods to delete when there are more than `replicas`. Without
+    /// `enableInTreeAutoscaling`, it deletes the first pods of its list.
     pub(crate) picks_victims: bool,
-    /// Why the operator creates no more pods.
-    pub(crate) creation_failure: Option<Trouble>,
+    /// Why the operator cannot create pods, if it has reported a lasting reason.
+    pub(crate) creation_failure: Option<PodFailure>,
 }
 
 impl State {
-    pub(crate) fn read(cluster: &RayCluster, pods: &[Pod], now: Timestamp) -> Result<Self, ProviderError> {
-        let groups = groups(cluster);
-        let mut workers: Vec<Worker> = pods.iter().filter_map(Worker::new).collect();
+    /// Builds the snapshot. Fails if the ledger annotation cannot be parsed.
+    pub(crate) fn new(cluster: &RayCluster, pods: &[Pod], now: Timestamp) -> Result<Self, ProviderError> {
+        let groups = worker_groups(cluster);
+        let mut workers: Vec<Worker> = pods.iter().filter_map(Worker::from_pod).collect();
+        // A pod in `workersToDelete` counts as terminating even before the operator deletes it.
         for worker in &mut workers {
             if groups.iter().any(|group| group.to_delete.contains(&worker.name)) {
                 worker.stage = Stage::Ending;
             }
         }
         workers.sort_by(|a, b| (a.created_at, &a.name).cmp(&(b.created_at, &b.name)));
-        let annotation = match annotation(cluster) {
-            Some(text) => Annotation::read(text, &workers).map_err(|why| {
+
+        let annotation = match stored_annotation(cluster) {
+            Some(text) => Annotation::parse(text, &workers).map_err(|cause| {
                 let message =
-                    format!("the annotation {ANNOTATION} of the RayCluster is damaged ({why}); remove it");
-                error(FailureClass::Permanent, LEDGER, message)
+                    format!("the annotation {ANNOTATION} of the RayCluster is damaged ({cause}); remove it");
+                error(FailureClass::Permanent, DAMAGED_LEDGER, message)
             })?,
-            None => Annotation::adopting(&workers),
+            None => Annotation::from_existing_workers(&workers),
         };
-        let namespace = cluster.metadata.namespace.clone().unwrap_or_default();
-        let picks_victims = cluster.spec.enable_in_tree_autoscaling != Some(true);
         Ok(Self {
             now,
             groups,
             workers,
             annotation,
-            namespace,
-            picks_victims,
+            namespace: cluster.metadata.namespace.clone().unwrap_or_default(),
+            picks_victims: cluster.spec.enable_in_tree_autoscaling != Some(true),
             creation_failure: creation_failure(cluster),
         })
     }
@@ -66,94 +72,117 @@ impl State {
         self.workers.iter().find(|worker| worker.name == name)
     }
 
-    /// The pods that count as machines: those that have had a node. Pods that still wait for one are launches in progress.
+    /// Lists the pods that the ledgers record as machines. Unscheduled pods are left out: they belong to launches in
+    /// progress.
     pub(crate) fn listing(&self, workload: &WorkloadId) -> Listing {
-        let notices = node_layer::notices(&self.workers);
-        let machine = |worker: &Worker| {
-            let (id, ledger) =
-                (CloudId::from(worker.name.as_str()), self.annotation.groups.get(&worker.group)?);
-            let is_ending = !ledger.machines.contains_key(&id);
-            if is_ending {
-                ledger.ending(&id)?;
-            }
-            Some(CloudInstance {
-                workload: workload.clone(),
-                pool: worker.group.as_str().into(),
-                launched_for: ledger.launch_of(&id).and_then(launched_for),
-                id,
-                kind: NodeKind::Worker,
-                phase: match worker.stage {
-                    _ if is_ending => CloudPhase::Stopping,
-                    Stage::Ending => CloudPhase::Stopping,
-                    Stage::Running => CloudPhase::Running,
-                    Stage::Starting | Stage::Unscheduled(_) => CloudPhase::Pending,
-                },
-                notice: notices.get(worker.replica.as_str()).filter(|_| !is_ending).cloned(),
-                slice: (worker.replica != worker.name).then(|| worker.replica.clone()),
-                in_named_group: true,
-                joined_as: None,
-                outdated: None,
-                cannot_end: (!is_ending && self.naming_group(&worker.group).is_none()).then(|| {
-                    format!(
-                        "worker group {} is no longer in the RayCluster; delete the pod with kubectl",
-                        worker.group
-                    )
-                }),
-                created_at: Some(worker.created_at),
-                address: worker.address.clone(),
-            })
-        };
-        let mut instances: Vec<CloudInstance> = self.workers.iter().filter_map(machine).collect();
+        let notices = node_autoscaler::termination_notices(&self.workers);
+        let mut instances: Vec<CloudInstance> =
+            self.workers.iter().filter_map(|worker| self.machine(worker, workload, &notices)).collect();
         instances.sort_by(|a, b| a.id.cmp(&b.id));
-        let warnings = self.groups.iter().filter_map(|group| self.unlinked_hosts(group)).collect();
+        let warnings =
+            self.groups.iter().filter_map(|group| self.missing_replica_label_warning(group)).collect();
         Listing { instances, warnings, ..Listing::default() }
     }
 
-    /// What the pod of each launch waits for, by its record. The oldest launch gets the oldest pod.
-    pub(crate) fn waits(&self) -> BTreeMap<InstanceId, String> {
-        let mut waits = BTreeMap::new();
-        for (group, ledger) in &self.annotation.groups {
-            let pods = self.workers.iter().filter(|worker| worker.group == *group);
-            let pending = pods.filter_map(|worker| match &worker.stage {
-                Stage::Unscheduled(trouble) => Some((worker, trouble)),
-                _ => None,
-            });
-            for (waiting, (Worker { name, told, .. }, trouble)) in ledger.waiting.iter().zip(pending) {
-                let why = match &told.answer {
-                    Some(Answer::Coming(text) | Answer::Refused(text)) => text,
-                    None => &trouble.text,
-                };
-                let text = format!(
-                    "pod {name} waits for a node: {why}; kubectl -n {} describe pod {name}",
-                    self.namespace
-                );
-                waits.extend(launched_for(&waiting.launch).map(|(instance, _)| (instance, text)));
-            }
+    /// Describes a worker as a machine. Returns `None` if its ledger records it as neither active nor being removed.
+    fn machine(
+        &self,
+        worker: &Worker,
+        workload: &WorkloadId,
+        notices_by_replica: &BTreeMap<&str, EndNotice>,
+    ) -> Option<CloudInstance> {
+        let id = CloudId::from(worker.name.as_str());
+        let ledger = self.annotation.groups.get(&worker.group)?;
+        let is_active = ledger.machines.contains_key(&id);
+        if !is_active && ledger.ending(&id).is_none() {
+            return None;
         }
-        waits
-    }
 
-    /// Only a label of the operator says which hosts form a replica.
-    fn unlinked_hosts(&self, group: &Group) -> Option<String> {
-        let is_alone = |worker: &Worker| worker.group == group.name && worker.replica == worker.name;
-        (group.hosts > 1 && self.workers.iter().any(is_alone)).then(|| {
-            format!(
-                "KubeRay does not say which pods of worker group {} form a replica, so Ostler may remove an idle host beside a busy \
-                 one. Use KubeRay 1.6 or newer, or the feature gate RayMultiHostIndexing of 1.5",
-                group.name
-            )
+        let phase = match worker.stage {
+            _ if !is_active => CloudPhase::Stopping,
+            Stage::Ending => CloudPhase::Stopping,
+            Stage::Running => CloudPhase::Running,
+            Stage::Starting | Stage::Unscheduled(_) => CloudPhase::Pending,
+        };
+        let notice = if is_active { notices_by_replica.get(worker.replica.as_str()).cloned() } else { None };
+        // Only the hosts of a multi-host replica have a replica name that differs from their own.
+        let slice = if worker.replica == worker.name { None } else { Some(worker.replica.clone()) };
+        let termination_blocker = if is_active && self.deleting_group(&worker.group).is_none() {
+            Some(format!(
+                "worker group {} is no longer in the RayCluster; delete the pod with kubectl",
+                worker.group
+            ))
+        } else {
+            None
+        };
+
+        Some(CloudInstance {
+            workload: workload.clone(),
+            pool: worker.group.as_str().into(),
+            launched_for: ledger.launch_of(&id).and_then(launched_for),
+            id,
+            kind: NodeKind::Worker,
+            phase,
+            notice,
+            slice,
+            in_named_group: true,
+            joined_as: None,
+            outdated: None,
+            cannot_end: termination_blocker,
+            created_at: Some(worker.created_at),
+            address: worker.address.clone(),
         })
     }
 
-    /// What turns the RayCluster into this state. The API server applies it as a whole or, if a `test` fails because somebody else
-    /// has written meanwhile, not at all. `None`: there is nothing to change.
+    /// Explains, by instance record, why the pod of each waiting launch is still pending. Within a group, the oldest
+    /// launch is matched with the oldest unscheduled pod.
+    pub(crate) fn pending_reasons(&self) -> BTreeMap<InstanceId, String> {
+        let mut reasons = BTreeMap::new();
+        for (group, ledger) in &self.annotation.groups {
+            let mut launches = ledger.waiting.iter();
+            for worker in self.workers.iter().filter(|worker| worker.group == *group) {
+                let Stage::Unscheduled(scheduling_failure) = &worker.stage else { continue };
+                let Some(waiting) = launches.next() else { break };
+                let Some((instance, _)) = launched_for(&waiting.launch) else { continue };
+
+                // Prefer the node autoscaler's explanation to kube-scheduler's.
+                let reason = match &worker.signals.scale_up {
+                    Some(ScaleUpStatus::Launching(text) | ScaleUpStatus::Refused(text)) => text,
+                    None => &scheduling_failure.text,
+                };
+                let name = &worker.name;
+                let text = format!(
+                    "pod {name} waits for a node: {reason}; kubectl -n {} describe pod {name}",
+                    self.namespace
+                );
+                reasons.insert(instance, text);
+            }
+        }
+        reasons
+    }
+
+    /// Returns a warning if pods of a multi-host group lack the operator's label that links the hosts of a replica.
+    fn missing_replica_label_warning(&self, group: &Group) -> Option<String> {
+        let is_unlabelled = |worker: &Worker| worker.group == group.name && worker.replica == worker.name;
+        if group.hosts <= 1 || !self.workers.iter().any(is_unlabelled) {
+            return None;
+        }
+        Some(format!(
+            "KubeRay does not say which pods of worker group {} form a replica, so Ostler may remove an idle host beside a busy \
+             one. Use KubeRay 1.6 or newer, or the feature gate RayMultiHostIndexing of 1.5",
+            group.name
+        ))
+    }
+
+    /// Returns the JSON patch that changes `cluster` to this state, or `None` if nothing differs. The patch is atomic:
+    /// if another writer has changed a relevant field meanwhile, a `test` operation fails and nothing is applied.
     pub(crate) fn patch(&self, cluster: &RayCluster) -> Option<Patch> {
         let mut changes = Vec::new();
-        for (index, (group, old)) in self.groups.iter().zip(groups(cluster)).enumerate() {
+        for (index, (group, old)) in self.groups.iter().zip(worker_groups(cluster)).enumerate() {
             if *group != old {
                 // Creating `scaleStrategy` must not erase one that another controller has just written.
                 if !old.has_scale_strategy {
-                    changes.push(test(
+                    changes.push(test_op(
                         pointer(["metadata", "resourceVersion"]),
                         &cluster.metadata.resource_version,
                     ));
@@ -161,41 +190,48 @@ impl State {
                 changes.extend(self.group_patch(index, group, &old));
             }
         }
-        let text = serde_json::to_string(&self.annotation).unwrap_or_default(); // plain data: it cannot fail
-        let written = annotation(cluster);
-        if changes.is_empty() && written == Some(&text) {
+
+        let text = serde_json::to_string(&self.annotation).unwrap_or_default(); // Serializing plain data cannot fail.
+        let stored = stored_annotation(cluster);
+        if changes.is_empty() && stored == Some(&text) {
             return None;
         }
+
+        // Guard against a concurrent write of the annotation. JSON Patch cannot test that a field is absent, so the
+        // first write tests the version of the whole object.
         let path = pointer(["metadata", "annotations", ANNOTATION]);
-        let mut patch = vec![match written {
-            Some(written) => test(path.clone(), written),
-            None => test(pointer(["metadata", "resourceVersion"]), &cluster.metadata.resource_version),
-        }];
+        let guard = match stored {
+            Some(stored) => test_op(path.clone(), stored),
+            None => test_op(pointer(["metadata", "resourceVersion"]), &cluster.metadata.resource_version),
+        };
+        let mut patch = vec![guard];
         if cluster.metadata.annotations.is_none() {
-            patch.push(add(pointer(["metadata", "annotations"]), json!({})));
+            patch.push(add_op(pointer(["metadata", "annotations"]), json!({})));
         }
-        patch.push(add(path, text));
+        patch.push(add_op(path, text));
         patch.extend(changes);
         Some(Patch(patch))
     }
 
+    /// Returns the operations that change the worker group at `index` from `old` to `group`.
     fn group_patch(&self, index: usize, group: &Group, old: &Group) -> Vec<PatchOperation> {
         let path = |field| pointer(["spec", "workerGroupSpecs", &index.to_string(), field]);
-        // The list may have been reordered.
-        let mut patch = vec![test(path("groupName"), &group.name)];
+        // Another writer may have reordered the groups or changed the count since the RayCluster was read.
+        let mut patch = vec![test_op(path("groupName"), &group.name)];
         if let Some(replicas) = old.replicas {
-            patch.push(test(path("replicas"), replicas));
+            patch.push(test_op(path("replicas"), replicas));
         }
         if group.replicas != old.replicas {
-            patch.push(add(path("replicas"), json!(group.replicas)));
+            patch.push(add_op(path("replicas"), json!(group.replicas)));
         }
-        // The operator never removes the names of pods that are gone.
+
+        // Drop the names of pods that are gone, which the operator never does.
         let to_delete: Vec<&String> =
             group.to_delete.iter().filter(|name| self.worker(name).is_some()).collect();
         patch.push(if old.has_scale_strategy {
-            add(path("scaleStrategy").with_trailing_token("workersToDelete"), json!(to_delete))
+            add_op(path("scaleStrategy").with_trailing_token("workersToDelete"), json!(to_delete))
         } else {
-            add(path("scaleStrategy"), json!({ "workersToDelete": to_delete }))
+            add_op(path("scaleStrategy"), json!({ "workersToDelete": to_delete }))
         });
         patch
     }
@@ -205,14 +241,16 @@ fn pointer<const N: usize>(tokens: [&str; N]) -> PointerBuf {
     PointerBuf::from_tokens(tokens)
 }
 
-fn test(path: PointerBuf, value: impl Serialize) -> PatchOperation {
+/// Returns a JSON Patch `test` operation, which fails the whole patch unless `path` has this value.
+fn test_op(path: PointerBuf, value: impl Serialize) -> PatchOperation {
     PatchOperation::Test(TestOperation { path, value: json!(value) })
 }
 
-fn add(path: PointerBuf, value: impl Into<Value>) -> PatchOperation {
+/// Returns a JSON Patch `add` operation, which also replaces an existing field.
+fn add_op(path: PointerBuf, value: impl Into<Value>) -> PatchOperation {
     PatchOperation::Add(AddOperation { path, value: value.into() })
 }
 
-fn annotation(cluster: &RayCluster) -> Option<&String> {
+fn stored_annotation(cluster: &RayCluster) -> Option<&String> {
     cluster.metadata.annotations.as_ref()?.get(ANNOTATION)
 }

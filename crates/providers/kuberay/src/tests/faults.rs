@@ -1,22 +1,23 @@
-//! Crashes at any moment, and others who write as well.
+//! Tests with crashes of Ostler at random points, and with concurrent writers of the RayCluster.
 
-use super::cluster::World;
-use super::contract::{open, spec};
-use super::rules::Callers;
+use super::conformance::{open, spec};
+use super::fake_cluster::FakeCluster;
+use super::scale::Callers;
 use ostler_model::{FailureClass, LaunchToken, Millis};
 use ostler_provider::Provider;
 use ostler_testkit::Dice;
 use serde_json::json;
 use std::collections::BTreeSet;
 
-/// Ostler is killed between any two requests and repeats what its records say; the operator comes and goes; workers fail. In the end,
-/// there is exactly one pod for each machine that is wanted.
+/// Ostler is killed between any two requests and retries from its records, the operator stops and restarts, and workers
+/// fail. In the end, there must be exactly one pod for each desired machine.
 #[test]
 fn nothing_is_leaked_or_duplicated() {
     for seed in 0..500 {
         let mut random = Dice(seed);
         let hosts = if seed % 5 == 0 { 2 } else { 1 };
-        let world = World::new(&[("a", json!({"numOfHosts": hosts})), ("b", json!({"minReplicas": 1}))]);
+        let world =
+            FakeCluster::new(&[("a", json!({"numOfHosts": hosts})), ("b", json!({"minReplicas": 1}))]);
         world.objects().cluster["spec"]["enableInTreeAutoscaling"] = json!(seed % 2 == 0);
         let mut callers = Callers::new(world.clone(), Some(Millis::secs(600)));
         let mut records = Vec::new();
@@ -71,7 +72,7 @@ fn nothing_is_leaked_or_duplicated() {
 
 #[tokio::test]
 async fn the_ostler_that_was_started_last_writes() {
-    let world = World::new(&[("small", json!({}))]);
+    let world = FakeCluster::new(&[("small", json!({}))]);
     let old = open(&world, None, "old");
     old.list().await.expect("it is alone");
     let new = open(&world, None, "new");
@@ -84,7 +85,7 @@ async fn the_ostler_that_was_started_last_writes() {
 
 #[tokio::test]
 async fn another_autoscaler_is_named() {
-    let world = World::new(&[("small", json!({}))]);
+    let world = FakeCluster::new(&[("small", json!({}))]);
     let provider = open(&world, None, "a test");
     assert_eq!(provider.list().await.expect("a listing").warnings, Vec::<String>::new());
     {
@@ -103,7 +104,7 @@ async fn another_autoscaler_is_named() {
 /// A launch that was refused can be repeated, and then gets its pod.
 #[tokio::test]
 async fn a_refusal_reaches_its_caller() {
-    let world = World::new(&[("small", json!({}))]);
+    let world = FakeCluster::new(&[("small", json!({}))]);
     world.objects().quota.insert("small".into(), 0);
     let provider = open(&world, None, "a test");
     let (spec, token) = (spec("small", "i"), LaunchToken::of(&"i".into(), 1));

@@ -1,6 +1,6 @@
-//! The marks of busy workers, with a clock that the test turns.
+//! Tests of the do-not-disrupt annotations of busy workers, with a simulated clock.
 
-use super::cluster::World;
+use super::fake_cluster::FakeCluster;
 use crate::marker::{Marker, Marking};
 use ostler_model::{Millis, Node, NodeStatus};
 use serde_json::{Value, json};
@@ -9,10 +9,10 @@ use std::time::{Duration, Instant};
 
 const KARPENTER: &str = "karpenter.sh/do-not-disrupt";
 const AUTOSCALER: &str = "cluster-autoscaler.kubernetes.io/safe-to-evict";
-const USUAL: Marking = Marking::Until(Some(Millis::secs(60)));
+const USUAL: Marking = Marking::UntilIdleFor(Some(Millis::secs(60)));
 
 struct Sidecar {
-    world: World,
+    world: FakeCluster,
     marker: Marker,
     now: Instant,
     has_actors: bool,
@@ -20,12 +20,12 @@ struct Sidecar {
 
 impl Sidecar {
     fn with_workers(count: usize) -> Self {
-        let world = World::new(&[("small", json!({"replicas": count, "maxReplicas": count}))]);
+        let world = FakeCluster::new(&[("small", json!({"replicas": count, "maxReplicas": count}))]);
         world.objects().reconcile();
         Self::start(world, USUAL)
     }
 
-    fn start(world: World, marking: Marking) -> Self {
+    fn start(world: FakeCluster, marking: Marking) -> Self {
         let sidecar = Self {
             marker: Marker::new(Arc::new(world.clone()), marking),
             world,
@@ -37,10 +37,10 @@ impl Sidecar {
     }
 
     fn list(&self) {
-        self.marker.listed(&self.world.objects().read().1, Instant::now());
+        self.marker.update_pods(&self.world.objects().read().1, Instant::now());
     }
 
-    /// Ray says for how many seconds each worker has been idle, and `None` of one that is at work.
+    /// Reports for how many seconds each worker has been idle. `None` means that the worker is busy.
     async fn observe(&mut self, idle: impl Fn(usize) -> Option<u64>) {
         let node = |(n, pod): (usize, String)| Node {
             id: pod.as_str().into(),
@@ -58,7 +58,7 @@ impl Sidecar {
             is_stateful: self.has_actors,
             only_tasks: None,
         };
-        self.marker.observed(
+        self.marker.update_nodes(
             Arc::new(self.world.pods("small").into_iter().enumerate().map(node).collect()),
             self.now,
         );
@@ -67,7 +67,7 @@ impl Sidecar {
 
     async fn wait(&mut self, seconds: u64) {
         self.now += Duration::from_secs(seconds);
-        while self.marker.round(self.now).await > 0 {}
+        while self.marker.write_batch(self.now).await > 0 {}
     }
 
     fn annotations(&self, n: usize) -> Value {
@@ -115,7 +115,7 @@ async fn a_worker_is_stateful_until_ray_says_that_its_actors_are_gone() {
 async fn a_round_has_at_most_ten_writes() {
     let sidecar = Sidecar::with_workers(15);
     for writes in [10, 5, 0] {
-        assert_eq!(sidecar.marker.round(sidecar.now).await, writes);
+        assert_eq!(sidecar.marker.write_batch(sidecar.now).await, writes);
     }
 }
 
@@ -202,7 +202,7 @@ async fn an_old_listing_does_not_hide_that_a_mark_is_gone() {
     sidecar.observe(|_| None).await;
     let (began, marked) = (Instant::now(), sidecar.world.objects().read().1);
     sidecar.observe(|_| Some(60)).await;
-    sidecar.marker.listed(&marked, began);
+    sidecar.marker.update_pods(&marked, began);
     sidecar.observe(|_| None).await;
     assert!(sidecar.is_marked(0));
 }

@@ -1,8 +1,8 @@
-//! The provider in front of an API server and an operator in memory.
+//! Tests of the KubeRay provider against an in-memory fake of the API server and the operator.
 
-mod cluster;
-mod contract;
+mod conformance;
+mod fake_cluster;
 mod faults;
 mod marks;
-mod node_layer;
-mod rules;
+mod node_autoscaler;
+mod scale;

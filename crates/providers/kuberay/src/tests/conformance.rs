@@ -1,6 +1,6 @@
-//! The promises of every provider.
+//! Runs the provider conformance suite against the fake cluster.
 
-use super::cluster::World;
+use super::fake_cluster::FakeCluster;
 use crate::marker::Marking;
 use crate::provider::KubeRayProvider;
 use async_trait::async_trait;
@@ -9,9 +9,9 @@ use ostler_provider::{LaunchSpec, Provider, conformance};
 use serde_json::json;
 use std::sync::Arc;
 
-struct Subject(World);
+struct Subject(FakeCluster);
 
-pub(super) fn open(world: &World, patience: Option<Millis>, writer: &str) -> KubeRayProvider {
+pub(super) fn open(world: &FakeCluster, patience: Option<Millis>, writer: &str) -> KubeRayProvider {
     let provider = KubeRayProvider::new(
         Arc::new(world.clone()),
         "default".into(),
@@ -77,7 +77,7 @@ impl conformance::Subject for Subject {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn keeps_the_contract() {
-    let world = World::new(&[("small", json!({}))]);
+    let world = FakeCluster::new(&[("small", json!({}))]);
     world.objects().is_live = true;
     conformance::suite(&Subject(world.clone())).await;
     conformance::documented("kuberay", &open(&world, None, "a test").capabilities());

@@ -1,9 +1,9 @@
-//! An API server with one RayCluster, and the KubeRay operator. The operator does what version 1.6.2 does, see `reconcilePods` there.
+//! A fake API server with one RayCluster, and a fake KubeRay operator that follows `reconcilePods` of version 1.6.2.
 
 use crate::api::Api;
-use crate::map::CLUSTER;
-use crate::marks::Changes;
+use crate::marks::AnnotationChanges;
 use crate::object::{Event, Pod, RayCluster};
+use crate::workers::CLUSTER_LABEL;
 use async_trait::async_trait;
 use json_patch::Patch;
 use ostler_model::{FailureClass, Timestamp};
@@ -15,7 +15,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard};
 
 #[derive(Debug, Clone, Default)]
-pub(super) struct World(Arc<Mutex<Objects>>);
+pub(super) struct FakeCluster(Arc<Mutex<Objects>>);
 
 #[derive(Debug, Clone, Default)]
 pub(super) struct Objects {
@@ -40,12 +40,12 @@ pub(super) struct Objects {
     pub(super) pod_patches: usize,
     pub(super) pods_are_read_only: bool,
     /// The nodes that Karpenter is removing. `None`: nodes may not be listed.
-    pub(super) ending_nodes: Option<BTreeSet<String>>,
+    pub(super) terminating_nodes: Option<BTreeSet<String>>,
     /// `None`: events may not be listed.
     pub(super) events: Option<Vec<Value>>,
 }
 
-impl World {
+impl FakeCluster {
     /// A RayCluster with these groups: name, and fields that differ from the usual ones.
     pub(super) fn new(groups: &[(&str, Value)]) -> Self {
         let group = |(name, fields): &(&str, Value)| {
@@ -70,7 +70,7 @@ impl World {
         self.objects().cluster["spec"]["workerGroupSpecs"][group]["replicas"].as_i64().expect("a number")
     }
 
-    /// The names of the pods that do not end, by group.
+    /// Returns the names of the pods that are not terminating, by group.
     pub(super) fn pods(&self, group: &str) -> Vec<String> {
         let objects = self.objects();
         let pods = objects.pods.iter().filter(|pod| pod["metadata"]["labels"]["ray.io/group"] == group);
@@ -158,8 +158,7 @@ impl Objects {
         let replica = format!("{group}-{}", self.created);
         for host in 0..hosts {
             let created = k8s_openapi::jiff::Timestamp::from_millisecond(self.now.0 as i64).expect("a time");
-            let labels =
-                json!({CLUSTER: "demo", "ray.io/group": group, "ray.io/worker-group-replica-name": replica});
+            let labels = json!({CLUSTER_LABEL: "demo", "ray.io/group": group, "ray.io/worker-group-replica-name": replica});
             self.pods.push(json!({
                 "metadata": {"name": format!("{replica}-{host}"), "labels": labels, "creationTimestamp": created.to_string()},
                 "spec": {"containers": [{"name": "ray-worker"}], "restartPolicy": "Never"},
@@ -191,7 +190,7 @@ impl Objects {
         (RayCluster::deserialize(&self.cluster).expect("a RayCluster"), pods)
     }
 
-    /// `false`: a test in the patch has failed.
+    /// Applies a JSON patch to the RayCluster. Returns `false` if one of its `test` operations fails.
     pub(super) fn patch(&mut self, patch: &Patch) -> bool {
         let mut changed = self.cluster.clone();
         if json_patch::patch(&mut changed, patch).is_err() {
@@ -209,7 +208,7 @@ impl Objects {
 }
 
 fn forbidden() -> ProviderError {
-    ProviderError::new(FailureClass::Denied, crate::error::REQUEST, "it is forbidden")
+    ProviderError::new(FailureClass::Denied, crate::error::REQUEST_FAILED, "it is forbidden")
 }
 
 fn name_of(pod: &Value) -> String {
@@ -221,7 +220,7 @@ fn replica(pod: &Value) -> Value {
 }
 
 #[async_trait]
-impl Api for World {
+impl Api for FakeCluster {
     async fn read(&self) -> Result<(RayCluster, Vec<Pod>), ProviderError> {
         let mut objects = self.objects();
         let mut seen = objects.read();
@@ -236,7 +235,7 @@ impl Api for World {
         if self.objects().disturbance == Some(Disturbance::DeniedTermination) {
             return Err(ProviderError::new(
                 FailureClass::Denied,
-                crate::error::REQUEST,
+                crate::error::REQUEST_FAILED,
                 "patch is forbidden",
             ));
         }
@@ -247,7 +246,7 @@ impl Api for World {
         &self,
         pod: &str,
         version: &str,
-        changes: &Changes,
+        changes: &AnnotationChanges,
     ) -> Result<Option<Pod>, ProviderError> {
         let mut objects = self.objects();
         objects.pod_patches += 1;
@@ -263,8 +262,8 @@ impl Api for World {
         Ok(Some(Pod::deserialize(&objects.pods[n]).expect("a pod")))
     }
 
-    async fn ending_nodes(&self) -> Result<BTreeSet<String>, ProviderError> {
-        self.objects().ending_nodes.clone().ok_or_else(forbidden)
+    async fn terminating_nodes(&self) -> Result<BTreeSet<String>, ProviderError> {
+        self.objects().terminating_nodes.clone().ok_or_else(forbidden)
     }
 
     async fn pod_events(&self, source: &str) -> Result<Vec<Event>, ProviderError> {

@@ -1,9 +1,9 @@
-//! Drains and refusals that the autoscaler of the nodes passes down.
+//! Tests of the drain requests and scale-up refusals that node autoscalers report.
 
-use super::cluster::World;
-use super::contract::open;
-use super::rules::Callers;
-use crate::node_layer::{Answer, Others};
+use super::conformance::open;
+use super::fake_cluster::FakeCluster;
+use super::scale::Callers;
+use crate::node_autoscaler::{ExternalAutoscalers, ScaleUpStatus};
 use crate::state::State;
 use ostler_model::{FailureClass, Millis, Timestamp};
 use ostler_provider::Provider;
@@ -11,7 +11,7 @@ use serde_json::json;
 
 /// Two launches, whose pods find no node.
 fn pending(patience: Option<Millis>) -> Callers {
-    let mut callers = Callers::new(World::new(&[("small", json!({}))]), patience);
+    let mut callers = Callers::new(FakeCluster::new(&[("small", json!({}))]), patience);
     callers.world.objects().nodes.insert("small".into(), 0);
     callers.launch("small", "a");
     callers.launch("small", "b");
@@ -30,7 +30,7 @@ fn a_refused_pod_fails_its_launch_at_once() {
     let message = format!("no node can be added for pod {}: pool gpu is full", pods[1]);
     assert_eq!(refusals, [(FailureClass::OutOfCapacity, message)]);
     assert_eq!((callers.world.pods("small"), callers.world.replicas(0)), (pods[..1].to_vec(), 1));
-    let waits: Vec<_> = state.waits().into_values().collect();
+    let waits: Vec<_> = state.pending_reasons().into_values().collect();
     assert!(
         waits[0].starts_with(&format!("pod {} waits for a node: adding a node to pool gpu;", pods[0])),
         "{waits:?}"
@@ -42,7 +42,7 @@ fn a_refused_pod_stays_if_ostler_never_gives_up() {
     let mut callers = pending(None);
     callers.world.objects().annotate(0, json!({"ostler.dev/no-node": "pool gpu is full"}));
     let (state, refusals) = callers.look();
-    assert!(refusals.is_empty() && state.waits()["a"].contains("pool gpu is full"), "{refusals:?}");
+    assert!(refusals.is_empty() && state.pending_reasons()["a"].contains("pool gpu is full"), "{refusals:?}");
 }
 
 #[tokio::test]
@@ -63,21 +63,25 @@ async fn the_last_event_of_each_autoscaler_counts() {
         };
         world.objects().events = Some(events.iter().enumerate().rev().map(event).collect());
         let (cluster, pods) = world.objects().read();
-        let mut workers = State::read(&cluster, &pods, Timestamp(0)).expect("a good ledger").workers;
-        Others::default().tell(&world, &mut workers).await;
-        assert_eq!(matches!(workers[0].told.answer, Some(Answer::Refused(_))), is_refused, "{events:?}");
-        assert_eq!(workers[1].told.answer, None);
+        let mut workers = State::new(&cluster, &pods, Timestamp(0)).expect("a good ledger").workers;
+        ExternalAutoscalers::default().add_signals(&world, &mut workers).await;
+        assert_eq!(
+            matches!(workers[0].signals.scale_up, Some(ScaleUpStatus::Refused(_))),
+            is_refused,
+            "{events:?}"
+        );
+        assert_eq!(workers[1].signals.scale_up, None);
     }
 }
 
-/// A world in which one replica with so many hosts runs.
-fn running(hosts: u32) -> World {
-    let world = World::new(&[("small", json!({"replicas": 1, "numOfHosts": hosts}))]);
+/// Creates a cluster with one running replica that has the given number of hosts.
+fn running(hosts: u32) -> FakeCluster {
+    let world = FakeCluster::new(&[("small", json!({"replicas": 1, "numOfHosts": hosts}))]);
     (0..2).for_each(|_| world.objects().reconcile());
     world
 }
 
-async fn notices(world: &World) -> Vec<(Option<Timestamp>, String)> {
+async fn notices(world: &FakeCluster) -> Vec<(Option<Timestamp>, String)> {
     let listing = open(world, None, "a test").list().await.expect("a listing");
     listing
         .instances
@@ -91,7 +95,7 @@ async fn notices(world: &World) -> Vec<(Option<Timestamp>, String)> {
 async fn a_worker_that_is_asked_to_leave_gets_a_notice() {
     let (world, created) = (running(1), Some(Timestamp(1_000_000)));
     assert_eq!(notices(&world).await, []);
-    world.objects().ending_nodes = Some(["host-a".to_owned()].into());
+    world.objects().terminating_nodes = Some(["host-a".to_owned()].into());
     assert_eq!(notices(&world).await, [(created, "Karpenter removes node host-a".to_owned())]);
     world
         .objects()
@@ -109,10 +113,10 @@ async fn a_notice_is_a_request_unless_the_machine_may_end() {
     world.objects().annotate(0, json!({"ostler.dev/leave": "too old"}));
     assert!(is_request().await);
 
-    world.objects().ending_nodes = Some(["host-a".to_owned()].into());
+    world.objects().terminating_nodes = Some(["host-a".to_owned()].into());
     assert!(!is_request().await);
 
-    world.objects().ending_nodes = None;
+    world.objects().terminating_nodes = None;
     world.objects().annotate(0, json!({"ostler.dev/leave-by": "1970-01-01T01:00:00Z"}));
     assert!(!is_request().await);
 }

@@ -1,7 +1,7 @@
-//! The rules, with a clock that the test turns.
+//! Tests of how launches and terminations change the worker groups, with a simulated clock.
 
-use super::cluster::World;
-use super::contract::spec;
+use super::conformance::spec;
+use super::fake_cluster::FakeCluster;
 use crate::state::State;
 use ostler_model::{FailureClass, LaunchToken, Millis};
 use ostler_provider::ProviderError;
@@ -11,15 +11,15 @@ use std::collections::BTreeMap;
 
 type Refusals = BTreeMap<LaunchToken, ProviderError>;
 
-/// The callers of a provider, as far as the rules see them.
+/// Simulates the callers of a provider, by holding their pending requests.
 pub(super) struct Callers {
-    pub(super) world: World,
+    pub(super) world: FakeCluster,
     pub(super) wanted: Requests,
     patience: Option<Millis>,
 }
 
 impl Callers {
-    pub(super) fn new(world: World, patience: Option<Millis>) -> Self {
+    pub(super) fn new(world: FakeCluster, patience: Option<Millis>) -> Self {
         Self { world, wanted: Requests::default(), patience }
     }
 
@@ -33,11 +33,11 @@ impl Callers {
         self.wanted.terminations.insert(pod.into());
     }
 
-    /// One look and its patch, then the operator's turn.
+    /// Runs one reconcile pass and applies its patch, then runs the operator.
     pub(super) fn look(&mut self) -> (State, Refusals) {
         let mut objects = self.world.objects();
         let (cluster, pods) = objects.read();
-        let mut state = State::read(&cluster, &pods, objects.now).expect("a good ledger");
+        let mut state = State::new(&cluster, &pods, objects.now).expect("a good ledger");
         state.annotation.writer = "a test".into();
         let answers = state.apply(&self.wanted, self.patience).launches;
         if let Some(patch) = state.patch(&cluster) {
@@ -53,7 +53,7 @@ impl Callers {
         (state, refusals)
     }
 
-    /// Looks until nothing is wanted any more and everything has settled.
+    /// Runs passes until no request is pending and everything has settled.
     pub(super) fn settle(&mut self) -> State {
         let mut all = self.look();
         for _ in 0..20 {
@@ -70,7 +70,7 @@ fn machines(state: &State) -> Vec<String> {
 
 #[test]
 fn only_the_named_pods_go() {
-    let mut callers = Callers::new(World::new(&[("small", json!({}))]), None);
+    let mut callers = Callers::new(FakeCluster::new(&[("small", json!({}))]), None);
     (0..4).for_each(|n| callers.launch("small", &format!("i{n}")));
     callers.look();
     assert_eq!(
@@ -89,7 +89,7 @@ fn only_the_named_pods_go() {
 /// The second group gets its turn at once, and the pods of the first one that do exist stay.
 #[test]
 fn a_quota_refuses_the_launches_beyond_it() {
-    let mut callers = Callers::new(World::new(&[("small", json!({}))]), None);
+    let mut callers = Callers::new(FakeCluster::new(&[("small", json!({}))]), None);
     callers.world.objects().quota.insert("small".into(), 3);
     (0..5).for_each(|n| callers.launch("small", &format!("i{n}")));
     callers.look();
@@ -106,7 +106,7 @@ fn a_quota_refuses_the_launches_beyond_it() {
 
 #[test]
 fn a_pod_without_a_node_is_given_up_in_time() {
-    let mut callers = Callers::new(World::new(&[("small", json!({}))]), Some(Millis::secs(60)));
+    let mut callers = Callers::new(FakeCluster::new(&[("small", json!({}))]), Some(Millis::secs(60)));
     callers.world.objects().nodes.insert("small".into(), 1);
     callers.launch("small", "a");
     callers.launch("small", "b");
@@ -124,11 +124,11 @@ fn a_pod_without_a_node_is_given_up_in_time() {
 /// A worker that has finished its drain ends before it is terminated, and the operator replaces it.
 #[test]
 fn nobody_gets_a_replacement_that_was_not_asked_for() {
-    let mut callers = Callers::new(World::new(&[("small", json!({}))]), None);
+    let mut callers = Callers::new(FakeCluster::new(&[("small", json!({}))]), None);
     callers.launch("small", "a");
     callers.launch("small", "b");
     let first = machines(&callers.settle());
-    let fail = |world: &World| world.objects().pods[0]["status"]["phase"] = json!("Failed");
+    let fail = |world: &FakeCluster| world.objects().pods[0]["status"]["phase"] = json!("Failed");
     fail(&callers.world);
     callers.world.objects().reconcile();
     assert_eq!(callers.world.pods("small").len(), 2, "the operator has replaced it");
@@ -148,7 +148,7 @@ fn nobody_gets_a_replacement_that_was_not_asked_for() {
 
 #[test]
 fn pods_for_the_minimum_go_to_launches_first() {
-    let mut callers = Callers::new(World::new(&[("small", json!({"minReplicas": 2}))]), None);
+    let mut callers = Callers::new(FakeCluster::new(&[("small", json!({"minReplicas": 2}))]), None);
     callers.world.objects().nodes.insert("small".into(), 0);
     callers.world.objects().reconcile();
     callers.launch("small", "a");
@@ -164,7 +164,7 @@ fn pods_for_the_minimum_go_to_launches_first() {
 
 #[test]
 fn replicas_have_all_their_hosts() {
-    let mut callers = Callers::new(World::new(&[("slices", json!({"numOfHosts": 4}))]), None);
+    let mut callers = Callers::new(FakeCluster::new(&[("slices", json!({"numOfHosts": 4}))]), None);
     callers.launch("slices", "a");
     callers.launch("slices", "b");
     let state = callers.settle();
@@ -181,11 +181,11 @@ fn replicas_have_all_their_hosts() {
     assert_eq!(callers.world.pods("slices"), ["slices-2-0", "slices-2-1", "slices-2-2", "slices-2-3"]);
 }
 
-/// Somebody scales by hand: up is respected, down as well as far as no worker is lost.
+/// A manual scale-up is respected, and so is a manual scale-down as long as no worker is lost.
 #[test]
 fn replicas_of_others_are_respected() {
-    let mut callers = Callers::new(World::new(&[("small", json!({}))]), None);
-    let by_hand = |world: &World, replicas: i64| {
+    let mut callers = Callers::new(FakeCluster::new(&[("small", json!({}))]), None);
+    let by_hand = |world: &FakeCluster, replicas: i64| {
         world.objects().cluster["spec"]["workerGroupSpecs"][0]["replicas"] = json!(replicas);
     };
     by_hand(&callers.world, 3);
@@ -198,7 +198,7 @@ fn replicas_of_others_are_respected() {
 /// `kubectl replace` removes annotations that it does not know.
 #[test]
 fn a_lost_ledger_costs_no_worker() {
-    let mut callers = Callers::new(World::new(&[("small", json!({}))]), None);
+    let mut callers = Callers::new(FakeCluster::new(&[("small", json!({}))]), None);
     (0..3).for_each(|n| callers.launch("small", &format!("i{n}")));
     let before = machines(&callers.settle());
     callers.world.objects().cluster["metadata"]["annotations"] = json!({});
@@ -209,7 +209,7 @@ fn a_lost_ledger_costs_no_worker() {
 /// KubeRay leaves the pods of a removed group alone.
 #[test]
 fn pods_of_a_removed_group_can_be_terminated() {
-    let mut callers = Callers::new(World::new(&[("old", json!({})), ("new", json!({}))]), None);
+    let mut callers = Callers::new(FakeCluster::new(&[("old", json!({})), ("new", json!({}))]), None);
     callers.launch("old", "a");
     let before = machines(&callers.settle());
     callers.world.objects().cluster["spec"]["workerGroupSpecs"].as_array_mut().expect("a list").remove(0);
@@ -220,7 +220,7 @@ fn pods_of_a_removed_group_can_be_terminated() {
 
 #[test]
 fn pods_that_no_group_can_name_are_listed_as_unable_to_end() {
-    let mut callers = Callers::new(World::new(&[("old", json!({})), ("new", json!({}))]), None);
+    let mut callers = Callers::new(FakeCluster::new(&[("old", json!({})), ("new", json!({}))]), None);
     callers.launch("old", "a");
     callers.settle();
     let mut after_removing_a_group = || {
@@ -233,9 +233,9 @@ fn pods_that_no_group_can_name_are_listed_as_unable_to_end() {
 
 #[test]
 fn a_reordered_list_does_no_harm() {
-    let world = World::new(&[("small", json!({})), ("large", json!({}))]);
+    let world = FakeCluster::new(&[("small", json!({})), ("large", json!({}))]);
     let (cluster, pods) = world.objects().read();
-    let mut state = State::read(&cluster, &pods, world.objects().now).expect("no ledger");
+    let mut state = State::new(&cluster, &pods, world.objects().now).expect("no ledger");
     let mut callers = Callers::new(world.clone(), None);
     callers.launch("small", "a");
     state.apply(&callers.wanted, None);
@@ -249,7 +249,7 @@ fn a_reordered_list_does_no_harm() {
 #[test]
 fn what_cannot_be_launched_is_said_at_once() {
     let groups = [("small", json!({"maxReplicas": 1})), ("paused", json!({"suspend": true}))];
-    let mut callers = Callers::new(World::new(&groups), None);
+    let mut callers = Callers::new(FakeCluster::new(&groups), None);
     for (group, instance) in [("small", "a"), ("small", "b"), ("paused", "c"), ("renamed", "d")] {
         callers.launch(group, instance);
     }
@@ -263,7 +263,7 @@ fn what_cannot_be_launched_is_said_at_once() {
 
 #[test]
 fn an_annotation_of_format_1_is_read_whole() {
-    let mut callers = Callers::new(World::new(&[("small", json!({"replicas": 2}))]), None);
+    let mut callers = Callers::new(FakeCluster::new(&[("small", json!({"replicas": 2}))]), None);
     {
         let mut objects = callers.world.objects();
         objects.reconcile();
@@ -281,7 +281,7 @@ fn an_annotation_of_format_1_is_read_whole() {
 
 /// Four workers of a RayCluster whose operator deletes pods of its own choice.
 fn without_in_tree_autoscaling(patience: Option<Millis>) -> (Callers, Vec<String>) {
-    let mut callers = Callers::new(World::new(&[("small", json!({}))]), patience);
+    let mut callers = Callers::new(FakeCluster::new(&[("small", json!({}))]), patience);
     callers.world.objects().cluster["spec"]["enableInTreeAutoscaling"] = json!(null);
     (0..4).for_each(|n| callers.launch("small", &format!("i{n}")));
     let before = machines(&callers.settle());
@@ -311,7 +311,7 @@ fn a_replacement_that_is_created_during_a_pass_costs_no_other_worker() {
         objects.pods.pop();
         let (cluster, pods) = objects.read();
         objects.reconcile();
-        let mut state = State::read(&cluster, &pods, objects.now).expect("a good ledger");
+        let mut state = State::new(&cluster, &pods, objects.now).expect("a good ledger");
         state.apply(&callers.wanted, None);
         assert!(objects.patch(&state.patch(&cluster).expect("the loss is recorded")));
         objects.reconcile();
@@ -321,7 +321,8 @@ fn a_replacement_that_is_created_during_a_pass_costs_no_other_worker() {
 
 #[test]
 fn hosts_that_an_older_operator_does_not_link_are_reported() {
-    let mut callers = Callers::new(World::new(&[("slices", json!({"numOfHosts": 2, "replicas": 1}))]), None);
+    let mut callers =
+        Callers::new(FakeCluster::new(&[("slices", json!({"numOfHosts": 2, "replicas": 1}))]), None);
     assert_eq!(callers.settle().listing(&"demo".into()).warnings, [""; 0]);
     for pod in &mut callers.world.objects().pods {
         pod["metadata"]["labels"].as_object_mut().expect("labels").remove("ray.io/worker-group-replica-name");
@@ -333,7 +334,7 @@ fn hosts_that_an_older_operator_does_not_link_are_reported() {
 fn a_gated_group_does_not_grow_and_keeps_its_gate_when_it_shrinks() {
     let strategy = json!({"scaleGate": [{"type": "queue.example/no-quota"}], "futureField": 1});
     let mut callers =
-        Callers::new(World::new(&[("gated", json!({"replicas": 1, "scaleStrategy": strategy}))]), None);
+        Callers::new(FakeCluster::new(&[("gated", json!({"replicas": 1, "scaleStrategy": strategy}))]), None);
     callers.world.objects().reconcile();
     callers.look();
 
