@@ -1,74 +1,94 @@
-//! What a pod says about itself. Pure.
+//! Reads the status of a pod that the pods provider has created: whether it has finished, why it does not start, and
+//! how it is listed as a machine.
 
 use kube::ResourceExt;
 use kube::api::DynamicObject;
 use ostler_kube_client::{age, condition, created_at, now};
 use ostler_model::{CloudId, CloudInstance, CloudPhase, EndNotice, FailureClass, Millis};
 use ostler_provider::tags;
-use serde_json::Value;
 
 /// Why a pod does not start.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Trouble {
+pub(crate) struct StartFailure {
     pub(crate) class: FailureClass,
     pub(crate) reason: String,
 }
 
-/// Its processes have ended, and Kubernetes does not start them again.
-pub(crate) fn has_ended(pod: &DynamicObject) -> bool {
+/// Whether the pod's containers have exited and will not be restarted.
+pub(crate) fn has_finished(pod: &DynamicObject) -> bool {
     matches!(pod.data["status"]["phase"].as_str(), Some("Succeeded" | "Failed"))
 }
 
-/// How long ago they ended: since then, the pod is not ready.
-pub(crate) fn ended_for(pod: &DynamicObject) -> Millis {
-    let ended_at = condition(pod, "Ready").and_then(|ready| ready.since);
-    ended_at.map_or_else(|| age(pod), |at| now().since(at))
+/// Returns the time since a finished pod's `Ready` condition last changed, or its age if it has no such condition.
+pub(crate) fn time_since_finished(pod: &DynamicObject) -> Millis {
+    match condition(pod, "Ready").and_then(|ready| ready.since) {
+        Some(finished_at) => now().since(finished_at),
+        None => age(pod),
+    }
 }
 
-/// Why it has not started for longer than `patience`.
-pub(crate) fn trouble(pod: &DynamicObject, patience: Millis) -> Option<Trouble> {
-    let waits = pod.metadata.deletion_timestamp.is_none() && !is_ready(pod) && age(pod) > patience;
-    waits.then(|| unscheduled(pod).or_else(|| not_started(pod))).flatten()
+/// Returns why a pod that is older than `start_timeout` is not ready. `None` if it is not stuck, or shows no cause.
+pub(crate) fn start_failure(pod: &DynamicObject, start_timeout: Millis) -> Option<StartFailure> {
+    if pod.metadata.deletion_timestamp.is_some() || is_ready(pod) || age(pod) <= start_timeout {
+        return None;
+    }
+    scheduling_failure(pod).or_else(|| container_failure(pod))
 }
 
 fn is_ready(pod: &DynamicObject) -> bool {
     condition(pod, "Ready").is_some_and(|ready| ready.status == Some(true))
 }
 
-fn unscheduled(pod: &DynamicObject) -> Option<Trouble> {
+/// Returns kube-scheduler's explanation if the pod is unschedulable.
+fn scheduling_failure(pod: &DynamicObject) -> Option<StartFailure> {
     let scheduled = condition(pod, "PodScheduled").filter(|scheduled| scheduled.status == Some(false))?;
     let message = if scheduled.message.is_empty() { scheduled.reason } else { scheduled.message };
-    Some(Trouble { class: FailureClass::OutOfCapacity, reason: format!("it cannot be scheduled: {message}") })
+    Some(StartFailure {
+        class: FailureClass::OutOfCapacity,
+        reason: format!("it cannot be scheduled: {message}"),
+    })
 }
 
-/// A container that waits for something other than its turn.
-fn not_started(pod: &DynamicObject) -> Option<Trouble> {
+/// Returns the reason of the first container that is waiting because of an error, such as `ImagePullBackOff`.
+fn container_failure(pod: &DynamicObject) -> Option<StartFailure> {
     let status = &pod.data["status"];
-    let containers = ["initContainerStatuses", "containerStatuses"].map(|key| status[key].as_array());
-    let waiting = |container: &Value| {
-        let waiting = &container["state"]["waiting"];
-        let reason = waiting["reason"].as_str()?;
-        let has_turn = !matches!(reason, "ContainerCreating" | "PodInitializing");
-        has_turn.then(|| format!("{reason}: {}", waiting["message"].as_str().unwrap_or_default()))
-    };
-    let reason = containers.into_iter().flatten().flatten().find_map(waiting)?;
-    Some(Trouble { class: FailureClass::Permanent, reason: reason.trim_end_matches(": ").to_owned() })
+    for list in ["initContainerStatuses", "containerStatuses"] {
+        for container in status[list].as_array().into_iter().flatten() {
+            let waiting = &container["state"]["waiting"];
+            let Some(reason) = waiting["reason"].as_str() else { continue };
+            // These two reasons are part of a normal start.
+            if matches!(reason, "ContainerCreating" | "PodInitializing") {
+                continue;
+            }
+
+            let text = format!("{reason}: {}", waiting["message"].as_str().unwrap_or_default());
+            return Some(StartFailure {
+                class: FailureClass::Permanent,
+                reason: text.trim_end_matches(": ").to_owned(),
+            });
+        }
+    }
+    None
 }
 
-/// The machine that a pod is. `None` if it belongs to another site; `Some(Err)` if its annotations are damaged.
-pub(crate) fn machine(
+/// Describes a pod as a machine. A start `failure` becomes a termination notice, so that the pod is replaced.
+///
+/// Returns `None` if the pod belongs to another site, and `Some(Err)` if the tags in its annotations are damaged.
+pub(crate) fn to_machine(
     site: &str,
     pod: &DynamicObject,
-    trouble: Option<&Trouble>,
+    failure: Option<&StartFailure>,
 ) -> Option<Result<CloudInstance, String>> {
     let tagged = match tags::read(site, pod.annotations())? {
         Ok(tagged) => tagged,
         Err(reason) => return Some(Err(format!("pod {}: {reason}", pod.name_any()))),
     };
-    let phase = match (pod.metadata.deletion_timestamp.is_some(), is_ready(pod)) {
-        (true, _) => CloudPhase::Stopping,
-        (false, true) => CloudPhase::Running,
-        (false, false) => CloudPhase::Pending,
+    let phase = if pod.metadata.deletion_timestamp.is_some() {
+        CloudPhase::Stopping
+    } else if is_ready(pod) {
+        CloudPhase::Running
+    } else {
+        CloudPhase::Pending
     };
     Some(Ok(CloudInstance {
         id: CloudId::new(pod.name_any()),
@@ -77,9 +97,9 @@ pub(crate) fn machine(
         launched_for: Some(tagged.launched_for),
         kind: tagged.kind,
         phase,
-        notice: trouble.map(|trouble| EndNotice {
+        notice: failure.map(|failure| EndNotice {
             at: None,
-            reason: trouble.reason.clone(),
+            reason: failure.reason.clone(),
             is_request: false,
         }),
         slice: None,
@@ -99,17 +119,17 @@ mod tests {
     use kube::api::ApiResource;
     use serde_json::json;
 
-    /// The logs of a worker that ran for days are kept as long as those of any other.
+    /// Retention counts from the time a pod finishes, so the logs of a long-running worker are kept as long as any.
     #[test]
-    fn a_pod_is_as_old_as_its_end() {
+    fn retention_starts_when_a_pod_finishes() {
         let mut pod = DynamicObject::new("p", &ApiResource::erase::<Pod>(&()));
         let yesterday = k8s_openapi::jiff::Timestamp::now() - std::time::Duration::from_secs(86_400);
         pod.metadata.creation_timestamp =
             Some(k8s_openapi::apimachinery::pkg::apis::meta::v1::Time(yesterday));
-        assert!(ended_for(&pod) >= Millis::secs(86_400), "it was never ready");
+        assert!(time_since_finished(&pod) >= Millis::secs(86_400), "it was never ready");
         let now = k8s_openapi::jiff::Timestamp::now().to_string();
         let ready = json!({"type": "Ready", "status": "False", "lastTransitionTime": now});
         pod.data = json!({"status": {"phase": "Failed", "conditions": [ready]}});
-        assert!(ended_for(&pod) < Millis::secs(3600));
+        assert!(time_since_finished(&pod) < Millis::secs(3600));
     }
 }

@@ -1,4 +1,5 @@
-//! From a pool's template to the pod of one launch. Pure.
+//! Builds the pod for one launch from its pool's pod template, by adding Ostler's labels, annotations and environment
+//! variables.
 
 use kube::api::{ApiResource, DynamicObject, ObjectMeta};
 use ostler_config::PodsTemplate;
@@ -10,28 +11,31 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 
-/// The label with the pool, for `kubectl get pods -L ostler.dev/pool`.
-const POOL: &str = "ostler.dev/pool";
-/// Only the workers of a Polars cluster have this variable.
+/// The label that holds a pod's pool, for `kubectl get pods -L ostler.dev/pool`.
+const POOL_LABEL: &str = "ostler.dev/pool";
+/// An environment variable that only Polars workers have, and by which they are recognised.
 const POLARS_WORKER: &str = "PC_CUBLET__instance_id";
-/// Variables whose names end like this hold secrets.
-const SECRETS: [&str; 3] = ["TOKEN", "PASSWORD", "SECRET"];
+/// An environment variable counts as a secret if its name has one of these suffixes.
+const SECRET_SUFFIXES: [&str; 3] = ["TOKEN", "PASSWORD", "SECRET"];
 
-/// Where the pods of a pool get their template from.
+/// Where a pool's pod template comes from.
 #[derive(Debug, PartialEq)]
-pub(crate) enum Source {
+pub(crate) enum TemplateSource {
+    /// The template of the Deployment with this name.
     Deployment(String),
+    /// A PodTemplateSpec in Ostler's configuration.
     Pod(Value),
 }
 
-impl Source {
-    pub(crate) fn read(pool: &str, template: &Value) -> Result<Self, ProviderError> {
-        let invalid = |why: &str| {
-            let message = format!("pool {pool}: template: {why}");
+impl TemplateSource {
+    /// Parses a pool's `template` setting, which must have exactly one of `deployment` and `pod`.
+    pub(crate) fn parse(pool: &str, template: &Value) -> Result<Self, ProviderError> {
+        let invalid = |reason: &str| {
+            let message = format!("pool {pool}: template: {reason}");
             ProviderError::new(FailureClass::Permanent, "OSTLER-P601", message)
         };
-        let written = PodsTemplate::deserialize(template).map_err(|error| invalid(&error.to_string()))?;
-        match (written.deployment, written.pod) {
+        let setting = PodsTemplate::deserialize(template).map_err(|error| invalid(&error.to_string()))?;
+        match (setting.deployment, setting.pod) {
             (Some(name), None) => Ok(Self::Deployment(name)),
             (None, Some(pod)) => Ok(Self::Pod(pod)),
             _ => Err(invalid("set either `deployment` or `pod`")),
@@ -39,9 +43,9 @@ impl Source {
     }
 }
 
-/// The pod of a launch. `template` is a PodTemplateSpec.
-pub(crate) fn pod(
-    kind: &ApiResource,
+/// Builds the pod with the name `id` from `template`, which is a PodTemplateSpec.
+pub(crate) fn build_pod(
+    pod_resource: &ApiResource,
     site: &str,
     id: &CloudId,
     spec: &LaunchSpec,
@@ -49,23 +53,27 @@ pub(crate) fn pod(
     template: &Value,
 ) -> Result<DynamicObject, ProviderError> {
     let tags = tags::write(site, spec, token)?;
-    let texts = |place: &str| {
-        BTreeMap::<String, String>::deserialize(&template["metadata"][place]).unwrap_or_default()
-    };
-    let mut labels = texts("labels");
-    labels.extend(
-        spec.tags.iter().filter(|(key, value)| is_label_value(key) && is_label_value(value)).map(owned),
-    );
-    labels.insert(POOL.to_owned(), label_value(spec.pool.as_str()));
-    let mut annotations = texts("annotations");
+
+    // All tags become annotations. The user's tags also become labels, if they are valid as labels.
+    let mut labels = metadata_map(template, "labels");
+    for (key, value) in &spec.tags {
+        if is_label_value(key) && is_label_value(value) {
+            labels.insert(key.clone(), value.clone());
+        }
+    }
+    labels.insert(POOL_LABEL.to_owned(), label_value(spec.pool.as_str()));
+    let mut annotations = metadata_map(template, "annotations");
     annotations.extend(ostler_kube_client::annotations(tags));
-    // The scheduler may start a query on a worker at any time, and the query fails if that worker is evicted.
+
+    // Protect Polars workers from node autoscalers. The Polars scheduler may start a query on a worker at any time, and
+    // the query fails if that worker is evicted.
     if spec.environment.contains_key(POLARS_WORKER) {
         for (key, value) in MARKS {
             annotations.entry(key.to_owned()).or_insert_with(|| value.to_owned());
         }
     }
-    let mut pod = DynamicObject::new(id.as_str(), kind);
+
+    let mut pod = DynamicObject::new(id.as_str(), pod_resource);
     pod.metadata = ObjectMeta { labels: Some(labels), annotations: Some(annotations), ..pod.metadata };
     let mut pod_spec = template["spec"].clone();
     set_environment(&mut pod_spec, id, spec, token)?;
@@ -73,56 +81,78 @@ pub(crate) fn pod(
     Ok(pod)
 }
 
-fn owned((key, value): (&String, &String)) -> (String, String) {
-    (key.clone(), value.clone())
+/// Returns the template's `labels` or `annotations`. The map is empty if the field is missing or malformed.
+fn metadata_map(template: &Value, field: &str) -> BTreeMap<String, String> {
+    BTreeMap::deserialize(&template["metadata"][field]).unwrap_or_default()
 }
 
-/// Tells each container who it is, whatever its template says. What it must know to join its workload may be set by the template instead.
+/// Adds the launch's environment variables to every container. There are three kinds:
+///
+/// - Variables that identify the machine always override the template.
+/// - Secrets are never written into the pod. The template must supply them.
+/// - The rest, such as the address of the workload, are defaults that the template may override.
 fn set_environment(
-    pod: &mut Value,
+    pod_spec: &mut Value,
     id: &CloudId,
     spec: &LaunchSpec,
     token: &LaunchToken,
 ) -> Result<(), ProviderError> {
-    let is_own_name = |(_, value): &(&String, &String)| value.as_str() == spec.instance.as_str();
-    let is_secret = |(name, _): &(&String, &String)| SECRETS.iter().any(|end| name.ends_with(end));
-    let (names, joining): (Vec<_>, Vec<_>) = spec.environment.iter().partition(is_own_name);
-    let (secrets, joining): (Vec<_>, Vec<_>) = joining.into_iter().partition(is_secret);
-    let mut own = variables::of(id, spec, token);
-    own.extend(names.into_iter().map(owned));
+    let mut identity = variables::of(id, spec, token);
+    let mut secrets = Vec::new();
+    let mut defaults = Vec::new();
+    for (name, value) in &spec.environment {
+        if value == spec.instance.as_str() {
+            identity.insert(name.clone(), value.clone());
+        } else if SECRET_SUFFIXES.iter().any(|suffix| name.ends_with(suffix)) {
+            secrets.push(name);
+        } else {
+            defaults.push((name, value));
+        }
+    }
 
-    let Some(containers) = pod["containers"].as_array_mut().filter(|containers| !containers.is_empty())
+    let Some(containers) = pod_spec["containers"].as_array_mut().filter(|containers| !containers.is_empty())
     else {
         let message = format!("pool {}: the pod template has no containers", spec.pool);
         return Err(ProviderError::new(FailureClass::Permanent, "OSTLER-P601", message));
     };
-    for (name, _) in secrets {
-        let is_set = |container: &Value| sets(container, name) || !container["envFrom"].is_null();
+
+    // A secret may also come through `envFrom`, or from a mounted file whose path is in `NAME_PATH`.
+    for name in secrets {
+        let may_be_set =
+            |container: &Value| sets_variable(container, name) || !container["envFrom"].is_null();
         let may_be_mounted = spec.environment.contains_key(&format!("{name}_PATH"));
-        if !may_be_mounted && !containers.iter().any(is_set) {
-            return Err(secret_needed(spec, name));
+        if !may_be_mounted && !containers.iter().any(may_be_set) {
+            return Err(missing_secret_error(spec, name));
         }
     }
+
     for container in containers {
-        let missing = joining.iter().filter(|(name, _)| !sets(container, name)).copied();
-        let ours = own.iter().chain(missing).map(|(name, value)| json!({ "name": name, "value": value }));
-        // Ours come first, so that the template's variables and arguments can refer to them as `$(NAME)`.
-        let mut all: Vec<Value> = ours.collect();
-        let given = container["env"].as_array().cloned().unwrap_or_default();
-        all.extend(
-            given.into_iter().filter(|one| one["name"].as_str().is_none_or(|name| !own.contains_key(name))),
-        );
-        container["env"] = all.into();
+        // Ostler's variables come first, so that the template's variables and arguments can refer to them as `$(NAME)`.
+        let unset_defaults = defaults.iter().filter(|(name, _)| !sets_variable(container, name)).copied();
+        let mut env: Vec<Value> = identity
+            .iter()
+            .chain(unset_defaults)
+            .map(|(name, value)| json!({ "name": name, "value": value }))
+            .collect();
+        for variable in container["env"].as_array().into_iter().flatten() {
+            let is_overridden = variable["name"].as_str().is_some_and(|name| identity.contains_key(name));
+            if !is_overridden {
+                env.push(variable.clone());
+            }
+        }
+        container["env"] = env.into();
     }
     Ok(())
 }
 
-fn sets(container: &Value, variable: &str) -> bool {
-    container["env"].as_array().is_some_and(|env| env.iter().any(|one| one["name"] == variable))
+/// Whether the container's `env` has a variable of this name.
+fn sets_variable(container: &Value, name: &str) -> bool {
+    container["env"].as_array().is_some_and(|env| env.iter().any(|variable| variable["name"] == name))
 }
 
-/// Everybody who may read pods could read it there.
-fn secret_needed(spec: &LaunchSpec, name: &str) -> ProviderError {
+/// Returns the error for a secret that the template does not supply. Ostler does not fill it in, because anyone who
+/// can read pods could then read the secret.
+fn missing_secret_error(spec: &LaunchSpec, name: &str) -> ProviderError {
     let message = format!(
         "pool {}: the pods need {name}; set it in the pod template, from a Secret. Ostler does not write it into the pods, where others \
          could read it",
@@ -153,8 +183,8 @@ mod tests {
         }
     }
 
-    fn made(spec: &LaunchSpec, template: &Value) -> Result<DynamicObject, ProviderError> {
-        pod(&ApiResource::erase::<Pod>(&()), "s", &"i-1-1".into(), spec, &"i-1.1".into(), template)
+    fn build(spec: &LaunchSpec, template: &Value) -> Result<DynamicObject, ProviderError> {
+        build_pod(&ApiResource::erase::<Pod>(&()), "s", &"i-1-1".into(), spec, &"i-1.1".into(), template)
     }
 
     #[test]
@@ -169,10 +199,13 @@ mod tests {
         });
         let spec =
             spec(&[("PC_CUBLET__instance_id", "i-1"), ("RAY_ADDRESS", "ours"), ("RAY_AUTH_MODE", "token")]);
-        let pod = made(&spec, &template).expect("a good template");
+        let pod = build(&spec, &template).expect("a good template");
         let env = pod.data["spec"]["containers"][0]["env"].as_array().expect("variables");
         let values = |name: &str| -> Vec<_> {
-            env.iter().filter(|one| one["name"] == name).map(|one| one["value"].as_str()).collect()
+            env.iter()
+                .filter(|variable| variable["name"] == name)
+                .map(|variable| variable["value"].as_str())
+                .collect()
         };
         assert_eq!(values("PC_CUBLET__instance_id"), [Some("i-1")]);
         assert_eq!(values("RAY_ADDRESS"), [Some("theirs")]);
@@ -193,7 +226,7 @@ mod tests {
         let marks = |environment: &[(&str, &str)], own: Value| {
             let template =
                 json!({"metadata": {"annotations": own}, "spec": {"containers": [{"name": "worker"}]}});
-            let annotations = made(&spec(environment), &template).unwrap().metadata.annotations.unwrap();
+            let annotations = build(&spec(environment), &template).unwrap().metadata.annotations.unwrap();
             MARKS.map(|(key, _)| annotations.get(key).cloned().unwrap_or_default())
         };
         let polars = [(POLARS_WORKER, "i-1")];
@@ -206,7 +239,7 @@ mod tests {
     #[test]
     fn secrets_are_not_written_into_pods() {
         let spec = spec(&[("RAY_AUTH_TOKEN", "hush")]);
-        let with = |container: Value| made(&spec, &json!({ "spec": { "containers": [container] } }));
+        let with = |container: Value| build(&spec, &json!({ "spec": { "containers": [container] } }));
         let error = with(json!({"name": "worker"})).expect_err("the token is missing");
         assert!(error.code == "OSTLER-P604" && error.message.contains("RAY_AUTH_TOKEN"), "{error}");
         let key = json!({"secretKeyRef": {"name": "ray", "key": "token"}});
@@ -221,9 +254,9 @@ mod tests {
 
     #[test]
     fn a_template_names_a_deployment_or_is_one() {
-        let read = |template| Source::read("p", &template).map_err(|error| error.to_string());
-        assert_eq!(read(json!({"deployment": "worker"})), Ok(Source::Deployment("worker".into())));
-        assert_eq!(read(json!({"pod": {"spec": {}}})), Ok(Source::Pod(json!({"spec": {}}))));
+        let read = |template| TemplateSource::parse("p", &template).map_err(|error| error.to_string());
+        assert_eq!(read(json!({"deployment": "worker"})), Ok(TemplateSource::Deployment("worker".into())));
+        assert_eq!(read(json!({"pod": {"spec": {}}})), Ok(TemplateSource::Pod(json!({"spec": {}}))));
         for (wrong, word) in
             [(json!(null), "template"), (json!({}), "either"), (json!({"deploymnet": "x"}), "deploymnet")]
         {
