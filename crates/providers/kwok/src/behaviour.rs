@@ -1,27 +1,30 @@
-//! How a simulated node behaves. The node carries this as an annotation, from which its kubelet reads it.
+//! The timings of a simulated node. They are stored as JSON in an annotation of the Node, where the simulated kubelet
+//! reads them.
 
 use ostler_model::Millis;
 use serde::{Deserialize, Deserializer, Serialize, de};
 
-/// How a simulated node behaves. Spans are texts: `500ms`, `2s`, `1m30s`.
+/// How a simulated node behaves. Durations are serialized as text, such as `500ms`, `2s` or `1m30s`.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(default)]
 pub struct Behaviour {
-    /// From the launch until the node is ready.
-    #[serde(with = "span")]
+    /// The time from the launch until the node is ready.
+    #[serde(with = "duration_text")]
     pub boot: Millis,
-    /// From ready until its startup taints are gone.
-    #[serde(with = "span")]
+    /// The time from the end of the boot until the startup taints are removed.
+    #[serde(with = "duration_text")]
     pub startup: Millis,
-    /// How long a pod takes to end, its grace period at most.
-    #[serde(with = "span")]
+    /// How long a deleted pod takes to stop. The pod's grace period limits this.
+    #[serde(with = "duration_text")]
     pub stop: Millis,
-    /// It never becomes ready.
+    /// Simulates a node that registers, but never becomes ready.
     pub never_ready: bool,
-    /// Taints that go when [`startup`](Self::startup) is over.
+    /// The keys of the taints that are removed after [`startup`](Self::startup).
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub startup_keys: Vec<String>,
-    /// When it was asked for, in milliseconds since 1970; the API server rounds to seconds.
+    /// When the node was launched, in milliseconds since the Unix epoch. The Node's `creationTimestamp` has only whole
+    /// seconds, and is used if this is 0.
+    #[serde(rename = "asked_at")]
     pub asked_at: u64,
 }
 
@@ -38,22 +41,24 @@ impl Default for Behaviour {
     }
 }
 
-/// `1m30s`; `None` if it is no span of time.
-pub(crate) fn parse_span(text: &str) -> Option<Millis> {
-    let span = humantime::parse_duration(text).ok()?;
-    u64::try_from(span.as_millis()).ok().map(Millis)
+/// Parses a duration such as `1m30s`. Returns `None` if the text is invalid.
+pub(crate) fn parse_duration(text: &str) -> Option<Millis> {
+    let duration = humantime::parse_duration(text).ok()?;
+    u64::try_from(duration.as_millis()).ok().map(Millis)
 }
 
-mod span {
-    use super::{Deserialize, Deserializer, Millis, de, parse_span};
+/// Serializes [`Millis`] as text with a unit, for `#[serde(with)]`.
+mod duration_text {
+    use super::{Deserialize, Deserializer, Millis, de, parse_duration};
     use serde::Serializer;
 
-    pub(super) fn serialize<S: Serializer>(span: &Millis, to: S) -> Result<S::Ok, S::Error> {
-        to.collect_str(&format_args!("{}ms", span.0))
+    pub(super) fn serialize<S: Serializer>(duration: &Millis, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.collect_str(&format_args!("{}ms", duration.0))
     }
-    pub(super) fn deserialize<'de, D: Deserializer<'de>>(from: D) -> Result<Millis, D::Error> {
-        let text = String::deserialize(from)?;
-        parse_span(&text).ok_or_else(|| {
+
+    pub(super) fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Millis, D::Error> {
+        let text = String::deserialize(deserializer)?;
+        parse_duration(&text).ok_or_else(|| {
             de::Error::custom(format!(
                 "{text:?} is not a valid duration. Write one like `500ms`, `2s` or `1m30s`"
             ))

@@ -1,4 +1,4 @@
-//! A machine as a Node object: how it is written, and what is read of it.
+//! Builds the Node object of a simulated machine, and reads its names and annotations back.
 
 use crate::behaviour::Behaviour;
 use k8s_openapi::api::core::v1::{Node, NodeAddress, NodeCondition, NodeStatus, NodeSystemInfo, Taint};
@@ -15,55 +15,53 @@ use sha2::{Digest, Sha256};
 use std::collections::BTreeMap;
 use std::time::{SystemTime, UNIX_EPOCH};
 
-/// Label of each simulated node: the site.
+/// The label that holds the site of a simulated node.
 pub const SITE: &str = "ostler.dev/kwok";
-/// Label of each node that was launched for a pool: the pool.
+/// The label that holds the pool for which a node was launched.
 pub const POOL: &str = "ostler.dev/pool";
-/// Annotation: how a node behaves, as JSON of [`Behaviour`].
-pub(crate) const BEHAVIOUR: &str = "ostler.dev/kwok-behaviour";
-/// Annotation: the end of this node was asked for.
+/// The annotation that holds a node's [`Behaviour`] as JSON.
+pub(crate) const BEHAVIOUR_ANNOTATION: &str = "ostler.dev/kwok-behaviour";
+/// The annotation that requests the termination of a node. Its value does not matter.
 pub const ENDED: &str = "ostler.dev/kwok-ended";
-/// Annotation: `dead` while the node's kubelet is to be dead.
+/// The annotation that injects a fault. While its value is `dead`, the node's simulated kubelet is down.
 pub const FAULT: &str = "ostler.dev/kwok-fault";
 
-/// A simulated node, before it is made.
+/// The description from which a simulated node is created.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct NodeSpec {
     pub name: String,
-    /// What it calls its machine; one of this provider if absent.
+    /// The node's `spec.providerID`. The default is `kwok://SITE/NAME`.
     pub provider_id: Option<String>,
-    /// Labels, beside those that each node has.
+    /// Labels in addition to the OS, architecture, host name and site, which every node gets.
     pub labels: BTreeMap<String, String>,
     pub annotations: BTreeMap<String, String>,
-    /// Taints that stay, `KEY=VALUE:Effect`.
+    /// Permanent taints, written as `KEY=VALUE:Effect`.
     pub taints: Vec<String>,
-    /// Taints until its startup is over.
+    /// Taints that the kubelet removes after [`Behaviour::startup`], in the same format.
     pub startup_taints: Vec<String>,
-    /// What it has, as in Kubernetes (`cpu: "4"`, `memory: 16Gi`, `pods: "110"`).
+    /// The node's capacity as Kubernetes quantities, for example `cpu: "4"`, `memory: 16Gi` and `pods: "110"`.
     pub capacity: BTreeMap<String, String>,
-    /// What pods may use of that, where it differs.
+    /// The allocatable amounts of those resources for which they differ from the capacity.
     pub allocatable: BTreeMap<String, String>,
-    /// How it behaves.
     pub behaviour: Behaviour,
 }
 
 impl NodeSpec {
-    /// The node of a launch.
-    pub(crate) fn of_launch(
+    /// Describes the node that a launch creates.
+    pub(crate) fn from_launch(
         site: &str,
         spec: &LaunchSpec,
         token: &LaunchToken,
         template: &KwokTemplate,
     ) -> Result<Self, ProviderError> {
-        let text =
-            |(key, value): (&std::sync::Arc<str>, &std::sync::Arc<str>)| (key.to_string(), value.to_string());
-        let mut labels: BTreeMap<_, _> = spec.labels.iter().map(text).collect();
+        let mut labels: BTreeMap<_, _> =
+            spec.labels.iter().map(|(key, value)| (key.to_string(), value.to_string())).collect();
         labels.insert(POOL.into(), label_value(spec.pool.as_str()));
         if !spec.instance_type.is_empty() {
             labels.insert(ostler_model::kube::INSTANCE_TYPE.into(), spec.instance_type.clone());
         }
         Ok(Self {
-            name: name_of(spec.pool.as_str(), token),
+            name: node_name(spec.pool.as_str(), token),
             provider_id: None,
             labels,
             annotations: tags::write(site, spec, token)?,
@@ -85,31 +83,32 @@ impl NodeSpec {
         })
     }
 
-    /// As the API server wants it; `OSTLER-P201` if a taint cannot be read.
-    pub(crate) fn object(self, site: &str, now: Timestamp) -> Result<Node, ProviderError> {
-        let startup = self.startup_taints.iter().map(|text| taint(text)).collect::<Result<Vec<_>, _>>()?;
-        let stay = self.taints.iter().map(|text| taint(text)).collect::<Result<Vec<_>, _>>()?;
-        let startup_keys = startup.iter().map(|taint| taint.key.clone()).collect();
+    /// Builds the Node object, which is not ready yet. Fails with `OSTLER-P201` if a taint is invalid.
+    pub(crate) fn into_node(self, site: &str, now: Timestamp) -> Result<Node, ProviderError> {
+        let startup_taints =
+            self.startup_taints.iter().map(|text| parse_taint(text)).collect::<Result<Vec<_>, _>>()?;
+        let permanent_taints =
+            self.taints.iter().map(|text| parse_taint(text)).collect::<Result<Vec<_>, _>>()?;
+
+        // Store everything that the simulated kubelet needs on the node itself.
+        let startup_keys = startup_taints.iter().map(|taint| taint.key.clone()).collect();
         let behaviour = Behaviour { startup_keys, asked_at: now.0, ..self.behaviour };
         let mut annotations = self.annotations;
-        let text = serde_json::to_string(&behaviour).unwrap_or_default(); // plain data: it cannot fail
-        annotations.insert(BEHAVIOUR.into(), text);
-        let mut labels = BTreeMap::from(
-            [("kubernetes.io/os", "linux"), ("kubernetes.io/arch", "amd64")]
-                .map(|(k, v)| (k.into(), v.into())),
-        );
+        let json = serde_json::to_string(&behaviour).unwrap_or_default(); // Serializing plain data cannot fail.
+        annotations.insert(BEHAVIOUR_ANNOTATION.into(), json);
+
+        // The spec's labels may override the well-known ones, but not the site.
+        let mut labels = BTreeMap::new();
+        labels.insert("kubernetes.io/os".into(), "linux".into());
+        labels.insert("kubernetes.io/arch".into(), "amd64".into());
         labels.insert("kubernetes.io/hostname".into(), self.name.clone());
         labels.extend(self.labels);
         labels.insert(SITE.into(), site.into());
-        let amounts = |amounts: &BTreeMap<String, String>| {
-            amounts
-                .iter()
-                .map(|(name, amount)| (name.clone(), Quantity(amount.clone())))
-                .collect::<BTreeMap<_, _>>()
-        };
-        let capacity = amounts(&self.capacity);
+
+        let capacity = to_quantities(&self.capacity);
         let mut allocatable = capacity.clone();
-        allocatable.extend(amounts(&self.allocatable));
+        allocatable.extend(to_quantities(&self.allocatable));
+
         let mut node = Node {
             metadata: ObjectMeta {
                 name: Some(self.name.clone()),
@@ -120,14 +119,15 @@ impl NodeSpec {
             ..Node::default()
         };
         let spec = node.spec.get_or_insert_default();
-        spec.provider_id = Some(self.provider_id.unwrap_or_else(|| id_of(site, &self.name)));
-        spec.taints = Some(stay.into_iter().chain(startup).collect());
-        let booting = ("False", "KwokBooting", "the node boots, as its behaviour says");
+        spec.provider_id = Some(self.provider_id.unwrap_or_else(|| provider_id(site, &self.name)));
+        spec.taints = Some(permanent_taints.into_iter().chain(startup_taints).collect());
+
+        let booting = ready_condition("False", "KwokBooting", "the node boots, as its behaviour says", now);
         node.status = Some(NodeStatus {
             capacity: Some(capacity),
             allocatable: Some(allocatable),
             addresses: Some(addresses(&self.name)),
-            conditions: Some(vec![ready_condition(booting, now)]),
+            conditions: Some(vec![booting]),
             node_info: Some(NodeSystemInfo {
                 kubelet_version: "v1.37.2-ostler-kwok".into(),
                 operating_system: "linux".into(),
@@ -140,9 +140,13 @@ impl NodeSpec {
     }
 }
 
-/// Reads the template of a pool.
-pub(crate) fn read_template(pool: &str, template: &Value) -> Result<KwokTemplate, ProviderError> {
-    KwokTemplate::from_json(template).map_err(|why| invalid_template(pool, &why))
+fn to_quantities(amounts: &BTreeMap<String, String>) -> BTreeMap<String, Quantity> {
+    amounts.iter().map(|(name, amount)| (name.clone(), Quantity(amount.clone()))).collect()
+}
+
+/// Parses a pool's `template` setting. `pool` is used only in the error message.
+pub(crate) fn parse_template(pool: &str, template: &Value) -> Result<KwokTemplate, ProviderError> {
+    KwokTemplate::from_json(template).map_err(|reason| invalid_template(pool, &reason))
 }
 
 /// Converts the setting `allocatable` to quantities by resource name. The API server checks the quantities.
@@ -164,89 +168,96 @@ fn allocatable(pool: &str, setting: &Value) -> Result<BTreeMap<String, String>, 
     Ok(quantities)
 }
 
-fn invalid_template(pool: &str, why: &str) -> ProviderError {
-    ProviderError::new(FailureClass::Permanent, "OSTLER-P201", format!("pool {pool}: {why}"))
+fn invalid_template(pool: &str, reason: &str) -> ProviderError {
+    ProviderError::new(FailureClass::Permanent, "OSTLER-P201", format!("pool {pool}: {reason}"))
 }
 
-/// The `Ready` condition: its status, reason and message.
-pub(crate) fn ready_condition(what: (&str, &str, &str), now: Timestamp) -> NodeCondition {
+/// Builds a node's `Ready` condition, with a transition at `now`.
+pub(crate) fn ready_condition(status: &str, reason: &str, message: &str, now: Timestamp) -> NodeCondition {
     NodeCondition {
         type_: "Ready".into(),
-        status: what.0.into(),
-        reason: Some(what.1.into()),
-        message: Some(what.2.into()),
-        last_heartbeat_time: Some(time(now)),
-        last_transition_time: Some(time(now)),
+        status: status.into(),
+        reason: Some(reason.into()),
+        message: Some(message.into()),
+        last_heartbeat_time: Some(to_kube_time(now)),
+        last_transition_time: Some(to_kube_time(now)),
     }
 }
 
 fn addresses(name: &str) -> Vec<NodeAddress> {
-    let address = |type_: &str, address: String| NodeAddress { type_: type_.into(), address };
-    vec![address("InternalIP", host_address(name)), address("Hostname", name.into())]
+    vec![
+        NodeAddress { type_: "InternalIP".into(), address: host_address(name) },
+        NodeAddress { type_: "Hostname".into(), address: name.into() },
+    ]
 }
 
-/// The address of a node, for people: nobody answers there.
+/// Derives a fake IP address from a node's name, in the range reserved for benchmarks. It is only for display.
 pub(crate) fn host_address(name: &str) -> String {
     let digest = Sha256::digest(name);
     format!("198.18.{}.{}", digest[0], digest[1])
 }
 
-/// The machine's id: what the Node calls its provider's.
-pub(crate) fn id_of(site: &str, name: &str) -> String {
+/// Returns a node's `spec.providerID`, which is also its machine id.
+pub(crate) fn provider_id(site: &str, name: &str) -> String {
     format!("kwok://{site}/{name}")
 }
 
-/// The name of the Node with this id, if it is of this site.
-pub(crate) fn name_in<'a>(site: &str, id: &'a str) -> Option<&'a str> {
+/// Returns the node name in a provider id, or `None` if the id does not belong to `site`.
+pub(crate) fn name_from_provider_id<'a>(site: &str, id: &'a str) -> Option<&'a str> {
     let name = id.strip_prefix("kwok://")?.strip_prefix(site)?.strip_prefix('/')?;
     (!name.is_empty()).then_some(name)
 }
 
-/// The name of the node of a launch. Only the token decides, since a token is of one pool; the pool is for people.
-fn name_of(pool: &str, token: &LaunchToken) -> String {
-    let plain = |c: char| if c.is_ascii_alphanumeric() { c.to_ascii_lowercase() } else { '-' };
-    let pool: String = pool.chars().map(plain).take(40).collect();
+/// Returns the name for the node of a launch. The hash of the token makes it unique; the pool makes it readable.
+fn node_name(pool: &str, token: &LaunchToken) -> String {
+    let to_dns_char = |c: char| if c.is_ascii_alphanumeric() { c.to_ascii_lowercase() } else { '-' };
+    let pool: String = pool.chars().map(to_dns_char).take(40).collect();
+    let prefix = pool.trim_matches('-');
+
     let digest = Sha256::digest(token.as_str());
     let hash: String = digest.iter().take(8).map(|byte| format!("{byte:02x}")).collect();
-    format!("{}-{hash}", if pool.trim_matches('-').is_empty() { "node" } else { pool.trim_matches('-') })
+    format!("{}-{hash}", if prefix.is_empty() { "node" } else { prefix })
 }
 
-fn taint(text: &str) -> Result<Taint, ProviderError> {
+fn parse_taint(text: &str) -> Result<Taint, ProviderError> {
     ostler_kube_client::taint(text).ok_or_else(|| {
         let message = format!("{text:?} is not a taint; write it as KEY=VALUE:NoSchedule or KEY:NoExecute");
         ProviderError::new(FailureClass::Permanent, "OSTLER-P201", message)
     })
 }
 
-/// How a node behaves; the usual way if it does not say.
+/// Reads a node's [`Behaviour`] from its annotation. Uses the defaults if the annotation is missing or invalid.
 pub(crate) fn behaviour(metadata: &ObjectMeta) -> Behaviour {
-    let text = metadata.annotations.as_ref().and_then(|all| all.get(BEHAVIOUR));
-    let read = text.and_then(|text| serde_json::from_str(text).ok());
-    let mut behaviour: Behaviour = read.unwrap_or_default();
+    let parsed = annotation(metadata, BEHAVIOUR_ANNOTATION).and_then(|text| serde_json::from_str(text).ok());
+    let mut behaviour: Behaviour = parsed.unwrap_or_default();
     if behaviour.asked_at == 0 {
-        behaviour.asked_at = metadata.creation_timestamp.as_ref().map_or(0, |time| moment(time).0);
+        behaviour.asked_at = metadata.creation_timestamp.as_ref().map_or(0, |time| from_kube_time(time).0);
     }
     behaviour
 }
 
-/// Has an annotation this value, or any if none is asked for?
-pub(crate) fn annotated(metadata: &ObjectMeta, key: &str, value: Option<&str>) -> bool {
-    let found = metadata.annotations.as_ref().and_then(|all| all.get(key));
-    found.is_some_and(|found| value.is_none_or(|value| found == value))
+pub(crate) fn is_termination_requested(metadata: &ObjectMeta) -> bool {
+    annotation(metadata, ENDED).is_some()
 }
 
-/// Now.
+/// Whether a user or a test has stopped the node's kubelet through [`FAULT_ANNOTATION`].
+pub(crate) fn is_kubelet_dead(metadata: &ObjectMeta) -> bool {
+    annotation(metadata, FAULT) == Some("dead")
+}
+
+fn annotation<'a>(metadata: &'a ObjectMeta, key: &str) -> Option<&'a str> {
+    metadata.annotations.as_ref()?.get(key).map(String::as_str)
+}
+
 pub(crate) fn now() -> Timestamp {
     Timestamp(SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_millis() as u64)
 }
 
-/// As Kubernetes writes it.
-pub(crate) fn time(at: Timestamp) -> Time {
+pub(crate) fn to_kube_time(at: Timestamp) -> Time {
     Time(jiff::Timestamp::from_millisecond(at.0 as i64).unwrap_or_default())
 }
 
-/// As Kubernetes wrote it.
-pub(crate) fn moment(time: &Time) -> Timestamp {
+pub(crate) fn from_kube_time(time: &Time) -> Timestamp {
     Timestamp(u64::try_from(time.0.as_millisecond()).unwrap_or(0))
 }
 
@@ -258,15 +269,18 @@ mod tests {
 
     #[test]
     fn a_template_has_the_declared_defaults() {
-        let template = read_template("p", &json!(null)).expect("a pool needs no template");
-        let usual = Behaviour::default();
-        assert_eq!((template.boot, template.startup, template.stop), (usual.boot, usual.startup, usual.stop));
+        let template = parse_template("p", &json!(null)).expect("a pool needs no template");
+        let defaults = Behaviour::default();
+        assert_eq!(
+            (template.boot, template.startup, template.stop),
+            (defaults.boot, defaults.startup, defaults.stop)
+        );
     }
 
     #[test]
     fn a_template_is_read_as_in_a_file() {
         let template = json!({"boot": "1.5s", "refuse": "quota", "allocatable": {"cpu": 3, "memory": "7Gi"}});
-        let template = read_template("p", &template).expect("it is valid");
+        let template = parse_template("p", &template).expect("it is valid");
         assert_eq!((template.boot, template.refuse), (Millis(1500), Some(FailureClass::Quota)));
 
         let quantities = allocatable("p", &template.allocatable).expect("they are valid");
@@ -278,7 +292,7 @@ mod tests {
         for (wrong, word) in
             [(json!({"boot": "soon"}), "soon"), (json!({"bot": "1s"}), "bot"), (json!(7), "a number")]
         {
-            let error = read_template("p", &wrong).expect_err("it has a mistake");
+            let error = parse_template("p", &wrong).expect_err("it has a mistake");
             assert_eq!((error.class, error.code), (FailureClass::Permanent, "OSTLER-P201"));
             assert!(error.message.contains(word), "{error}");
         }

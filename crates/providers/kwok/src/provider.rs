@@ -1,4 +1,5 @@
-//! The contract in front of the API server.
+//! Implements [`Provider`] for simulated nodes. A launch creates a Node object, and a termination annotates it so that
+//! the simulated kubelet deletes it.
 
 use crate::kubelet::Kubelet;
 use crate::node::{self, NodeSpec};
@@ -13,17 +14,18 @@ use ostler_model::{Access, CloudId, CloudInstance, CloudPhase, FailureClass, Lau
 use ostler_provider::{Capabilities, LaunchSpec, Listing, Provider, ProviderError, tags};
 use std::fmt;
 
-/// The namespace of the leases of nodes.
-pub(crate) const LEASES: &str = "kube-node-lease";
-/// Nodes in one answer of a listing, without what they say of themselves; an answer is a megabyte at the most.
-const PAGE: u32 = 500;
+/// The namespace in which Kubernetes keeps the Leases of nodes.
+pub(crate) const LEASE_NAMESPACE: &str = "kube-node-lease";
+/// The page size for listing nodes. Only metadata is listed, so a page has at most about a megabyte.
+const PAGE_SIZE: u32 = 500;
 
-/// Simulated nodes of one site, see the [crate]. Needs a Tokio runtime; its kubelet ends when it is dropped, and
-/// all nodes stay.
+/// The provider for the simulated nodes of one site, as described in the [crate] documentation. Needs a Tokio runtime.
+///
+/// Dropping the provider stops its simulated kubelet, but leaves the nodes in place.
 pub struct KwokProvider {
     client: Client,
     site: String,
-    /// It ends with the provider. A read-only provider has none.
+    /// Held only to keep the kubelet running. `None` for a read-only provider.
     _kubelet: Option<Kubelet>,
 }
 
@@ -34,71 +36,83 @@ impl fmt::Debug for KwokProvider {
 }
 
 impl KwokProvider {
-    /// Connects to the cluster, and starts the kubelet of the site. `site` tells the nodes of several providers in one cluster apart.
+    /// Creates the provider and, unless `access` is read-only, starts the simulated kubelet on its own thread. `site`
+    /// separates the nodes of several providers in one cluster.
     ///
     /// # Errors
-    /// `OSTLER-P201` if the site cannot be the value of a label, `OSTLER-P202` if there is no connection.
+    /// `OSTLER-P201` if the site is not a valid label value, `OSTLER-P202` if the client or the kubelet cannot be
+    /// created.
     pub fn open(site: String, config: &KwokConfig, access: Access) -> Result<Self, ProviderError> {
-        let unusable = |why: &dyn fmt::Display| {
-            ProviderError::new(FailureClass::Permanent, "OSTLER-P202", why.to_string())
-        };
-        let site = checked(site)?;
+        let site = validate_site(site)?;
         let connection = Connection::new(&config.connection, access);
-        let client = connection.client().map_err(|why| unusable(&why))?;
-        let kubelet = access.may_write().then(|| Kubelet::start_apart(&site, connection));
-        let kubelet = kubelet.transpose().map_err(|why| unusable(&why))?;
+        let client = connection.client().map_err(startup_error)?;
+        let kubelet = if access.may_write() {
+            Some(Kubelet::start_on_own_thread(&site, connection).map_err(startup_error)?)
+        } else {
+            None
+        };
         Ok(Self { client, site, _kubelet: kubelet })
     }
 
-    /// With a client that is there.
+    /// Creates the provider from an existing client, and starts the simulated kubelet on the current runtime.
     ///
     /// # Errors
-    /// `OSTLER-P201` the site cannot be the value of a label.
+    /// `OSTLER-P201` if the site is not a valid label value.
     pub fn with_client(site: impl Into<String>, client: Client) -> Result<Self, ProviderError> {
-        let site = checked(site.into())?;
+        let site = validate_site(site.into())?;
         let kubelet = Kubelet::start(&site, client.clone());
         Ok(Self { client, site, _kubelet: Some(kubelet) })
     }
 
-    /// Makes a node that no Ostler launched, with a kubelet as the others have; the answer is its id.
+    /// Creates a simulated node that belongs to no launch, and returns its id. The site's kubelet serves it too.
     ///
     /// # Errors
-    /// `OSTLER-P201` if it cannot be made so, and as [`launch`](Provider::launch).
+    /// `OSTLER-P201` if a taint is invalid, `OSTLER-P205` if the request fails.
     pub async fn add_node(&self, spec: NodeSpec) -> Result<CloudId, ProviderError> {
-        let node = spec.object(&self.site, node::now())?;
+        let node = spec.into_node(&self.site, node::now())?;
         let name = node.name_any();
         self.nodes()
             .create(&PostParams::default(), &node)
             .await
-            .map_err(|why| failed(&format!("create node {name}"), &why))?;
-        Ok(CloudId::new(node::id_of(&self.site, &name)))
+            .map_err(|error| api_error(&format!("create node {name}"), &error))?;
+        Ok(CloudId::new(node::provider_id(&self.site, &name)))
     }
 
     fn nodes(&self) -> Api<Node> {
         Api::all(self.client.clone())
     }
+
     fn leases(&self) -> Api<Lease> {
-        Api::namespaced(self.client.clone(), LEASES)
+        Api::namespaced(self.client.clone(), LEASE_NAMESPACE)
     }
 
-    fn read(&self, node: &PartialObjectMeta<Node>) -> Option<Result<CloudInstance, String>> {
+    /// Reads a node. Returns `None` if it does not exist.
+    async fn get_node(&self, name: &str) -> Result<Option<Node>, ProviderError> {
+        self.nodes().get_opt(name).await.map_err(|error| api_error(&format!("read node {name}"), &error))
+    }
+
+    /// Describes a node as a machine. Returns `None` if it has no tags of this site, and `Some(Err)` if they are
+    /// damaged.
+    fn to_machine(&self, node: &PartialObjectMeta<Node>) -> Option<Result<CloudInstance, String>> {
         let name = node.name_any();
-        let skip = |why: String| format!("node {name}: {why}");
         let tagged = match tags::read(&self.site, node.annotations())? {
             Ok(tagged) => tagged,
-            Err(why) => return Some(Err(skip(why))),
+            Err(reason) => return Some(Err(format!("node {name}: {reason}"))),
         };
+
+        // The listing has no node status, so derive the phase from the simulated boot time.
         let behaviour = node::behaviour(&node.metadata);
-        let ending = node::annotated(&node.metadata, node::ENDED, None);
-        let booting = node::now().0 < behaviour.asked_at.saturating_add(behaviour.boot.0);
-        let phase = match (ending || node.metadata.deletion_timestamp.is_some(), booting) {
-            (true, _) => CloudPhase::Stopping,
-            (false, true) => CloudPhase::Pending,
-            (false, false) => CloudPhase::Running,
-        };
-        let created_at = node.metadata.creation_timestamp.as_ref().map(node::moment);
+        let phase =
+            if node::is_termination_requested(&node.metadata) || node.metadata.deletion_timestamp.is_some() {
+                CloudPhase::Stopping
+            } else if node::now().0 < behaviour.asked_at.saturating_add(behaviour.boot.0) {
+                CloudPhase::Pending
+            } else {
+                CloudPhase::Running
+            };
+
         Some(Ok(CloudInstance {
-            id: CloudId::new(node::id_of(&self.site, &name)),
+            id: CloudId::new(node::provider_id(&self.site, &name)),
             workload: tagged.workload,
             pool: tagged.pool,
             launched_for: Some(tagged.launched_for),
@@ -110,7 +124,7 @@ impl KwokProvider {
             joined_as: Some(name.clone()),
             outdated: None,
             cannot_end: None,
-            created_at,
+            created_at: node.metadata.creation_timestamp.as_ref().map(node::from_kube_time),
             address: node::host_address(&name),
         }))
     }
@@ -124,7 +138,7 @@ impl Provider for KwokProvider {
             chooses_victims: false,
             answers_within: Millis::secs(10),
             appears_within: Millis(0),
-            // Its pods go first, many at a time.
+            // This allows for the kubelet's queue, which also removes the pods of terminated nodes, many at a time.
             gone_within: Millis::secs(30),
             shows_tags: true,
             ..Capabilities::default()
@@ -133,22 +147,23 @@ impl Provider for KwokProvider {
 
     async fn list(&self) -> Result<Listing, ProviderError> {
         let mut listing = Listing::default();
-        let mut params = ListParams::default().labels(&format!("{}={}", node::SITE, self.site)).limit(PAGE);
+        let mut params =
+            ListParams::default().labels(&format!("{}={}", node::SITE, self.site)).limit(PAGE_SIZE);
         loop {
             let page = self
                 .nodes()
                 .list_metadata(&params)
                 .await
-                .map_err(|why| failed("list the simulated nodes", &why))?;
+                .map_err(|error| api_error("list the simulated nodes", &error))?;
             for node in &page.items {
-                match self.read(node) {
+                match self.to_machine(node) {
                     Some(Ok(machine)) => listing.instances.push(machine),
-                    Some(Err(why)) => listing.skipped.push(why),
+                    Some(Err(error)) => listing.skipped.push(error),
                     None => {}
                 }
             }
-            match page.metadata.continue_.filter(|more| !more.is_empty()) {
-                Some(more) => params = params.continue_token(&more),
+            match page.metadata.continue_.filter(|token| !token.is_empty()) {
+                Some(token) => params = params.continue_token(&token),
                 None => break,
             }
         }
@@ -157,80 +172,71 @@ impl Provider for KwokProvider {
     }
 
     async fn launch(&self, spec: &LaunchSpec, token: &LaunchToken) -> Result<CloudId, ProviderError> {
-        let template = node::read_template(spec.pool.as_str(), &spec.template)?;
-        let wanted =
-            NodeSpec::of_launch(&self.site, spec, token, &template)?.object(&self.site, node::now())?;
-        let name = wanted.name_any();
-        let id = CloudId::new(node::id_of(&self.site, &name));
-        // A lease says that the node has been there, or is.
-        if self
-            .leases()
-            .get_opt(&name)
-            .await
-            .map_err(|why| failed(&format!("read the Lease of node {name}"), &why))?
-            .is_some()
-        {
+        let template = node::parse_template(spec.pool.as_str(), &spec.template)?;
+        let new_node =
+            NodeSpec::from_launch(&self.site, spec, token, &template)?.into_node(&self.site, node::now())?;
+        let name = new_node.name_any();
+        let id = CloudId::new(node::provider_id(&self.site, &name));
+
+        // A Lease proves that an earlier call has created the node, even if the node has been deleted since.
+        let lease = self.leases().get_opt(&name).await;
+        let lease = lease.map_err(|error| api_error(&format!("read the Lease of node {name}"), &error))?;
+        if lease.is_some() {
             return Ok(id);
         }
-        if let Some(refusal) = template.refuse {
+
+        // A template can simulate a pool that refuses launches.
+        if let Some(class) = template.refuse {
             let message =
                 format!("pool {}: launches are refused, as its template says (`refuse`)", spec.pool);
-            return Err(ProviderError::new(refusal, "OSTLER-P203", message));
+            return Err(ProviderError::new(class, "OSTLER-P203", message));
         }
-        match self.nodes().create(&PostParams::default(), &wanted).await {
+
+        match self.nodes().create(&PostParams::default(), &new_node).await {
             Ok(_) => Ok(id),
             Err(kube::Error::Api(status)) if status.reason == "AlreadyExists" => {
-                let there = self
-                    .nodes()
-                    .get_opt(&name)
-                    .await
-                    .map_err(|why| failed(&format!("read node {name}"), &why))?;
-                let ours = |node: &Node| {
-                    node.annotations().get(tags::TOKEN).map(String::as_str) == Some(token.as_str())
-                };
-                // Gone already is gone after it was there.
-                if there.is_none_or(|node| ours(&node)) {
+                // If the node has been deleted in the meantime, assume that an earlier call had created it.
+                let Some(existing) = self.get_node(&name).await? else { return Ok(id) };
+                if existing.annotations().get(tags::TOKEN).map(String::as_str) == Some(token.as_str()) {
                     return Ok(id);
                 }
                 let message =
                     format!("node {name} already exists and is not Ostler's. Remove it, or rename the pool");
                 Err(ProviderError::new(FailureClass::Permanent, "OSTLER-P204", message))
             }
-            Err(why) => Err(failed(&format!("create node {name}"), &why)),
+            Err(error) => Err(api_error(&format!("create node {name}"), &error)),
         }
     }
 
     async fn terminate(&self, id: &CloudId) -> Result<(), ProviderError> {
-        let Some(name) = node::name_in(&self.site, id.as_str()) else { return Ok(()) };
-        // What was never a name is refused by the API server, and is no machine.
+        let Some(name) = node::name_from_provider_id(&self.site, id.as_str()) else { return Ok(()) };
+        // No node can have an invalid name, and the API server would reject the request.
         if name.len() > 253 || name.contains(|c: char| !c.is_ascii_alphanumeric() && !"-.".contains(c)) {
             return Ok(());
         }
-        let Some(node) =
-            self.nodes().get_opt(name).await.map_err(|why| failed(&format!("read node {name}"), &why))?
-        else {
-            return Ok(());
-        };
-        if node.labels().get(node::SITE) != Some(&self.site)
-            || node::annotated(&node.metadata, node::ENDED, None)
+        let Some(node) = self.get_node(name).await? else { return Ok(()) };
+        if node.labels().get(node::SITE) != Some(&self.site) || node::is_termination_requested(&node.metadata)
         {
             return Ok(());
         }
+
+        // The simulated kubelet sees the annotation and deletes the node.
         let patch = serde_json::json!({ "metadata": { "annotations": { (node::ENDED): "true" } } });
         match self.nodes().patch(name, &PatchParams::default(), &Patch::Merge(patch)).await {
             Ok(_) => Ok(()),
             Err(kube::Error::Api(status)) if status.code == 404 => Ok(()),
-            Err(why) => Err(failed(&format!("terminate node {name}"), &why)),
+            Err(error) => Err(api_error(&format!("terminate node {name}"), &error)),
         }
     }
 
     fn details(&self, id: &CloudId) -> Option<String> {
-        let name = node::name_in(&self.site, id.as_str())?;
+        let name = node::name_from_provider_id(&self.site, id.as_str())?;
         Some(format!("simulated: kubectl describe node {name}"))
     }
 }
 
-fn checked(site: String) -> Result<String, ProviderError> {
+/// Returns `site` if it is valid as a label value.
+fn validate_site(site: String) -> Result<String, ProviderError> {
     if is_label_value(&site) {
         return Ok(site);
     }
@@ -238,7 +244,12 @@ fn checked(site: String) -> Result<String, ProviderError> {
     Err(ProviderError::new(FailureClass::Permanent, "OSTLER-P201", message))
 }
 
-pub(crate) fn failed(what: &str, error: &kube::Error) -> ProviderError {
-    let error = KubeError::new(what, error, "all verbs on nodes, pods and leases");
+fn startup_error(error: impl fmt::Display) -> ProviderError {
+    ProviderError::new(FailureClass::Permanent, "OSTLER-P202", error.to_string())
+}
+
+/// Converts the failure of an API request. `action` describes the request, for example "create node x".
+pub(crate) fn api_error(action: &str, error: &kube::Error) -> ProviderError {
+    let error = KubeError::new(action, error, "all verbs on nodes, pods and leases");
     ProviderError::new(error.cause.class(), "OSTLER-P205", error.message)
 }

@@ -1,309 +1,275 @@
-//! The kubelets of all nodes of a site, as one task: it watches, and does what is due.
+//! The simulated kubelet: one task that acts as the kubelet of all simulated nodes of a site.
+//!
+//! The task works like a Kubernetes controller. Watches of nodes and pods fill a cache (`cache.rs`), which determines
+//! the next action for each object and when it is due. A work queue (`queue.rs`) orders the objects by that time, and
+//! `client.rs` sends the requests.
 
-mod act;
+mod cache;
+mod client;
 mod pod;
-mod world;
+mod queue;
 
-use crate::node::SITE;
-use crate::node::now;
-use act::Hands;
+use crate::node::{SITE, now};
+use cache::{Action, Cache, ObjectKey, ScheduledAction, pod_key};
+use client::KubeletClient;
 use k8s_openapi::api::core::v1::Node;
 use kube::runtime::watcher::{self, Event};
 use kube::runtime::{WatchStreamExt, watcher as watch};
 use kube::{Api, Client, ResourceExt};
 use ostler_kube_client::Connection;
-use ostler_model::{Millis, Timestamp};
+use ostler_model::Millis;
 use pod::Pod;
-use std::collections::{BTreeMap, BTreeSet};
+use queue::WorkQueue;
+use std::collections::BTreeSet;
 use std::pin::pin;
 use std::time::Duration;
 use tokio::sync::oneshot;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 use tokio_stream::StreamExt;
-use world::{Action, Key, World};
 
-/// Requests at a time. Each takes some milliseconds, so this is some thousand a second at most.
-const AT_A_TIME: usize = 32;
-/// What was done is in the watch within this time, or is done again.
-const ECHO: Millis = Millis::secs(3);
-/// After a failure.
-const AGAIN: Millis = Millis(1_000);
-/// Between two sweeps of old leases.
-const SWEEP: Duration = Duration::from_secs(600);
-/// Nothing is due: look again then.
-const IDLE: Millis = Millis::secs(60);
+/// The maximum number of concurrent actions. Each takes a few milliseconds, so this allows a few thousand a second.
+const CONCURRENCY: usize = 32;
+/// How long to wait for the watch to show the effect of a successful action before the action is repeated.
+const WATCH_DELAY_MAX: Millis = Millis::secs(3);
+/// The delay before a failed action is retried.
+const RETRY_DELAY: Millis = Millis(1_000);
+/// The interval at which the Leases of deleted nodes are cleaned up.
+const LEASE_SWEEP_INTERVAL: Duration = Duration::from_secs(600);
+/// The longest time that the main loop sleeps.
+const SLEEP_MAX: Millis = Millis::secs(60);
 
-/// The kubelets of a site; they stop when this is dropped, and go on with the next one.
+/// A handle to the simulated kubelet of a site. Dropping it stops the kubelet, and a new one resumes its work.
 #[derive(Debug)]
 pub struct Kubelet {
-    /// Its other end hears that this was dropped.
-    _leash: oneshot::Sender<()>,
+    /// Never used to send. Dropping it closes the channel, which stops the task.
+    _shutdown: oneshot::Sender<()>,
 }
 
 impl Kubelet {
-    /// Starts on the current Tokio runtime.
+    /// Starts the kubelet on the current Tokio runtime.
     pub fn start(site: &str, client: Client) -> Self {
-        let (leash, end) = oneshot::channel();
-        tokio::spawn(run_until(end, Hands { client, site: site.to_owned() }));
-        Self { _leash: leash }
+        let (shutdown_sender, shutdown) = oneshot::channel();
+        tokio::spawn(run_until(shutdown, KubeletClient { client, site: site.to_owned() }));
+        Self { _shutdown: shutdown_sender }
     }
 
-    /// Starts on a thread of its own, with a connection of its own: what a thousand kubelets do is not to be in the
-    /// way of anything else in the process, and is told apart from it in `/proc/PID/task` (`kwok-kubelet`).
+    /// Starts the kubelet with its own thread and API client, so that simulating a thousand nodes does not slow down
+    /// the rest of the process. The thread is named `kwok-kubelet`, so its CPU time can be told apart in
+    /// `/proc/PID/task`.
     ///
     /// # Errors
-    /// No thread, or no runtime on it.
-    pub(crate) fn start_apart(site: &str, connection: Connection) -> std::io::Result<Self> {
-        let (leash, end) = oneshot::channel();
+    /// The thread or its runtime cannot be created.
+    pub(crate) fn start_on_own_thread(site: &str, connection: Connection) -> std::io::Result<Self> {
+        let (shutdown_sender, shutdown) = oneshot::channel();
         let site = site.to_owned();
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
         std::thread::Builder::new().name("kwok-kubelet".to_owned()).spawn(move || {
             runtime.block_on(async move {
                 match connection.client() {
-                    Ok(client) => run_until(end, Hands { client, site }).await,
+                    Ok(client) => run_until(shutdown, KubeletClient { client, site }).await,
                     Err(error) => tracing::error!(%error, "cannot start the kubelet of simulated nodes"),
                 }
             });
         })?;
-        Ok(Self { _leash: leash })
+        Ok(Self { _shutdown: shutdown_sender })
     }
 }
 
-async fn run_until(end: oneshot::Receiver<()>, hands: Hands) {
+async fn run_until(shutdown: oneshot::Receiver<()>, api: KubeletClient) {
     tokio::select! {
-        () = run(hands) => {}
-        _ = end => {}
+        () = run(api) => {}
+        _ = shutdown => {}
     }
 }
 
-/// What is due when, and what is under way.
-#[derive(Default)]
-struct Agenda {
-    nodes: BTreeSet<(Timestamp, Key)>,
-    pods: BTreeSet<(Timestamp, Key)>,
-    when: BTreeMap<Key, Timestamp>,
-    under_way: BTreeSet<Key>,
-    /// Not before then: an echo is waited for, or a failure's pause.
-    pause: BTreeMap<Key, Timestamp>,
+/// An action whose requests have completed.
+struct FinishedAction {
+    key: ObjectKey,
+    action: Action,
+    result: Result<(), kube::Error>,
 }
 
-impl Agenda {
-    /// Puts a key where the world says; not while something is done with it.
-    fn plan(&mut self, world: &World, key: Key) {
-        self.forget(&key);
-        if self.under_way.contains(&key) {
-            return;
-        }
-        match world.next(&key) {
-            Some((at, _)) => {
-                let at = self.pause.get(&key).map_or(at, |until| at.max(*until));
-                self.when.insert(key.clone(), at);
-                self.due(&key).insert((at, key));
-            }
-            None => drop(self.pause.remove(&key)),
-        }
-    }
+/// The main loop. Each iteration starts the due actions, handles one event, and requeues the objects that it affects.
+async fn run(api: KubeletClient) {
+    let mut cache = Cache::default();
+    let mut queue = WorkQueue::default();
 
-    /// The first key that is due by then: nodes before pods, or ten thousand new pods would have a thousand nodes miss
-    /// their leases.
-    fn take(&mut self, by: Timestamp) -> Option<Key> {
-        let due = self.nodes.first().filter(|(at, _)| *at <= by).or(self.pods.first())?;
-        let (at, key) = due.clone();
-        if at > by {
-            return None;
-        }
-        self.forget(&key);
-        Some(key)
-    }
+    let site_nodes = watcher::Config::default().labels(&format!("{SITE}={}", api.site));
+    let bound_pods = watcher::Config::default().fields("spec.nodeName!=");
+    let mut node_events = pin!(watch(Api::<Node>::all(api.client.clone()), site_nodes).default_backoff());
+    let mut pod_events = pin!(watch(Api::<Pod>::all(api.client.clone()), bound_pods).default_backoff());
+    let mut listed_nodes = BTreeSet::new();
+    let mut listed_pods = BTreeSet::new();
 
-    /// When something is due.
-    fn next(&self) -> Option<Timestamp> {
-        self.nodes.first().into_iter().chain(self.pods.first()).map(|(at, _)| *at).min()
-    }
-
-    fn forget(&mut self, key: &Key) {
-        if let Some(at) = self.when.remove(key) {
-            self.due(key).remove(&(at, key.clone()));
-        }
-    }
-
-    fn due(&mut self, key: &Key) -> &mut BTreeSet<(Timestamp, Key)> {
-        match key {
-            Key::Node(_) => &mut self.nodes,
-            Key::Pod(..) => &mut self.pods,
-        }
-    }
-}
-
-async fn run(hands: Hands) {
-    let (mut world, mut agenda) = (World::default(), Agenda::default());
-    let site = watcher::Config::default().labels(&format!("{SITE}={}", hands.site));
-    let bound = watcher::Config::default().fields("spec.nodeName!=");
-    let mut nodes = pin!(watch(Api::<Node>::all(hands.client.clone()), site).default_backoff());
-    let mut pods = pin!(watch(Api::<Pod>::all(hands.client.clone()), bound).default_backoff());
-    let (mut listed_nodes, mut listed_pods) = (BTreeSet::new(), BTreeSet::new());
-    let mut sweep = tokio::time::interval_at(Instant::now() + SWEEP, SWEEP);
-    let mut requests: JoinSet<(Key, Action, Result<(), kube::Error>)> = JoinSet::new();
-    let mut sweeping: JoinSet<Result<Vec<String>, kube::Error>> = JoinSet::new();
+    let mut sweep_timer =
+        tokio::time::interval_at(Instant::now() + LEASE_SWEEP_INTERVAL, LEASE_SWEEP_INTERVAL);
+    let mut actions: JoinSet<FinishedAction> = JoinSet::new();
+    let mut sweeps: JoinSet<Result<Vec<String>, kube::Error>> = JoinSet::new();
     loop {
-        let wait = start_what_is_due(&hands, &world, &mut agenda, &mut requests);
-        let touched = tokio::select! {
-            Some(done) = requests.join_next(), if !requests.is_empty() => match done {
-                Ok((key, action, result)) => settle(&mut world, &mut agenda, key, &action, result),
-                Err(error) => { tracing::error!(%error, "a request of the simulated kubelet failed"); Vec::new() }
-            },
-            Some(event) = nodes.next() => {
-                // Only the leases tell of nodes that went before this list, and an earlier sweep could miss one.
-                if matches!(event, Ok(Event::InitDone)) {
-                    sweep.reset_immediately();
+        let until_next_due = start_due_actions(&api, &cache, &mut queue, &mut actions);
+        let affected = tokio::select! {
+            Some(joined) = actions.join_next(), if !actions.is_empty() => match joined {
+                Ok(finished) => vec![handle_finished_action(&mut cache, &mut queue, finished)],
+                Err(error) => {
+                    tracing::error!(%error, "a request of the simulated kubelet failed");
+                    Vec::new()
                 }
-                see_nodes(&mut world, &mut agenda, &mut listed_nodes, event)
+            },
+            Some(event) = node_events.next() => {
+                // Nodes that were deleted before this listing are known only from their Leases, and an earlier sweep
+                // may have missed one.
+                if matches!(event, Ok(Event::InitDone)) {
+                    sweep_timer.reset_immediately();
+                }
+                let affected = handle_node_event(&mut cache, &mut listed_nodes, event);
+                queue.clear_delays(&affected);
+                affected
             }
-            Some(event) = pods.next() => see_pods(&mut world, &mut agenda, &mut listed_pods, event),
-            _ = sweep.tick() => {
-                let hands = hands.clone();
-                sweeping.spawn(async move { hands.sweep().await });
+            Some(event) = pod_events.next() => {
+                let affected = handle_pod_event(&mut cache, &mut listed_pods, event);
+                queue.clear_delays(&affected);
+                affected
+            }
+            _ = sweep_timer.tick() => {
+                let api = api.clone();
+                sweeps.spawn(async move { api.sweep_leases().await });
                 Vec::new()
             }
-            Some(swept) = sweeping.join_next(), if !sweeping.is_empty() => match swept {
-                Ok(Ok(gone)) => world.remember(gone, now()),
+            Some(joined) = sweeps.join_next(), if !sweeps.is_empty() => match joined {
+                Ok(Ok(deleted_nodes)) => cache.add_deleted_nodes(deleted_nodes, now()),
                 Ok(Err(error)) => {
                     tracing::debug!(%error, "old leases stay until the next sweep");
                     Vec::new()
                 }
-                Err(error) => { tracing::error!(%error, "cleaning up simulated nodes failed"); Vec::new() }
+                Err(error) => {
+                    tracing::error!(%error, "cleaning up simulated nodes failed");
+                    Vec::new()
+                }
             },
-            () = tokio::time::sleep(wait) => Vec::new(),
+            () = tokio::time::sleep(until_next_due) => Vec::new(),
         };
-        for key in touched {
-            agenda.plan(&world, key);
+        for key in affected {
+            queue.requeue(&cache, key);
         }
     }
 }
 
-/// Starts requests; the answer is how long nothing more is due.
-fn start_what_is_due(
-    hands: &Hands,
-    world: &World,
-    agenda: &mut Agenda,
-    requests: &mut JoinSet<(Key, Action, Result<(), kube::Error>)>,
+/// Starts the due actions, up to [`CONCURRENCY`]. Returns how long the main loop may sleep.
+fn start_due_actions(
+    api: &KubeletClient,
+    cache: &Cache,
+    queue: &mut WorkQueue,
+    actions: &mut JoinSet<FinishedAction>,
 ) -> Duration {
     let now = now();
-    while requests.len() < AT_A_TIME
-        && let Some(key) = agenda.take(now)
+    while actions.len() < CONCURRENCY
+        && let Some(key) = queue.pop_due(now)
     {
-        // The world may have changed its mind since this was planned.
-        let Some((_, action)) = world.next(&key) else { continue };
-        agenda.under_way.insert(key.clone());
-        let (hands, pod) = (hands.clone(), world.pod(&key).cloned());
-        requests.spawn(async move {
+        // The object may have changed since it was queued.
+        let Some(ScheduledAction { action, .. }) = cache.next_action(&key) else { continue };
+        queue.start(key.clone());
+        let api = api.clone();
+        let pod = cache.pod(&key).cloned();
+        actions.spawn(async move {
             let result = match (&key, pod) {
-                (Key::Node(name), _) => hands.node(name, &action).await,
-                (Key::Pod(..), Some(pod)) => hands.pod(&pod, &action).await,
-                (Key::Pod(..), None) => Ok(()),
+                (ObjectKey::Node(name), _) => api.apply_to_node(name, &action).await,
+                (ObjectKey::Pod(..), Some(pod)) => api.apply_to_pod(&pod, &action).await,
+                (ObjectKey::Pod(..), None) => Ok(()),
             };
-            (key, action, result)
+            FinishedAction { key, action, result }
         });
     }
-    // With all hands full the next request that ends wakes us.
-    let next = agenda.next().filter(|_| requests.len() < AT_A_TIME).map_or(IDLE, |at| at.since(now));
-    Duration::from_millis(next.0.min(IDLE.0))
+
+    // At the concurrency limit no timer is needed, since the next action that finishes wakes the loop.
+    let sleep = match queue.next_due_at() {
+        Some(due_at) if actions.len() < CONCURRENCY => due_at.since(now).min(SLEEP_MAX),
+        _ => SLEEP_MAX,
+    };
+    Duration::from_millis(sleep.0)
 }
 
-/// What came of a request.
-fn settle(
-    world: &mut World,
-    agenda: &mut Agenda,
-    key: Key,
-    action: &Action,
-    result: Result<(), kube::Error>,
-) -> Vec<Key> {
-    agenda.under_way.remove(&key);
-    let pause = match result {
+/// Records the result of an action, and delays the object's next action. Returns the object to requeue.
+fn handle_finished_action(cache: &mut Cache, queue: &mut WorkQueue, finished: FinishedAction) -> ObjectKey {
+    let FinishedAction { key, action, result } = finished;
+    let delay = match result {
         Ok(()) => {
-            if let Key::Node(name) = &key {
-                if matches!(action, Action::Renew | Action::Boot) {
-                    world.renewed(name, now());
-                }
-                if *action == Action::Bury {
-                    world.buried(name);
-                }
+            // Leases are not watched, so the cache learns of their updates only here.
+            match (&key, &action) {
+                (ObjectKey::Node(name), Action::Renew | Action::Boot) => cache.record_renewal(name, now()),
+                (ObjectKey::Node(name), Action::Bury) => cache.record_tombstone(name),
+                _ => {}
             }
-            if *action == Action::Renew { Millis(0) } else { ECHO }
+            if action == Action::Renew { Millis(0) } else { WATCH_DELAY_MAX }
         }
         Err(error) => {
             tracing::debug!(?key, ?action, %error, "the simulated kubelet tries again");
-            AGAIN
+            RETRY_DELAY
         }
     };
-    agenda.pause.insert(key.clone(), now() + pause);
-    vec![key]
+    queue.finish(&key, now() + delay);
+    key
 }
 
-fn see_nodes(
-    world: &mut World,
-    agenda: &mut Agenda,
+/// Applies a node watch event to the cache, and returns the affected objects. `listed` collects the nodes of a relist,
+/// so that nodes that were deleted while the watch was down can be detected.
+fn handle_node_event(
+    cache: &mut Cache,
     listed: &mut BTreeSet<String>,
     event: Result<Event<Node>, watcher::Error>,
-) -> Vec<Key> {
-    let touched = match event {
-        Ok(Event::Apply(node)) => world.see_node(&node),
-        Ok(Event::Delete(node)) => world.lose_node(&node.name_any(), now()),
+) -> Vec<ObjectKey> {
+    match event {
+        Ok(Event::Apply(node)) => cache.update_node(&node),
+        Ok(Event::Delete(node)) => cache.remove_node(&node.name_any(), now()),
         Ok(Event::Init) => {
             listed.clear();
             Vec::new()
         }
         Ok(Event::InitApply(node)) => {
             listed.insert(node.name_any());
-            world.see_node(&node)
+            cache.update_node(&node)
         }
         Ok(Event::InitDone) => {
-            let gone: Vec<_> = world.node_names().difference(listed).cloned().collect();
-            gone.iter().flat_map(|name| world.lose_node(name, now())).collect()
+            let mut affected = Vec::new();
+            for name in cache.node_names().difference(listed) {
+                affected.extend(cache.remove_node(name, now()));
+            }
+            affected
         }
         Err(error) => {
             tracing::warn!(%error, "cannot watch simulated nodes, trying again");
             Vec::new()
         }
-    };
-    news(agenda, &touched);
-    touched
+    }
 }
 
-fn see_pods(
-    world: &mut World,
-    agenda: &mut Agenda,
-    listed: &mut BTreeSet<Key>,
+/// Applies a pod watch event to the cache, and returns the affected objects. `listed` collects the pods of a relist.
+fn handle_pod_event(
+    cache: &mut Cache,
+    listed: &mut BTreeSet<ObjectKey>,
     event: Result<Event<Pod>, watcher::Error>,
-) -> Vec<Key> {
-    let touched = match event {
-        Ok(Event::Apply(pod)) => world.see_pod(pod),
-        Ok(Event::Delete(pod)) => world.lose_pod(&world::key_of(&pod)),
+) -> Vec<ObjectKey> {
+    match event {
+        Ok(Event::Apply(pod)) => cache.update_pod(pod),
+        Ok(Event::Delete(pod)) => cache.remove_pod(&pod_key(&pod)),
         Ok(Event::Init) => {
             listed.clear();
             Vec::new()
         }
         Ok(Event::InitApply(pod)) => {
-            listed.insert(world::key_of(&pod));
-            world.see_pod(pod)
+            listed.insert(pod_key(&pod));
+            cache.update_pod(pod)
         }
         Ok(Event::InitDone) => {
-            let gone: Vec<_> = world.pod_keys().difference(listed).cloned().collect();
-            gone.iter().flat_map(|key| world.lose_pod(key)).collect()
+            let mut affected = Vec::new();
+            for key in cache.pod_keys().difference(listed) {
+                affected.extend(cache.remove_pod(key));
+            }
+            affected
         }
         Err(error) => {
             tracing::warn!(%error, "cannot watch pods of simulated nodes, trying again");
             Vec::new()
         }
-    };
-    news(agenda, &touched);
-    touched
-}
-
-/// Something new was seen: what was waited for is there, or is another thing now.
-fn news(agenda: &mut Agenda, touched: &[Key]) {
-    for key in touched {
-        agenda.pause.remove(key);
     }
 }

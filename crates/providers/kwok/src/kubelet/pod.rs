@@ -1,5 +1,7 @@
-//! A pod as far as a simulated kubelet cares. A cluster has many times more pods than nodes, and most of a pod's
-//! text is who changed what; none of that is kept.
+//! A minimal Pod type for the simulated kubelet's watch.
+//!
+//! The kubelet caches every bound pod of the cluster. To save memory, it deserializes only the fields that it needs,
+//! and in particular drops `managedFields`, which is most of a pod's JSON.
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kube::Resource;
@@ -9,10 +11,10 @@ use serde::{Deserialize, Deserializer, Serialize};
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 
-/// See the module.
+/// The fields of a Kubernetes Pod that the simulated kubelet reads.
 #[derive(Debug, Clone, Deserialize)]
 pub(crate) struct Pod {
-    #[serde(deserialize_with = "lean")]
+    #[serde(deserialize_with = "deserialize_metadata")]
     metadata: ObjectMeta,
     #[serde(default)]
     pub(crate) spec: Spec,
@@ -33,6 +35,7 @@ pub(crate) struct Spec {
 pub(crate) struct Container {
     pub(crate) name: String,
     pub(crate) image: String,
+    /// `Always` marks an init container as a sidecar.
     pub(crate) restart_policy: String,
 }
 
@@ -52,10 +55,10 @@ pub(crate) struct Condition {
     pub(crate) status: String,
 }
 
-/// What is read of a pod's metadata.
+/// The fields of a pod's metadata that are kept.
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
-struct Lean {
+struct PartialMetadata {
     name: Option<String>,
     namespace: Option<String>,
     uid: Option<String>,
@@ -68,24 +71,25 @@ struct Lean {
     finalizers: Option<Vec<String>>,
 }
 
-fn lean<'de, D: Deserializer<'de>>(from: D) -> Result<ObjectMeta, D::Error> {
-    let lean = Lean::deserialize(from)?;
+/// Deserializes only the fields of [`PartialMetadata`], and leaves the rest of the [`ObjectMeta`] empty.
+fn deserialize_metadata<'de, D: Deserializer<'de>>(deserializer: D) -> Result<ObjectMeta, D::Error> {
+    let partial = PartialMetadata::deserialize(deserializer)?;
     Ok(ObjectMeta {
-        name: lean.name,
-        namespace: lean.namespace,
-        uid: lean.uid,
-        resource_version: lean.resource_version,
-        deletion_timestamp: lean.deletion_timestamp,
-        deletion_grace_period_seconds: lean.deletion_grace_period_seconds,
-        annotations: lean.annotations,
-        finalizers: lean.finalizers,
+        name: partial.name,
+        namespace: partial.namespace,
+        uid: partial.uid,
+        resource_version: partial.resource_version,
+        deletion_timestamp: partial.deletion_timestamp,
+        deletion_grace_period_seconds: partial.deletion_grace_period_seconds,
+        annotations: partial.annotations,
+        finalizers: partial.finalizers,
         ..ObjectMeta::default()
     })
 }
 
 impl Resource for Pod {
     type DynamicType = ();
-    // All namespaces at once, and only read.
+    // Pods are namespaced, but this type is used only to watch all namespaces at once.
     type Scope = ClusterResourceScope;
 
     fn kind(_: &()) -> Cow<'_, str> {
@@ -109,15 +113,16 @@ impl Resource for Pod {
 }
 
 impl Pod {
-    /// Does a condition hold?
-    pub(crate) fn is(&self, condition: &str) -> bool {
-        self.status.conditions.iter().any(|seen| seen.type_ == condition && seen.status == "True")
+    /// Whether the condition of this type has the status `True`.
+    pub(crate) fn has_condition(&self, type_: &str) -> bool {
+        self.status.conditions.iter().any(|condition| condition.type_ == type_ && condition.status == "True")
     }
-    /// Has it come to its end by itself?
-    pub(crate) fn is_over(&self) -> bool {
+
+    /// Whether the pod is in a terminal phase.
+    pub(crate) fn has_finished(&self) -> bool {
         matches!(self.status.phase.as_str(), "Succeeded" | "Failed")
     }
-    /// The value of an annotation.
+
     pub(crate) fn annotation(&self, key: &str) -> Option<&str> {
         self.metadata.annotations.as_ref()?.get(key).map(String::as_str)
     }
