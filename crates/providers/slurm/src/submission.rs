@@ -1,92 +1,115 @@
-//! How a machine is submitted as a job. Pure.
+//! Builds the `sbatch` options, script and environment for a launch, and classifies the errors of `sbatch`.
 
-use crate::map::last_line;
+use crate::commands::last_error_line;
 use ostler_config::{Command, SlurmConfig, SlurmTemplate};
 use ostler_model::{CloudId, FailureClass, LaunchToken, Quantity};
 use ostler_provider::{LaunchSpec, ProviderError, quote, tags, variables};
 use std::collections::BTreeMap;
 
-/// What `sbatch` is called with.
+/// The job of one launch, ready to be passed to `sbatch`.
 pub(crate) struct Submission {
+    /// The command-line options, apart from `--partition`. If an option is repeated, the last one wins.
     pub(crate) options: Vec<String>,
+    /// The partitions in which the job may run. Empty means Slurm's default partition.
     pub(crate) partitions: Vec<String>,
     pub(crate) script: String,
     pub(crate) environment: BTreeMap<String, String>,
 }
 
 impl std::fmt::Debug for Submission {
-    /// Without the variables.
+    /// Shows only the options, since the script and the environment may contain secrets.
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("Submission").field("options", &self.options).finish_non_exhaustive()
     }
 }
 
-/// The job of one launch. What a pool sets comes after what its provider sets.
-pub(crate) fn submission(
-    general: &SlurmConfig,
-    spec: &LaunchSpec,
-    token: &LaunchToken,
-) -> Result<Submission, ProviderError> {
-    let site = &general.site;
-    let tags = tags::write(site, spec, token)?;
-    let own = template(spec)?;
-    let command = own.command.as_ref().or(general.command.as_ref());
-    let mut options = vec![
-        format!("--job-name={}", job_name(site, token)),
-        format!("--comment={}", serde_json::json!(tags)),
-        // If Ostler dies between two attempts to submit, only one of the two jobs ever runs.
-        "--dependency=singleton".to_owned(),
-        // Ostler decides about replacements.
-        "--no-requeue".to_owned(),
-        "--nodes=1".to_owned(),
-        "--ntasks=1".to_owned(),
-    ];
-    let given: Vec<String> = general.options.iter().chain(&own.options).map(ToString::to_string).collect();
-    options.extend(resources(spec, &given));
-    options.extend(given);
-    // Without these, Ray would size its node by the whole host and not by the job.
-    let mut environment = variables::for_installation(&CloudId::new(""), spec, token);
-    environment.extend(general.environment.variables());
-    environment.extend(own.environment.variables());
-    environment.extend(spec.environment.clone());
-    // The id is known only once the job has been submitted, see `script`.
-    environment.extend(variables::of(&CloudId::new(""), spec, token));
-    let partitions = if own.partitions.is_empty() { general.partitions.clone() } else { own.partitions };
-    Ok(Submission { options, partitions, script: script(command, spec)?, environment })
+impl Submission {
+    /// Builds the job for a launch. The settings of the pool's template override those of the provider.
+    pub(crate) fn new(
+        config: &SlurmConfig,
+        spec: &LaunchSpec,
+        token: &LaunchToken,
+    ) -> Result<Self, ProviderError> {
+        let site = &config.site;
+        let tags = tags::write(site, spec, token)?;
+        let template = parse_template(spec)?;
+        let command = template.command.as_ref().or(config.command.as_ref());
+
+        let mut options = vec![
+            format!("--job-name={}", job_name(site, token)),
+            format!("--comment={}", serde_json::json!(tags)),
+            // If a crash makes Ostler submit the job twice, the two jobs have the same name and never run together.
+            "--dependency=singleton".to_owned(),
+            // Ostler, not Slurm, decides whether a failed job is replaced.
+            "--no-requeue".to_owned(),
+            "--nodes=1".to_owned(),
+            "--ntasks=1".to_owned(),
+        ];
+        let user_options: Vec<String> =
+            config.options.iter().chain(&template.options).map(ToString::to_string).collect();
+        options.extend(resource_options(spec, &user_options));
+        options.extend(user_options);
+
+        // Without the installation variables, Ray would report the resources of the whole host instead of the job's.
+        let mut environment = variables::for_installation(&CloudId::new(""), spec, token);
+        environment.extend(config.environment.variables());
+        environment.extend(template.environment.variables());
+        environment.extend(spec.environment.clone());
+        // The machine id is the job id, which is not known yet. The batch script sets it.
+        environment.extend(variables::of(&CloudId::new(""), spec, token));
+
+        let partitions =
+            if template.partitions.is_empty() { config.partitions.clone() } else { template.partitions };
+        Ok(Self { options, partitions, script: batch_script(command, spec)?, environment })
+    }
 }
 
-/// Unique among the jobs of a user, and with the token first: `squeue` shows only the beginning.
+/// Returns a name that is unique among the user's jobs. The token comes first, because `squeue` truncates names.
 fn job_name(site: &str, token: &LaunchToken) -> String {
     format!("{token}@{site}")
 }
 
-fn template(spec: &LaunchSpec) -> Result<SlurmTemplate, ProviderError> {
+/// Parses the `template` setting of the launch's pool.
+fn parse_template(spec: &LaunchSpec) -> Result<SlurmTemplate, ProviderError> {
     if spec.template.is_null() {
         return Ok(SlurmTemplate::default());
     }
     serde_json::from_value(spec.template.clone())
-        .map_err(|error| invalid(format!("pool {}: `template`: {error}", spec.pool)))
+        .map_err(|error| template_error(format!("pool {}: `template`: {error}", spec.pool)))
 }
 
-/// The options for the pool's resources. `sbatch` refuses, or adds up, two ways to ask for one resource, so `given` ones replace ours.
-fn resources(spec: &LaunchSpec, given: &[String]) -> Vec<String> {
-    let amount = |name: &str, unit: u128| {
-        let amount = u128::try_from(spec.resources.get(name).as_ten_thousandths()).unwrap_or_default();
-        let one = u128::try_from(Quantity::ONE.as_ten_thousandths()).unwrap_or(1);
-        amount.div_ceil(one * unit)
-    };
-    let wanted = [
-        ("--cpus-per-task=", amount("CPU", 1), "", &["--cpus-per-gpu"][..]),
-        ("--gres=gpu:", amount("GPU", 1), "", &["--gpus", "-G"]),
-        ("--mem=", amount("memory", 1 << 20), "M", &["--mem-per-"]),
-    ];
-    let is_given = |name: &&str| given.iter().any(|option| option.starts_with(name));
-    let wanted =
-        wanted.into_iter().filter(|(_, amount, _, others)| *amount > 0 && !others.iter().any(is_given));
-    wanted.map(|(option, amount, unit, _)| format!("{option}{amount}{unit}")).collect()
+/// Returns the options that request the pool's CPUs, GPUs and memory.
+///
+/// `sbatch` rejects, or adds up, two different options for one resource. A resource is therefore left out if the user
+/// requests it in another way, for example with `--mem-per-cpu`.
+fn resource_options(spec: &LaunchSpec, user_options: &[String]) -> Vec<String> {
+    let has_option = |prefix: &str| user_options.iter().any(|option| option.starts_with(prefix));
+    let mut options = Vec::new();
+
+    let cpus = whole_units(spec, "CPU", 1);
+    if cpus > 0 && !has_option("--cpus-per-gpu") {
+        options.push(format!("--cpus-per-task={cpus}"));
+    }
+    let gpus = whole_units(spec, "GPU", 1);
+    if gpus > 0 && !has_option("--gpus") && !has_option("-G") {
+        options.push(format!("--gres=gpu:{gpus}"));
+    }
+    let mebibytes = whole_units(spec, "memory", 1 << 20);
+    if mebibytes > 0 && !has_option("--mem-per-") {
+        options.push(format!("--mem={mebibytes}M"));
+    }
+    options
 }
 
-fn script(command: Option<&Command>, spec: &LaunchSpec) -> Result<String, ProviderError> {
+/// Returns the launch's amount of `resource` in multiples of `unit`, rounded up: 3.5 CPUs become 4.
+fn whole_units(spec: &LaunchSpec, resource: &str, unit: u128) -> u128 {
+    let amount = u128::try_from(spec.resources.get(resource).as_ten_thousandths()).unwrap_or_default();
+    let scale = u128::try_from(Quantity::ONE.as_ten_thousandths()).unwrap_or(1);
+    amount.div_ceil(scale * unit)
+}
+
+/// Returns the job's shell script, which exports the job id as the machine id and then runs `command`.
+fn batch_script(command: Option<&Command>, spec: &LaunchSpec) -> Result<String, ProviderError> {
     let command = match command {
         Some(Command::Shell(text)) => text.clone(),
         Some(Command::Words(words)) if !words.is_empty() => {
@@ -98,39 +121,40 @@ fn script(command: Option<&Command>, spec: &LaunchSpec) -> Result<String, Provid
                 "pool {}: there is nothing to run: set `command` in the provider or the pool",
                 spec.pool
             );
-            return Err(invalid(message));
+            return Err(template_error(message));
         }
     };
     Ok(format!("#!/bin/sh\nexport RAY_CLOUD_INSTANCE_ID=\"$SLURM_JOB_ID\"\n{command}\n"))
 }
 
-fn invalid(message: String) -> ProviderError {
+fn template_error(message: String) -> ProviderError {
     ProviderError::new(FailureClass::Permanent, "OSTLER-P801", message)
 }
 
-/// What it means that `sbatch` failed with this text.
-pub(crate) fn submit_error(text: &str) -> ProviderError {
-    const WRONG_OPTION: [&str; 5] =
+/// Classifies a failure of `sbatch` by its standard error.
+pub(crate) fn submit_error(stderr: &str) -> ProviderError {
+    const USAGE_ERRORS: [&str; 5] =
         ["mutually exclusive", "unrecognized option", "invalid option", "requires an argument", "Invalid --"];
-    let wrong_option = text.lines().find(|line| WRONG_OPTION.iter().any(|words| line.contains(words)));
-    let why = last_line(wrong_option.unwrap_or(text));
-    let has = |words: &[&str]| words.iter().any(|word| text.contains(word));
-    // Everything else was refused by Slurm, which says so in its last line.
-    let class = match () {
-        () if wrong_option.is_some() => FailureClass::Permanent,
-        () if !has(&["Batch job submission failed", "allocation failure"])
-            || has(&["Unable to contact", "timed out", "temporarily"]) =>
-        {
-            FailureClass::Transient
-        }
-        () if has(&["QOS policy", "limit"]) => FailureClass::Quota,
-        () if has(&["denied", "Invalid account", "Invalid qos", "authentication", "not permitted"]) => {
-            FailureClass::Denied
-        }
-        () => FailureClass::Permanent,
+    let usage_error = stderr.lines().find(|line| USAGE_ERRORS.iter().any(|phrase| line.contains(phrase)));
+    let mentions = |phrases: &[&str]| phrases.iter().any(|phrase| stderr.contains(phrase));
+    let is_rejection = mentions(&["Batch job submission failed", "allocation failure"]);
+
+    let class = if usage_error.is_some() {
+        FailureClass::Permanent
+    } else if !is_rejection || mentions(&["Unable to contact", "timed out", "temporarily"]) {
+        FailureClass::Transient
+    } else if mentions(&["QOS policy", "limit"]) {
+        FailureClass::Quota
+    } else if mentions(&["denied", "Invalid account", "Invalid qos", "authentication", "not permitted"]) {
+        FailureClass::Denied
+    } else {
+        FailureClass::Permanent
     };
+
+    // A usage error can be on any line. For all other failures, Slurm gives the reason in the last line.
+    let reason = last_error_line(usage_error.unwrap_or(stderr));
     let hint = if class == FailureClass::Transient { "" } else { ". Check `partitions` and `options`" };
-    ProviderError::new(class, "OSTLER-P804", format!("Slurm refuses the job: {why}{hint}"))
+    ProviderError::new(class, "OSTLER-P804", format!("Slurm refuses the job: {reason}{hint}"))
 }
 
 #[cfg(test)]
@@ -152,7 +176,7 @@ pub(crate) mod tests {
         }
     }
 
-    fn general() -> SlurmConfig {
+    fn provider_config() -> SlurmConfig {
         provider_for_test(
             "{type: slurm, site: here, command: work, partitions: [a, b], options: [--time=60]}",
         )
@@ -161,7 +185,7 @@ pub(crate) mod tests {
     #[test]
     fn a_machine_becomes_a_job() {
         let template = json!({"command": ["run", "it's"], "options": ["--time=9"]});
-        let job = submission(&general(), &spec(template), &"i.1".into()).expect("it is valid");
+        let job = Submission::new(&provider_config(), &spec(template), &"i.1".into()).expect("it is valid");
         expect![[r#"
             --job-name=i.1@here
             --comment={"ostler-attempt":"1","ostler-instance":"i","ostler-kind":"worker","ostler-pool":"p","ostler-site":"here","ostler-token":"i.1","ostler-workload":"w"}
@@ -186,7 +210,7 @@ pub(crate) mod tests {
     #[test]
     fn mistakes_of_a_template_are_named() {
         let error = |template| {
-            submission(&provider_for_test("{type: slurm}"), &spec(template), &"i.1".into())
+            Submission::new(&provider_for_test("{type: slurm}"), &spec(template), &"i.1".into())
                 .expect_err("a mistake")
         };
         let nothing =
@@ -196,9 +220,9 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn what_sbatch_says_has_a_class() {
-        let told = |text: &str| submit_error(&format!("sbatch: error: {text}\n"));
-        let failed = |why: &str| told(&format!("Batch job submission failed: {why}"));
+    fn sbatch_errors_are_classified() {
+        let error_for = |text: &str| submit_error(&format!("sbatch: error: {text}\n"));
+        let failed = |why: &str| error_for(&format!("Batch job submission failed: {why}"));
         assert_eq!(failed("Invalid partition name specified").class, FailureClass::Permanent);
         assert_eq!(
             failed("Invalid account or account/partition combination specified").class,
@@ -212,6 +236,6 @@ pub(crate) mod tests {
             failed("Unable to contact slurm controller (connect failure)").class,
             FailureClass::Transient
         );
-        assert_eq!(told("Socket timed out on send/recv operation").class, FailureClass::Transient);
+        assert_eq!(error_for("Socket timed out on send/recv operation").class, FailureClass::Transient);
     }
 }
