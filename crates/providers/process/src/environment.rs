@@ -1,4 +1,5 @@
-//! What a machine's processes get to know: pure, from the launch to an argument list and variables.
+//! Builds the command line and the environment variables of a machine's first process from the configuration and the
+//! launch.
 
 use ostler_config::{Command, ProcessConfig, ProcessTemplate};
 use ostler_model::{CloudId, FailureClass, LaunchToken};
@@ -6,53 +7,60 @@ use ostler_provider::{LaunchSpec, ProviderError, variables};
 use serde::Deserialize;
 use std::collections::BTreeMap;
 
-/// Which state directory a process belongs to.
+/// The variable with the id of the state directory that a process belongs to.
 pub(crate) const STATE_ID: &str = "OSTLER_STATE_ID";
-/// Where that directory is, so that its machines are found again if it was removed.
+/// The variable with the path of the state directory, by which its machines are found again if it is deleted.
 pub(crate) const STATE_DIR: &str = "OSTLER_STATE_DIR";
-/// A small number from which a machine can work out ports of its own.
+/// The variable with a small number that is unique among live machines, from which a machine can derive its own ports.
 pub(crate) const SLOT: &str = "OSTLER_SLOT";
 
-/// A command ready to be started.
+/// The fully expanded command of one machine.
 #[derive(Debug, PartialEq)]
-pub(crate) struct Start {
-    /// Program and arguments, never empty.
+pub(crate) struct MachineCommand {
+    /// The program and its arguments. Never empty.
     pub(crate) argv: Vec<String>,
-    /// All that the configuration, the workload and we say.
+    /// The variables to set, apart from those that are inherited from Ostler.
     pub(crate) environment: BTreeMap<String, String>,
 }
 
-/// The command of one machine. Later variables win: the provider's, the pool's, the workload's, ours.
-pub(crate) fn start(
-    config: &ProcessConfig,
-    site: &str,
-    id: &CloudId,
-    slot: u32,
-    spec: &LaunchSpec,
-    token: &LaunchToken,
-) -> Result<Start, ProviderError> {
-    let template = template(spec)?;
-    let mut environment = config.environment.variables();
-    environment.extend(template.environment.variables());
-    environment.extend(spec.environment.clone());
-    environment.extend(variables::of(id, spec, token));
-    environment.insert(SLOT.to_owned(), slot.to_string());
-    environment.insert(STATE_ID.to_owned(), site.to_owned());
-    if let Ok(dir) = std::path::absolute(&config.state_dir) {
-        environment.insert(STATE_DIR.to_owned(), dir.display().to_string());
-    }
-    let argv = match template.command.as_ref().or(config.command.as_ref()) {
-        Some(Command::Shell(text)) => vec!["/bin/sh".into(), "-c".into(), text.clone()],
-        Some(Command::Words(argv)) if !argv.is_empty() => {
-            argv.iter().map(|argument| fill(argument, &environment)).collect::<Result<_, _>>()?
+impl MachineCommand {
+    /// Builds the command for a launch. The pool's `command` overrides the provider's.
+    pub(crate) fn new(
+        config: &ProcessConfig,
+        site: &str,
+        id: &CloudId,
+        slot: u32,
+        spec: &LaunchSpec,
+        token: &LaunchToken,
+    ) -> Result<Self, ProviderError> {
+        let template = parse_template(spec)?;
+
+        // Later variables override earlier ones: the provider's, the pool's, the workload's, and finally Ostler's own.
+        let mut environment = config.environment.variables();
+        environment.extend(template.environment.variables());
+        environment.extend(spec.environment.clone());
+        environment.extend(variables::of(id, spec, token));
+        environment.insert(SLOT.to_owned(), slot.to_string());
+        environment.insert(STATE_ID.to_owned(), site.to_owned());
+        if let Ok(dir) = std::path::absolute(&config.state_dir) {
+            environment.insert(STATE_DIR.to_owned(), dir.display().to_string());
         }
-        _ => return Err(no_command(spec)),
-    };
-    Ok(Start { argv, environment })
+
+        let argv = match template.command.as_ref().or(config.command.as_ref()) {
+            Some(Command::Shell(text)) => vec!["/bin/sh".into(), "-c".into(), text.clone()],
+            Some(Command::Words(argv)) if !argv.is_empty() => argv
+                .iter()
+                .map(|argument| expand_variables(argument, &environment))
+                .collect::<Result<_, _>>()?,
+            _ => return Err(missing_command_error(spec)),
+        };
+        Ok(Self { argv, environment })
+    }
 }
 
-/// The pool's template. The configuration does not check the templates of single offerings, so they are checked here.
-fn template(spec: &LaunchSpec) -> Result<ProcessTemplate, ProviderError> {
+/// Parses and validates the launch's template. Loading the configuration does not validate the templates of individual
+/// offerings.
+fn parse_template(spec: &LaunchSpec) -> Result<ProcessTemplate, ProviderError> {
     if spec.template.is_null() {
         return Ok(ProcessTemplate::default());
     }
@@ -70,28 +78,29 @@ fn template(spec: &LaunchSpec) -> Result<ProcessTemplate, ProviderError> {
     Ok(template)
 }
 
-/// Replaces each `${NAME}` of an argument.
-fn fill(argument: &str, environment: &BTreeMap<String, String>) -> Result<String, ProviderError> {
-    let mut filled = String::new();
+/// Replaces each `${NAME}` in an argument with the value of that variable. An unknown variable is an error.
+fn expand_variables(argument: &str, environment: &BTreeMap<String, String>) -> Result<String, ProviderError> {
+    let mut expanded = String::new();
     let mut rest = argument;
     while let Some((before, after)) = rest.split_once("${") {
-        let (name, tail) = after.split_once('}').ok_or_else(|| bad_argument(argument, "a } is missing"))?;
-        let value =
-            environment.get(name).ok_or_else(|| bad_argument(argument, &format!("no variable {name:?}")))?;
-        filled.push_str(before);
-        filled.push_str(value);
+        let (name, tail) = after.split_once('}').ok_or_else(|| argument_error(argument, "a } is missing"))?;
+        let value = environment
+            .get(name)
+            .ok_or_else(|| argument_error(argument, &format!("no variable {name:?}")))?;
+        expanded.push_str(before);
+        expanded.push_str(value);
         rest = tail;
     }
-    filled.push_str(rest);
-    Ok(filled)
+    expanded.push_str(rest);
+    Ok(expanded)
 }
 
-fn bad_argument(argument: &str, why: &str) -> ProviderError {
-    let message = format!("command: {why} in {argument:?}. Set the variable under `environment`");
+fn argument_error(argument: &str, reason: &str) -> ProviderError {
+    let message = format!("command: {reason} in {argument:?}. Set the variable under `environment`");
     ProviderError::new(FailureClass::Permanent, "OSTLER-P106", message)
 }
 
-fn no_command(spec: &LaunchSpec) -> ProviderError {
+fn missing_command_error(spec: &LaunchSpec) -> ProviderError {
     let message = format!("pool {}: `command` is missing. Set it in the pool or in its provider", spec.pool);
     ProviderError::new(FailureClass::Permanent, "OSTLER-P105", message)
 }
@@ -126,19 +135,19 @@ mod tests {
         }
     }
 
-    fn started(template: serde_json::Value) -> Result<Start, ProviderError> {
+    fn command_for(template: serde_json::Value) -> Result<MachineCommand, ProviderError> {
         let config = provider_for_test(
             "{type: process, command: usual, state_dir: /tmp, environment: {A: '1', B: '1'}}",
         );
-        start(&config, "site", &"local-i.2".into(), 3, &spec(template), &"i.2".into())
+        MachineCommand::new(&config, "site", &"local-i.2".into(), 3, &spec(template), &"i.2".into())
     }
 
     #[test]
-    fn a_machine_knows_who_it_is() {
-        let start = started(json!(null)).expect("a good launch");
-        assert_eq!(start.argv, ["/bin/sh", "-c", "usual"]);
+    fn the_environment_describes_the_machine() {
+        let command = command_for(json!(null)).expect("a good launch");
+        assert_eq!(command.argv, ["/bin/sh", "-c", "usual"]);
         let lines: Vec<_> =
-            start.environment.iter().map(|(name, value)| format!("{name}={value}\n")).collect();
+            command.environment.iter().map(|(name, value)| format!("{name}={value}\n")).collect();
         expect![[r#"
             A=3
             B=1
@@ -165,15 +174,15 @@ mod tests {
     }
 
     #[test]
-    fn an_argument_is_filled() {
+    fn variables_in_arguments_are_expanded() {
         let template =
             json!({"command": ["run", "--pool=${OSTLER_POOL}-${B}", "$HOME"], "environment": {"B": "2"}});
-        assert_eq!(started(template).expect("a good launch").argv, ["run", "--pool=p-2", "$HOME"]);
+        assert_eq!(command_for(template).expect("a good launch").argv, ["run", "--pool=p-2", "$HOME"]);
     }
 
-    /// A template that is refused, and what is said about it.
+    /// Checks the error message for an invalid template.
     fn check(template: serde_json::Value, expected: Expect) {
-        expected.assert_eq(&started(template).expect_err("a mistake").to_string());
+        expected.assert_eq(&command_for(template).expect_err("a mistake").to_string());
     }
 
     #[test]

@@ -1,10 +1,14 @@
-//! All machines of one state directory: a synchronous core under one lock, which the provider and the janitor share.
+//! The synchronous core of the process provider: launches, lists and terminates the machines of one state directory.
+//!
+//! The machines are kept in memory under one lock, which the provider and the terminator thread share. Every change is
+//! also written to the machine's record on disk, and `/proc` is the source of truth for whether a machine is running.
 
-use crate::environment;
+use crate::environment::MachineCommand;
 use crate::machine::Machine;
-use crate::processes::{self, Process, Table};
-use crate::record::{Dir, Leader, Record, Stage, id_of};
+use crate::processes::{self, Process, ProcessTable};
+use crate::record::{Leader, Record, Stage, machine_id};
 use crate::spawn;
+use crate::state_dir::{StateDir, StoredRecords};
 use crate::user::User;
 use ostler_config::ProcessConfig;
 use ostler_model::{CloudId, FailureClass, LaunchToken, Timestamp};
@@ -14,91 +18,109 @@ use rustix::process::Signal;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{File, TryLockError};
 use std::io;
-use std::path::Path;
+use std::os::unix::process::ExitStatusExt;
+use std::path::{Path, PathBuf};
 use std::thread::sleep;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
-/// Records of ended machines that are kept, the newest. A launch is repeated within minutes; this is days of a
-/// busy host, and a megabyte or so.
-const ENDED_KEPT: usize = 1_000;
-/// Logs are larger, and read while the end is news.
-const ENDED_LOGS_KEPT: usize = 50;
-/// Between two looks at a machine that ends. Each is a walk over `/proc`, a few milliseconds.
-const TICK: Duration = Duration::from_millis(100);
-/// A process of a killed Ostler may hold the directory's lock for the instant between its fork and exec.
-const LOCK_PATIENCE: Duration = Duration::from_secs(2);
+/// How many records of exited machines are kept, so that a retried launch starts no second process. Retries come within
+/// minutes, while this covers days on a busy host and takes about a megabyte.
+const EXITED_RECORDS_MAX: usize = 1_000;
+/// How many logs of exited machines are kept. Logs are larger than records, and are read only soon after the exit.
+const EXITED_LOGS_MAX: usize = 50;
+/// The interval at which stopping machines are checked. Each check scans `/proc`, which takes a few milliseconds.
+const STOP_POLL_INTERVAL: Duration = Duration::from_millis(100);
+/// How long to wait for the lock of the state directory. A child of a killed Ostler may hold it between `fork` and
+/// `exec`.
+const LOCK_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// See the module.
+/// The exclusive owner of a state directory and its machines.
 #[derive(Debug)]
 pub(crate) struct Host {
-    dir: Dir,
+    dir: StateDir,
+    /// The id of the state directory, which its processes carry in `OSTLER_STATE_ID`.
     site: String,
-    boot: String,
-    machines: Mutex<BTreeMap<CloudId, Machine>>,
-    odd: Vec<String>,
-    // Held for as long as we live; the kernel lets go of it when we die.
+    /// The kernel's id of the current boot. PIDs that were recorded in another boot are meaningless.
+    boot_id: String,
+    machines: Mutex<Machines>,
+    /// An error message for each record that could not be read at startup. Every listing reports them.
+    unreadable_records: Vec<String>,
+    /// The lock of the state directory. The kernel releases it when the file is closed or Ostler dies.
     _lock: File,
 }
 
 type Machines = BTreeMap<CloudId, Machine>;
 
-fn lowest_free_slot(machines: &Machines) -> u32 {
-    let living = machines.values().filter(|machine| !machine.record.has_ended());
-    let taken: BTreeSet<u32> = living.filter_map(|machine| machine.record.slot).collect();
-    (0..u32::MAX).find(|slot| !taken.contains(slot)).unwrap_or_default()
+/// A machine whose leader is not known to be running, so that its processes have to be searched for in `/proc`.
+struct UnconfirmedMachine {
+    id: CloudId,
+    /// Whether its start lock was held, which can mean that its process is between `fork` and `exec`.
+    is_start_locked: bool,
 }
 
 impl Host {
-    /// Takes over a state directory and finds its machines again.
+    /// Locks the state directory, and recovers its machines from their records and from `/proc`.
     pub(crate) fn open(config: &ProcessConfig) -> Result<Self, ProviderError> {
-        let unusable = |error| unusable(&config.state_dir, &error);
-        let dir = Dir::make(&config.state_dir).map_err(unusable)?;
-        let lock = own(&dir)?;
-        let site = dir.site(|| processes::lost_site(dir.path())).map_err(unusable)?;
-        let boot = boot().map_err(unusable)?;
-        let (records, _) = dir.load().map_err(unusable)?;
-        let machine = |record: Record| {
+        let dir_error = |error| state_dir_error(&config.state_dir, &error);
+        let dir = StateDir::create(&config.state_dir).map_err(dir_error)?;
+        let lock = lock_state_dir(&dir)?;
+        let site = dir.read_or_create_site(|| processes::recover_site(dir.path())).map_err(dir_error)?;
+        let boot_id = read_boot_id().map_err(dir_error)?;
+
+        let StoredRecords { records, .. } = dir.load_records().map_err(dir_error)?;
+        let mut machines = Machines::new();
+        for record in records {
             let mut machine = Machine::new(record);
+            // A machine that was already stopping gets the rest of its grace period.
             if let Stage::Stopping { since } = machine.record.stage {
-                let left = config.stop_grace.0.saturating_sub(now().since(since).0);
-                machine.kill_at = Some(Instant::now() + Duration::from_millis(left));
+                let remaining = config.stop_grace.0.saturating_sub(now().since(since).0);
+                machine.kill_at = Some(Instant::now() + Duration::from_millis(remaining));
             }
-            (machine.record.id.clone(), machine)
-        };
-        let machines = Mutex::new(records.into_iter().map(machine).collect());
-        let mut host = Self { dir, site, boot, machines, odd: Vec::new(), _lock: lock };
-        host.adopt_lost()?;
-        // What still cannot be read has no process.
-        host.odd = host.dir.load().map_err(unusable)?.1;
+            machines.insert(machine.record.id.clone(), machine);
+        }
+
+        let machines = Mutex::new(machines);
+        let mut host = Self { dir, site, boot_id, machines, unreadable_records: Vec::new(), _lock: lock };
+        host.recover_lost_records()?;
+        // Recovery has rewritten the damaged records of running machines, so those that remain have no process.
+        host.unreadable_records = host.dir.load_records().map_err(dir_error)?.unreadable;
         Ok(host)
     }
 
+    /// Lists the machines, and rotates those of their logs that exceed `max_log_bytes`.
     pub(crate) fn list(&self, max_log_bytes: u64) -> Result<Listing, ProviderError> {
         let mut machines = self.machines.lock();
         self.refresh(&mut machines)?;
-        let mut listing = Listing { skipped: self.odd.clone(), ..Listing::default() };
-        for (id, machine) in machines.iter_mut().filter(|(_, m)| !m.record.has_ended() || !m.shown) {
-            machine.shown = true;
-            if let Err(error) = spawn::bound_log(&self.dir, id, max_log_bytes) {
+
+        let mut listing = Listing { skipped: self.unreadable_records.clone(), ..Listing::default() };
+        for (id, machine) in machines.iter_mut() {
+            if machine.record.has_exited() && machine.was_listed {
+                continue;
+            }
+            machine.was_listed = true;
+            if let Err(error) = spawn::rotate_log(&self.dir, id, max_log_bytes) {
                 tracing::debug!(machine = %id, %error, "cannot bound a log");
             }
             match tags::read(&self.site, &machine.record.tags) {
                 Some(Ok(tagged)) => listing.instances.push(machine.describe(tagged)),
-                Some(Err(why)) => listing.skipped.push(format!("{id}: {why}")),
+                Some(Err(reason)) => listing.skipped.push(format!("{id}: {reason}")),
                 None => listing.skipped.push(format!("{id}: its record is of another state directory")),
             }
         }
         Ok(listing)
     }
 
+    /// Starts the machine of a launch, unless it was started already, and returns its id.
     pub(crate) fn launch(
         &self,
         config: &ProcessConfig,
         spec: &LaunchSpec,
         token: &LaunchToken,
     ) -> Result<CloudId, ProviderError> {
-        let id = id_of(token)?;
+        let id = machine_id(token)?;
         let tags = tags::write(&self.site, spec, token)?;
+
+        // A record in the stage `Starting` is left from a crash. The refresh drops it if no process was started.
         let mut machines = self.machines.lock();
         if machines.get(&id).is_some_and(|machine| machine.record.stage == Stage::Starting) {
             self.refresh(&mut machines)?;
@@ -106,232 +128,265 @@ impl Host {
         if machines.contains_key(&id) {
             return Ok(id);
         }
+
         let slot = lowest_free_slot(&machines);
-        let start = environment::start(config, &self.site, &id, slot, spec, token)?;
-        let user = config.user.as_deref().map(|name| User::find(name).map_err(|error| no_user(name, &error)));
-        let user = user.transpose()?;
-        self.expect_room(&mut machines, config.max_machines)?;
+        let command = MachineCommand::new(config, &self.site, &id, slot, spec, token)?;
+        let user = match config.user.as_deref() {
+            Some(name) => Some(User::find(name).map_err(|error| user_error(name, &error))?),
+            None => None,
+        };
+        self.check_machine_limit(&mut machines, config.max_machines)?;
+
+        // Write the record first, so that a crash never leaves a process without one.
         let record = Record {
             id: id.clone(),
             token: token.clone(),
             tags,
-            asked_at: now(),
+            launched_at: now(),
             slot: Some(slot),
             leader: None,
             stage: Stage::Starting,
         };
-        self.dir.save(&record).map_err(|error| not_written(&id, &error))?;
-        let machine = self.start(record, &start, user.as_ref()).inspect_err(|_| self.dir.forget(&id))?;
-        machines.insert(id.clone(), machine);
-        Ok(id)
+        self.dir.save_record(&record).map_err(|error| record_write_error(&id, &error))?;
+        match self.start_machine(record, &command, user.as_ref()) {
+            Ok(machine) => {
+                machines.insert(id.clone(), machine);
+                Ok(id)
+            }
+            Err(error) => {
+                self.dir.remove_machine(&id);
+                Err(error)
+            }
+        }
     }
 
+    /// Marks a machine as stopping. The signals are sent by [`Self::advance_terminations`].
     pub(crate) fn terminate(&self, config: &ProcessConfig, id: &CloudId) -> Result<(), ProviderError> {
         let mut machines = self.machines.lock();
         let Some(machine) = machines.get_mut(id) else { return Ok(()) };
         if matches!(machine.record.stage, Stage::Starting | Stage::Running) {
-            let asked = Record { stage: Stage::Stopping { since: now() }, ..machine.record.clone() };
-            // On a full disk it ends all the same. Whoever asked for that asks again after a restart.
-            self.keep(&asked);
-            machine.record = asked;
+            // Stop the machine even if the disk is full. After a restart, the caller repeats the request.
+            machine.record.stage = Stage::Stopping { since: now() };
+            self.save_or_warn(&machine.record);
             machine.kill_at = Some(Instant::now() + Duration::from_millis(config.stop_grace.0));
-            machine.shown = true; // whoever ends it knows that it is there
+            // The caller evidently knows the machine, so it need not appear in a listing after its exit.
+            machine.was_listed = true;
         }
         Ok(())
     }
 
-    /// How a machine ended, or which process it is; and its log.
+    /// Describes a machine for users: its exit status or its leader's PID, and the path of its log.
     pub(crate) fn details(&self, id: &CloudId) -> Option<String> {
-        use std::os::unix::process::ExitStatusExt;
         let machines = self.machines.lock();
-        let log = self.dir.log(id);
         let machine = machines.get(id)?;
-        let process = match (&machine.record, machine.exit) {
-            (_, Some(exit)) => match (exit.code(), exit.signal()) {
-                (Some(code), _) => format!("exit code {code}, "),
-                (None, signal) => format!("killed by signal {}, ", signal.unwrap_or_default()),
-            },
-            (Record { leader: Some(leader), stage: Stage::Running | Stage::Stopping { .. }, .. }, None) => {
-                format!("process {}, ", leader.pid)
+        let process = if let Some(status) = machine.exit_status {
+            match status.code() {
+                Some(code) => format!("exit code {code}, "),
+                None => format!("killed by signal {}, ", status.signal().unwrap_or_default()),
             }
-            _ => String::new(),
+        } else if let Some(leader) = &machine.record.leader
+            && matches!(machine.record.stage, Stage::Running | Stage::Stopping { .. })
+        {
+            format!("process {}, ", leader.pid)
+        } else {
+            String::new()
         };
-        Some(format!("{process}log {}", log.display()))
+        Some(format!("{process}log {}", self.dir.log_path(id).display()))
     }
 
-    pub(crate) fn log_file(&self, id: &CloudId) -> Option<std::path::PathBuf> {
-        self.machines.lock().contains_key(id).then(|| self.dir.log(id))
+    pub(crate) fn log_file(&self, id: &CloudId) -> Option<PathBuf> {
+        self.machines.lock().contains_key(id).then(|| self.dir.log_path(id))
     }
 
-    /// Helps ending machines along; gives the time until it should be called again, if any is left.
-    pub(crate) fn tick(&self) -> Option<Duration> {
+    /// Signals the stopping machines, and records those that have exited. Returns the delay until the next call, or
+    /// `None` if no machine is stopping any more.
+    pub(crate) fn advance_terminations(&self) -> Option<Duration> {
         let mut machines = self.machines.lock();
-        let stopping = |machine: &Machine| matches!(machine.record.stage, Stage::Stopping { .. });
-        if !machines.values().any(stopping) {
+        if !machines.values().any(Machine::is_stopping) {
             return None;
         }
-        // Trouble with /proc passes or shows in `list`; a machine that should end is not given up for it.
+        // Keep retrying after an error. A failure to read `/proc` is either temporary or also reported by `list`.
         if let Err(error) = self.refresh(&mut machines).and_then(|()| self.signal_stopping(&mut machines)) {
             tracing::warn!(%error, "cannot terminate machines");
         }
-        machines.values().any(stopping).then_some(TICK)
+        machines.values().any(Machine::is_stopping).then_some(STOP_POLL_INTERVAL)
     }
 
+    /// Sends SIGTERM to the processes of stopping machines, or SIGKILL once their grace period has passed.
     fn signal_stopping(&self, machines: &mut Machines) -> Result<(), ProviderError> {
-        let table = self.table()?;
-        for (id, machine) in machines.iter_mut() {
-            let Stage::Stopping { .. } = machine.record.stage else { continue };
-            let members = table.members(&machine.record.token, self.leader(machine));
-            let failed = if machine.kill_at.is_none_or(|at| Instant::now() >= at) {
-                members.iter().filter_map(|p| processes::signal(p, Signal::KILL).err()).next()
+        let table = self.scan_processes()?;
+        for (id, machine) in machines.iter_mut().filter(|(_, machine)| machine.is_stopping()) {
+            let members = table.machine_processes(&machine.record.token, self.leader_in_this_boot(machine));
+            let result = if machine.kill_at.is_none_or(|at| Instant::now() >= at) {
+                send_sigkill(&members)
             } else {
-                machine.tell(&members)
+                machine.send_sigterm(&members)
             };
-            if let Some(error) = failed {
+            if let Err(error) = result {
                 tracing::warn!(machine = %id, %error, "cannot signal a process of a machine that is being terminated");
             }
         }
         Ok(())
     }
 
-    /// Looks which machines live. Those whose first process runs cost one look; only others need the whole table.
+    /// Updates the stage of each machine from its processes. All of `/proc` is scanned only if some leader is missing.
     fn refresh(&self, machines: &mut Machines) -> Result<(), ProviderError> {
-        let mut doubtful = Vec::new();
-        for (id, machine) in machines.iter_mut().filter(|(_, machine)| !machine.record.has_ended()) {
+        let mut unconfirmed = Vec::new();
+        for (id, machine) in machines.iter_mut().filter(|(_, machine)| !machine.record.has_exited()) {
             machine.reap();
-            if !self.runs(machine) {
-                let under_way = spawn::is_under_way(&self.dir, id).map_err(|error| unseen(&error))?;
-                doubtful.push((id.clone(), under_way));
+            if !self.is_leader_running(machine) {
+                let is_start_locked =
+                    spawn::is_start_locked(&self.dir, id).map_err(|error| scan_error(&error))?;
+                unconfirmed.push(UnconfirmedMachine { id: id.clone(), is_start_locked });
             }
         }
-        if doubtful.is_empty() {
+        if unconfirmed.is_empty() {
             return Ok(());
         }
-        let before = machines.values().filter(|machine| machine.record.has_ended()).count();
-        self.settle(machines, doubtful)?;
-        self.prune(machines, before);
+
+        let exited_before = machines.values().filter(|machine| machine.record.has_exited()).count();
+        self.resolve_unconfirmed(machines, unconfirmed)?;
+        self.prune_exited(machines, exited_before);
         Ok(())
     }
 
-    /// Decides about machines whose first process does not run; each with: is a start of it under way?
-    fn settle(&self, machines: &mut Machines, doubtful: Vec<(CloudId, bool)>) -> Result<(), ProviderError> {
-        // After the locks were looked at: a start that ended in between shows its mark by now.
-        let table = self.table()?;
+    /// Scans `/proc` to decide whether each unconfirmed machine is running, still starting, or has exited.
+    fn resolve_unconfirmed(
+        &self,
+        machines: &mut Machines,
+        unconfirmed: Vec<UnconfirmedMachine>,
+    ) -> Result<(), ProviderError> {
+        // The scan must come after the check of the start locks: a process that has released its lock has passed
+        // `exec`, and so shows its launch token.
+        let table = self.scan_processes()?;
         let mut missing = Vec::new();
-        for (id, under_way) in doubtful {
+        for UnconfirmedMachine { id, is_start_locked } in unconfirmed {
             let Some(machine) = machines.get_mut(&id) else { continue };
-            let members = table.members(&machine.record.token, None);
+            let members = table.machine_processes(&machine.record.token, None);
+            let is_starting = is_start_locked && machine.record.leader.is_none();
             if !members.is_empty() {
-                self.found(machine, &members);
-            } else if !(under_way && machine.record.leader.is_none()) {
+                self.record_running(machine, &members);
+            } else if !is_starting {
                 missing.push((id, machine.record.token.clone()));
             }
         }
         if missing.is_empty() {
             return Ok(());
         }
-        // A process may slip through one walk: its number can lie before its parent's, and the parent end meanwhile.
-        let again = self.table()?;
-        missing.retain(|(_, token)| again.members(token, None).is_empty());
-        missing.iter().for_each(|(id, _)| self.ended(machines, id));
+
+        // Confirm with a second scan. One scan misses a machine if a process forks a child with a lower PID, which the
+        // scan has already passed, and then exits.
+        let second_table = self.scan_processes()?;
+        for (id, token) in &missing {
+            if second_table.machine_processes(token, None).is_empty() {
+                self.record_exit(machines, id);
+            }
+        }
         Ok(())
     }
 
-    fn ended(&self, machines: &mut Machines, id: &CloudId) {
-        match machines.get_mut(id) {
-            // Never started: a repeated launch may.
-            Some(machine) if machine.record.stage == Stage::Starting => {
-                machines.remove(id);
-                self.dir.forget(id);
-            }
-            Some(machine) => {
-                machine.record.stage = Stage::Ended { at: now() };
-                self.keep(&machine.record);
-            }
-            None => {}
+    /// Records that a machine has no processes.
+    fn record_exit(&self, machines: &mut Machines, id: &CloudId) {
+        let Some(machine) = machines.get_mut(id) else { return };
+        if machine.record.stage == Stage::Starting {
+            // The process was never seen, so drop the record and let a retry of the launch start it.
+            machines.remove(id);
+            self.dir.remove_machine(id);
+        } else {
+            machine.record.stage = Stage::Exited { at: now() };
+            self.save_or_warn(&machine.record);
         }
     }
 
-    fn found(&self, machine: &mut Machine, members: &[&Process]) {
-        let before = machine.record.clone();
+    /// Records that a machine has the live processes `members`.
+    fn record_running(&self, machine: &mut Machine, members: &[&Process]) {
+        let previous = machine.record.clone();
         if machine.record.stage == Stage::Starting {
             machine.record.stage = Stage::Running;
         }
         if machine.record.leader.is_none() {
-            machine.record.leader = oldest_leader(members).map(|p| self.leader_of(p));
+            machine.record.leader = oldest_group_leader(members).map(|process| self.to_leader(process));
         }
-        if machine.record != before {
-            self.keep(&machine.record);
+        if machine.record != previous {
+            self.save_or_warn(&machine.record);
         }
     }
 
-    fn start(
+    /// Spawns the machine's first process, and records it as the leader.
+    fn start_machine(
         &self,
         record: Record,
-        start: &environment::Start,
+        command: &MachineCommand,
         user: Option<&User>,
     ) -> Result<Machine, ProviderError> {
-        let child =
-            spawn::spawn(&self.dir, &record.id, start, user).map_err(|error| not_started(start, &error))?;
+        let child = spawn::spawn(&self.dir, &record.id, command, user)
+            .map_err(|error| spawn_error(command, &error))?;
+
+        // If the process cannot be read now, a later scan finds it by its launch token.
+        let process = processes::read_process(child.id() as i32, &self.site).ok().flatten();
         let mut machine = Machine::new(record);
-        let pid = child.id() as i32;
-        // If it cannot be looked at now, it is found by its mark later.
-        let seen = processes::look(pid, &self.site).ok().flatten();
-        machine.record.leader = seen.map(|process| self.leader_of(&process));
+        machine.record.leader = process.map(|process| self.to_leader(&process));
         machine.record.stage = Stage::Running;
         machine.child = Some(child);
-        machine.shown = false;
-        // If this fails the record on disk says `starting`, and a later life finds the process by its mark.
-        self.keep(&machine.record);
+        machine.was_listed = false;
+
+        // If this write fails, the stored stage stays `Starting`, and a scan finds the process after a restart.
+        self.save_or_warn(&machine.record);
         Ok(machine)
     }
 
-    /// Machines whose record was lost, from what their processes carry.
-    fn adopt_lost(&self) -> Result<(), ProviderError> {
-        let table = self.table()?;
+    /// Rebuilds missing or damaged records from the environment variables of running processes.
+    fn recover_lost_records(&self) -> Result<(), ProviderError> {
+        let table = self.scan_processes()?;
         let mut machines = self.machines.lock();
-        for (token, pid) in table.marked() {
-            let lives = |machine: &Machine| !machine.record.has_ended();
-            let known = id_of(&token).is_ok_and(|id| machines.get(&id).is_some_and(lives));
-            if known {
+        for (token, pid) in table.pids_by_token() {
+            if let Ok(id) = machine_id(&token)
+                && machines.get(&id).is_some_and(|machine| !machine.record.has_exited())
+            {
                 continue;
             }
-            let variables = processes::variables(pid).map_err(|error| unseen(&error))?;
+            let variables = processes::read_variables(pid).map_err(|error| scan_error(&error))?;
             if let Some(record) = Record::from_environment(&self.site, &variables, now()) {
                 tracing::warn!(machine = %record.id, "found a running machine without a record");
-                self.keep(&record);
+                self.save_or_warn(&record);
                 machines.insert(record.id.clone(), Machine::new(record));
             }
         }
         Ok(())
     }
 
-    /// Ended machines are forgotten at last, the oldest first. `before` is how many had ended at the last time.
-    fn prune(&self, machines: &mut Machines, before: usize) {
-        let ended = |(id, machine): (&CloudId, &Machine)| match machine.record.stage {
-            Stage::Ended { at } => Some((at, id.clone())),
-            _ => None,
-        };
-        let mut ended: Vec<_> = machines.iter().filter_map(ended).collect();
-        ended.sort_by(|a, b| b.cmp(a));
-        let new = ended.len().saturating_sub(before);
-        for (_, id) in ended.iter().skip(ENDED_LOGS_KEPT).take(new) {
-            self.dir.forget_logs(id);
+    /// Removes the logs and records of the oldest exited machines. `exited_before` is the number of exited machines
+    /// before this refresh.
+    fn prune_exited(&self, machines: &mut Machines, exited_before: usize) {
+        let mut newest_first = Vec::new();
+        for (id, machine) in machines.iter() {
+            if let Stage::Exited { at } = machine.record.stage {
+                newest_first.push((at, id.clone()));
+            }
         }
-        for (_, id) in ended.iter().skip(ENDED_KEPT) {
+        newest_first.sort_by(|a, b| b.cmp(a));
+
+        // Each new exit pushes one more log over the limit. Older logs were removed by earlier calls.
+        let new_exits = newest_first.len().saturating_sub(exited_before);
+        for (_, id) in newest_first.iter().skip(EXITED_LOGS_MAX).take(new_exits) {
+            self.dir.remove_logs(id);
+        }
+        for (_, id) in newest_first.iter().skip(EXITED_RECORDS_MAX) {
             machines.remove(id);
-            self.dir.forget(id);
+            self.dir.remove_machine(id);
         }
     }
 
-    fn expect_room(&self, machines: &mut Machines, max: u32) -> Result<(), ProviderError> {
-        let full = |machines: &Machines| {
-            machines.values().filter(|machine| !machine.record.has_ended()).count() >= max as usize
+    /// Fails if `max` machines are running already.
+    fn check_machine_limit(&self, machines: &mut Machines, max: u32) -> Result<(), ProviderError> {
+        let is_full = |machines: &Machines| {
+            machines.values().filter(|machine| !machine.record.has_exited()).count() >= max as usize
         };
-        if full(machines) {
+        // Some machines may have exited since the last refresh.
+        if is_full(machines) {
             self.refresh(machines)?;
         }
-        if !full(machines) {
+        if !is_full(machines) {
             return Ok(());
         }
         let message =
@@ -339,99 +394,122 @@ impl Host {
         Err(ProviderError::new(FailureClass::Quota, "OSTLER-P107", message))
     }
 
-    /// The machine's first process, if it is of this boot.
-    fn leader<'a>(&self, machine: &'a Machine) -> Option<&'a Leader> {
-        machine.record.leader.as_ref().filter(|leader| leader.boot == self.boot)
+    /// Returns the machine's recorded leader, unless the host has rebooted since it was recorded.
+    fn leader_in_this_boot<'a>(&self, machine: &'a Machine) -> Option<&'a Leader> {
+        machine.record.leader.as_ref().filter(|leader| leader.boot_id == self.boot_id)
     }
 
-    /// Is it certain that its first process runs? Our own child that we have not reaped does; others are looked at.
-    fn runs(&self, machine: &Machine) -> bool {
-        let seen = |leader: &Leader| matches!(processes::look(leader.pid, &self.site), Ok(Some(process)) if process.is(leader));
-        machine.child.is_some() || self.leader(machine).is_some_and(seen)
+    /// Whether the machine's leader is certainly running. Call [`Machine::reap`] first: an unreaped child counts as
+    /// running.
+    fn is_leader_running(&self, machine: &Machine) -> bool {
+        if machine.child.is_some() {
+            return true;
+        }
+        let Some(leader) = self.leader_in_this_boot(machine) else { return false };
+        matches!(processes::read_process(leader.pid, &self.site), Ok(Some(process)) if process.is_live_leader(leader))
     }
 
-    fn leader_of(&self, process: &Process) -> Leader {
-        Leader { pid: process.pid, start: process.start, boot: self.boot.clone() }
+    fn to_leader(&self, process: &Process) -> Leader {
+        Leader { pid: process.pid, start_time: process.start_time, boot_id: self.boot_id.clone() }
     }
 
-    fn table(&self) -> Result<Table, ProviderError> {
-        Table::read(&self.site).map_err(|error| unseen(&error))
+    fn scan_processes(&self) -> Result<ProcessTable, ProviderError> {
+        ProcessTable::scan(&self.site).map_err(|error| scan_error(&error))
     }
 
-    fn keep(&self, record: &Record) {
-        if let Err(error) = self.dir.save(record) {
+    /// Writes a record, and only logs a failure, since the machine can be recovered from its processes.
+    fn save_or_warn(&self, record: &Record) {
+        if let Err(error) = self.dir.save_record(record) {
             tracing::warn!(machine = %record.id, %error, "cannot write the record of a machine; it will be found by its processes");
         }
     }
 }
 
-/// The id of this boot of the host.
-pub(crate) fn boot() -> io::Result<String> {
+/// Returns the lowest value of `OSTLER_SLOT` that no live machine has.
+fn lowest_free_slot(machines: &Machines) -> u32 {
+    let live = machines.values().filter(|machine| !machine.record.has_exited());
+    let taken: BTreeSet<u32> = live.filter_map(|machine| machine.record.slot).collect();
+    (0..u32::MAX).find(|slot| !taken.contains(slot)).unwrap_or_default()
+}
+
+/// Sends SIGKILL to each process. Stops at the first error.
+fn send_sigkill(members: &[&Process]) -> io::Result<()> {
+    for process in members {
+        processes::send_signal(process, Signal::KILL)?;
+    }
+    Ok(())
+}
+
+/// Returns the kernel's id of the current boot.
+pub(crate) fn read_boot_id() -> io::Result<String> {
     Ok(std::fs::read_to_string("/proc/sys/kernel/random/boot_id")?.trim().to_owned())
 }
 
-pub(crate) fn unusable(state_dir: &Path, error: &io::Error) -> ProviderError {
-    let message =
-        format!("cannot use the state directory {}: {error}. Choose a writable one", state_dir.display());
-    ProviderError::new(FailureClass::Permanent, "OSTLER-P102", message)
-}
-
-/// Locks the state directory for us alone.
-fn own(dir: &Dir) -> Result<File, ProviderError> {
-    let path = dir.path().display();
-    let until = Instant::now() + LOCK_PATIENCE;
+/// Takes the exclusive lock of the state directory, which lasts as long as the returned file is open.
+fn lock_state_dir(dir: &StateDir) -> Result<File, ProviderError> {
+    let deadline = Instant::now() + LOCK_TIMEOUT;
     loop {
-        match File::create(dir.lock())
-            .map_err(TryLockError::Error)
-            .and_then(|file| file.try_lock().map(|()| file))
-        {
-            Ok(file) => return Ok(file),
-            Err(TryLockError::WouldBlock) if Instant::now() < until => sleep(Duration::from_millis(10)),
+        let file = File::create(dir.lock_path()).map_err(|error| state_dir_error(dir.path(), &error))?;
+        match file.try_lock() {
+            Ok(()) => return Ok(file),
+            Err(TryLockError::WouldBlock) if Instant::now() < deadline => {
+                drop(file);
+                sleep(Duration::from_millis(10));
+            }
             Err(TryLockError::WouldBlock) => {
+                let path = dir.path().display();
                 let message = format!(
                     "another Ostler is using the state directory {path}. Stop it, or choose another directory"
                 );
                 return Err(ProviderError::new(FailureClass::Permanent, "OSTLER-P103", message));
             }
-            Err(TryLockError::Error(error)) => return Err(unusable(dir.path(), &error)),
+            Err(TryLockError::Error(error)) => return Err(state_dir_error(dir.path(), &error)),
         }
     }
 }
 
-/// Among the processes of a machine that was found again: the oldest that leads a group.
-fn oldest_leader<'a>(members: &[&'a Process]) -> Option<&'a Process> {
-    members.iter().copied().filter(|p| p.pid == p.group).min_by_key(|p| (p.start, p.pid))
+/// Chooses the leader of a recovered machine: its oldest process that leads a process group.
+fn oldest_group_leader<'a>(members: &[&'a Process]) -> Option<&'a Process> {
+    let group_leaders = members.iter().copied().filter(|process| process.pid == process.group);
+    group_leaders.min_by_key(|process| (process.start_time, process.pid))
 }
 
 fn now() -> Timestamp {
-    let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-    Timestamp(since.as_millis() as u64)
+    let since_epoch = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+    Timestamp(since_epoch.as_millis() as u64)
 }
 
-/// Whether machines run is not known, so nothing may follow from it.
-pub(crate) fn unseen(error: &io::Error) -> ProviderError {
+pub(crate) fn state_dir_error(state_dir: &Path, error: &io::Error) -> ProviderError {
+    let message =
+        format!("cannot use the state directory {}: {error}. Choose a writable one", state_dir.display());
+    ProviderError::new(FailureClass::Permanent, "OSTLER-P102", message)
+}
+
+/// Returns the error for a failed check of processes. It must never be taken to mean that a machine has exited.
+pub(crate) fn scan_error(error: &io::Error) -> ProviderError {
     let message =
         format!("cannot check which machines are running: {error}. Check the limit on open files, and /proc");
     ProviderError::new(FailureClass::Transient, "OSTLER-P109", message)
 }
 
-fn not_written(id: &CloudId, error: &io::Error) -> ProviderError {
+fn record_write_error(id: &CloudId, error: &io::Error) -> ProviderError {
     let message = format!("{id}: its record cannot be written: {error}; make room in the state directory");
     ProviderError::new(FailureClass::Transient, "OSTLER-P108", message)
 }
 
-fn no_user(name: &str, error: &io::Error) -> ProviderError {
+fn user_error(name: &str, error: &io::Error) -> ProviderError {
     let message = format!("machines cannot run as user {name:?}: {error}; correct `user`");
     ProviderError::new(FailureClass::Permanent, "OSTLER-P113", message)
 }
 
-fn not_started(start: &environment::Start, error: &io::Error) -> ProviderError {
+fn spawn_error(command: &MachineCommand, error: &io::Error) -> ProviderError {
     use io::ErrorKind as Kind;
     let class = match error.kind() {
         Kind::PermissionDenied => FailureClass::Denied,
+        // `fork` reports the limit on processes as `EAGAIN`, which is `WouldBlock`.
         Kind::WouldBlock | Kind::OutOfMemory | Kind::StorageFull => FailureClass::OutOfCapacity,
         _ => FailureClass::Permanent,
     };
-    let message = format!("{:?} cannot be started: {error}; check `command` and `user`", start.argv[0]);
+    let message = format!("{:?} cannot be started: {error}; check `command` and `user`", command.argv[0]);
     ProviderError::new(class, "OSTLER-P110", message)
 }

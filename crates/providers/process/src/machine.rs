@@ -1,4 +1,4 @@
-//! One machine in memory: its record, and what this life of Ostler knows besides.
+//! The in-memory state of one machine of the process provider.
 
 use crate::processes::{self, Process};
 use crate::record::{Record, Stage};
@@ -10,58 +10,76 @@ use std::io;
 use std::process::{Child, ExitStatus};
 use std::time::Instant;
 
-/// See the module.
+/// A machine's stored record, together with state that is lost when Ostler restarts.
 #[derive(Debug)]
 pub(crate) struct Machine {
     pub(crate) record: Record,
-    /// Ours to reap, if this life started it.
+    /// The machine's first process, if this Ostler process spawned it and has not reaped it yet.
     pub(crate) child: Option<Child>,
-    /// How it ended, if this life started it.
-    pub(crate) exit: Option<ExitStatus>,
-    /// Processes that got their SIGTERM, by number and start time.
-    pub(crate) told: BTreeSet<(i32, u64)>,
-    /// When SIGKILL follows; by a clock that nobody sets.
+    /// The exit status of `child`, once it has been reaped.
+    pub(crate) exit_status: Option<ExitStatus>,
+    /// The PID and start time of each process that has received SIGTERM.
+    sigterm_sent: BTreeSet<(i32, u64)>,
+    /// When a stopping machine gets SIGKILL. The clock is monotonic, so changing the system time has no effect.
     pub(crate) kill_at: Option<Instant>,
-    /// A listing has shown it. One that this life started is shown once even if it has ended by then: whoever
-    /// launched it would else wait for it to appear.
-    pub(crate) shown: bool,
+    /// `false` from a launch until the next listing. A new machine is listed once even if it has already exited, since
+    /// the caller would otherwise keep waiting for it to appear.
+    pub(crate) was_listed: bool,
 }
 
 impl Machine {
     pub(crate) fn new(record: Record) -> Self {
-        Self { record, child: None, exit: None, told: BTreeSet::new(), kill_at: None, shown: true }
-    }
-
-    /// Asks how our child ended, if it has, so that it does not stay a zombie.
-    pub(crate) fn reap(&mut self) {
-        match self.child.as_mut().map(Child::try_wait) {
-            None | Some(Ok(None)) => {}
-            Some(ended) => {
-                self.exit = ended.ok().flatten();
-                self.child = None;
-            }
+        Self {
+            record,
+            child: None,
+            exit_status: None,
+            sigterm_sent: BTreeSet::new(),
+            kill_at: None,
+            was_listed: true,
         }
     }
 
-    /// SIGTERM, once for each process: first the group of the first process, which ends the others in its own
-    /// order; then what is left when that group is gone.
-    pub(crate) fn tell(&mut self, members: &[&Process]) -> Option<io::Error> {
-        let group = self.record.leader.as_ref().map(|leader| leader.pid);
-        let in_group = members.iter().any(|p| Some(p.group) == group);
-        let mut failed = None;
-        for process in members.iter().filter(|p| !in_group || Some(p.group) == group) {
-            let who = (process.pid, process.start);
-            if self.told.contains(&who) {
+    pub(crate) fn is_stopping(&self) -> bool {
+        matches!(self.record.stage, Stage::Stopping { .. })
+    }
+
+    /// Collects the exit status of the child if it has exited, so that it does not remain a zombie.
+    pub(crate) fn reap(&mut self) {
+        let Some(child) = &mut self.child else { return };
+        self.exit_status = match child.try_wait() {
+            Ok(None) => return,
+            Ok(Some(status)) => Some(status),
+            Err(_) => None,
+        };
+        self.child = None;
+    }
+
+    /// Sends SIGTERM to the machine's processes, at most once to each. Tries all of them, and returns the last error.
+    ///
+    /// The leader's process group is signalled first, so that it can stop the other processes in its own order. Those
+    /// get the signal in a later call, once the group is gone.
+    pub(crate) fn send_sigterm(&mut self, members: &[&Process]) -> io::Result<()> {
+        let leader_group = self.record.leader.as_ref().map(|leader| leader.pid);
+        let is_group_alive = members.iter().any(|process| Some(process.group) == leader_group);
+
+        let mut result = Ok(());
+        for process in members {
+            let must_wait = is_group_alive && Some(process.group) != leader_group;
+            let identity = (process.pid, process.start_time);
+            if must_wait || self.sigterm_sent.contains(&identity) {
                 continue;
             }
-            match processes::signal(process, Signal::TERM) {
-                Ok(()) => _ = self.told.insert(who),
-                Err(error) => failed = Some(error),
+            match processes::send_signal(process, Signal::TERM) {
+                Ok(()) => {
+                    self.sigterm_sent.insert(identity);
+                }
+                Err(error) => result = Err(error),
             }
         }
-        failed
+        result
     }
 
+    /// Returns the machine's entry for a listing. `tagged` holds the parsed tags of its record.
     pub(crate) fn describe(&self, tagged: tags::Tagged) -> CloudInstance {
         CloudInstance {
             id: self.record.id.clone(),
@@ -71,8 +89,9 @@ impl Machine {
             kind: tagged.kind,
             phase: match self.record.stage {
                 Stage::Starting => CloudPhase::Pending,
-                // Shown after its end: the last that there was to see of it.
-                Stage::Running | Stage::Ended { .. } => CloudPhase::Running,
+                // An exited machine is listed only if it exited before its first listing, and then with its last live
+                // phase.
+                Stage::Running | Stage::Exited { .. } => CloudPhase::Running,
                 Stage::Stopping { .. } => CloudPhase::Stopping,
             },
             notice: None,
@@ -81,7 +100,7 @@ impl Machine {
             joined_as: None,
             outdated: None,
             cannot_end: None,
-            created_at: Some(self.record.asked_at),
+            created_at: Some(self.record.launched_at),
             address: "127.0.0.1".into(),
         }
     }

@@ -1,9 +1,10 @@
-//! Lists the machines of a state directory without taking it over, so another Ostler may be using it.
+//! The read-only variant of the process provider. It lists the machines of a state directory without locking it, so it
+//! works while another Ostler is using the directory.
 
-use crate::host::{boot, unseen, unusable};
+use crate::host::{read_boot_id, scan_error, state_dir_error};
 use crate::machine::Machine;
-use crate::processes::Table;
-use crate::record::Dir;
+use crate::processes::ProcessTable;
+use crate::state_dir::{StateDir, StoredRecords};
 use async_trait::async_trait;
 use ostler_config::ProcessConfig;
 use ostler_model::{CloudId, FailureClass, LaunchToken};
@@ -14,14 +15,14 @@ use rustix::fs::Access;
 use std::io;
 use std::path::{Path, PathBuf};
 
-/// The provider for commands that only read. It takes no lock, writes no record and signals no process.
+/// The process provider for read-only commands. It takes no lock, writes no record and signals no process.
 #[derive(Debug)]
 pub struct LocalReader {
     state_dir: PathBuf,
 }
 
 impl LocalReader {
-    /// Reads nothing yet.
+    /// Creates the reader without touching the directory.
     pub fn new(config: &ProcessConfig) -> Self {
         Self { state_dir: config.state_dir.clone() }
     }
@@ -35,7 +36,7 @@ impl Provider for LocalReader {
 
     async fn list(&self) -> Result<Listing, ProviderError> {
         let state_dir = self.state_dir.clone();
-        let listed = tokio::task::spawn_blocking(move || list(&state_dir)).await;
+        let listed = tokio::task::spawn_blocking(move || list_machines(&state_dir)).await;
         listed.unwrap_or_else(|error| {
             let message = format!("a call was interrupted: {error}. Ostler tries again");
             Err(ProviderError::new(FailureClass::Transient, "OSTLER-P112", message))
@@ -51,31 +52,36 @@ impl Provider for LocalReader {
     }
 
     async fn check(&self, _: &[ServedPool]) -> Vec<Problem> {
-        let error = match could_be_written(&self.state_dir) {
-            Ok(()) => self.list().await.err(),
-            Err(error) => Some(unusable(&self.state_dir, &error)),
-        };
-        error.map(|error| Problem { pool: None, error }).into_iter().collect()
+        if let Err(error) = check_writable(&self.state_dir) {
+            return vec![Problem { pool: None, error: state_dir_error(&self.state_dir, &error) }];
+        }
+        match self.list().await {
+            Ok(_) => Vec::new(),
+            Err(error) => vec![Problem { pool: None, error }],
+        }
     }
 }
 
-fn list(state_dir: &Path) -> Result<Listing, ProviderError> {
-    let unusable = |error| unusable(state_dir, &error);
-    let Some((dir, site)) = Dir::find(state_dir).map_err(unusable)? else { return Ok(Listing::default()) };
-    let (records, skipped) = dir.load().map_err(unusable)?;
-    let boot = boot().map_err(unusable)?;
-    let processes = Table::read(&site).map_err(|error| unseen(&error))?;
+/// Lists the recorded machines that have live processes. The listing is empty if no Ostler has used the directory.
+fn list_machines(state_dir: &Path) -> Result<Listing, ProviderError> {
+    let dir_error = |error| state_dir_error(state_dir, &error);
+    let Some((dir, site)) = StateDir::open_existing(state_dir).map_err(dir_error)? else {
+        return Ok(Listing::default());
+    };
+    let StoredRecords { records, unreadable } = dir.load_records().map_err(dir_error)?;
+    let boot_id = read_boot_id().map_err(dir_error)?;
+    let processes = ProcessTable::scan(&site).map_err(|error| scan_error(&error))?;
 
-    let mut listing = Listing { skipped, ..Listing::default() };
+    let mut listing = Listing { skipped: unreadable, ..Listing::default() };
     for record in records {
-        // Only the Ostler that has the directory notes that a machine has ended, and none may be running.
-        let leader = record.leader.as_ref().filter(|leader| leader.boot == boot);
-        if record.has_ended() || processes.members(&record.token, leader).is_empty() {
+        // Check the processes too: a record is stale if no Ostler was running when its machine exited.
+        let leader = record.leader.as_ref().filter(|leader| leader.boot_id == boot_id);
+        if record.has_exited() || processes.machine_processes(&record.token, leader).is_empty() {
             continue;
         }
         match tags::read(&site, &record.tags) {
             Some(Ok(tagged)) => listing.instances.push(Machine::new(record).describe(tagged)),
-            Some(Err(why)) => listing.skipped.push(format!("{}: {why}", record.id)),
+            Some(Err(reason)) => listing.skipped.push(format!("{}: {reason}", record.id)),
             None => listing.skipped.push(format!("{}: its record is of another state directory", record.id)),
         }
     }
@@ -83,8 +89,8 @@ fn list(state_dir: &Path) -> Result<Listing, ProviderError> {
     Ok(listing)
 }
 
-/// A directory that is missing would be made in the nearest one that exists.
-fn could_be_written(dir: &Path) -> io::Result<()> {
+/// Checks that `dir` is writable or, if it does not exist, that it could be created in its nearest existing ancestor.
+fn check_writable(dir: &Path) -> io::Result<()> {
     let dir = std::path::absolute(dir)?;
     let existing = dir.ancestors().find(|ancestor| ancestor.exists()).unwrap_or(&dir);
     if !existing.is_dir() {

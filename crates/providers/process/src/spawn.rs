@@ -1,13 +1,15 @@
-//! Starting a machine's first process so that a crash at any instant leaves no doubt.
+//! Spawns a machine's first process in a crash-safe way, and manages its log file.
 //!
-//! Between `fork` and `exec` a process carries no mark yet. If Ostler dies just then, a later life could look for
-//! the mark, find nothing, and start a second process. So the machine has a lock file, locked by Ostler and handed
-//! to the process as its standard input: the lock belongs to the open file, which the process shares from its
-//! first instant. A record that says `starting` means, in this order: the lock is held → a start is under way;
-//! a process carries the mark → started; otherwise → nothing was started.
+//! Between `fork` and `exec`, the new process does not show its launch token in `/proc` yet. If Ostler crashed at that
+//! moment, its successor would find no process and start a second one. Ostler therefore locks a file before it forks,
+//! and passes the file to the child as standard input. The lock belongs to the open file, so the child shares it from
+//! `fork`.
+//!
+//! For a record in the stage `Starting`, Ostler checks the lock and then scans `/proc`. A process with the token means
+//! that the machine is running. Otherwise a held lock means that it is starting, and a free lock that it never started.
 
-use crate::environment::Start;
-use crate::record::Dir;
+use crate::environment::MachineCommand;
+use crate::state_dir::StateDir;
 use crate::user::User;
 use ostler_model::CloudId;
 use std::fs::{File, OpenOptions, TryLockError};
@@ -15,8 +17,9 @@ use std::io::{self, Read, Seek, SeekFrom};
 use std::os::unix::process::CommandExt;
 use std::process::{Child, Command};
 
-/// The variables of Ostler's own environment that machines get. All others may be secrets: cloud credentials, tokens.
-pub const INHERITED: &[&str] = &[
+/// The variables that machines inherit from Ostler's environment. Others are withheld, since they may contain secrets
+/// such as cloud credentials.
+pub const INHERITED_VARIABLES: &[&str] = &[
     "HOME",
     "LANG",
     "LC_ALL",
@@ -30,29 +33,44 @@ pub const INHERITED: &[&str] = &[
     "USER",
 ];
 
-/// Starts the process in a group of its own, with its output in the machine's log.
-pub(crate) fn spawn(dir: &Dir, id: &CloudId, start: &Start, user: Option<&User>) -> io::Result<Child> {
-    let lock = File::create(dir.start_lock(id)).and_then(|_| File::open(dir.start_lock(id)))?;
+/// Spawns the machine's first process in a new process group, with its output going to the machine's log.
+pub(crate) fn spawn(
+    dir: &StateDir,
+    id: &CloudId,
+    machine_command: &MachineCommand,
+    user: Option<&User>,
+) -> io::Result<Child> {
+    // Reopen the empty lock file for reading, since it becomes the child's standard input.
+    let lock_path = dir.start_lock_path(id);
+    let lock = File::create(&lock_path).and_then(|_| File::open(&lock_path))?;
     lock.lock()?;
-    let log = new_log(dir, id)?;
-    let mut command = Command::new(&start.argv[0]);
-    command.args(&start.argv[1..]);
-    let inherited = INHERITED.iter().filter_map(|name| Some((name, std::env::var_os(name)?)));
-    command.env_clear().envs(inherited);
-    command.envs(user.into_iter().flat_map(User::variables));
-    command.envs(&start.environment);
+    let log = create_log(dir, id)?;
+
+    let mut command = Command::new(&machine_command.argv[0]);
+    command.args(&machine_command.argv[1..]);
+    command.env_clear();
+    for name in INHERITED_VARIABLES {
+        if let Some(value) = std::env::var_os(name) {
+            command.env(name, value);
+        }
+    }
+    if let Some(user) = user {
+        command.envs(user.login_variables());
+    }
+    command.envs(&machine_command.environment);
     command.stdin(lock).stdout(log.try_clone()?).stderr(log);
-    // A signal for Ostler's own group (Ctrl-C) is not for its machines.
+
+    // In its own process group, the machine does not receive signals for Ostler's group, such as Ctrl-C.
     command.process_group(0);
     match user {
-        Some(user) => user.run(|| command.spawn()),
+        Some(user) => user.run_as(|| command.spawn()),
         None => command.spawn(),
     }
 }
 
-/// Is a start of this machine under way that an earlier Ostler process began?
-pub(crate) fn is_under_way(dir: &Dir, id: &CloudId) -> io::Result<bool> {
-    let lock = match File::open(dir.start_lock(id)) {
+/// Whether some process holds the machine's start lock, such as a child that a crashed Ostler has just forked.
+pub(crate) fn is_start_locked(dir: &StateDir, id: &CloudId) -> io::Result<bool> {
+    let lock = match File::open(dir.start_lock_path(id)) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(false),
         opened => opened?,
     };
@@ -63,26 +81,29 @@ pub(crate) fn is_under_way(dir: &Dir, id: &CloudId) -> io::Result<bool> {
     }
 }
 
-/// Written at its end always, so that it can be cut while the machine writes.
-fn new_log(dir: &Dir, id: &CloudId) -> io::Result<File> {
-    File::create(dir.log(id))?;
-    OpenOptions::new().append(true).open(dir.log(id))
+/// Creates an empty log and opens it in append mode, so that it can be truncated while the machine writes to it.
+fn create_log(dir: &StateDir, id: &CloudId) -> io::Result<File> {
+    File::create(dir.log_path(id))?;
+    OpenOptions::new().append(true).open(dir.log_path(id))
 }
 
-/// Keeps a log within bounds: its newest part becomes the old log, and the machine goes on in an empty one. What
-/// it writes between the two steps is lost. If there is no room for the old log, there is none.
-pub(crate) fn bound_log(dir: &Dir, id: &CloudId, max_bytes: u64) -> io::Result<()> {
-    let mut log = OpenOptions::new().read(true).write(true).open(dir.log(id))?;
-    let bytes = log.metadata()?.len();
-    if bytes <= max_bytes {
+/// Rotates a log that exceeds `max_bytes`, like logrotate's `copytruncate`: copies its last `max_bytes` to the old log,
+/// and truncates it. Output that is written between the two steps is lost.
+pub(crate) fn rotate_log(dir: &StateDir, id: &CloudId, max_bytes: u64) -> io::Result<()> {
+    let mut log = OpenOptions::new().read(true).write(true).open(dir.log_path(id))?;
+    let size = log.metadata()?.len();
+    if size <= max_bytes {
         return Ok(());
     }
-    let old = dir.old_log(id);
-    log.seek(SeekFrom::Start(bytes - max_bytes))?;
-    let kept = File::create(&old).and_then(|mut old| io::copy(&mut (&log).take(max_bytes), &mut old));
+
+    // Truncate even if the copy fails, for example on a full disk, and then remove the partial copy.
+    let old_path = dir.old_log_path(id);
+    log.seek(SeekFrom::Start(size - max_bytes))?;
+    let copied =
+        File::create(&old_path).and_then(|mut old_log| io::copy(&mut (&log).take(max_bytes), &mut old_log));
     log.set_len(0)?;
-    if kept.is_err() {
-        std::fs::remove_file(&old)?;
+    if copied.is_err() {
+        std::fs::remove_file(&old_path)?;
     }
     Ok(())
 }
@@ -93,18 +114,19 @@ mod tests {
 
     #[test]
     fn a_full_log_is_emptied_even_if_nothing_of_it_can_be_kept() {
-        let place = tempfile::tempdir().expect("a directory");
-        let (dir, id) = (Dir::make(place.path()).expect("a state directory"), CloudId::new("m"));
+        let temp_dir = tempfile::tempdir().expect("a directory");
+        let dir = StateDir::create(temp_dir.path()).expect("a state directory");
+        let id = CloudId::new("m");
         let full = b"0123456789 the newest";
-        std::fs::write(dir.log(&id), full).expect("written");
-        bound_log(&dir, &id, 10).expect("bounded");
-        assert_eq!(std::fs::read(dir.old_log(&id)).expect("an old log"), b"the newest");
-        assert_eq!(std::fs::read(dir.log(&id)).expect("a log"), b"");
+        std::fs::write(dir.log_path(&id), full).expect("written");
+        rotate_log(&dir, &id, 10).expect("bounded");
+        assert_eq!(std::fs::read(dir.old_log_path(&id)).expect("an old log"), b"the newest");
+        assert_eq!(std::fs::read(dir.log_path(&id)).expect("a log"), b"");
 
-        std::fs::write(dir.log(&id), full).expect("written");
-        std::fs::remove_file(dir.old_log(&id)).expect("removed");
-        std::fs::create_dir(dir.old_log(&id)).expect("nothing can be written there");
-        let _ = bound_log(&dir, &id, 10);
-        assert_eq!(std::fs::read(dir.log(&id)).expect("a log"), b"");
+        std::fs::write(dir.log_path(&id), full).expect("written");
+        std::fs::remove_file(dir.old_log_path(&id)).expect("removed");
+        std::fs::create_dir(dir.old_log_path(&id)).expect("nothing can be written there");
+        let _ = rotate_log(&dir, &id, 10);
+        assert_eq!(std::fs::read(dir.log_path(&id)).expect("a log"), b"");
     }
 }

@@ -1,4 +1,5 @@
-//! `kill -9` of Ostler at random moments of launching and ending: nothing leaks, nothing is doubled.
+//! Kills Ostler with SIGKILL at random points of launches and terminations, and checks that no machine is leaked or
+//! duplicated.
 #![allow(
     clippy::print_stderr,
     clippy::print_stdout,
@@ -21,14 +22,14 @@ use std::time::Duration;
 const VICTIM: &str = "LOCAL_PROVIDER_VICTIM";
 const MACHINES: u32 = 12;
 const ROUNDS: u32 = 30;
-/// Each start of a machine leaves a line, so that a second start cannot hide.
+/// Each start of a machine appends a line to a file, so that a duplicate start is detected.
 const COMMAND: &str = "echo \"$OSTLER_LAUNCH_TOKEN\" >> \"$BORN\"; exec sleep 600";
 
 fn instance(round: u32, n: u32) -> String {
     format!("r{round}-{n}")
 }
 
-/// Not a test by itself: what is killed. Ends the machines of the round before while it launches its own.
+/// The process that the test kills. It terminates the previous round's machines while it launches its own.
 #[tokio::test]
 async fn victim() {
     let Ok(order) = std::env::var(VICTIM) else { return };
@@ -111,7 +112,7 @@ async fn end_all_but(provider: &LocalProvider, prefix: &str) {
     }
 }
 
-/// This round's machines run, those that were asked to end are gone or going, and each has its one process.
+/// Waits until all machines of this round are listed, and each listed machine has exactly one process.
 async fn expect_whole(place: &Place, provider: &LocalProvider, round: u32) {
     let wanted: Vec<_> =
         (0..MACHINES).map(|n| CloudId::new(format!("local-{}.1", instance(round, n)))).collect();

@@ -1,5 +1,5 @@
-//! A process without file descriptors cannot look at its machines. That must not end them. Alone in this file: the
-//! shortage is that of the whole test process.
+//! Checks that running out of file descriptors does not make machines count as exited. The test has its own binary,
+//! because it exhausts the descriptors of the whole process.
 
 mod common;
 
@@ -13,7 +13,7 @@ async fn a_machine_that_cannot_be_looked_at_is_not_gone() {
     let machine = spec("i");
     let id = place.open().launch(&machine, &token(&machine)).await.expect("a good launch");
     until("it runs", async || place.processes().len() == 1).await;
-    // Another process of Ostler than the one that started it, so that it has to look.
+    // A new provider did not spawn the machine, so it has to read `/proc`.
     let provider = place.open();
     assert_eq!(list(&provider).await.instances[0].id, id);
 

@@ -1,4 +1,4 @@
-//! Real processes: the contract, how machines end, and how they are found again.
+//! Tests with real processes: the provider conformance suite, termination, and recovery after a restart.
 
 mod common;
 
@@ -184,7 +184,7 @@ async fn a_start_under_way_is_neither_repeated_nor_forgotten() {
     let place = Place::new(SLEEP);
     let id = launch(&place.open(), "i").await;
     kill("-KILL", place.first_process().await.0);
-    // As a killed Ostler leaves it whose process is between fork and exec: no mark yet, and the lock is held.
+    // Simulate a crash between `fork` and `exec`: no process has the token yet, and the start lock is held.
     let file = |end: &str| place.config.state_dir.join(format!("machines/{id}.{end}"));
     let mut record: serde_json::Value =
         serde_json::from_slice(&std::fs::read(file("json")).expect("a record")).expect("JSON");

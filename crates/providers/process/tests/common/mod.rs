@@ -1,4 +1,4 @@
-//! A place for machines that leaves nothing behind.
+//! Test helpers: a temporary state directory whose processes are killed when it is dropped.
 #![allow(dead_code, unreachable_pub, reason = "each test file uses its part")]
 
 use ostler_config::{ProcessConfig, provider_for_test};
@@ -10,10 +10,10 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-/// What is waited for comes within this time even on a loaded machine.
+/// The timeout for any wait, which is long enough even on a loaded host.
 pub const PATIENCE: Duration = Duration::from_secs(60);
 
-/// A state directory; when it goes, so does every process that was started from it.
+/// A temporary state directory. Dropping it kills every process that was started from it.
 #[derive(Debug)]
 pub struct Place {
     pub dir: tempfile::TempDir,
@@ -38,7 +38,7 @@ impl Place {
         self.dir.path().join(name)
     }
 
-    /// The living processes that carry this place's mark, with their variables.
+    /// Returns the live processes of this state directory, with their environment variables.
     pub fn processes(&self) -> Vec<(i32, BTreeMap<String, String>)> {
         let Ok(site) = std::fs::read_to_string(self.config.state_dir.join("site")) else { return Vec::new() };
         let ours = |(_, v): &(i32, BTreeMap<String, String>)| {
