@@ -29,7 +29,7 @@ SCENARIOS = [
 ]
 # These simulate hundreds of days or scenarios. `make test` runs them.
 SLOW: dict[str, list[str]] = {
-    "sim": ["bad_days::", "cost::", "crash::", "headroom::", "pairs::", "reports::"],
+    "sim": ["cost::", "crash::", "fault_injection::", "headroom::", "pairs::", "reports::", "scenario_expectations::"],
 }
 
 
