@@ -1,13 +1,13 @@
-//! How a workload says between two looks that something has changed.
+//! Lets a workload trigger its next poll ahead of schedule, when it detects a change by itself.
 
 use tokio::sync::Notify;
 
-/// Wakes the poller of a workload. Signals sent while nobody waits count as one.
+/// Wakes the task that polls a workload. Signals that are sent while the task is busy are coalesced into one.
 #[derive(Debug, Default)]
 pub struct ChangeSignal(Notify);
 
 impl ChangeSignal {
-    /// The workload should be looked at now.
+    /// Requests an immediate poll.
     pub fn send(&self) {
         self.0.notify_one();
     }

@@ -1,156 +1,170 @@
-//! The contract as tests. An implementation gives a [`Subject`], its own workload with something behind it
-//! that the suite can change, and runs [`suite`]; each broken promise is named by the panic.
+//! The conformance suite for implementations of [`Workload`].
+//!
+//! A test implements [`WorkloadFixture`] on top of a real or mock backend, and runs [`suite`]. The suite panics with
+//! the first requirement that is violated.
 
 use crate::{DrainAnswer, DrainCause, DrainRequest, Event, Published, Severity, Workload, WorkloadError};
 use async_trait::async_trait;
 use ostler_model::{FailureClass, Millis, NodeId, NodeStatus, Timestamp, WorkloadState};
 use std::time::Duration;
 
-/// A change that was asked for shows within this time, and no call takes longer, even on a loaded machine.
-const PATIENCE: Duration = Duration::from_secs(60);
-const PAUSE: Duration = Duration::from_millis(20);
+/// The limit for each call, and for a change to become observable. It is generous for the sake of loaded machines.
+const TIMEOUT: Duration = Duration::from_secs(60);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
-/// A workload with something behind it.
+/// The workload under test, and control over its backend.
 #[async_trait]
 pub trait Subject: Send + Sync {
     /// The workload under test.
     fn workload(&self) -> &dyn Workload;
-    /// A worker on which nothing runs.
+    /// Returns a worker node that runs nothing.
     async fn idle_node(&self) -> NodeId;
-    /// A worker on which something runs.
+    /// Returns a worker node that has running work.
     async fn busy_node(&self) -> NodeId;
-    /// From now on the workload cannot be reached. `false`: this cannot be arranged.
+    /// Makes the backend unreachable. Returns `false` if the fixture cannot do so, which skips the outage test.
     async fn cut(&self) -> bool;
-    /// It can be reached again.
+    /// Makes the backend reachable again.
     async fn restore(&self);
 }
 
-/// Every promise of the contract, one after the other. Ends the idle node and drains the busy one.
-pub async fn suite(subject: &dyn Subject) {
-    looks_are_stable(subject).await;
-    a_dropped_look_leaves_no_trace(subject).await;
-    publications_are_idempotent(subject).await;
-    an_outage_is_transient_and_passes(subject).await;
-    a_busy_node_is_not_idle(subject).await;
-    an_idle_node_goes_and_asking_twice_is_fine(subject).await;
-    an_unknown_node_is_fine(subject).await;
-    undrain_is_as_declared(subject).await;
+/// Runs all conformance tests in order. As a side effect, the idle node is removed and the busy one may be drained.
+pub async fn suite(fixture: &dyn Subject) {
+    observations_are_stable(fixture).await;
+    observe_survives_cancellation(fixture).await;
+    publish_is_idempotent(fixture).await;
+    recovers_from_an_outage(fixture).await;
+    idle_drain_of_a_busy_node_is_rejected(fixture).await;
+    drain_is_idempotent(fixture).await;
+    drain_of_an_unknown_node_is_accepted(fixture).await;
+    undrain_matches_the_capabilities(fixture).await;
 }
 
-async fn bounded<T>(what: &str, call: impl Future<Output = T>) -> T {
-    tokio::time::timeout(PATIENCE, call).await.unwrap_or_else(|_| panic!("{what}: no answer in {PATIENCE:?}"))
+/// Awaits `call`, and panics with `what` if it takes longer than [`TIMEOUT`].
+async fn with_timeout<T>(what: &str, call: impl Future<Output = T>) -> T {
+    tokio::time::timeout(TIMEOUT, call).await.unwrap_or_else(|_| panic!("{what}: no answer in {TIMEOUT:?}"))
 }
 
-async fn look(subject: &dyn Subject) -> WorkloadState {
-    bounded("observe", subject.workload().observe()).await.expect("observe answers")
+async fn observe(fixture: &dyn Subject) -> WorkloadState {
+    with_timeout("observe", fixture.workload().observe()).await.expect("observe answers")
 }
 
-async fn drain(subject: &dyn Subject, node: &NodeId, cause: DrainCause) -> DrainAnswer {
+async fn drain(fixture: &dyn Subject, node: &NodeId, cause: DrainCause) -> DrainAnswer {
     let request = DrainRequest { cause, message: "conformance".into(), deadline: None };
-    bounded("drain", subject.workload().drain(node, &request)).await.expect("drain answers")
+    with_timeout("drain", fixture.workload().drain(node, &request)).await.expect("drain answers")
 }
 
 const IDLE: DrainCause = DrainCause::Idle { unused: Millis(1) };
 
-async fn looks_are_stable(subject: &dyn Subject) {
-    let (first, second) = (look(subject).await, look(subject).await);
+async fn observations_are_stable(fixture: &dyn Subject) {
+    let first = observe(fixture).await;
+    let second = observe(fixture).await;
     assert!(first.version <= second.version, "versions do not go down");
     assert_eq!(first.session, second.session, "one life, one session");
-    let ids = |state: &WorkloadState| state.nodes.iter().map(|n| n.id.clone()).collect::<Vec<_>>();
+    let ids = |state: &WorkloadState| state.nodes.iter().map(|node| node.id.clone()).collect::<Vec<_>>();
     assert_eq!(ids(&first), ids(&second), "the same nodes in the same order");
 }
 
-async fn a_dropped_look_leaves_no_trace(subject: &dyn Subject) {
+/// `observe` must be cancellation safe. The different timeouts cancel it at different await points.
+async fn observe_survives_cancellation(fixture: &dyn Subject) {
     for micros in [0, 1, 50, 500] {
-        let _ = tokio::time::timeout(Duration::from_micros(micros), subject.workload().observe()).await;
+        let _ = tokio::time::timeout(Duration::from_micros(micros), fixture.workload().observe()).await;
     }
-    look(subject).await;
+    observe(fixture).await;
 }
 
-async fn publications_are_idempotent(subject: &dyn Subject) {
-    let told = |generation| {
+async fn publish_is_idempotent(fixture: &dyn Subject) {
+    let status_update = |generation| {
         let event = Event { at: Timestamp(1), severity: Severity::Info, text: "conformance".into() };
         Published { generation, events: vec![event], ..Published::default() }
     };
+    // A repeated generation and an outdated one must both be accepted.
     for generation in [2, 2, 1, 3] {
-        let call = subject.workload();
-        bounded("publish", call.publish(&told(generation)))
+        with_timeout("publish", fixture.workload().publish(&status_update(generation)))
             .await
             .expect("publish answers, also an old generation");
     }
 }
 
-async fn an_outage_is_transient_and_passes(subject: &dyn Subject) {
-    if !subject.cut().await {
+async fn recovers_from_an_outage(fixture: &dyn Subject) {
+    if !fixture.cut().await {
         return;
     }
-    let answer: Result<_, WorkloadError> =
-        bounded("observe in an outage", subject.workload().observe()).await;
-    let error = answer.expect_err("an outage is an error");
+    let result: Result<_, WorkloadError> =
+        with_timeout("observe in an outage", fixture.workload().observe()).await;
+    let error = result.expect_err("an outage is an error");
     assert_eq!(error.class, FailureClass::Transient, "{error}");
-    subject.restore().await;
-    let deadline = tokio::time::Instant::now() + PATIENCE;
-    while let Err(error) = bounded("observe after an outage", subject.workload().observe()).await {
+
+    fixture.restore().await;
+    let deadline = tokio::time::Instant::now() + TIMEOUT;
+    while let Err(error) = with_timeout("observe after an outage", fixture.workload().observe()).await {
         assert!(tokio::time::Instant::now() < deadline, "still away after the outage: {error}");
-        tokio::time::sleep(PAUSE).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
 }
 
-async fn a_busy_node_is_not_idle(subject: &dyn Subject) {
-    let busy = subject.busy_node().await;
-    if !subject.workload().capabilities().rejects_busy_drain {
+async fn idle_drain_of_a_busy_node_is_rejected(fixture: &dyn Subject) {
+    let busy = fixture.busy_node().await;
+    if !fixture.workload().capabilities().rejects_busy_drain {
         return;
     }
-    match drain(subject, &busy, IDLE).await {
+    match drain(fixture, &busy, IDLE).await {
         DrainAnswer::Rejected(reason) => assert!(!reason.is_empty(), "a rejection says why"),
         DrainAnswer::Accepted => panic!("a busy node was drained as an idle one"),
     }
-    let state = look(subject).await;
-    let node = state.nodes.iter().find(|n| n.id == busy).expect("the busy node stays");
+
+    let state = observe(fixture).await;
+    let node = state.nodes.iter().find(|node| node.id == busy).expect("the busy node stays");
     assert!(node.status.is_up(), "the busy node works on: {:?}", node.status);
 }
 
-async fn an_idle_node_goes_and_asking_twice_is_fine(subject: &dyn Subject) {
-    let idle = subject.idle_node().await;
+async fn drain_is_idempotent(fixture: &dyn Subject) {
+    let idle = fixture.idle_node().await;
     for _ in 0..2 {
         assert_eq!(
-            drain(subject, &idle, IDLE).await,
+            drain(fixture, &idle, IDLE).await,
             DrainAnswer::Accepted,
             "an idle node may go, also twice"
         );
     }
-    until(subject, "the drained node to leave", |state| {
-        state.nodes.iter().find(|n| n.id == idle).is_none_or(|n| !n.status.is_up())
+    wait_until(fixture, "the drained node to leave", |state| {
+        state.nodes.iter().find(|node| node.id == idle).is_none_or(|node| !node.status.is_up())
     })
     .await;
 }
 
-async fn an_unknown_node_is_fine(subject: &dyn Subject) {
+async fn drain_of_an_unknown_node_is_accepted(fixture: &dyn Subject) {
+    // The id is well-formed for Ray, whose node ids are 28 bytes in hex.
     let unknown = NodeId::from("00".repeat(28));
-    assert_eq!(drain(subject, &unknown, IDLE).await, DrainAnswer::Accepted);
-    assert_eq!(drain(subject, &unknown, DrainCause::Preemption).await, DrainAnswer::Accepted);
+    assert_eq!(drain(fixture, &unknown, IDLE).await, DrainAnswer::Accepted);
+    assert_eq!(drain(fixture, &unknown, DrainCause::Preemption).await, DrainAnswer::Accepted);
 }
 
-async fn undrain_is_as_declared(subject: &dyn Subject) {
-    let busy = subject.busy_node().await;
-    if !subject.workload().capabilities().undrain {
-        let error =
-            bounded("undrain", subject.workload().undrain(&busy)).await.expect_err("undrain is not declared");
+async fn undrain_matches_the_capabilities(fixture: &dyn Subject) {
+    let busy = fixture.busy_node().await;
+    if !fixture.workload().capabilities().undrain {
+        let error = with_timeout("undrain", fixture.workload().undrain(&busy))
+            .await
+            .expect_err("undrain is not declared");
         assert_eq!(error.class, FailureClass::Permanent);
         return;
     }
-    assert_eq!(drain(subject, &busy, DrainCause::Preemption).await, DrainAnswer::Accepted);
-    bounded("undrain", subject.workload().undrain(&busy)).await.expect("undrain answers");
-    until(subject, "the node to work again", |state| {
-        state.nodes.iter().any(|n| n.id == busy && matches!(n.status, NodeStatus::Running | NodeStatus::Idle))
+
+    assert_eq!(drain(fixture, &busy, DrainCause::Preemption).await, DrainAnswer::Accepted);
+    with_timeout("undrain", fixture.workload().undrain(&busy)).await.expect("undrain answers");
+    wait_until(fixture, "the node to work again", |state| {
+        state
+            .nodes
+            .iter()
+            .any(|node| node.id == busy && matches!(node.status, NodeStatus::Running | NodeStatus::Idle))
     })
     .await;
 }
 
-async fn until(subject: &dyn Subject, what: &str, holds: impl Fn(&WorkloadState) -> bool) {
-    let deadline = tokio::time::Instant::now() + PATIENCE;
-    while !holds(&look(subject).await) {
-        assert!(tokio::time::Instant::now() < deadline, "waited {PATIENCE:?} for {what}");
-        tokio::time::sleep(PAUSE).await;
+/// Polls the workload until `condition` holds, and panics with `what` after [`TIMEOUT`].
+async fn wait_until(fixture: &dyn Subject, what: &str, condition: impl Fn(&WorkloadState) -> bool) {
+    let deadline = tokio::time::Instant::now() + TIMEOUT;
+    while !condition(&observe(fixture).await) {
+        assert!(tokio::time::Instant::now() < deadline, "waited {TIMEOUT:?} for {what}");
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
 }

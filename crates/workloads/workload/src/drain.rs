@@ -1,60 +1,61 @@
-//! Letting a node go, and what the workload says to it.
+//! The request and response types of [`Workload::drain`](crate::Workload::drain).
 
 use ostler_drain::Marks;
 use ostler_model::{EndCause, Millis, Motive, NodeId, OfferingId, Policy, Timestamp};
 
-/// Why and how a node is to go.
+/// The reason and the deadline for draining a node.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DrainRequest {
-    /// Why.
+    /// Determines how the node is drained, and whether the workload may reject the drain.
     pub cause: DrainCause,
-    /// The same for people; the workload may show it.
+    /// The reason in human-readable form, which the workload may show to its users.
     pub message: String,
-    /// When the machine will be taken away, drained or not; `None`: when the workload is done with it.
+    /// When the machine is terminated even if the drain is incomplete. `None` if the request sets no deadline.
     pub deadline: Option<Timestamp>,
 }
 
 impl DrainRequest {
-    /// The marks of a Kubernetes node whose drain begins now.
+    /// The annotations for a Kubernetes node whose drain begins at `now`. `timeout` applies if there is no deadline.
     pub fn marks(&self, timeout: Millis, now: Timestamp) -> Marks {
-        let needs_no_traffic = self.cause.must_be_empty() || self.cause == DrainCause::Reclaimed;
+        // Empty nodes and interrupted machines are excluded from load balancers right away.
+        let is_excluded = self.cause.must_be_empty() || self.cause == DrainCause::Reclaimed;
         Marks {
             motive: self.cause.motive(),
             goes_first: self.cause == DrainCause::Renewal { goes_first: true },
             began: Some(now),
             until: self.deadline.unwrap_or(now + timeout),
-            excluded_at: needs_no_traffic.then_some(now),
+            excluded_at: if is_excluded { Some(now) } else { None },
             ..Marks::default()
         }
     }
 }
 
-/// Why a node is to go; it decides whether the workload may say no.
+/// Why a node is drained. The cause determines whether the workload may reject the drain.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum DrainCause {
-    /// Nothing has run on it for this long. The workload says no if that is no longer so.
+    /// The node is idle. The workload rejects the drain if that is no longer true.
     Idle {
-        /// For how long.
+        /// How long the node has been idle.
         unused: Millis,
     },
-    /// An operator has ordered it, or the node is broken.
+    /// An operator has requested the drain, or the node is broken.
     Preemption,
-    /// It goes to save money. So the last ready replica of an app waits for another one, and the time to the deadline
-    /// begins anew with each pod that is moved.
+    /// The node is removed to save money. The last ready replica of an app is evicted only once another is ready, and
+    /// the drain's timeout restarts whenever a pod has been moved.
     Saving,
-    /// It is too old, outdated or above a maximum. Replicas and time are treated as for [`Self::Saving`].
+    /// The node is expired, outdated or above a maximum. Replicas and the timeout are handled as for [`Self::Saving`].
     Renewal {
-        /// Its pool has `drain_first`, so the last ready replica does not wait for others that find no room.
+        /// The pool has `drain_first` set, so the last ready replica does not wait for unschedulable replacements.
         goes_first: bool,
     },
-    /// Its machine will be taken away, whatever is on it. Everything that can be moved is moved.
+    /// The provider is going to take the machine away regardless of its work. Everything that can be moved is moved.
     Reclaimed,
 }
 
 impl DrainCause {
-    /// For a machine of this pool. `unused` is the time for which its node has been idle.
-    pub fn of(cause: EndCause, policy: &Policy, pool: &OfferingId, unused: Millis) -> Self {
-        // A node that gets a pod while it is being given up has started after all.
+    /// Chooses how to drain a machine of `offering` that is removed for `cause`. `unused` is its node's idle time.
+    pub fn of(cause: EndCause, policy: &Policy, offering: &OfferingId, unused: Millis) -> Self {
+        // A node that is removed for never starting counts as idle: if it gets a pod meanwhile, it did start and stays.
         if cause.is_idle() || matches!(cause, EndCause::NeverJoined | EndCause::PendingIdle) {
             return Self::Idle { unused };
         }
@@ -62,7 +63,7 @@ impl DrainCause {
         match Motive::of(cause) {
             Motive::Saving => Self::Saving,
             Motive::Renewal => {
-                let rules = policy.kubernetes().and_then(|policy| policy.rules(pool));
+                let rules = policy.kubernetes().and_then(|policy| policy.rules(offering));
                 Self::Renewal { goes_first: rules.is_some_and(|rules| rules.drain_first) }
             }
             Motive::Order => Self::Preemption,
@@ -70,12 +71,12 @@ impl DrainCause {
         }
     }
 
-    /// Whether any work on the node rules the drain out.
+    /// Whether the drain must be rejected if the node has any work.
     pub const fn must_be_empty(self) -> bool {
         matches!(self, Self::Idle { .. })
     }
 
-    /// The value of the taint on a Kubernetes node.
+    /// The value of the drain taint on a Kubernetes node.
     pub const fn taint_value(self) -> &'static str {
         match self {
             Self::Idle { .. } => "idle",
@@ -84,7 +85,7 @@ impl DrainCause {
         }
     }
 
-    /// What the drain may disturb.
+    /// The motive of the drain, which determines what work it may disrupt.
     pub const fn motive(self) -> Motive {
         match self {
             Self::Idle { .. } | Self::Saving => Motive::Saving,
@@ -95,25 +96,25 @@ impl DrainCause {
     }
 }
 
-/// What the workload says to a drain.
+/// The workload's response to a [`DrainRequest`].
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum DrainAnswer {
-    /// The node takes no more work and will go.
+    /// The node accepts no new work, and will be removed.
     Accepted,
-    /// The node stays at work, for this reason (the workload's words).
+    /// The node keeps running. The string is the reason that the workload gave.
     Rejected(String),
 }
 
-/// An eviction that the API server has accepted.
+/// A pod eviction that the Kubernetes API server has accepted.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Eviction {
-    /// When the answer came.
+    /// When the API server responded.
     pub at: Timestamp,
     /// The node that is being drained.
     pub node: NodeId,
-    /// Why it is drained.
+    /// Why the node is being removed.
     pub cause: EndCause,
-    /// `NAMESPACE/NAME`.
+    /// The evicted pod, as `NAMESPACE/NAME`.
     pub pod: String,
     /// The pod's controller, as `KIND/NAME`.
     pub owner: Option<String>,

@@ -1,25 +1,26 @@
-//! What can go wrong between us and a workload.
+//! The error type of calls to a [`Workload`](crate::Workload).
 
 use ostler_model::{Failure, FailureClass};
 
-/// A call that was not answered as it should be. Its text holds no secrets.
+/// A failed call to a workload. The message contains no secrets, so it can be logged.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{message} [{code}]")]
 pub struct WorkloadError {
-    /// What kind of trouble it is, which decides what to do next.
+    /// The kind of failure, which determines whether and when the call is retried.
     pub class: FailureClass,
-    /// What is wrong, where, and what to do.
+    /// A human-readable description of the failure and its remedy.
     pub message: String,
-    /// Stable code, e.g. `ray.auth`.
+    /// A stable error code, such as `ray.auth`.
     pub code: &'static str,
 }
 
 impl WorkloadError {
-    /// An error with its parts.
+    /// Creates an error.
     pub fn new(class: FailureClass, code: &'static str, message: impl Into<String>) -> Self {
         Self { class, message: message.into(), code }
     }
-    /// Something that this kind of workload cannot do at all.
+
+    /// Creates the permanent error for an operation that this kind of workload does not support.
     pub fn unsupported(message: impl Into<String>) -> Self {
         Self::new(FailureClass::Permanent, "workload.unsupported", message)
     }

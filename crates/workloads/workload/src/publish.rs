@@ -1,165 +1,166 @@
-//! What a workload is told of the plan, for its own users to see.
+//! The status that Ostler reports to a workload through [`Workload::publish`](crate::Workload::publish). Each workload
+//! shows the parts that apply to it, for example in `ray status` or as Kubernetes Events.
 
 use ostler_model::kube::Provisioning;
 use ostler_model::{CloudId, Demand, InstanceId, NodeId, OfferingId, Timestamp};
 use std::sync::Arc;
 
-/// The plan in the words of the workload's users.
+/// The result of the latest planning pass, as far as it concerns a workload and its users.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Published {
-    /// [`ostler_model::WorkloadState::version`] of the look that the plan was made from.
+    /// The [`ostler_model::WorkloadState::version`] of the observation that the plan is based on.
     pub workload_version: i64,
-    /// Rises with everything that is told, over restarts too (milliseconds of the clock will do).
+    /// Orders the updates. It must increase across restarts too, so a Unix time in milliseconds is suitable.
     pub generation: u64,
-    /// Machines that the provider was asked for.
+    /// Launches that have been requested from a provider.
     pub pending_launches: Vec<PendingLaunch>,
     /// Machines that exist and whose nodes are not up yet.
     pub pending_instances: Vec<PendingInstance>,
-    /// Launches that failed of late.
+    /// Launches that have failed recently.
     pub failed_launches: Vec<FailedLaunch>,
-    /// Demand that no machine of the configuration can ever meet.
+    /// Demand that no configured pool can ever satisfy.
     pub infeasible: Demand,
-    /// The most that a Ray cluster can have of each resource, if that is certain.
+    /// The maximum of each resource that a Ray cluster can scale up to. `None` if that is not known for certain.
     pub ceiling: Option<ostler_model::Resources>,
-    /// What happened since the last publication, oldest first.
+    /// The scaling events since the previous update, oldest first.
     pub events: Vec<Event>,
-    /// What is planned for pods that wait, for those workloads that have pods. As long as it is so it is told each
-    /// time; the workload shows it once.
+    /// Notices for pending Kubernetes pods. Every update repeats a notice while it applies; the workload shows it once.
     pub pods: Vec<PodNotice>,
-    /// What is planned for nodes, likewise.
+    /// Notices for Kubernetes nodes. Every update repeats a notice while it applies; the workload shows it once.
     pub nodes: Vec<NodeNotice>,
-    /// Ostler's machines in a Kubernetes cluster, each with the taints of a closed node that it should have.
+    /// The scale-down taints that the node of each of Ostler's Kubernetes machines should have.
     pub closing: Vec<Closing>,
-    /// The order in which those nodes should become empty.
+    /// The order in which Kubernetes nodes should be emptied, from which the deletion costs of pods are derived.
     pub emptying: ostler_model::kube::deletion_costs::NodeOrder,
-    /// The answer to each ProvisioningRequest, by its unique id.
+    /// The status of each ProvisioningRequest, by its UID.
     pub requests: Vec<(String, Provisioning)>,
-    /// `HOST:PORT` of an earlier head's raylet. The next observations are to say whether it still listens.
+    /// The `HOST:PORT` of a previous Ray head's raylet. Later observations report whether that port is still open.
     pub former_head: Option<String>,
-    /// The plans need to know which nodes hold nothing but tasks.
+    /// Whether Ray nodes are consolidated, so that observations must report which nodes run nothing but tasks.
     pub consolidates_tasks: bool,
-    /// The whole status as text, for people; empty: nothing to say.
+    /// The whole status as human-readable text. It is empty if there is nothing to report.
     pub status: String,
 }
 
-/// Whether the node of a machine is open or closed. It may be closed before it has joined.
+/// The taints that steer new pods away from a Kubernetes node so that it can become empty. The manual calls a node
+/// with these taints "closed". They may be decided before the node has joined.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Closing {
     /// The provider's id of the machine.
     pub cloud: CloudId,
-    /// Its node, once that is known.
+    /// The machine's node. `None` until it is known.
     pub node: Option<NodeId>,
-    /// The keys of its taints; none if it is open.
+    /// The keys of the taints. It is empty if the node is open to all pods.
     pub taints: &'static [&'static str],
 }
 
-/// What is planned for a pod that waits.
+/// A Kubernetes Event to record on a pending pod.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PodNotice {
-    /// Its namespace.
+    /// The pod's namespace.
     pub namespace: Arc<str>,
-    /// Its name.
+    /// The pod's name.
     pub name: Arc<str>,
-    /// Its unique id.
+    /// The pod's UID.
     pub uid: Arc<str>,
-    /// What.
+    /// The `reason` of the Event.
     pub news: PodNews,
-    /// The same for people, e.g. with the reason of each pool.
+    /// The `message` of the Event, for example why each pool was ruled out.
     pub text: String,
 }
 
-/// What is planned for a pod.
+/// The reason of a [`PodNotice`]. The names are those of Cluster Autoscaler's Events.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum PodNews {
-    /// Nodes come for it.
+    /// Nodes are being launched for the pod.
     TriggeredScaleUp,
-    /// None does.
+    /// No node is being launched for the pod.
     NotTriggerScaleUp,
 }
 
-/// What is planned for a node.
+/// A Kubernetes Event to record on a node.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct NodeNotice {
-    /// The node.
+    /// The node that the Event is about.
     pub node: NodeId,
-    /// What.
+    /// The `reason` of the Event.
     pub news: NodeNews,
-    /// The same for people.
+    /// The `message` of the Event.
     pub text: String,
 }
 
-/// What is planned for a node.
+/// The reason of a [`NodeNotice`]. The names are those of Cluster Autoscaler's Events.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum NodeNews {
-    /// It is being removed.
+    /// The node is being removed.
     ScaleDown,
-    /// It was to be removed, and stays.
+    /// The removal of the node was abandoned.
     ScaleDownFailed,
 }
 
-/// `count` machines of a pool that the provider was asked for.
+/// Machines of one offering that have been requested from the provider.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PendingLaunch {
-    /// The pool.
+    /// The offering that is being launched.
     pub pool: OfferingId,
     /// The provider's machine type.
     pub instance_type: String,
-    /// How many.
+    /// The number of machines.
     pub count: u32,
-    /// Since when.
+    /// When the machines were requested.
     pub since: Timestamp,
 }
 
 /// A machine that exists and whose node is not up yet.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PendingInstance {
-    /// Our record of it.
+    /// The id of the machine's instance record.
     pub instance: InstanceId,
-    /// The pool.
+    /// The offering that the machine was launched from.
     pub pool: OfferingId,
     /// The provider's machine type.
     pub instance_type: String,
-    /// Its address, empty if there is none yet.
+    /// The machine's address. It is empty until one is assigned.
     pub address: String,
-    /// What is being waited for, for people.
+    /// A human-readable description of what the machine is waiting for.
     pub details: String,
 }
 
-/// `count` launches of a pool that failed alike.
+/// Launches of one offering that failed for the same reason.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct FailedLaunch {
-    /// The pool.
+    /// The offering that could not be launched.
     pub pool: OfferingId,
     /// The provider's machine type.
     pub instance_type: String,
-    /// How many.
+    /// The number of failed launches.
     pub count: u32,
-    /// Why, for people.
+    /// The human-readable reason.
     pub reason: String,
-    /// When the first was asked for.
+    /// When the first of the launches was requested.
     pub started: Timestamp,
-    /// When the last failed.
+    /// When the last of the launches failed.
     pub failed: Timestamp,
 }
 
-/// Something that happened, for the workload's log and for its users' screens.
+/// A scaling event, which the workload logs and shows to its users.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Event {
-    /// When.
+    /// When the event occurred.
     pub at: Timestamp,
-    /// How much it matters.
+    /// The log level.
     pub severity: Severity,
-    /// One line.
+    /// The message, as a single line.
     pub text: String,
 }
 
-/// How much an [`Event`] matters.
+/// The log level of an [`Event`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Severity {
-    /// Part of normal work.
+    /// Normal operation.
     Info,
-    /// Somebody should look.
+    /// Something may need an operator's attention.
     Warning,
-    /// Something does not work.
+    /// Something has failed.
     Error,
 }

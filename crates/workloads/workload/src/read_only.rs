@@ -1,4 +1,4 @@
-//! A workload for commands that promise to change nothing.
+//! A [`Workload`] wrapper for shadow mode and for commands that must not change the cluster.
 
 use crate::{
     Capabilities, ChangeSignal, DrainAnswer, DrainRequest, Published, ScaleRequests, Workload, WorkloadError,
@@ -11,8 +11,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// Passes on only the calls that observe. A method that is added to [`Workload`] does not reach the inner workload until
-/// it is added here.
+/// Forwards only the read-only methods to the inner workload. A method that is added to [`Workload`] is not forwarded
+/// until it is listed here, so new writes are blocked by default.
 #[derive(Debug)]
 pub struct ReadOnlyWorkload {
     inner: Arc<dyn Workload>,
@@ -20,7 +20,7 @@ pub struct ReadOnlyWorkload {
 }
 
 impl ReadOnlyWorkload {
-    /// `warning` says what cannot be observed, if anything.
+    /// Wraps `inner`. `warning` is added to its warnings, to explain what cannot be observed in read-only mode.
     pub fn new(inner: Arc<dyn Workload>, warning: Option<String>) -> Self {
         Self { inner, warning }
     }

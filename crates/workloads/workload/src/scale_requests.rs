@@ -1,7 +1,8 @@
-//! Requests for a number of workers (Polars), on their way from a workload's service to the main loop.
+//! The channel between a Polars workload's scaling service and the daemon's main loop.
 //!
-//! Nothing is decided here. The main loop answers a request once its effect is saved, and shows the current scale, which
-//! can be read without waiting.
+//! The service submits the scheduler's requests for a number of workers, and the main loop replies once it has
+//! committed their effect. In the other direction, the main loop publishes the current [`Scale`], which the service can
+//! read without waiting.
 
 use ostler_model::{Scale, ScaleRequest};
 use parking_lot::Mutex;
@@ -9,96 +10,111 @@ use std::time::Duration;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::Instant;
 
-/// Requests that wait for the main loop. More are turned away at once.
-const WAITING_MAX: usize = 256;
-/// A Polars scheduler reads the scale every five minutes, or keeps a stream open.
-const READS_WITHIN: Duration = Duration::from_secs(11 * 60);
-/// How long a request may take. A Polars scheduler waits five seconds for its answer.
-const PATIENCE: Duration = Duration::from_secs(4);
+/// How many requests may be queued for the main loop. Further ones are rejected immediately.
+const QUEUE_CAPACITY: usize = 256;
+/// A working Polars scheduler reads the scale within this time: it polls every five minutes, or keeps a stream open.
+const READ_INTERVAL_MAX: Duration = Duration::from_secs(11 * 60);
+/// How long a request waits for the main loop. A Polars scheduler times out after five seconds.
+const REPLY_TIMEOUT: Duration = Duration::from_secs(4);
 
-/// The answer to a request.
+/// The result of a scale request.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Outcome {
-    /// Saved; it applies until the next one.
+    /// The request is committed, and applies until the next one.
     Accepted,
-    /// Nothing has changed. The text says why.
+    /// The request was rejected for the given reason, and nothing has changed.
     Refused(String),
-    /// It lists more names than can be remembered; nothing has changed.
+    /// The request lists more worker names than can be stored, and nothing has changed.
     TooManyNames,
-    /// Not now: ask again.
+    /// The main loop could not handle the request in time. The caller should retry.
     Unavailable,
-    /// Too many ask at once: ask again later.
+    /// The queue is full. The caller should retry later.
     Overloaded,
 }
 
-/// A request that waits for its answer.
+/// A scale request that is queued for the main loop.
 #[derive(Debug)]
 pub struct Asked {
-    /// What the scheduler asks for.
+    /// The scheduler's request.
     pub request: ScaleRequest,
-    /// How long the scheduler still waits.
+    /// How long the sender waits for the reply.
     pub patience: Duration,
-    /// Where the answer goes.
+    /// The channel for the main loop's reply.
     pub answer: oneshot::Sender<Outcome>,
 }
 
-/// The main loop's end of [`ScaleRequests`].
+/// The receiver from which the main loop takes the queued requests.
 pub type Inbox = mpsc::Receiver<Asked>;
 
-/// The requests of one workload, and the scale that it is shown.
+/// The queue of one workload's scale requests, and the current scale that is reported to its scheduler.
 #[derive(Debug)]
 pub struct ScaleRequests {
     requests: mpsc::Sender<Asked>,
+    /// `None` once the main loop has taken the receiver.
     inbox: Mutex<Option<Inbox>>,
-    shown: watch::Sender<Option<Scale>>,
+    /// `None` until the main loop has set the first value.
+    current_scale: watch::Sender<Option<Scale>>,
+    /// When the scheduler last read the scale. It starts as the time of creation.
     read_at: Mutex<Instant>,
-    asked_at: Mutex<Option<Instant>>,
+    /// When the scheduler last sent a request, if ever.
+    requested_at: Mutex<Option<Instant>>,
 }
 
 impl Default for ScaleRequests {
     fn default() -> Self {
-        let (requests, inbox) = mpsc::channel(WAITING_MAX);
-        let shown = watch::Sender::new(None);
-        let read_at = Mutex::new(Instant::now());
-        Self { requests, inbox: Mutex::new(Some(inbox)), shown, read_at, asked_at: Mutex::default() }
+        let (requests, inbox) = mpsc::channel(QUEUE_CAPACITY);
+        Self {
+            requests,
+            inbox: Mutex::new(Some(inbox)),
+            current_scale: watch::Sender::new(None),
+            read_at: Mutex::new(Instant::now()),
+            requested_at: Mutex::default(),
+        }
     }
 }
 
 impl ScaleRequests {
-    /// Passes a request on and waits for the answer, at most four seconds. It does not wait for machines.
+    /// Queues a request and waits up to four seconds for the main loop's reply. It does not wait for machines to start.
     pub async fn ask(&self, request: ScaleRequest) -> Outcome {
-        *self.asked_at.lock() = Some(Instant::now());
-        let (answer, answered) = oneshot::channel();
-        match self.requests.try_send(Asked { request, patience: PATIENCE, answer }) {
+        *self.requested_at.lock() = Some(Instant::now());
+
+        let (sender, receiver) = oneshot::channel();
+        match self.requests.try_send(Asked { request, patience: REPLY_TIMEOUT, answer: sender }) {
             Ok(()) => {}
             Err(mpsc::error::TrySendError::Full(_)) => return Outcome::Overloaded,
             Err(mpsc::error::TrySendError::Closed(_)) => return Outcome::Unavailable,
         }
-        match tokio::time::timeout(PATIENCE, answered).await {
+
+        match tokio::time::timeout(REPLY_TIMEOUT, receiver).await {
             Ok(Ok(outcome)) => outcome,
             Ok(Err(_)) | Err(_) => Outcome::Unavailable,
         }
     }
 
-    /// The current scale, for the scheduler; `None` until the records have been read.
+    /// Subscribes to the current scale, which counts as a read by the scheduler. The value is `None` until the main
+    /// loop has loaded its records.
     pub fn shown(&self) -> watch::Receiver<Option<Scale>> {
         *self.read_at.lock() = Instant::now();
-        self.shown.subscribe()
+        self.current_scale.subscribe()
     }
 
-    /// Set if the scheduler still asks for workers but no longer reads the scale: for how long it has not.
+    /// Detects a scheduler that still sends requests but has stopped reading the scale, and returns the time since its
+    /// last read. Returns `None` for a healthy scheduler.
     pub fn unread_for(&self) -> Option<Duration> {
-        let (read_at, asked_at) = (*self.read_at.lock(), (*self.asked_at.lock())?);
-        let is_late = asked_at.saturating_duration_since(read_at) > READS_WITHIN;
-        (is_late && self.shown.receiver_count() == 0).then(|| read_at.elapsed())
+        let read_at = *self.read_at.lock();
+        let requested_at = (*self.requested_at.lock())?;
+
+        let is_overdue = requested_at.saturating_duration_since(read_at) > READ_INTERVAL_MAX;
+        let has_open_stream = self.current_scale.receiver_count() > 0;
+        (is_overdue && !has_open_stream).then(|| read_at.elapsed())
     }
 
-    /// Shows this scale from now on. Readers are woken only if it is another one.
+    /// Sets the scale that is reported to the scheduler. Subscribers are woken only if it has changed.
     pub fn show(&self, scale: Scale) {
-        self.shown.send_if_modified(|shown| shown.replace(scale) != Some(scale));
+        self.current_scale.send_if_modified(|current| current.replace(scale) != Some(scale));
     }
 
-    /// The main loop's end. Only the first caller gets it.
+    /// Takes the receiver of the queued requests. Later calls return `None`.
     pub fn inbox(&self) -> Option<Inbox> {
         self.inbox.lock().take()
     }

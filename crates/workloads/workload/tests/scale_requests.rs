@@ -1,4 +1,4 @@
-//! What is noticed about a scheduler from when it calls.
+//! Detecting a Polars scheduler that sends scale requests but no longer reads the scale.
 
 use ostler_model::{Scale, ScaleRequest};
 use ostler_workload::ScaleRequests;
