@@ -1,8 +1,9 @@
-//! Which nodes have actors. The state of the cluster does not tell an actor from a task, so this takes calls of its own.
+//! Finds the Ray nodes that host actors, and marks them as stateful so that they are not drained voluntarily. The
+//! cluster state does not distinguish actors from tasks, so this needs separate `GetAllActorInfo` calls.
 
 use crate::config::MESSAGE_BYTES_MAX;
-use crate::link::Caller;
-use crate::map::hex;
+use crate::connection::Caller;
+use crate::map::encode_hex;
 use crate::proto::gcs::actor_info_gcs_service_client::ActorInfoGcsServiceClient;
 use crate::proto::gcs::{ActorFilters, ActorTableData, GetAllActorInfoRequest};
 use ostler_model::{Node, NodeId, NodeStatus};
@@ -10,76 +11,82 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::time::{Instant, timeout};
 
-/// Being created, restarting and alive: the order in which an actor passes them, so that none slips between two calls.
-/// Without a filter, the GCS would also send up to 100,000 dead actors.
-const LIVING: [i32; 3] = [1, 3, 2];
-/// The observation waits for the answer, and launches wait for the observation.
-const DEADLINE: Duration = Duration::from_secs(2);
-/// A listing is reused for this many times as long as it took, so a GCS with many actors is asked less often.
-const REUSE_FACTOR: u32 = 20;
-/// So many actors of a node are named, each with at most so many characters.
+/// The `ActorState` values `PENDING_CREATION`, `RESTARTING` and `ALIVE`. They are queried in the order in which an
+/// actor passes through them, so that an actor whose state changes between two calls is not missed. Without a filter,
+/// the GCS would also return up to 100,000 dead actors.
+const LIVE_ACTOR_STATES: [i32; 3] = [1, 3, 2];
+/// The timeout for listing actors. It is short because the listing delays the observation, and thereby launches.
+const LIST_TIMEOUT: Duration = Duration::from_secs(2);
+/// A listing is cached for this multiple of its duration, so a GCS with many actors is queried less often.
+const CACHE_TIME_FACTOR: u32 = 20;
+/// How many actors are named in a node's activity text.
 const NAMED_MAX: usize = 3;
+/// Longer actor names are truncated to this many characters.
 const NAME_LENGTH_MAX: usize = 100;
 
-/// The names of the actors on each node.
-type Hosts = BTreeMap<NodeId, Vec<String>>;
+/// The sorted names of the actors on each node.
+type ActorsByNode = BTreeMap<NodeId, Vec<String>>;
 
+/// Caches the most recent listing of actors between observations.
 #[derive(Debug, Default)]
-pub(crate) struct Actors {
+pub(crate) struct ActorCache {
     /// `None` if the last listing failed.
-    hosts: Option<Hosts>,
-    reuse_until: Option<Instant>,
+    actors_by_node: Option<ActorsByNode>,
+    expires_at: Option<Instant>,
 }
 
-impl Actors {
-    /// Asks Ray only while a worker is busy.
-    pub(crate) async fn mark(&mut self, caller: &Caller, nodes: &mut [Node]) {
-        if !nodes.iter().any(|node| is_in_doubt(node) && node.status == NodeStatus::Running) {
+impl ActorCache {
+    /// Marks the workers that host actors as stateful. Does nothing unless some unmarked worker is busy.
+    pub(crate) async fn mark_stateful_nodes(&mut self, caller: &Caller, nodes: &mut [Node]) {
+        if !nodes.iter().any(|node| is_unmarked_worker(node) && node.status == NodeStatus::Running) {
             return;
         }
 
-        let began = Instant::now();
-        if self.reuse_until.is_none_or(|until| until <= began) {
-            self.hosts = hosts_in_time(caller).await;
-            self.reuse_until = Some(began + began.elapsed() * REUSE_FACTOR);
+        let started_at = Instant::now();
+        if self.expires_at.is_none_or(|until| until <= started_at) {
+            self.actors_by_node = list_actors_with_timeout(caller).await;
+            self.expires_at = Some(started_at + started_at.elapsed() * CACHE_TIME_FACTOR);
         }
-        mark_hosts(self.hosts.as_ref(), nodes);
+        apply_listing(self.actors_by_node.as_ref(), nodes);
     }
 }
 
-/// Asks Ray in any case, because the GCS calls a node idle for up to a second after an actor has arrived.
-pub(crate) async fn mark_afresh(caller: &Caller, nodes: &mut [Node]) {
-    mark_hosts(hosts_in_time(caller).await.as_ref(), nodes);
+/// Marks the workers that host actors as stateful, from a new listing. The listing is made even if all workers seem
+/// idle, because the GCS reports a node as idle for up to a second after an actor has arrived.
+pub(crate) async fn mark_stateful_nodes_uncached(caller: &Caller, nodes: &mut [Node]) {
+    apply_listing(list_actors_with_timeout(caller).await.as_ref(), nodes);
 }
 
-/// Marks the workers that have actors. If Ray does not say which do, that is all busy ones.
-fn mark_hosts(hosts: Option<&Hosts>, nodes: &mut [Node]) {
-    for node in nodes.iter_mut().filter(|node| is_in_doubt(node)) {
-        let Some(hosts) = hosts else {
+/// Applies a listing of actors to the nodes. If the listing failed, every busy worker is assumed to be stateful.
+fn apply_listing(actors_by_node: Option<&ActorsByNode>, nodes: &mut [Node]) {
+    for node in nodes.iter_mut().filter(|node| is_unmarked_worker(node)) {
+        let Some(actors_by_node) = actors_by_node else {
             node.is_stateful = node.status == NodeStatus::Running;
             continue;
         };
-        if let Some(names) = hosts.get(&node.id) {
+        if let Some(names) = actors_by_node.get(&node.id) {
             node.is_stateful = true;
-            node.activity.push(activity(names));
+            node.activity.push(describe_actors(names));
         }
     }
 }
 
-fn is_in_doubt(node: &Node) -> bool {
+/// Whether the node is a live worker that is not known to be stateful yet.
+fn is_unmarked_worker(node: &Node) -> bool {
     node.status.is_up() && !node.head && !node.is_stateful
 }
 
-async fn hosts_in_time(caller: &Caller) -> Option<Hosts> {
-    timeout(DEADLINE, list_hosts(caller)).await.ok().flatten()
+async fn list_actors_with_timeout(caller: &Caller) -> Option<ActorsByNode> {
+    timeout(LIST_TIMEOUT, list_actors(caller)).await.ok().flatten()
 }
 
-async fn list_hosts(caller: &Caller) -> Option<Hosts> {
+/// Lists the live actors by node. Returns `None` if any call fails.
+async fn list_actors(caller: &Caller) -> Option<ActorsByNode> {
     let mut client =
         ActorInfoGcsServiceClient::new(caller.channel.clone()).max_decoding_message_size(MESSAGE_BYTES_MAX);
-    let mut hosts = Hosts::new();
+    let mut actors_by_node = ActorsByNode::new();
 
-    for state in LIVING {
+    for state in LIVE_ACTOR_STATES {
         let request = GetAllActorInfoRequest { filters: Some(ActorFilters { state: Some(state) }) };
         let reply = match client.get_all_actor_info(caller.request(request)).await {
             Ok(reply) => reply.into_inner(),
@@ -94,20 +101,27 @@ async fn list_hosts(caller: &Caller) -> Option<Hosts> {
 
         for actor in &reply.actor_table_data {
             let Some(address) = &actor.address else { continue };
-            hosts.entry(NodeId::new(hex(&address.node_id))).or_default().push(name(actor));
+            actors_by_node
+                .entry(NodeId::new(encode_hex(&address.node_id)))
+                .or_default()
+                .push(display_name(actor));
         }
     }
 
-    hosts.values_mut().for_each(|names| names.sort());
-    Some(hosts)
+    for names in actors_by_node.values_mut() {
+        names.sort();
+    }
+    Some(actors_by_node)
 }
 
-fn name(ActorTableData { name, class_name, .. }: &ActorTableData) -> String {
-    let whole = if name.is_empty() { class_name.clone() } else { format!("{name} ({class_name})") };
-    whole.chars().filter(|character| !character.is_control()).take(NAME_LENGTH_MAX).collect()
+/// Formats an actor as `NAME (CLASS)`, or as `CLASS` if it is unnamed.
+fn display_name(ActorTableData { name, class_name, .. }: &ActorTableData) -> String {
+    let full_name = if name.is_empty() { class_name.clone() } else { format!("{name} ({class_name})") };
+    full_name.chars().filter(|character| !character.is_control()).take(NAME_LENGTH_MAX).collect()
 }
 
-fn activity(names: &[String]) -> String {
+/// Describes a node's actors for its activity text, such as `ActorCache: A, B, C and 2 more.`
+fn describe_actors(names: &[String]) -> String {
     match names.split_at(names.len().min(NAMED_MAX)) {
         (named, []) => format!("Actors: {}.", named.join(", ")),
         (named, others) => format!("Actors: {} and {} more.", named.join(", "), others.len()),
@@ -120,21 +134,21 @@ mod tests {
     use crate::map::workload_state;
     use crate::proto::autoscaler::{self as ray, ClusterResourceState, NodeState};
 
-    /// Which of an idle and a busy worker count as stateful.
-    fn marks(hosts: Option<&Hosts>) -> Vec<bool> {
+    /// Returns whether an idle worker and a busy worker are marked as stateful.
+    fn marks(actors_by_node: Option<&ActorsByNode>) -> Vec<bool> {
         let workers = [(1, ray::NodeStatus::Idle), (2, ray::NodeStatus::Running)]
             .map(|(id, status)| NodeState { node_id: vec![id], status: status.into(), ..Default::default() });
         let state = ClusterResourceState { node_states: workers.into(), ..Default::default() };
         let mut nodes = workload_state(state).nodes.to_vec();
 
-        mark_hosts(hosts, &mut nodes);
+        apply_listing(actors_by_node, &mut nodes);
         nodes.iter().map(|node| node.is_stateful).collect()
     }
 
     #[test]
     fn an_actor_counts_on_a_node_that_is_still_reported_idle() {
-        let hosts = Hosts::from([(NodeId::new("01"), vec!["Counter".to_owned()])]);
-        assert_eq!(marks(Some(&hosts)), [true, false]);
+        let actors_by_node = ActorsByNode::from([(NodeId::new("01"), vec!["Counter".to_owned()])]);
+        assert_eq!(marks(Some(&actors_by_node)), [true, false]);
     }
 
     #[test]

@@ -1,4 +1,5 @@
-//! The token of a Ray cluster with `RAY_AUTH_MODE=token`: where it is found, and how it is kept out of sight.
+//! Token authentication for Ray clusters with `RAY_AUTH_MODE=token`: finding the token, passing it to new workers, and
+//! keeping it out of logs.
 
 use crate::error::{denied, permanent};
 use ostler_workload::WorkloadError;
@@ -7,34 +8,41 @@ use std::path::{Path, PathBuf};
 use std::{fmt, io};
 use tonic::metadata::{Ascii, MetadataValue};
 
-/// A token is a line of text; anything longer is some other file.
+/// The maximum length of a token in bytes. Anything longer is probably the content of the wrong file.
 const LENGTH_MAX: usize = 4096;
 
 /// Where Ray keeps the token by default, below the home directory.
 const DEFAULT_FILE: &str = ".ray/auth_token";
 
-/// A secret. It has no `Display`, and its `Debug` says nothing.
+/// A Ray authentication token. It has no `Display`, and its `Debug` output is redacted.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Token(String);
 
 impl Token {
-    /// A token from its text; blanks around it are dropped.
+    /// Validates a token, after trimming surrounding whitespace.
     pub fn new(text: &str) -> Result<Self, WorkloadError> {
         let text = text.trim();
-        let good = !text.is_empty() && text.len() <= LENGTH_MAX && text.bytes().all(|b| b.is_ascii_graphic());
-        if good { Ok(Self(text.to_owned())) } else { Err(permanent("ray.auth.malformed", MALFORMED)) }
+        let is_valid =
+            !text.is_empty() && text.len() <= LENGTH_MAX && text.bytes().all(|b| b.is_ascii_graphic());
+        if is_valid {
+            Ok(Self(text.to_owned()))
+        } else {
+            Err(permanent("ray.auth.malformed", MALFORMED_MESSAGE))
+        }
     }
 
     /// The value of the `authorization` header.
     pub(crate) fn header(&self) -> Result<MetadataValue<Ascii>, WorkloadError> {
-        let mut value: MetadataValue<Ascii> =
-            format!("Bearer {}", self.0).parse().map_err(|_| permanent("ray.auth.malformed", MALFORMED))?;
+        let mut value: MetadataValue<Ascii> = format!("Bearer {}", self.0)
+            .parse()
+            .map_err(|_| permanent("ray.auth.malformed", MALFORMED_MESSAGE))?;
         value.set_sensitive(true);
         Ok(value)
     }
 }
 
-const MALFORMED: &str = "the authentication token is not one line of printable ASCII; check the token file";
+const MALFORMED_MESSAGE: &str =
+    "the authentication token is not one line of printable ASCII; check the token file";
 
 impl fmt::Debug for Token {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -42,7 +50,7 @@ impl fmt::Debug for Token {
     }
 }
 
-/// Variables whose values stay out of logs.
+/// Environment variables that may contain the token. The `Debug` output shows only their names.
 #[derive(Clone, Default)]
 pub(crate) struct Credentials(pub(crate) BTreeMap<String, String>);
 
@@ -52,34 +60,37 @@ impl fmt::Debug for Credentials {
     }
 }
 
-/// Where the token comes from. It is looked up anew for each connection, so a token that was replaced is found.
+/// Where the token comes from. It is reread for each connection, to pick up a rotated token.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub enum TokenSource {
-    /// As Ray's own processes find it: `RAY_AUTH_TOKEN`, the file `RAY_AUTH_TOKEN_PATH`, `~/.ray/auth_token`;
-    /// none of them is needed unless `RAY_AUTH_MODE=token`, and `RAY_AUTH_MODE=disabled` looks at none.
+    /// Ray's own search order: `RAY_AUTH_TOKEN`, the file at `RAY_AUTH_TOKEN_PATH`, then `~/.ray/auth_token`. A token
+    /// is required only if `RAY_AUTH_MODE=token`, and `RAY_AUTH_MODE=disabled` skips the search.
     #[default]
     Environment,
-    /// This file.
+    /// A file that must exist.
     File(PathBuf),
-    /// This file, once it exists.
+    /// A file that may be missing, in which case no token is sent.
     FileIfThere(PathBuf),
-    /// This text.
+    /// A fixed token.
     Given(Token),
-    /// There is none.
+    /// Authentication is disabled.
     Nowhere,
 }
 
 impl TokenSource {
-    /// The token, if there is one, from this process's environment and files.
+    /// Reads the token from this process's environment or from its file. Returns `None` if no token is to be sent.
     pub fn find(&self) -> Result<Option<Token>, WorkloadError> {
         self.find_in(&|name| std::env::var(name).ok(), &|path| std::fs::read_to_string(path))
     }
 
-    /// What a new worker needs to join. Like `ray up`, this ships the token of Ray's default file. Whoever names another file
-    /// gives it to the workers too.
+    /// The environment variables that a new worker needs to authenticate.
+    ///
+    /// Like `ray up`, this passes on the token from Ray's default file. For any other file it passes on only the path,
+    /// and the user must distribute the file to the workers.
     pub fn variables(&self) -> BTreeMap<String, String> {
         let found = self.find();
-        // Ostler launches only for a cluster that answers it, so this one asks for no token. From Ray 2.61 on, workers must be told.
+        // Ostler launches workers only for a cluster that it can reach, so without a token the cluster requires none.
+        // Since Ray 2.61, workers must be told so explicitly.
         if matches!(found, Ok(None)) {
             return BTreeMap::from([("RAY_AUTH_MODE".to_owned(), "disabled".to_owned())]);
         }
@@ -96,7 +107,7 @@ impl TokenSource {
         variables
     }
 
-    /// What to do if the cluster refuses Ostler.
+    /// Advice for the operator, for when the cluster rejects Ostler's credentials.
     pub(crate) fn remedy(&self) -> String {
         match self.file() {
             Some(file) => format!("Put the cluster's token into {}", file.display()),
@@ -114,7 +125,8 @@ impl TokenSource {
         }
     }
 
-    fn find_in(&self, env: Environment<'_>, read: Read<'_>) -> Result<Option<Token>, WorkloadError> {
+    /// Implements [`Self::find`], with access to the environment and to files injected for tests.
+    fn find_in(&self, env: GetEnv<'_>, read: ReadFile<'_>) -> Result<Option<Token>, WorkloadError> {
         match self {
             Self::Nowhere => Ok(None),
             Self::Given(token) => Ok(Some(token.clone())),
@@ -125,10 +137,11 @@ impl TokenSource {
     }
 }
 
-type Environment<'a> = &'a dyn Fn(&str) -> Option<String>;
-type Read<'a> = &'a dyn Fn(&Path) -> io::Result<String>;
+type GetEnv<'a> = &'a dyn Fn(&str) -> Option<String>;
+type ReadFile<'a> = &'a dyn Fn(&Path) -> io::Result<String>;
 
-fn from_environment(env: Environment<'_>, read: Read<'_>) -> Result<Option<Token>, WorkloadError> {
+/// Searches for the token as described at [`TokenSource::Environment`].
+fn from_environment(env: GetEnv<'_>, read: ReadFile<'_>) -> Result<Option<Token>, WorkloadError> {
     let mode = env("RAY_AUTH_MODE").unwrap_or_default();
     if mode.eq_ignore_ascii_case("disabled") {
         return Ok(None);
@@ -141,15 +154,15 @@ fn from_environment(env: Environment<'_>, read: Read<'_>) -> Result<Option<Token
     }
     match env("HOME").map(|home| Path::new(&home).join(DEFAULT_FILE)).map(|path| read(&path)) {
         Some(Ok(text)) if !text.trim().is_empty() => Token::new(&text).map(Some),
-        _ if mode.eq_ignore_ascii_case("token") => Err(denied("ray.auth.missing", MISSING)),
+        _ if mode.eq_ignore_ascii_case("token") => Err(denied("ray.auth.missing", MISSING_MESSAGE)),
         _ => Ok(None),
     }
 }
 
-const MISSING: &str = "RAY_AUTH_MODE=token, but there is no token: set RAY_AUTH_TOKEN or RAY_AUTH_TOKEN_PATH, \
+const MISSING_MESSAGE: &str = "RAY_AUTH_MODE=token, but there is no token: set RAY_AUTH_TOKEN or RAY_AUTH_TOKEN_PATH, \
                        or put it into ~/.ray/auth_token";
 
-fn from_file(path: &Path, read: Read<'_>) -> Result<Token, WorkloadError> {
+fn from_file(path: &Path, read: ReadFile<'_>) -> Result<Token, WorkloadError> {
     let text = read(path).map_err(|error| {
         denied("ray.auth.unreadable", format!("the token file {} cannot be read: {error}", path.display()))
     })?;
@@ -176,7 +189,7 @@ mod tests {
         assert_eq!(names, ["RAY_AUTH_MODE", "RAY_AUTH_TOKEN_PATH"]);
     }
 
-    /// Environment and files as text → what is found, as `Ok(Some("…"))` or the code of the error.
+    /// Searches the given environment and files. `expected` is the token, `none`, or an error code.
     fn check(env: &[(&str, &str)], files: &[(&str, &str)], expected: &str) {
         let (env, files): (BTreeMap<_, _>, BTreeMap<_, _>) =
             (env.iter().copied().collect(), files.iter().copied().collect());

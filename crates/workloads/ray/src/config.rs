@@ -1,35 +1,35 @@
-//! Where the GCS is and how we speak to it.
+//! The settings of the client for Ray's GCS.
 
 use crate::auth::TokenSource;
 use ostler_config::RayTls;
 use ostler_model::Access;
 use std::time::Duration;
 
-/// The largest state that is accepted. A node is about 1 KB in it, so this is far beyond what Ray can run; it is
-/// Ray's own limit.
+/// The largest gRPC message that is accepted, which is also Ray's own limit. A node takes about 1 KB of the cluster
+/// state, so real clusters stay far below it.
 pub const MESSAGE_BYTES_MAX: usize = 512 << 20;
 
-/// Where the GCS is and how we speak to it.
+/// How to connect to a Ray cluster's GCS, and what to report to it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Config {
     /// `HOST:PORT` of the GCS (the head's port, by default 6379).
     pub address: String,
     /// Where the cluster's token comes from.
     pub token: TokenSource,
-    /// Certificates, if the cluster encrypts its connections. They are read anew for each connection, so that renewed ones are used.
+    /// The certificates, if the cluster uses TLS. They are reread for each connection, to pick up renewals.
     pub tls: Option<RayTls>,
-    /// A call that takes longer has failed, and gets a new connection the next time.
+    /// The timeout of each call. After a timeout, the next call opens a new connection.
     pub call_timeout: Duration,
-    /// A client that may write announces itself as the cluster's autoscaler. A read-only one leaves no trace.
+    /// A client with write access registers as the cluster's autoscaler. A read-only client changes nothing.
     pub access: Access,
-    /// `HOST:PORT` where our Prometheus metrics are, for Ray's dashboard to find them. `:PORT` is on the head.
+    /// The `HOST:PORT` of Ostler's Prometheus metrics, for Ray's dashboard. `:PORT` means a port on the head.
     pub metrics_address: Option<String>,
-    /// Scaling events are printed by drivers.
+    /// Whether Ray drivers print scaling events.
     pub events_to_drivers: bool,
-    /// Scaling events go to the session's event log, if the session's directory is on this host.
+    /// Whether scaling events are written to Ray's event log. This needs the session's directory to be on this host.
     pub events_to_log: bool,
-    /// Who scales the cluster, such as `HOST (STORE)`. It is signed with this name, and other autoscalers are looked for.
-    /// `None`: neither is done.
+    /// The identity of this Ostler, such as `HOST (STORE)`, under which it holds a lease in the GCS. `None` disables
+    /// both the lease and the detection of other autoscalers.
     pub owner: Option<String>,
     /// Where Ray's own autoscaler serves its metrics on the head.
     pub monitor_port: u16,

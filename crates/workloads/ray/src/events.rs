@@ -1,12 +1,13 @@
-//! Scaling events in Ray's event log and on the screens of its drivers.
+//! Shows scaling events in Ray's dashboard and in the output of its drivers.
 //!
-//! Ray's own autoscaler writes `<session>/logs/events/event_AUTOSCALER.log`, one JSON object in a line. The
-//! dashboard reads every file there with `AUTOSCALER` in its name; the head's log monitor reads that one file
-//! and publishes its lines, and each driver prints their messages. We publish the lines ourselves, which needs
-//! no file and works from any host, and write a log that only the dashboard reads, so nothing shows twice.
-//! For a version of Ray whose channel we do not know, the log has the name that the log monitor reads.
+//! Ray's own autoscaler appends JSON lines to `<session>/logs/events/event_AUTOSCALER.log`. The dashboard reads every
+//! file there with `AUTOSCALER` in its name, while the head's log monitor publishes only that one file to the drivers.
+//!
+//! Ostler publishes the lines through the GCS itself, which works from any host, and writes a log under another name
+//! that only the dashboard reads, so that no event is printed twice. If the pub/sub format of the Ray version is
+//! unknown, Ostler uses Ray's file name instead, and leaves the publishing to the log monitor.
 
-use crate::link::Caller;
+use crate::connection::Caller;
 use crate::proto::gcs::internal_pub_sub_gcs_service_client::InternalPubSubGcsServiceClient as InternalPubSub;
 use crate::proto::gcs::observability_pub_sub_service_client::ObservabilityPubSubServiceClient as ObservabilityPubSub;
 use crate::proto::gcs::{GcsPublishReply, GcsPublishRequest, LogBatch, PubMessage};
@@ -16,12 +17,12 @@ use std::hash::BuildHasher;
 use std::path::{Path, PathBuf};
 use tonic::{Response, Status};
 
-/// Events of one publication at most; a scaling pass has a handful.
+/// The maximum number of events per status update. A planning pass usually has only a few.
 const EVENTS_MAX: usize = 100;
-/// The log is begun anew when it is larger, its one predecessor is kept.
+/// The log is rotated above this size, and one previous file is kept.
 const LOG_BYTES_MAX: u64 = 16 << 20;
 
-/// How one version of Ray numbers the channel on which log lines reach drivers.
+/// The gRPC service, channel number and protobuf field by which a Ray version publishes log lines to drivers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum LogLayout {
     /// Up to 2.49.
@@ -35,9 +36,9 @@ pub(crate) enum LogLayout {
 }
 
 impl LogLayout {
-    /// The layout of a version, e.g. `2.60.0`; `None` for versions that were not looked at.
-    pub(crate) fn of(ray_version: &str) -> Option<Self> {
-        match crate::greeting::release(ray_version)? {
+    /// The layout of a version such as `2.60.0`. Returns `None` for versions whose protocol has not been checked.
+    pub(crate) fn for_version(ray_version: &str) -> Option<Self> {
+        match crate::handshake::parse_version(ray_version)? {
             (2, 48..=49) => Some(Self::V2_48),
             (2, 50..=55) => Some(Self::V2_50),
             (2, 56) => Some(Self::V2_56),
@@ -56,7 +57,7 @@ impl LogLayout {
         }
     }
 
-    /// Has every driver print the messages of these lines.
+    /// Publishes log lines through the GCS, so that every driver prints their messages.
     pub(crate) async fn publish(
         self,
         caller: &Caller,
@@ -76,20 +77,25 @@ impl LogLayout {
     }
 }
 
-/// Events as the lines that Ray reads.
-pub(crate) fn lines(events: &[Event]) -> Vec<String> {
+/// Formats events as lines of Ray's event log. Beyond [`EVENTS_MAX`], the oldest are replaced by a note.
+pub(crate) fn to_log_lines(events: &[Event]) -> Vec<String> {
     let host = std::fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default();
     let dropped = events.len().saturating_sub(EVENTS_MAX);
-    let mut lines: Vec<String> =
-        events.iter().skip(dropped).map(|event| line(event, host.trim(), &id())).collect();
-    if let (1.., Some(last)) = (dropped, events.last()) {
+
+    let mut lines = Vec::new();
+    if dropped > 0
+        && let Some(last) = events.last()
+    {
         let text = format!("{dropped} earlier scaling events are not shown.");
-        lines.insert(0, line(&Event { text, ..last.clone() }, host.trim(), &id()));
+        lines.push(to_log_line(&Event { text, ..last.clone() }, host.trim(), &random_event_id()));
+    }
+    for event in &events[dropped..] {
+        lines.push(to_log_line(event, host.trim(), &random_event_id()));
     }
     lines
 }
 
-fn line(event: &Event, host: &str, id: &str) -> String {
+fn to_log_line(event: &Event, host: &str, id: &str) -> String {
     serde_json::json!({
         "event_id": id,
         "source_type": "AUTOSCALER",
@@ -112,8 +118,8 @@ const fn severity(severity: Severity) -> &'static str {
     }
 }
 
-/// 36 hex digits that no other event has. The standard library's hash keys are random, which is enough here.
-fn id() -> String {
+/// Generates 36 random hex digits. The random keys of the standard library's hasher are good enough for this.
+fn random_event_id() -> String {
     let random = || format!("{:016x}", RandomState::new().hash_one(0));
     let mut id = random() + &random() + &random();
     id.truncate(36);
@@ -125,17 +131,18 @@ fn id() -> String {
 pub(crate) struct EventLog(PathBuf);
 
 impl EventLog {
-    /// The log in a session's directory; `None` if that is not on this host. `spoken`: the lines are published
-    /// too, so the log monitor must not read them.
-    pub(crate) fn of(session_dir: &Path, spoken: bool) -> Option<Self> {
+    /// The log in a session's directory, or `None` if that directory is not on this host. `is_published` means that
+    /// Ostler publishes the lines itself, so the file gets a name that Ray's log monitor ignores.
+    pub(crate) fn in_session_dir(session_dir: &Path, is_published: bool) -> Option<Self> {
         let logs = session_dir.join("logs");
-        let name = if spoken { "event_AUTOSCALER_OSTLER.log" } else { "event_AUTOSCALER.log" };
+        let name = if is_published { "event_AUTOSCALER_OSTLER.log" } else { "event_AUTOSCALER.log" };
         logs.is_dir().then(|| Self(logs.join("events").join(name)))
     }
 
-    /// Adds lines. The log is a convenience: what goes wrong with it is said and goes no further.
+    /// Appends lines to the log. A failure only causes a warning, since scaling does not depend on the log.
     pub(crate) async fn append(&self, lines: &[String]) {
-        let (path, text) = (self.0.clone(), lines.join("\n") + "\n");
+        let path = self.0.clone();
+        let text = lines.join("\n") + "\n";
         let written = tokio::task::spawn_blocking(move || append(&path, &text)).await;
         if let Ok(Err(error)) = written {
             tracing::warn!(path = %self.0.display(), %error, "cannot write Ray's event log");
@@ -149,7 +156,7 @@ fn append(path: &Path, text: &str) -> std::io::Result<()> {
         std::fs::create_dir_all(dir)?;
     }
     if std::fs::metadata(path).is_ok_and(|file| file.len() > LOG_BYTES_MAX) {
-        // `.old` and not `.old.log`, so that nobody takes the old lines for news.
+        // The name ends in `.old` rather than `.log`, so that readers do not take the old lines for new events.
         std::fs::rename(path, path.with_extension("old"))?;
     }
     let mut file = std::fs::OpenOptions::new().create(true).append(true).open(path)?;
@@ -176,7 +183,7 @@ mod tests {
             "",
             "x.y",
         ]
-        .map(|version| format!("{version}: {:?}", LogLayout::of(version)));
+        .map(|version| format!("{version}: {:?}", LogLayout::for_version(version)));
         expect_test::expect![[r#"
             2.48.0: Some(V2_48)
             2.50.1: Some(V2_50)
@@ -197,18 +204,18 @@ mod tests {
         let text = "Adding 2 node(s) of type \"cpu\".\nsecond line".to_owned();
         let event = Event { at: Timestamp(1_700_000_000_123), severity: Severity::Warning, text };
         let pid = format!("\"source_pid\":{}", std::process::id());
-        let line = line(&event, "host", "0123").replace(&pid, "\"source_pid\":PID");
+        let line = to_log_line(&event, "host", "0123").replace(&pid, "\"source_pid\":PID");
         expect_test::expect![[
             r#"{"custom_fields":{},"event_id":"0123","label":"","message":"Adding 2 node(s) of type \"cpu\".\nsecond line","severity":"WARNING","source_hostname":"host","source_pid":PID,"source_type":"AUTOSCALER","timestamp":"1700000000"}"#
         ]]
         .assert_eq(&line);
-        assert_eq!((id().len(), id() == id()), (36, false));
+        assert_eq!((random_event_id().len(), random_event_id() == random_event_id()), (36, false));
     }
 
     #[test]
     fn a_flood_keeps_its_end() {
         let event = |n| Event { at: Timestamp(n), severity: Severity::Info, text: format!("event {n}") };
-        let lines = lines(&(0..EVENTS_MAX as u64 + 5).map(event).collect::<Vec<_>>());
+        let lines = to_log_lines(&(0..EVENTS_MAX as u64 + 5).map(event).collect::<Vec<_>>());
         assert_eq!(lines.len(), EVENTS_MAX + 1);
         assert!(lines[0].contains("5 earlier scaling events are not shown"), "{}", lines[0]);
         assert!(lines.last().is_some_and(|l| l.contains("event 104")));

@@ -1,5 +1,5 @@
-//! Asks again which nodes have actors or bundles, just before a drain by choice. Ray would accept the drain whatever has
-//! arrived since the plan, and cannot take it back.
+//! Rechecks a node for actors and placement group bundles just before a voluntary drain. Ray would accept the drain
+//! even if they have arrived since the plan was made, and a Ray drain cannot be cancelled.
 
 use ostler_model::{Motive, Node, NodeId, NodeStatus};
 use ostler_workload::WorkloadError;
@@ -7,37 +7,46 @@ use std::collections::BTreeSet;
 use tokio::sync::Mutex;
 use tokio::time::Instant;
 
+/// Rejects the drains of stateful nodes. Concurrent drains share one listing of the nodes, so that replacing many nodes
+/// at once does not flood the GCS.
 #[derive(Debug, Default)]
-pub(crate) struct Gate(Mutex<Option<Answer>>);
-
-#[derive(Debug)]
-struct Answer {
-    asked_at: Instant,
-    stateful: BTreeSet<NodeId>,
+pub(crate) struct DrainGate {
+    latest: Mutex<Option<StatefulNodes>>,
 }
 
-impl Gate {
-    /// Drains that wait together share one listing, so that a renewal of many nodes does not flood the GCS.
+/// The nodes that had actors or bundles in one listing.
+#[derive(Debug)]
+struct StatefulNodes {
+    /// When the listing began.
+    listed_at: Instant,
+    ids: BTreeSet<NodeId>,
+}
+
+impl DrainGate {
+    /// Whether the drain of `node` must be rejected. `list_nodes` is awaited only if no listing can be shared.
     pub(crate) async fn rejects(
         &self,
         node: &NodeId,
-        listing: impl Future<Output = Result<Vec<Node>, WorkloadError>>,
+        list_nodes: impl Future<Output = Result<Vec<Node>, WorkloadError>>,
     ) -> Result<bool, WorkloadError> {
-        let arrived_at = Instant::now();
-        let mut last = self.0.lock().await;
+        let called_at = Instant::now();
+        let mut latest = self.latest.lock().await;
 
-        let answer = match last.take() {
-            Some(answer) if answer.asked_at > arrived_at => answer,
-            _ => Answer { asked_at: Instant::now(), stateful: stateful(listing.await?) },
+        // A listing is fresh enough only if it began while this call was waiting for the lock.
+        let stateful = match latest.take() {
+            Some(stateful) if stateful.listed_at > called_at => stateful,
+            _ => StatefulNodes { listed_at: Instant::now(), ids: stateful_node_ids(list_nodes.await?) },
         };
-        Ok(last.insert(answer).stateful.contains(node))
+        Ok(latest.insert(stateful).ids.contains(node))
     }
 }
 
-/// A drain is repeated after a restart. To reject it then would count a draining node as usable.
-fn stateful(nodes: Vec<Node>) -> BTreeSet<NodeId> {
-    let staying = nodes
+/// Selects the nodes that must not be drained voluntarily. Nodes that are already draining are left out: Ostler repeats
+/// a drain after a restart, and a rejection would make it count the draining node as usable.
+fn stateful_node_ids(nodes: Vec<Node>) -> BTreeSet<NodeId> {
+    nodes
         .into_iter()
-        .filter(|node| !Motive::Renewal.may_drain(node) && node.status != NodeStatus::Draining);
-    staying.map(|node| node.id).collect()
+        .filter(|node| !Motive::Renewal.may_drain(node) && node.status != NodeStatus::Draining)
+        .map(|node| node.id)
+        .collect()
 }

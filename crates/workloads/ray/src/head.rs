@@ -1,5 +1,7 @@
-//! Where the head is, and whether an earlier one still runs. A new session alone does not say whether the cluster was
-//! restarted or the address now leads to another one.
+//! Locates the Ray head, and probes whether a previous head is still running.
+//!
+//! When Ray's session name changes, either the cluster was restarted or the GCS address now leads to another cluster.
+//! The planner needs the probe to tell the two apart.
 
 use crate::proto::gcs::GcsNodeInfo;
 use ostler_model::whereabouts::{FormerHead, Head, Port};
@@ -8,22 +10,27 @@ use std::net::{IpAddr, SocketAddr, UdpSocket};
 use std::time::Duration;
 use tokio::net::TcpStream;
 
-/// Long enough for one repeated SYN, and well within the deadline of an observation.
-const PATIENCE: Duration = Duration::from_secs(2);
+/// The probe's timeout. It allows one retransmitted SYN, and is well below the timeout of an observation.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// `None` if no head has registered yet.
-pub(crate) fn located(info: &GcsNodeInfo) -> Option<Head> {
-    let (host, port) = (info.node_manager_address.as_str(), u16::try_from(info.node_manager_port).ok()?);
+/// Returns the address of the head's raylet, and whether it is on this host. `None` if no head has registered yet.
+pub(crate) fn head_location(info: &GcsNodeInfo) -> Option<Head> {
+    let host = info.node_manager_address.as_str();
+    let port = u16::try_from(info.node_manager_port).ok()?;
     let ip = host.parse::<IpAddr>().ok();
-    let raylet = ip.map_or_else(|| format!("{host}:{port}"), |ip| SocketAddr::new(ip, port).to_string());
-    // Only an address of this host can be bound.
+    let raylet = match ip {
+        Some(ip) => SocketAddr::new(ip, port).to_string(),
+        None => format!("{host}:{port}"),
+    };
+
+    // Binding a socket succeeds only for an address of this host.
     let is_local = ip.is_some_and(|ip| UdpSocket::bind((ip, 0)).is_ok());
     (!host.is_empty()).then_some(Head { raylet, is_local })
 }
 
-/// Connects to the raylet of an earlier head, and hangs up.
+/// Probes the raylet port of a previous head, by opening a TCP connection and closing it again.
 pub async fn ask_former_head(raylet: &str) -> FormerHead {
-    let port = match tokio::time::timeout(PATIENCE, TcpStream::connect(raylet)).await {
+    let port = match tokio::time::timeout(CONNECT_TIMEOUT, TcpStream::connect(raylet)).await {
         Ok(Ok(_)) => Port::Open,
         Ok(Err(error)) if error.kind() == ErrorKind::ConnectionRefused => Port::Closed,
         Ok(Err(_)) | Err(_) => Port::Silent,

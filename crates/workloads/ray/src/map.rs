@@ -1,4 +1,6 @@
-//! Between Ray's words and ours. Pure. A record that makes no sense is left out and named; it costs nobody else.
+//! Converts the cluster state from Ray's protobuf messages to Ostler's model, without any IO.
+//!
+//! An invalid record is left out and described in `WorkloadState::skipped`, so that it does not affect the others.
 
 use crate::proto::autoscaler as ray;
 use ostler_model::{
@@ -9,51 +11,63 @@ use std::collections::BTreeMap;
 use std::fmt::Write as _;
 use std::sync::Arc;
 
-/// The resource that only a head has.
-const HEAD: &str = "node:__internal_head__";
-/// A node has resources whose names begin like this while a placement group has a bundle on it.
-const BUNDLE: &str = "bundle_group_";
-/// Placement groups are named by this label in their constraints, and on the nodes that have their bundles.
-const GROUP_LABEL: &str = "_PG_";
-/// Names of skipped records are for people: a flood of them helps nobody.
+/// The resource that only the head node has.
+const HEAD_RESOURCE: &str = "node:__internal_head__";
+/// The prefix of the resources that a node has while it holds a bundle of a placement group.
+const BUNDLE_RESOURCE_PREFIX: &str = "bundle_group_";
+/// The prefix of the label that identifies a placement group, in its constraints and on the nodes with its bundles.
+const GROUP_LABEL_PREFIX: &str = "_PG_";
+/// How many skipped records are described to the user. The rest are only counted.
 const SKIPPED_MAX: usize = 100;
 
-/// What Ray's GCS says, in our words. Nodes are in the order of their ids, since GCS has no order of its own.
-/// Resources are kept whole, with those that Ray makes itself (`node:…`, `…_group_…`).
+/// Converts the GCS's cluster state. Nodes are sorted by id, because the GCS returns them in no fixed order. All
+/// resources are kept, including those that Ray generates (`node:…`, `…_group_…`).
 pub fn workload_state(state: ray::ClusterResourceState) -> WorkloadState {
     let mut skipped = Vec::new();
-    let mut nodes: Vec<Node> = keep(state.node_states, node, &mut skipped);
+    let mut nodes: Vec<Node> = convert_all(state.node_states, convert_node, &mut skipped);
     nodes.sort_by(|a, b| a.id.cmp(&b.id));
-    let tasks = keep(state.pending_resource_requests, task, &mut skipped);
-    let gangs = keep(state.pending_gang_resource_requests, gang, &mut skipped);
-    let floors = state.cluster_resource_constraints.into_iter();
-    let floors = floors.map(|c| floor(c, &mut skipped)).filter(|f| !f.tasks.is_empty()).collect();
+    let tasks = convert_all(state.pending_resource_requests, convert_task, &mut skipped);
+    let gangs = convert_all(state.pending_gang_resource_requests, convert_gang, &mut skipped);
+
+    let mut floors = Vec::new();
+    for constraint in state.cluster_resource_constraints {
+        let floor = convert_floor(constraint, &mut skipped);
+        if !floor.tasks.is_empty() {
+            floors.push(floor);
+        }
+    }
+
     WorkloadState {
         version: state.cluster_resource_state_version,
         session: state.cluster_session_name,
         nodes: nodes.into(),
-        demand: Demand { tasks: merged(tasks), gangs, floors },
+        demand: Demand { tasks: merge_equal_shapes(tasks), gangs, floors },
         other_autoscaler: None,
         head: None,
         former_head: None,
         refuses_deletion_costs: false,
         cluster: None,
-        skipped: bounded(skipped),
+        skipped: truncate_skipped(skipped),
     }
 }
 
-fn keep<T, U>(records: Vec<T>, read: fn(T) -> Result<U, String>, skipped: &mut Vec<String>) -> Vec<U> {
-    let mut kept = Vec::with_capacity(records.len());
+/// Converts each record, and adds the errors of invalid ones to `skipped`.
+fn convert_all<T, U>(
+    records: Vec<T>,
+    convert: fn(T) -> Result<U, String>,
+    skipped: &mut Vec<String>,
+) -> Vec<U> {
+    let mut converted = Vec::with_capacity(records.len());
     for record in records {
-        match read(record) {
-            Ok(good) => kept.push(good),
-            Err(why) => skipped.push(why),
+        match convert(record) {
+            Ok(value) => converted.push(value),
+            Err(reason) => skipped.push(reason),
         }
     }
-    kept
+    converted
 }
 
-fn bounded(mut skipped: Vec<String>) -> Vec<String> {
+fn truncate_skipped(mut skipped: Vec<String>) -> Vec<String> {
     let more = skipped.len().saturating_sub(SKIPPED_MAX);
     if more > 0 {
         skipped.truncate(SKIPPED_MAX);
@@ -64,39 +78,45 @@ fn bounded(mut skipped: Vec<String>) -> Vec<String> {
 
 // ---- nodes ----
 
-fn node(n: ray::NodeState) -> Result<Node, String> {
-    let id = hex(&n.node_id);
+fn convert_node(node: ray::NodeState) -> Result<Node, String> {
+    let id = encode_hex(&node.node_id);
     let name = || {
-        if n.instance_id.is_empty() { format!("node {id}") } else { format!("node {id} ({})", n.instance_id) }
+        if node.instance_id.is_empty() {
+            format!("node {id}")
+        } else {
+            format!("node {id} ({})", node.instance_id)
+        }
     };
-    if n.node_id.is_empty() {
-        return Err(format!("node of instance {:?}: it has no id", n.instance_id));
+    if node.node_id.is_empty() {
+        return Err(format!("node of instance {:?}: it has no id", node.instance_id));
     }
-    let total = amounts(&n.total_resources).map_err(|why| format!("{}: total {why}", name()))?;
-    let available = amounts(&n.available_resources).map_err(|why| format!("{}: available {why}", name()))?;
+    let total =
+        convert_resources(&node.total_resources).map_err(|reason| format!("{}: total {reason}", name()))?;
+    let available = convert_resources(&node.available_resources)
+        .map_err(|reason| format!("{}: available {reason}", name()))?;
 
-    // The label is there at once, and the resources up to a second later. Ray has deprecated the label.
-    let has_bundles = n.dynamic_labels.keys().any(|key| key.starts_with(GROUP_LABEL))
-        || total.0.keys().any(|name| name.starts_with(BUNDLE));
+    // The label appears immediately and the resources up to a second later, but Ray has deprecated the label.
+    let has_bundles = node.dynamic_labels.keys().any(|key| key.starts_with(GROUP_LABEL_PREFIX))
+        || total.0.keys().any(|name| name.starts_with(BUNDLE_RESOURCE_PREFIX));
     Ok(Node {
         id: NodeId::new(id),
-        head: total.0.contains_key(HEAD),
+        head: total.0.contains_key(HEAD_RESOURCE),
         is_stateful: has_bundles,
         only_tasks: None,
-        status: status(n.status),
-        idle: Millis(n.idle_duration_ms.try_into().unwrap_or(0)),
+        status: convert_status(node.status),
+        idle: Millis(node.idle_duration_ms.try_into().unwrap_or(0)),
         total,
         available,
-        labels: labels(n.labels.into_iter().chain(n.dynamic_labels)),
-        cloud: named(n.instance_id).map(CloudId::from),
-        pool: named(n.ray_node_type_name).map(OfferingId::from),
-        address: n.node_ip_address,
-        instance_type: n.instance_type_name,
-        activity: n.node_activity,
+        labels: convert_labels(node.labels.into_iter().chain(node.dynamic_labels)),
+        cloud: non_empty(node.instance_id).map(CloudId::from),
+        pool: non_empty(node.ray_node_type_name).map(OfferingId::from),
+        address: node.node_ip_address,
+        instance_type: node.instance_type_name,
+        activity: node.node_activity,
     })
 }
 
-fn status(number: i32) -> NodeStatus {
+fn convert_status(number: i32) -> NodeStatus {
     match ray::NodeStatus::try_from(number) {
         Ok(ray::NodeStatus::Running) => NodeStatus::Running,
         Ok(ray::NodeStatus::Idle) => NodeStatus::Idle,
@@ -106,15 +126,16 @@ fn status(number: i32) -> NodeStatus {
     }
 }
 
-fn named(text: String) -> Option<String> {
+fn non_empty(text: String) -> Option<String> {
     if text.is_empty() { None } else { Some(text) }
 }
 
-fn labels(pairs: impl Iterator<Item = (String, String)>) -> Labels {
+fn convert_labels(pairs: impl Iterator<Item = (String, String)>) -> Labels {
     pairs.map(|(key, value)| (Arc::from(key), Arc::from(value))).collect()
 }
 
-fn amounts(map: &BTreeMap<String, f64>) -> Result<Resources, String> {
+/// Converts resource amounts. Fails if one is negative or not representable.
+fn convert_resources(map: &BTreeMap<String, f64>) -> Result<Resources, String> {
     map.iter()
         .map(|(name, &amount)| match Quantity::from_f64(amount) {
             Some(quantity) if quantity >= Quantity::ZERO => Ok((name.as_str(), quantity)),
@@ -123,16 +144,17 @@ fn amounts(map: &BTreeMap<String, f64>) -> Result<Resources, String> {
         .collect()
 }
 
-/// Bytes in hex, as Ray prints its ids.
-pub(crate) fn hex(bytes: &[u8]) -> String {
-    bytes.iter().fold(String::with_capacity(bytes.len() * 2), |mut text, byte| {
-        let _ = write!(text, "{byte:02x}"); // writing to a String cannot fail
-        text
-    })
+/// Encodes bytes as lower-case hex, as Ray prints its ids.
+pub(crate) fn encode_hex(bytes: &[u8]) -> String {
+    let mut text = String::with_capacity(bytes.len() * 2);
+    for byte in bytes {
+        let _ = write!(text, "{byte:02x}"); // Writing to a String cannot fail.
+    }
+    text
 }
 
-/// Hex into bytes; `None` if it is not hex.
-pub(crate) fn unhex(text: &str) -> Option<Vec<u8>> {
+/// Decodes hex. Returns `None` if the text is not valid hex.
+pub(crate) fn decode_hex(text: &str) -> Option<Vec<u8>> {
     let digits = text.as_bytes().chunks(2);
     let byte = |pair: &[u8]| u8::from_str_radix(std::str::from_utf8(pair).ok()?, 16).ok();
     if text.len().is_multiple_of(2) { digits.map(byte).collect() } else { None }
@@ -140,115 +162,132 @@ pub(crate) fn unhex(text: &str) -> Option<Vec<u8>> {
 
 // ---- demand ----
 
-fn task(t: ray::ResourceRequestByCount) -> Result<Task, String> {
-    let request = t.request.ok_or("request without a shape")?;
-    let shape = shape(&request).map_err(|why| format!("request {why}"))?;
-    match u64::try_from(t.count) {
+fn convert_task(pending: ray::ResourceRequestByCount) -> Result<Task, String> {
+    let request = pending.request.ok_or("request without a shape")?;
+    let shape = convert_shape(&request).map_err(|reason| format!("request {reason}"))?;
+    match u64::try_from(pending.count) {
         Ok(count) if count > 0 => Ok(Task { shape, count }),
-        _ => Err(format!("request {shape}: its count is {}", t.count)),
+        _ => Err(format!("request {shape}: its count is {}", pending.count)),
     }
 }
 
-fn shape(r: &ray::ResourceRequest) -> Result<Shape, String> {
-    let resources = amounts(&r.resources_bundle).map_err(|why| format!("whose {why}"))?;
-    let selectors = r.label_selectors.iter().map(selector).collect::<Result<_, _>>()?;
+fn convert_shape(request: &ray::ResourceRequest) -> Result<Shape, String> {
+    let resources =
+        convert_resources(&request.resources_bundle).map_err(|reason| format!("whose {reason}"))?;
+    let selectors = request.label_selectors.iter().map(convert_selector).collect::<Result<_, _>>()?;
     Ok(Shape { resources, selectors })
 }
 
-fn selector(s: &ray::LabelSelector) -> Result<Selector, String> {
-    s.label_constraints.iter().map(term).collect::<Result<_, _>>().map(Selector)
+fn convert_selector(selector: &ray::LabelSelector) -> Result<Selector, String> {
+    selector.label_constraints.iter().map(convert_term).collect::<Result<_, _>>().map(Selector)
 }
 
-fn term(c: &ray::LabelConstraint) -> Result<Term, String> {
-    let operator = match ray::LabelOperator::try_from(c.operator) {
+fn convert_term(constraint: &ray::LabelConstraint) -> Result<Term, String> {
+    let ray::LabelConstraint { label_key, operator, label_values } = constraint;
+    let operator = match ray::LabelOperator::try_from(*operator) {
         Ok(ray::LabelOperator::In) => Operator::In,
         Ok(ray::LabelOperator::NotIn) => Operator::NotIn,
-        _ => return Err(format!("whose label {} has the unknown operator {}", c.label_key, c.operator)),
+        _ => return Err(format!("whose label {label_key} has the unknown operator {operator}")),
     };
-    let values = c.label_values.iter().map(|v| Arc::from(v.as_str())).collect();
-    Ok(Term { key: Arc::from(c.label_key.as_str()), operator, values })
+    let values = label_values.iter().map(|value| Arc::from(value.as_str())).collect();
+    Ok(Term { key: Arc::from(label_key.as_str()), operator, values })
 }
 
-/// Equal shapes as one entry, in the order of their first appearance.
-fn merged(tasks: Vec<Task>) -> Vec<Task> {
-    let mut first: BTreeMap<Shape, usize> = BTreeMap::new();
-    let mut kept: Vec<Task> = Vec::with_capacity(tasks.len());
+/// Adds up the counts of tasks with equal shapes, keeping the order in which the shapes first appear.
+fn merge_equal_shapes(tasks: Vec<Task>) -> Vec<Task> {
+    let mut index_of_shape: BTreeMap<Shape, usize> = BTreeMap::new();
+    let mut unique: Vec<Task> = Vec::with_capacity(tasks.len());
     for task in tasks {
-        match first.get(&task.shape) {
-            Some(&n) => kept[n].count = kept[n].count.saturating_add(task.count),
+        match index_of_shape.get(&task.shape) {
+            Some(&index) => unique[index].count = unique[index].count.saturating_add(task.count),
             None => {
-                first.insert(task.shape.clone(), kept.len());
-                kept.push(task);
+                index_of_shape.insert(task.shape.clone(), unique.len());
+                unique.push(task);
             }
         }
     }
-    kept
+    unique
 }
 
-fn floor(mut c: ray::ClusterResourceConstraint, skipped: &mut Vec<String>) -> Floor {
-    c.resource_requests.retain(|request| !crate::ceiling::asks_for_the_cluster(request));
-    let named = |t| task(t).map_err(|why| format!("request_resources: {why}"));
-    Floor { tasks: merged(keep(c.resource_requests, named, skipped)) }
+/// Converts a call of `request_resources`, without Ray Data's requests for the node group that stands for the cluster.
+fn convert_floor(mut constraint: ray::ClusterResourceConstraint, skipped: &mut Vec<String>) -> Floor {
+    constraint.resource_requests.retain(|request| !crate::cluster_config::is_whole_cluster_request(request));
+    let convert = |request| convert_task(request).map_err(|reason| format!("request_resources: {reason}"));
+    Floor { tasks: merge_equal_shapes(convert_all(constraint.resource_requests, convert, skipped)) }
 }
 
-fn gang(g: ray::GangResourceRequest) -> Result<Gang, String> {
-    let (id, strategy) = identity(&g);
-    let blame = |why: String| format!("placement group {id}: bundle {why}");
-    let mut choices = g.bundle_selectors.iter().map(|s| bundles(&s.resource_requests));
-    let preferred = choices.next().unwrap_or_else(|| bundles(&g.requests)).map_err(blame)?;
-    if preferred.is_empty() {
+/// Converts a pending placement group.
+fn convert_gang(group: ray::GangResourceRequest) -> Result<Gang, String> {
+    let (id, strategy) = parse_id_and_strategy(&group);
+    let with_context = |reason: String| format!("placement group {id}: bundle {reason}");
+
+    // The first bundle selector is the preferred one, and the rest are fallbacks. Without any, `requests` applies.
+    let first_selector = group.bundle_selectors.first();
+    let requests = first_selector.map_or(&group.requests, |selector| &selector.resource_requests);
+    let bundles = convert_bundles(requests).map_err(with_context)?;
+    if bundles.is_empty() {
         return Err(format!("placement group {id}: it has no bundles"));
     }
-    let fallbacks = choices.collect::<Result<Vec<_>, _>>().map_err(blame)?;
-    let fallbacks = fallbacks.into_iter().filter(|f| !f.is_empty()).collect();
-    let locality = g.bundle_selectors.first().and_then(|first| first.locality_requirement.as_ref());
-    let topology = locality.map_or(Ok(None), topology).map_err(blame)?;
-    Ok(Gang {
-        id: GangId::new(id.clone()),
-        strategy,
-        bundles: preferred,
-        fallbacks,
-        details: g.details,
-        topology,
-    })
+
+    let mut fallbacks = Vec::new();
+    for selector in group.bundle_selectors.iter().skip(1) {
+        let fallback = convert_bundles(&selector.resource_requests).map_err(with_context)?;
+        if !fallback.is_empty() {
+            fallbacks.push(fallback);
+        }
+    }
+
+    let topology = match first_selector.and_then(|selector| selector.locality_requirement.as_ref()) {
+        Some(locality) => convert_topology(locality).map_err(with_context)?,
+        None => None,
+    };
+    Ok(Gang { id: GangId::new(id), strategy, bundles, fallbacks, details: group.details, topology })
 }
 
-/// Ray supports only STRICT_PACK above the level of nodes.
-fn topology(locality: &ray::LocalityRequirement) -> Result<Option<Topology>, String> {
-    let is_strict =
-        |one: &&ray::LocalityConstraint| one.placement_strategy() == ray::PlacementStrategy::StrictPack;
-    let Some(constraint) = locality.locality_constraint.as_ref().filter(is_strict) else { return Ok(None) };
-    let selector = locality.label_selector.as_ref().map(selector).transpose()?.unwrap_or_default();
+/// Converts a placement group's requirement on a topology above nodes. Ray supports only `STRICT_PACK` there, so any
+/// other strategy yields `None`.
+fn convert_topology(locality: &ray::LocalityRequirement) -> Result<Option<Topology>, String> {
+    let Some(constraint) = &locality.locality_constraint else { return Ok(None) };
+    if constraint.placement_strategy() != ray::PlacementStrategy::StrictPack {
+        return Ok(None);
+    }
+    let selector = locality.label_selector.as_ref().map(convert_selector).transpose()?.unwrap_or_default();
     Ok(Some(Topology { label: constraint.label_name.as_str().into(), selector }))
 }
 
-/// The group's name and how its bundles lie: the strict strategies are constraints, the others are only in the
-/// text `<group>:<strategy>|<state>`.
-fn identity(g: &ray::GangResourceRequest) -> (String, Strategy) {
-    let (id, rest) = g.details.split_once(':').unwrap_or((&g.details, ""));
-    let told = match rest.split('|').next().unwrap_or_default() {
+/// Finds a placement group's id and strategy. The strict strategies appear as placement constraints, which take
+/// precedence. The others appear only in `details`, which has the form `<group>:<strategy>|<state>`.
+fn parse_id_and_strategy(group: &ray::GangResourceRequest) -> (String, Strategy) {
+    let (id, rest) = group.details.split_once(':').unwrap_or((&group.details, ""));
+    let strategy_in_details = match rest.split('|').next().unwrap_or_default() {
         "STRICT_PACK" => Strategy::StrictPack,
         "STRICT_SPREAD" => Strategy::StrictSpread,
         "SPREAD" => Strategy::Spread,
         _ => Strategy::Pack,
     };
-    let bundles = g.requests.iter().chain(g.bundle_selectors.iter().flat_map(|s| &s.resource_requests));
-    let constraint = bundles.flat_map(|r| &r.placement_constraints).next();
+
+    let in_selectors = group.bundle_selectors.iter().flat_map(|selector| &selector.resource_requests);
+    let constraint =
+        group.requests.iter().chain(in_selectors).flat_map(|request| &request.placement_constraints).next();
     let (label, strategy) = match constraint {
-        Some(ray::PlacementConstraint { affinity: Some(a), .. }) => {
-            (a.label_name.as_str(), Strategy::StrictPack)
+        Some(ray::PlacementConstraint { affinity: Some(affinity), .. }) => {
+            (affinity.label_name.as_str(), Strategy::StrictPack)
         }
-        Some(ray::PlacementConstraint { anti_affinity: Some(a), .. }) => {
-            (a.label_name.as_str(), Strategy::StrictSpread)
+        Some(ray::PlacementConstraint { anti_affinity: Some(anti_affinity), .. }) => {
+            (anti_affinity.label_name.as_str(), Strategy::StrictSpread)
         }
-        _ => ("", told),
+        _ => ("", strategy_in_details),
     };
-    let id = if id.is_empty() { label.strip_prefix(GROUP_LABEL).unwrap_or(label) } else { id };
+
+    let id = if id.is_empty() { label.strip_prefix(GROUP_LABEL_PREFIX).unwrap_or(label) } else { id };
     (id.to_owned(), strategy)
 }
 
-fn bundles(requests: &[ray::ResourceRequest]) -> Result<Vec<Bundle>, String> {
-    let tasks =
-        requests.iter().map(|r| shape(r).map(|shape| Task { shape, count: 1 })).collect::<Result<_, _>>()?;
-    Ok(merged(tasks).into_iter().map(|Task { shape, count }| Bundle { shape, count }).collect())
+/// Converts Ray's list with one request per bundle to a list with one entry per shape.
+fn convert_bundles(requests: &[ray::ResourceRequest]) -> Result<Vec<Bundle>, String> {
+    let mut tasks = Vec::with_capacity(requests.len());
+    for request in requests {
+        tasks.push(Task { shape: convert_shape(request)?, count: 1 });
+    }
+    Ok(merge_equal_shapes(tasks).into_iter().map(|Task { shape, count }| Bundle { shape, count }).collect())
 }

@@ -1,4 +1,4 @@
-//! The protocol as generated from `proto/`. These types stay in this crate and in scripted servers for tests.
+//! Ray's gRPC types, generated from `proto/`. Only this crate and mock servers in tests use them.
 #![allow(unreachable_pub, clippy::all, clippy::pedantic, reason = "generated")]
 
 /// Package `ray.rpc`.

@@ -1,25 +1,26 @@
-//! The contract, kept by a Ray cluster.
+//! Implements [`Workload`] for a Ray cluster, mostly through the `AutoscalerStateService` of its GCS, which Ray's own
+//! autoscaler v2 uses too.
 
-use crate::actors::{self, Actors};
+use crate::actors::{self, ActorCache};
 use crate::auth::Credentials;
-use crate::ceiling::cluster_config;
+use crate::cluster_config::cluster_config;
 use crate::config::{Config, MESSAGE_BYTES_MAX};
+use crate::connection::{GcsConnection, Session, missing_field_error};
 use crate::error::permanent;
 use crate::events;
-use crate::gate::Gate;
-use crate::greeting;
-use crate::head::{ask_former_head, located};
-use crate::link::{Link, Session, odd};
-use crate::map::{self, unhex};
-use crate::others::Others;
-use crate::proto::autoscaler::autoscaler_state_service_client::AutoscalerStateServiceClient as Autoscaler;
+use crate::gate::DrainGate;
+use crate::handshake;
+use crate::head::{ask_former_head, head_location};
+use crate::map::{self, decode_hex};
+use crate::other_autoscalers::AutoscalerDetector;
+use crate::proto::autoscaler::autoscaler_state_service_client::AutoscalerStateServiceClient as AutoscalerClient;
 use crate::proto::autoscaler::{
     DrainNodeReason, DrainNodeReply, DrainNodeRequest, GetClusterResourceStateRequest,
     ReportAutoscalingStateRequest, ReportClusterConfigRequest,
 };
 use crate::raylets;
 use crate::report::autoscaling_state;
-use crate::survey::Survey;
+use crate::task_scanner::TaskScanner;
 use crate::transport::Transport;
 use async_trait::async_trait;
 use ostler_model::whereabouts::Head;
@@ -33,165 +34,186 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-/// A Ray cluster, through its GCS.
+/// A client that observes a Ray cluster, drains its nodes, and reports Ostler's status to it.
 #[derive(Debug)]
 pub struct RayWorkload {
-    link: Link,
-    /// The highest generation that was told; an older one is ignored.
-    told: AtomicU64,
-    /// The address of the head as other nodes see it, once it has been looked at.
-    head: Mutex<Option<String>>,
-    /// The name of the session that was observed last.
-    session: Mutex<Option<String>>,
-    /// The raylet of an earlier head, while the plans ask about it.
+    connection: GcsConnection,
+    /// The highest generation of status updates so far. Older updates are ignored.
+    last_generation: AtomicU64,
+    /// The head's address as other nodes see it. `None` until a head has been observed.
+    head_address: Mutex<Option<String>>,
+    /// The name of Ray's session in the last observation.
+    session_name: Mutex<Option<String>>,
+    /// The raylet address of a previous head, for as long as the planner wants it probed.
     former_head: Mutex<Option<String>>,
-    /// Those of the session that was observed last.
+    /// The authentication variables for new workers, as of the last observation.
     credentials: Mutex<Credentials>,
+    /// Set if Ray is newer than any version that Ostler was tested with.
     version_warning: Mutex<Option<String>>,
-    others: tokio::sync::Mutex<Others>,
-    actors: tokio::sync::Mutex<Actors>,
-    gate: Gate,
-    /// Set while the plans consolidate nodes.
-    survey: Mutex<Option<Survey>>,
+    other_autoscalers: tokio::sync::Mutex<AutoscalerDetector>,
+    actors: tokio::sync::Mutex<ActorCache>,
+    gate: DrainGate,
+    /// `None` unless consolidation is enabled.
+    task_scanner: Mutex<Option<TaskScanner>>,
 }
 
 impl RayWorkload {
-    /// A client of the GCS at an address. Connects with its first call.
+    /// Creates a client for the configured GCS. It connects on the first call.
     pub fn new(config: Config) -> Self {
         Self {
-            link: Link::new(config),
-            told: AtomicU64::new(0),
-            head: Mutex::default(),
-            session: Mutex::default(),
+            connection: GcsConnection::new(config),
+            last_generation: AtomicU64::new(0),
+            head_address: Mutex::default(),
+            session_name: Mutex::default(),
             former_head: Mutex::default(),
             credentials: Mutex::default(),
             version_warning: Mutex::default(),
-            others: Default::default(),
+            other_autoscalers: Default::default(),
             actors: Default::default(),
-            gate: Gate::default(),
-            survey: Mutex::default(),
+            gate: DrainGate::default(),
+            task_scanner: Mutex::default(),
         }
     }
 
-    /// The version of Ray that answers, e.g. `2.60.0`.
+    /// The cluster's Ray version, such as `2.60.0`.
     pub async fn ray_version(&self) -> Result<String, WorkloadError> {
-        self.link.session().await.map(|session| session.greeting.ray_version.clone())
+        self.connection.session().await.map(|session| session.gcs.ray_version.clone())
     }
 
     async fn cluster_state(&self) -> Result<WorkloadState, WorkloadError> {
-        let look = |session: Arc<Session>| {
+        let fetch = |session: Arc<Session>| {
             let request = session.caller.request(GetClusterResourceStateRequest {});
             async move { client(&session).get_cluster_resource_state(request).await }
         };
-        let reply = self.link.call("GetClusterResourceState", look).await?;
-        let state = reply.cluster_resource_state.ok_or_else(|| odd(self.link.config(), "a cluster state"))?;
+        let reply = self.connection.call("GetClusterResourceState", fetch).await?;
+        let state = reply
+            .cluster_resource_state
+            .ok_or_else(|| missing_field_error(self.connection.config(), "a cluster state"))?;
         Ok(map::workload_state(state))
     }
 
+    /// Fetches the nodes and their actors, bypassing the cache of actors.
     async fn current_nodes(&self) -> Result<Vec<Node>, WorkloadError> {
         let mut nodes = self.cluster_state().await?.nodes.to_vec();
-        actors::mark_afresh(&self.link.session().await?.caller, &mut nodes).await;
+        actors::mark_stateful_nodes_uncached(&self.connection.session().await?.caller, &mut nodes).await;
         Ok(nodes)
     }
 
-    /// Why the node must not be drained at this moment. Ray itself only checks that an idle node is still idle.
-    async fn objection(
+    /// Returns the reason why the node must not be drained now, if there is one. Ray itself checks only that an idle
+    /// node is still idle.
+    async fn reason_not_to_drain(
         &self,
         node: &NodeId,
         cause: DrainCause,
     ) -> Result<Option<&'static str>, WorkloadError> {
+        // Ray checks the drains of idle nodes, and mandatory drains go ahead regardless.
         if cause.must_be_empty() || !cause.motive().is_choice() {
             return Ok(None);
         }
         if self.gate.rejects(node, self.current_nodes()).await? {
             return Ok(Some("it has actors or bundles of a placement group"));
         }
+
+        // Consolidation must not lose objects or drivers either, and only the raylet knows about those.
         if cause != DrainCause::Saving {
             return Ok(None);
         }
 
-        let session = self.link.session().await?;
-        Ok(raylets::objection(self.link.config(), &session.caller, node).await)
+        let session = self.connection.session().await?;
+        Ok(raylets::reason_not_to_drain(self.connection.config(), &session.caller, node).await)
     }
 
-    /// A head that registered after the greeting is asked for each time.
+    /// Returns the head's location from the handshake, or queries the GCS if no head had registered by then.
     async fn locate_head(&self) -> Result<Option<Head>, WorkloadError> {
-        let session = self.link.session().await?;
-        match &session.greeting.head {
+        let session = self.connection.session().await?;
+        match &session.gcs.head {
             Some(head) => Ok(Some(head.clone())),
-            None => Ok(located(&greeting::head(self.link.config(), &session.caller).await?)),
+            None => Ok(head_location(
+                &handshake::fetch_head_node(self.connection.config(), &session.caller).await?,
+            )),
         }
     }
 
-    async fn report(&self, status: &Published) -> Result<(), WorkloadError> {
+    /// Sends the state that `ray status` and the dashboard show.
+    async fn report_autoscaling_state(&self, status: &Published) -> Result<(), WorkloadError> {
         let generation = i64::try_from(status.generation).unwrap_or(i64::MAX);
         let send = |session: Arc<Session>| {
-            let state = autoscaling_state(status, generation.max(session.greeting.report_floor));
+            let state = autoscaling_state(status, generation.max(session.gcs.min_report_version));
             let request =
                 session.caller.request(ReportAutoscalingStateRequest { autoscaling_state: Some(state) });
             async move { client(&session).report_autoscaling_state(request).await }
         };
-        self.link.call("ReportAutoscalingState", send).await.map(drop)
+        self.connection.call("ReportAutoscalingState", send).await.map(drop)
     }
 
-    /// `None` takes an earlier report back. A failure holds nothing else up, and the next plan tries again.
-    async fn report_ceiling(&self, ceiling: Option<&Resources>) {
-        let config = &ceiling.map(cluster_config).unwrap_or_default();
+    /// Reports the cluster's maximum size, or withdraws an earlier report if `max_resources` is `None`. A failure is
+    /// only logged, and the next status update retries.
+    async fn report_max_resources(&self, max_resources: Option<&Resources>) {
+        let config = &max_resources.map(cluster_config).unwrap_or_default();
         let send = |session: Arc<Session>| async move {
-            let mut told = session.cluster_config.lock().await;
-            if told.take().as_ref() != Some(config) {
+            // The cached value stays empty if the call fails or is cancelled, which forces the next report.
+            let mut reported = session.reported_config.lock().await;
+            if reported.take().as_ref() != Some(config) {
                 let request = ReportClusterConfigRequest { cluster_config: Some(config.clone()) };
                 client(&session).report_cluster_config(session.caller.request(request)).await?;
             }
-            *told = Some(config.clone());
+            *reported = Some(config.clone());
             Ok(tonic::Response::new(()))
         };
 
-        if let Err(error) = self.link.call("ReportClusterConfig", send).await {
+        if let Err(error) = self.connection.call("ReportClusterConfig", send).await {
             tracing::debug!(%error, "could not tell Ray what the cluster can become");
         }
     }
 
-    fn keep_survey(&self, is_wanted: bool) {
-        let mut survey = self.survey.lock();
-        *survey = is_wanted.then(|| survey.take().unwrap_or_default());
-    }
-
-    fn warn_of_version(&self, version: &str) {
-        let warning = greeting::version_warning(version);
-        let mut known = self.version_warning.lock();
-        if let Some(new) = warning.as_ref().filter(|_| *known != warning) {
-            tracing::warn!("{new}");
+    fn set_task_scanner_enabled(&self, is_enabled: bool) {
+        let mut scanner = self.task_scanner.lock();
+        if is_enabled {
+            scanner.get_or_insert_default();
+        } else {
+            *scanner = None;
         }
-        *known = warning;
     }
 
-    async fn tell_events(&self, status: &Published) -> Result<(), WorkloadError> {
+    /// Stores the warning about an untested Ray version, and logs it if it is new.
+    fn update_version_warning(&self, version: &str) {
+        let warning = handshake::version_warning(version);
+        let mut stored = self.version_warning.lock();
+        if *stored != warning
+            && let Some(message) = &warning
+        {
+            tracing::warn!("{message}");
+        }
+        *stored = warning;
+    }
+
+    /// Writes the scaling events to Ray's event log, and publishes them to drivers.
+    async fn publish_events(&self, status: &Published) -> Result<(), WorkloadError> {
         if status.events.is_empty() {
             return Ok(());
         }
-        let lines = events::lines(&status.events);
-        let session = self.link.session().await?;
-        if let Some(log) = &session.greeting.log {
+
+        let lines = events::to_log_lines(&status.events);
+        let session = self.connection.session().await?;
+        if let Some(log) = &session.gcs.event_log {
             log.append(&lines).await;
         }
-        match session.greeting.layout {
-            Some(layout) if self.link.config().events_to_drivers => {
-                let send = |session: Arc<Session>| {
-                    let lines = lines.clone();
-                    async move {
-                        layout.publish(&session.caller, session.greeting.head_address.clone(), lines).await
-                    }
-                };
-                self.link.call("GcsPublish", send).await.map(drop)
-            }
-            _ => Ok(()),
+
+        if let Some(layout) = session.gcs.log_layout
+            && self.connection.config().events_to_drivers
+        {
+            let send = |session: Arc<Session>| {
+                let lines = lines.clone();
+                async move { layout.publish(&session.caller, session.gcs.head_address.clone(), lines).await }
+            };
+            self.connection.call("GcsPublish", send).await?;
         }
+        Ok(())
     }
 }
 
-fn client(session: &Session) -> Autoscaler<Transport> {
-    Autoscaler::new(session.caller.channel.clone()).max_decoding_message_size(MESSAGE_BYTES_MAX)
+fn client(session: &Session) -> AutoscalerClient<Transport> {
+    AutoscalerClient::new(session.caller.channel.clone()).max_decoding_message_size(MESSAGE_BYTES_MAX)
 }
 
 #[async_trait]
@@ -203,28 +225,33 @@ impl Workload for RayWorkload {
     async fn observe(&self) -> Result<WorkloadState, WorkloadError> {
         let mut state = self.cluster_state().await?;
 
-        let session = self.link.session().await?;
+        let session = self.connection.session().await?;
         self.credentials.lock().clone_from(&session.credentials);
-        self.warn_of_version(&session.greeting.ray_version);
+        self.update_version_warning(&session.gcs.ray_version);
 
+        // The cluster state does not show what would be lost with a node, so add that from other sources.
         let nodes = Arc::make_mut(&mut state.nodes).as_mut_slice();
-        self.actors.lock().await.mark(&session.caller, nodes).await;
-        if let Some(survey) = self.survey.lock().as_mut() {
-            survey.mark(self.link.config(), &session, nodes);
+        self.actors.lock().await.mark_stateful_nodes(&session.caller, nodes).await;
+        if let Some(scanner) = self.task_scanner.lock().as_mut() {
+            scanner.annotate_nodes(self.connection.config(), &session, nodes);
         }
 
-        if let Some(owner) = &self.link.config().owner
-            && self.link.config().access.may_write()
+        // Detecting other autoscalers writes a lease to the GCS, so a read-only client skips it.
+        if let Some(owner) = &self.connection.config().owner
+            && self.connection.config().access.may_write()
         {
-            let mut others = self.others.lock().await;
-            state.other_autoscaler = others.look(self.link.config(), owner, &session, &state).await;
+            let mut detector = self.other_autoscalers.lock().await;
+            state.other_autoscaler = detector.detect(self.connection.config(), owner, &session, &state).await;
         }
-        let head = state.nodes.iter().find(|node| node.head && node.status.is_up());
-        if let Some(head) = head.filter(|head| !head.address.is_empty()) {
-            *self.head.lock() = Some(head.address.clone());
+
+        if let Some(head) = state.nodes.iter().find(|node| node.head && node.status.is_up())
+            && !head.address.is_empty()
+        {
+            *self.head_address.lock() = Some(head.address.clone());
             state.head = self.locate_head().await?;
         }
-        *self.session.lock() = Some(state.session.clone());
+        *self.session_name.lock() = Some(state.session.clone());
+
         let former_head = self.former_head.lock().clone();
         if let Some(raylet) = former_head {
             state.former_head = Some(ask_former_head(&raylet).await);
@@ -232,12 +259,12 @@ impl Workload for RayWorkload {
         Ok(state)
     }
 
-    /// Both causes go to the autoscaler's own drain, which lets the work on the node end until the deadline.
-    /// Ray's autoscaler ends busy nodes through another method, which kills what runs on them at once.
+    /// Always uses the autoscaler service's `DrainNode`, which lets running work finish until the deadline. Ray's own
+    /// autoscaler removes busy nodes through another method, which kills their work immediately.
     async fn drain(&self, node: &NodeId, request: &DrainRequest) -> Result<DrainAnswer, WorkloadError> {
         let message = drain_request(node, request)?;
-        if let Some(why) = self.objection(node, request.cause).await? {
-            return Ok(DrainAnswer::Rejected(why.to_owned()));
+        if let Some(reason) = self.reason_not_to_drain(node, request.cause).await? {
+            return Ok(DrainAnswer::Rejected(reason.to_owned()));
         }
 
         let send = |session: Arc<Session>| {
@@ -245,15 +272,17 @@ impl Workload for RayWorkload {
             async move { client(&session).drain_node(request).await }
         };
         let DrainNodeReply { is_accepted, rejection_reason_message } =
-            self.link.call("DrainNode", send).await?;
+            self.connection.call("DrainNode", send).await?;
         Ok(if is_accepted { DrainAnswer::Accepted } else { DrainAnswer::Rejected(rejection_reason_message) })
     }
 
-    /// As Ray's own autoscaler gives it to commands that start workers. Other hosts cannot use an address that means this one.
+    /// Returns the variables that Ray's own autoscaler passes to the start commands of workers.
     fn variables(&self) -> BTreeMap<String, String> {
         let mut variables = self.credentials.lock().0.clone();
-        let Some(head) = self.head.lock().clone() else { return variables };
-        if let Some((host, port)) = self.link.config().address.rsplit_once(':')
+        let Some(head) = self.head_address.lock().clone() else { return variables };
+
+        // Ostler may reach the GCS over loopback, but workers on other hosts cannot.
+        if let Some((host, port)) = self.connection.config().address.rsplit_once(':')
             && (host == "localhost" || host.parse().is_ok_and(|ip: IpAddr| ip.is_loopback()))
         {
             variables.insert("RAY_ADDRESS".to_owned(), format!("{head}:{port}"));
@@ -263,24 +292,25 @@ impl Workload for RayWorkload {
     }
 
     fn session(&self) -> Option<String> {
-        self.session.lock().clone()
+        self.session_name.lock().clone()
     }
 
     async fn publish(&self, status: &Published) -> Result<(), WorkloadError> {
         self.former_head.lock().clone_from(&status.former_head);
-        self.keep_survey(status.consolidates_tasks);
-        if status.generation < self.told.fetch_max(status.generation, Ordering::Relaxed) {
+        self.set_task_scanner_enabled(status.consolidates_tasks);
+        if status.generation < self.last_generation.fetch_max(status.generation, Ordering::Relaxed) {
             return Ok(());
         }
-        self.report(status).await?;
-        self.report_ceiling(status.ceiling.as_ref()).await;
-        self.tell_events(status).await
+
+        self.report_autoscaling_state(status).await?;
+        self.report_max_resources(status.ceiling.as_ref()).await;
+        self.publish_events(status).await
     }
 
-    /// The next autoscaler may have other limits.
+    /// Withdraws the reported maximum size, because the next autoscaler may have other limits.
     async fn leave(&self) {
-        if self.told.load(Ordering::Relaxed) > 0 {
-            self.report_ceiling(None).await;
+        if self.last_generation.load(Ordering::Relaxed) > 0 {
+            self.report_max_resources(None).await;
         }
     }
 
@@ -289,8 +319,9 @@ impl Workload for RayWorkload {
     }
 }
 
+/// Converts a drain request to Ray's message, in which a deadline of 0 means none.
 fn drain_request(node: &NodeId, request: &DrainRequest) -> Result<DrainNodeRequest, WorkloadError> {
-    let unreadable =
+    let invalid_id =
         || permanent("ray.node_id", format!("{node} is not the id of a Ray node: it is not hex"));
     let reason = match request.cause {
         DrainCause::Idle { .. } => DrainNodeReason::IdleTermination,
@@ -299,7 +330,7 @@ fn drain_request(node: &NodeId, request: &DrainRequest) -> Result<DrainNodeReque
         }
     };
     Ok(DrainNodeRequest {
-        node_id: unhex(node.as_str()).filter(|bytes| !bytes.is_empty()).ok_or_else(unreadable)?,
+        node_id: decode_hex(node.as_str()).filter(|bytes| !bytes.is_empty()).ok_or_else(invalid_id)?,
         reason: reason.into(),
         reason_message: request.message.clone(),
         deadline_timestamp_ms: request

@@ -1,10 +1,12 @@
-//! Asks raylets what their workers hold. The GCS does not know which worker owns an object, although the object is lost with
-//! its owner, wherever it is stored.
+//! Queries raylets about their worker processes, to find out whether consolidating a node would lose state.
+//!
+//! A Ray object is lost when the worker that owns it exits, wherever the object is stored. The GCS does not track
+//! owners, so only the raylets can answer this.
 
 use crate::config::{Config, MESSAGE_BYTES_MAX};
-use crate::greeting::{NEWEST, release};
-use crate::link::{Caller, channel};
-use crate::map::hex;
+use crate::connection::{Caller, channel};
+use crate::handshake::{NEWEST_TESTED_VERSION, parse_version};
+use crate::map::encode_hex;
 use crate::proto::gcs::node_info_gcs_service_client::NodeInfoGcsServiceClient;
 use crate::proto::gcs::node_manager_service_client::NodeManagerServiceClient;
 use crate::proto::gcs::{CoreWorkerStats, GcsNodeInfo, GetAllNodeInfoRequest, GetNodeStatsRequest};
@@ -14,35 +16,39 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::time::timeout;
 
-const DEADLINE: Duration = Duration::from_secs(3);
-const ALIVE: i32 = 0;
-const DRIVER: i32 = 1;
+const CALL_TIMEOUT: Duration = Duration::from_secs(3);
+/// The value of `GcsNodeInfo::state` for a live node.
+pub(crate) const NODE_ALIVE: i32 = 0;
+/// The value of `CoreWorkerStats::worker_type` for a driver.
+const WORKER_TYPE_DRIVER: i32 = 1;
 
-pub(crate) const NO_ANSWER: &str = "its raylet does not say what its workers hold";
+/// The reason to keep a node whose raylet could not be queried.
+pub(crate) const NO_RESPONSE_REASON: &str = "its raylet does not say what its workers hold";
 
-/// Ray has renumbered the fields of the answer before, and a wrong reading could cost work.
-pub(crate) fn are_understood(ray_version: &str) -> bool {
-    release(ray_version).is_some_and(|found| ((2, 50)..=NEWEST).contains(&found))
+/// Whether the `GetNodeStats` reply of this Ray version can be trusted. Ray has renumbered its fields before, and
+/// misreading them could lose work.
+pub(crate) fn is_supported_version(ray_version: &str) -> bool {
+    parse_version(ray_version).is_some_and(|found| ((2, 50)..=NEWEST_TESTED_VERSION).contains(&found))
 }
 
-/// The addresses of the raylets of all worker nodes. It is empty if the GCS does not answer.
-pub(crate) async fn addresses(caller: &Caller) -> BTreeMap<NodeId, String> {
+/// Fetches the raylet addresses of all live worker nodes. The result is empty if the call to the GCS fails.
+pub(crate) async fn fetch_addresses(caller: &Caller) -> BTreeMap<NodeId, String> {
     let mut client =
         NodeInfoGcsServiceClient::new(caller.channel.clone()).max_decoding_message_size(MESSAGE_BYTES_MAX);
     let call = client.get_all_node_info(caller.request(GetAllNodeInfoRequest::default()));
-    let Ok(Ok(reply)) = timeout(DEADLINE, call).await else { return BTreeMap::new() };
+    let Ok(Ok(reply)) = timeout(CALL_TIMEOUT, call).await else { return BTreeMap::new() };
 
     let nodes = reply.into_inner().node_info_list;
-    let workers = nodes.iter().filter(|node| node.state == ALIVE && !node.is_head_node);
-    workers.map(|node| (NodeId::new(hex(&node.node_id)), address(node))).collect()
+    let workers = nodes.iter().filter(|node| node.state == NODE_ALIVE && !node.is_head_node);
+    workers.map(|node| (NodeId::new(encode_hex(&node.node_id)), address(node))).collect()
 }
 
 fn address(GcsNodeInfo { node_manager_address: host, node_manager_port: port, .. }: &GcsNodeInfo) -> String {
     if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") }
 }
 
-/// `None` unless the raylet and all of its workers answer.
-pub(crate) async fn workers(
+/// Fetches the statistics of a raylet's worker processes. Returns `None` unless the raylet and all its workers respond.
+pub(crate) async fn fetch_worker_stats(
     config: &Config,
     caller: &Caller,
     address: String,
@@ -50,28 +56,43 @@ pub(crate) async fn workers(
     let transport = Transport::new(channel(&Config { address, ..config.clone() }).ok()?, config.access);
     let mut client = NodeManagerServiceClient::new(transport).max_decoding_message_size(MESSAGE_BYTES_MAX);
     let reply =
-        timeout(DEADLINE, client.get_node_stats(caller.request(GetNodeStatsRequest {}))).await.ok()?;
+        timeout(CALL_TIMEOUT, client.get_node_stats(caller.request(GetNodeStatsRequest {}))).await.ok()?;
 
     let reply = reply.inspect_err(|status| tracing::debug!(%status, "cannot ask a raylet about its workers"));
     let workers = reply.ok()?.into_inner().core_workers_stats;
+    // A worker that did not respond has an entry without an id.
     workers.iter().all(|worker| !worker.worker_id.is_empty()).then_some(workers)
 }
 
-/// What would be lost with these workers once their tasks have ended.
-pub(crate) fn state_of(workers: &[CoreWorkerStats]) -> Option<&'static str> {
-    workers.iter().find_map(|worker| {
-        let reasons = [
-            (worker.worker_type == DRIVER, "a driver runs on it"),
-            (worker.actor_id.iter().any(|&byte| byte != u8::MAX), "an actor runs on it"),
-            (worker.num_owned_actors > 0, "one of its workers owns an actor"),
-            (worker.num_owned_objects > 0, "one of its workers owns objects"),
-        ];
-        reasons.into_iter().find_map(|(holds, reason)| holds.then_some(reason))
-    })
+/// Describes state that would be lost with these workers even after their tasks have finished, if there is any.
+pub(crate) fn describe_state(workers: &[CoreWorkerStats]) -> Option<&'static str> {
+    for worker in workers {
+        if worker.worker_type == WORKER_TYPE_DRIVER {
+            return Some("a driver runs on it");
+        }
+        // Ray's nil id consists of 0xff bytes.
+        if worker.actor_id.iter().any(|&byte| byte != u8::MAX) {
+            return Some("an actor runs on it");
+        }
+        if worker.num_owned_actors > 0 {
+            return Some("one of its workers owns an actor");
+        }
+        if worker.num_owned_objects > 0 {
+            return Some("one of its workers owns objects");
+        }
+    }
+    None
 }
 
-/// Why the node must not be consolidated at this moment.
-pub(crate) async fn objection(config: &Config, caller: &Caller, node: &NodeId) -> Option<&'static str> {
-    let Some(address) = addresses(caller).await.remove(node) else { return Some(NO_ANSWER) };
-    workers(config, caller, address).await.map_or(Some(NO_ANSWER), |workers| state_of(&workers))
+/// Queries a node's raylet, and returns the reason why the node must not be consolidated now, if there is one.
+pub(crate) async fn reason_not_to_drain(
+    config: &Config,
+    caller: &Caller,
+    node: &NodeId,
+) -> Option<&'static str> {
+    let Some(address) = fetch_addresses(caller).await.remove(node) else { return Some(NO_RESPONSE_REASON) };
+    let Some(workers) = fetch_worker_stats(config, caller, address).await else {
+        return Some(NO_RESPONSE_REASON);
+    };
+    describe_state(&workers)
 }

@@ -1,4 +1,4 @@
-//! The channel that every call to the GCS passes, and which of them a read-only client may make.
+//! The gRPC transport of all calls to Ray's GCS and raylets. It enforces read-only access in one place.
 
 use ostler_model::Access;
 use ostler_model::access::READ_ONLY;
@@ -9,8 +9,8 @@ use tonic::codegen::http::{Request, Response};
 use tonic::codegen::{BoxFuture, Service, StdError};
 use tonic::transport::Channel;
 
-/// The methods that change nothing.
-const READS: [&str; 8] = [
+/// The gRPC methods that a read-only client may call.
+const READ_ONLY_METHODS: [&str; 8] = [
     "CheckAlive",
     "GetAllActorInfo",
     "GetAllNodeInfo",
@@ -21,6 +21,7 @@ const READS: [&str; 8] = [
     "InternalKVGet",
 ];
 
+/// A [`Channel`] that rejects all methods outside [`READ_ONLY_METHODS`] unless it has write access.
 #[derive(Debug, Clone)]
 pub(crate) struct Transport {
     channel: Channel,
@@ -44,7 +45,7 @@ impl Service<Request<Body>> for Transport {
 
     fn call(&mut self, request: Request<Body>) -> Self::Future {
         let method = request.uri().path().rsplit('/').next().unwrap_or_default();
-        if !self.access.may_write() && !READS.contains(&method) {
+        if !self.access.may_write() && !READ_ONLY_METHODS.contains(&method) {
             return Box::pin(async { Err(Status::failed_precondition(READ_ONLY).into()) });
         }
 

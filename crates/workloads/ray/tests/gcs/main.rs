@@ -1,4 +1,4 @@
-//! The client of Ray's GCS, against a scripted server.
+//! Tests of the client for Ray's GCS, against a mock server.
 
+mod client;
 mod map;
-mod scripted;

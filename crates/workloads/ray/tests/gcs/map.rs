@@ -1,4 +1,4 @@
-//! What Ray says, in and out: text of its messages in, text of our words out.
+//! The conversions between Ray's protobuf messages and Ostler's model, in both directions.
 
 use expect_test::{Expect, expect};
 use ostler_model::WorkloadState;

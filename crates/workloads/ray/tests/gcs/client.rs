@@ -1,4 +1,4 @@
-//! The client against a scripted GCS: the contract, and what a GCS does on its bad days.
+//! The client against a mock GCS: the conformance suite, and injected faults.
 
 use async_trait::async_trait;
 use expect_test::expect;
