@@ -1,5 +1,5 @@
-//! Compiles the protocol with a compiler in Rust, so that no `protoc` need be there. The compiled description is
-//! kept for server reflection.
+//! Generates the gRPC code of the scaling service, and saves its file descriptors for server reflection. It uses
+//! `protox`, so that `protoc` need not be installed.
 
 use prost::Message;
 

@@ -1,4 +1,5 @@
-//! Reading the bodies of scale requests, with limits on their size, their time and their number.
+//! Reads the bodies of scale requests, with limits on their size, duration and concurrency, so that slow or oversized
+//! requests cannot exhaust memory.
 
 use crate::problem;
 use axum::body::{Body, Bytes, HttpBody};
@@ -9,29 +10,33 @@ use std::time::Duration;
 use tokio::sync::Semaphore;
 use tokio::time::timeout;
 
-/// Bodies that are read at the same time, because each may take `max_bytes` of memory.
-const READ_AT_ONCE: usize = 32;
-/// For a whole body. The scheduler gives up after 5 s.
-const DEADLINE: Duration = Duration::from_secs(5);
+/// How many bodies may be read concurrently. Each can take up to `max_bytes` of memory.
+const CONCURRENT_READS_MAX: usize = 32;
+/// The timeout for reading a whole body. A Polars scheduler times out after five seconds too.
+const READ_TIMEOUT: Duration = Duration::from_secs(5);
 
+/// Reads request bodies within the limits. Clones share the concurrency limit.
 #[derive(Debug, Clone)]
-pub(crate) struct Bodies {
+pub(crate) struct BodyReader {
     max_bytes: usize,
-    places: Arc<Semaphore>,
+    permits: Arc<Semaphore>,
 }
 
-impl Bodies {
+impl BodyReader {
     pub(crate) fn new(max_bytes: usize) -> Self {
-        Self { max_bytes, places: Arc::new(Semaphore::new(READ_AT_ONCE)) }
+        Self { max_bytes, permits: Arc::new(Semaphore::new(CONCURRENT_READS_MAX)) }
     }
 
+    /// Reads a whole body into memory. If too many reads are in progress, it fails immediately instead of queueing.
     pub(crate) async fn read(&self, body: Body) -> Result<Bytes, Problem> {
-        let Ok(_place) = self.places.try_acquire() else { return Err(problem::overloaded()) };
-        // A client that waits for `100 Continue` need not send a body that is too large.
+        let Ok(_permit) = self.permits.try_acquire() else { return Err(problem::overloaded()) };
+
+        // Check the declared length first, so that a client that waits for `100 Continue` need not send the body.
         if body.size_hint().lower() > self.max_bytes as u64 {
             return Err(problem::too_large(self.max_bytes));
         }
-        match timeout(DEADLINE, Limited::new(body, self.max_bytes).collect()).await {
+
+        match timeout(READ_TIMEOUT, Limited::new(body, self.max_bytes).collect()).await {
             Ok(Ok(body)) => Ok(body.to_bytes()),
             Ok(Err(error)) if error.is::<LengthLimitError>() => Err(problem::too_large(self.max_bytes)),
             Ok(Err(error)) => Err(problem::malformed(&error)),

@@ -1,4 +1,4 @@
-//! What the service is told.
+//! The settings of a Polars workload: its scaling service's listeners and access rules, and its readiness probe.
 
 use crate::error::PolarsError;
 use ostler_http::{FileError, Followed, IpNet, TlsFiles, Token};
@@ -8,64 +8,68 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// One scaling service.
+/// The settings of one Polars workload.
 #[derive(Debug, Clone)]
 pub struct Config {
-    /// REST, unless it is off.
+    /// The REST API. `None` disables it.
     pub rest: Option<Rest>,
-    /// The address of gRPC, unless it is off. May be REST's address.
+    /// The listen address of the gRPC API, which may be the same as that of REST. `None` disables it.
     pub grpc: Option<SocketAddr>,
-    /// The server's certificate, unless it serves plain HTTP.
+    /// The server's certificate and key. `None` serves plain HTTP.
     pub tls: Option<TlsFiles>,
-    /// The token that callers must send.
+    /// The bearer token that callers must send, which is reloaded when its file changes.
     pub token: Option<Arc<Followed<Token>>>,
     /// Networks that may connect. Empty means all.
     pub networks: Vec<IpNet>,
     /// Host names of the service. Callers without credentials may use no other names, except for IP addresses and
     /// `localhost`.
     pub host_names: Vec<String>,
-    /// Allows other hosts to connect although no access rule is set.
+    /// Allows listening on an address other than loopback without any access rule.
     pub insecure: bool,
-    /// The largest request.
+    /// The maximum size of a request body.
     pub max_body_bytes: usize,
-    /// When a worker is ready.
+    /// The readiness probe for workers.
     pub probe: Probe,
 }
 
-/// REST.
+/// The settings of the REST API.
 #[derive(Clone)]
 pub struct Rest {
-    /// Where it listens.
+    /// The listen address.
     pub listen: SocketAddr,
-    /// What comes before the paths of the specification: nothing, or for example `/analytics`.
+    /// The base path of the API's routes: empty, or for example `/analytics`.
     pub path: Arc<Followed<String>>,
-    /// Only the scheduler knows the path, so it protects the service like a token.
+    /// Whether the base path is a secret that only the scheduler knows. It then serves as a credential.
     pub secret: bool,
 }
 
 impl Rest {
-    /// REST below the secret path in this file, also after the file changes.
+    /// Serves REST under the secret base path in `file`, which is reloaded when the file changes.
     ///
     /// # Errors
-    /// If there is no such path in the file now.
+    /// The file cannot be read, or does not contain a valid path.
     pub fn secret(listen: SocketAddr, file: PathBuf) -> Result<Self, PolarsError> {
         let path = Followed::start(vec![file.clone()], move |contents| {
             let text = contents.first().map(|content| String::from_utf8_lossy(content)).unwrap_or_default();
-            secret_path(&text).ok_or_else(|| FileError { file: file.clone(), reason: SECRET_PATH.to_owned() })
+            parse_secret_path(&text)
+                .ok_or_else(|| FileError { file: file.clone(), reason: INVALID_SECRET_PATH.to_owned() })
         });
         Ok(Self { listen, path: path?, secret: true })
     }
 }
 
-const SECRET_PATH: &str = "it must contain one path of at least 16 letters, digits, `-`, `_`, `.` and `~`";
+const INVALID_SECRET_PATH: &str =
+    "it must contain one path of at least 16 letters, digits, `-`, `_`, `.` and `~`";
 
-fn secret_path(text: &str) -> Option<String> {
+/// Validates the content of a secret path file, and returns the path with a leading slash.
+fn parse_secret_path(text: &str) -> Option<String> {
     let path = text.trim().trim_matches('/');
     let is_allowed = |c: char| c.is_ascii_alphanumeric() || "-_.~".contains(c);
     (path.len() >= 16 && path.chars().all(is_allowed)).then(|| format!("/{path}"))
 }
 
 impl fmt::Debug for Rest {
+    /// Redacts a secret path.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let path = self.path.get();
         let path = if self.secret { "(secret)" } else { path.as_str() };
@@ -73,21 +77,21 @@ impl fmt::Debug for Rest {
     }
 }
 
-/// How a worker shows that it is ready.
+/// A readiness probe, which determines whether a worker counts as available.
 #[derive(Debug, Clone)]
 pub struct Probe {
-    /// What is checked.
+    /// The check to run.
     pub kind: ProbeKind,
-    /// How often. Workers that are not ready yet are checked more often.
+    /// The time between probes of a ready worker. Workers that are not ready yet are probed more often.
     pub interval: Duration,
-    /// A worker that does not answer in this time is not ready.
+    /// A probe that takes longer than this counts as failed.
     pub timeout: Duration,
 }
 
-/// What is checked.
+/// The condition under which a readiness probe succeeds.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum ProbeKind {
-    /// The provider says that the machine runs.
+    /// The provider lists the machine as running.
     Running,
     /// This port accepts connections.
     Tcp(u16),

@@ -1,10 +1,10 @@
-//! gRPC: `compute_scaling.client.v1.ScalingService`.
+//! The gRPC API of the scaling service, `compute_scaling.client.v1.ScalingService`.
 
-use crate::body::Bodies;
+use crate::body::BodyReader;
 use crate::problem;
 use crate::proto::scaling_service_server::{ScalingService, ScalingServiceServer};
 use crate::proto::{DESCRIPTORS, ScaleConfigRequest, ScaleConfigResponse, ScaleToRequest, ScaleToResponse};
-use crate::rest::is_name;
+use crate::rest::is_valid_worker_name;
 use axum::Router;
 use axum::body::Body;
 use axum::extract::State;
@@ -20,43 +20,48 @@ use tokio_stream::{Stream, StreamExt};
 use tonic::service::Routes;
 use tonic::{Code, Request, Status};
 
-/// The only call whose message may be large.
-const SCALE_TO: &str = "/compute_scaling.client.v1.ScalingService/ScaleTo";
-/// What gRPC puts before a message.
-const PREFIX_BYTES: usize = 5;
+/// The path of `ScaleTo`, the only method whose request can be large.
+const SCALE_TO_PATH: &str = "/compute_scaling.client.v1.ScalingService/ScaleTo";
+/// The size of gRPC's frame header: a compression flag and the message's length.
+const FRAME_HEADER_BYTES: usize = 5;
 
-/// The service, with reflection and health checks.
+/// Builds the routes of the scaling service, of server reflection and of gRPC health checks.
 pub(crate) fn router(requests: Arc<ScaleRequests>, max_body_bytes: usize) -> Router {
     let service = ScalingServiceServer::new(Service { requests }).max_decoding_message_size(max_body_bytes);
-    let reflect = || {
+    let reflection_builder = || {
         tonic_reflection::server::Builder::configure()
             .register_encoded_file_descriptor_set(DESCRIPTORS)
             .register_encoded_file_descriptor_set(tonic_health::pb::FILE_DESCRIPTOR_SET)
     };
-    let health = tonic_health::server::HealthService::from_health_reporter(healthy());
+    let health = tonic_health::server::HealthService::from_health_reporter(health_reporter());
     let mut routes =
         Routes::new(service).add_service(tonic_health::pb::health_server::HealthServer::new(health));
-    if let (Ok(v1), Ok(v1alpha)) = (reflect().build_v1(), reflect().build_v1alpha()) {
+    if let (Ok(v1), Ok(v1alpha)) = (reflection_builder().build_v1(), reflection_builder().build_v1alpha()) {
         routes = routes.add_service(v1).add_service(v1alpha);
     }
-    let bodies = Bodies::new(max_body_bytes.saturating_add(PREFIX_BYTES));
-    routes.prepare().into_axum_router().layer(middleware::from_fn_with_state(bodies, read_body))
+
+    let body_reader = BodyReader::new(max_body_bytes.saturating_add(FRAME_HEADER_BYTES));
+    routes.prepare().into_axum_router().layer(middleware::from_fn_with_state(body_reader, read_body))
 }
 
-/// Reads the message of a `ScaleTo` call within the limits for bodies.
-async fn read_body(State(bodies): State<Bodies>, request: axum::extract::Request, next: Next) -> Response {
-    if request.uri().path() != SCALE_TO {
+/// Middleware that buffers the body of a `ScaleTo` call, to apply the same limits as for REST.
+async fn read_body(
+    State(body_reader): State<BodyReader>,
+    request: axum::extract::Request,
+    next: Next,
+) -> Response {
+    if request.uri().path() != SCALE_TO_PATH {
         return next.run(request).await;
     }
     let (head, body) = request.into_parts();
-    match bodies.read(body).await {
+    match body_reader.read(body).await {
         Ok(body) => next.run(axum::extract::Request::from_parts(head, Body::from(body))).await,
-        Err(problem) => response(problem),
+        Err(problem) => error_response(problem),
     }
 }
 
-/// A process that answers is healthy.
-fn healthy() -> tonic_health::server::HealthReporter {
+/// Creates a health reporter that always reports `SERVING`.
+fn health_reporter() -> tonic_health::server::HealthReporter {
     let reporter = tonic_health::server::HealthReporter::new();
     let service = <ScalingServiceServer<Service> as tonic::server::NamedService>::NAME;
     let reporting = reporter.clone();
@@ -77,47 +82,49 @@ impl ScalingService for Service {
         &self,
         request: Request<ScaleToRequest>,
     ) -> Result<tonic::Response<ScaleToResponse>, Status> {
-        let outcome = self.requests.ask(scale_request(request.into_inner())).await;
-        problem::result(outcome).map_err(status)?;
+        let outcome = self.requests.ask(to_scale_request(request.into_inner())).await;
+        problem::check_outcome(outcome).map_err(to_status)?;
         Ok(tonic::Response::new(ScaleToResponse {}))
     }
 
     type ScaleConfigStream =
         std::pin::Pin<Box<dyn Stream<Item = Result<ScaleConfigResponse, Status>> + Send>>;
 
-    /// Sends the current state at once, and again after each change. A slow reader gets the newest.
+    /// Streams the current scale immediately, and again after each change. A slow reader skips to the latest value.
     async fn scale_config(
         &self,
         _request: Request<ScaleConfigRequest>,
     ) -> Result<tonic::Response<Self::ScaleConfigStream>, Status> {
-        let changes =
-            WatchStream::new(self.requests.shown()).filter_map(|shown| shown.map(|scale| Ok(message(scale))));
+        let changes = WatchStream::new(self.requests.shown())
+            .filter_map(|current| current.map(|scale| Ok(to_config_response(scale))));
         Ok(tonic::Response::new(Box::pin(changes)))
     }
 }
 
-fn scale_request(request: ScaleToRequest) -> ScaleRequest {
-    let names = |list: Option<crate::proto::scale_to_request::ValueList>| -> BTreeSet<InstanceId> {
-        let values = list.map(|list| list.values).unwrap_or_default();
-        values.into_iter().filter(|name| is_name(name)).map(InstanceId::from).collect()
-    };
+fn to_scale_request(request: ScaleToRequest) -> ScaleRequest {
     ScaleRequest {
         amount: request.amount,
-        keep: names(request.workers_to_keep),
-        delete: names(request.workers_to_delete),
+        keep: valid_worker_names(request.workers_to_keep),
+        delete: valid_worker_names(request.workers_to_delete),
     }
 }
 
-const fn message(scale: Scale) -> ScaleConfigResponse {
+fn valid_worker_names(list: Option<crate::proto::scale_to_request::ValueList>) -> BTreeSet<InstanceId> {
+    let names = list.map(|list| list.values).unwrap_or_default();
+    names.into_iter().filter(|name| is_valid_worker_name(name)).map(InstanceId::from).collect()
+}
+
+const fn to_config_response(scale: Scale) -> ScaleConfigResponse {
     ScaleConfigResponse { desired: scale.desired, available: scale.available, min: scale.min, max: scale.max }
 }
 
-/// A problem as an answer to any call.
-pub(crate) fn response(problem: Problem) -> Response {
-    status(problem).into_http()
+/// Converts an error to a gRPC response, for code that runs outside the service's methods.
+pub(crate) fn error_response(problem: Problem) -> Response {
+    to_status(problem).into_http()
 }
 
-fn status(problem: Problem) -> Status {
+/// Maps an error's HTTP status to the closest gRPC code.
+fn to_status(problem: Problem) -> Status {
     let code = match problem.status.as_u16() {
         401 => Code::Unauthenticated,
         403 | 421 => Code::PermissionDenied,

@@ -1,10 +1,11 @@
-//! The workload.
+//! Implements [`Workload`] for a Polars cluster. Demand arrives as requests to the scaling service, and the nodes are
+//! the machines that pass their readiness probe.
 
 use crate::config::Config;
 use crate::error::PolarsError;
-use crate::machines::Machines;
+use crate::readiness::ReadinessProber;
 use crate::service::Service;
-use crate::sockets::{Serving, Sockets};
+use crate::sockets::{ServiceRegistration, Sockets};
 use async_trait::async_trait;
 use ostler_model::{CloudInstance, NodeId, ProviderId, WorkloadState};
 use ostler_workload::{
@@ -13,17 +14,18 @@ use ostler_workload::{
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-/// A Polars cluster: its scaling service and the probes of its workers. Both end when it is dropped.
+/// A Polars cluster's scaling service and the readiness probes of its workers. Dropping it stops both.
 #[derive(Debug)]
 pub struct PolarsWorkload {
     requests: Arc<ScaleRequests>,
     changes: Arc<ChangeSignal>,
-    machines: Machines,
-    _serving: Vec<Serving>,
+    prober: ReadinessProber,
+    /// Keeps the REST and gRPC services registered on their sockets.
+    _registrations: Vec<ServiceRegistration>,
 }
 
 impl PolarsWorkload {
-    /// Starts to serve. `providers` are those of its pools. Needs a Tokio runtime.
+    /// Starts the scaling service on the current Tokio runtime. `providers` are the providers of the workload's pools.
     ///
     /// # Errors
     /// [`PolarsError`] if an address is taken or unprotected, or if a file cannot be used.
@@ -32,12 +34,15 @@ impl PolarsWorkload {
         providers: BTreeSet<ProviderId>,
         sockets: &Sockets,
     ) -> Result<Self, PolarsError> {
-        let (requests, changes) = (Arc::new(ScaleRequests::default()), Arc::new(ChangeSignal::default()));
-        let services = Service::all(&config, &requests)?.into_iter();
-        let serving = services.map(|(address, service)| sockets.serve(address, service));
-        let serving = serving.collect::<Result<_, _>>()?;
-        let machines = Machines::new(config.probe, providers, changes.clone());
-        Ok(Self { requests, changes, machines, _serving: serving })
+        let requests = Arc::new(ScaleRequests::default());
+        let mut registrations = Vec::new();
+        for (address, service) in Service::from_config(&config, &requests)? {
+            registrations.push(sockets.serve(address, service)?);
+        }
+
+        let changes = Arc::new(ChangeSignal::default());
+        let prober = ReadinessProber::new(config.probe, providers, changes.clone());
+        Ok(Self { requests, changes, prober, _registrations: registrations })
     }
 }
 
@@ -48,12 +53,12 @@ impl Workload for PolarsWorkload {
     }
 
     async fn observe(&self) -> Result<WorkloadState, WorkloadError> {
-        Ok(WorkloadState { nodes: self.machines.ready().await.into(), ..WorkloadState::default() })
+        Ok(WorkloadState { nodes: self.prober.ready_nodes().await.into(), ..WorkloadState::default() })
     }
 
-    /// The scheduler has said which workers may go before it asked for fewer: there is nobody to ask.
+    /// Always accepts, because the scheduler has already chosen the removable workers in its scale request.
     async fn drain(&self, node: &NodeId, _request: &DrainRequest) -> Result<DrainAnswer, WorkloadError> {
-        self.machines.drain(node);
+        self.prober.mark_draining(node);
         Ok(DrainAnswer::Accepted)
     }
 
@@ -62,7 +67,7 @@ impl Workload for PolarsWorkload {
     }
 
     fn machines(&self, provider: &ProviderId, listed: Option<&[CloudInstance]>) {
-        self.machines.listed(provider, listed);
+        self.prober.update_machines(provider, listed);
     }
 
     fn scale_requests(&self) -> Option<&ScaleRequests> {

@@ -1,4 +1,5 @@
-//! Everything that can be wrong with a request. REST sends it as a problem document, gRPC as a status.
+//! The error responses of the scaling service. REST sends a [`Problem`] as RFC 9457 problem details, and gRPC converts
+//! it to a status.
 
 use axum::http::StatusCode;
 use ostler_http::{Problem, Refusal};
@@ -7,12 +8,12 @@ use parking_lot::Mutex;
 use std::fmt::Display;
 use std::time::{Duration, Instant};
 
-/// What the loop has decided.
-pub(crate) fn result(outcome: Outcome) -> Result<(), Problem> {
+/// Converts the main loop's reply to a scale request into success or an error response.
+pub(crate) fn check_outcome(outcome: Outcome) -> Result<(), Problem> {
     Err(match outcome {
         Outcome::Accepted => return Ok(()),
-        Outcome::Refused(why) => {
-            Problem::new(StatusCode::CONFLICT, "OSTLER-L025", format!("{why}; nothing has changed"))
+        Outcome::Refused(reason) => {
+            Problem::new(StatusCode::CONFLICT, "OSTLER-L025", format!("{reason}; nothing has changed"))
         }
         Outcome::TooManyNames => {
             let detail = "too many worker names in one list";
@@ -23,7 +24,8 @@ pub(crate) fn result(outcome: Outcome) -> Result<(), Problem> {
     })
 }
 
-pub(crate) fn refused(refusal: Refusal) -> Problem {
+/// The response to a request that the access rules reject.
+pub(crate) fn access_denied(refusal: Refusal) -> Problem {
     match refusal {
         Refusal::Network => {
             let detail = "connections from this address are not allowed by `access.networks`";
@@ -44,15 +46,16 @@ pub(crate) fn refused(refusal: Refusal) -> Problem {
     }
 }
 
-/// The scheduler may not log our answer, so we log it too, at most once a minute.
+/// The response to a request for a host name that is not configured. The scheduler may not log the response, so the
+/// message is also logged here, at most once a minute.
 fn unknown_host_name(name: &str) -> Problem {
-    static LOGGED: Mutex<Option<Instant>> = Mutex::new(None);
+    static LAST_LOGGED: Mutex<Option<Instant>> = Mutex::new(None);
     let detail = format!(
         "this service is not known as `{name}`. If that is its name, set `access.host_names: [{name}]` for this workload in ostler.yaml"
     );
-    let mut logged = LOGGED.lock();
-    if logged.is_none_or(|at| at.elapsed() > Duration::from_secs(60)) {
-        *logged = Some(Instant::now());
+    let mut last_logged = LAST_LOGGED.lock();
+    if last_logged.is_none_or(|at| at.elapsed() > Duration::from_secs(60)) {
+        *last_logged = Some(Instant::now());
         tracing::warn!("refused a request to a scaling service: {detail}");
     }
     Problem::new(StatusCode::MISDIRECTED_REQUEST, "OSTLER-L016", detail)
@@ -82,7 +85,7 @@ pub(crate) fn too_large(max_bytes: usize) -> Problem {
     Problem::new(StatusCode::PAYLOAD_TOO_LARGE, "OSTLER-L022", detail)
 }
 
-pub(crate) fn field(name: &str, reason: &dyn Display) -> Problem {
+pub(crate) fn invalid_field(name: &str, reason: &dyn Display) -> Problem {
     let detail = format!("`{name}`: {reason}");
     let problem = Problem::new(StatusCode::UNPROCESSABLE_ENTITY, "OSTLER-L023", detail);
     Problem { field: Some(name.to_owned()), ..problem }

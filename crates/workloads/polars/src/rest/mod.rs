@@ -1,11 +1,11 @@
-//! REST: `GET /scale_config`, `POST /scale_to`, and `GET /openapi.json`, which describes them.
+//! The REST API of the scaling service: `GET /scale_config`, `POST /scale_to` and `GET /openapi.json_response`.
 
 mod openapi;
 mod scale_to;
 
-pub(crate) use scale_to::is_name;
+pub(crate) use scale_to::is_valid_worker_name;
 
-use crate::body::Bodies;
+use crate::body::BodyReader;
 use crate::problem;
 use crate::service::BasePath;
 use axum::body::Body;
@@ -20,36 +20,40 @@ use ostler_workload::ScaleRequests;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// How long a request waits for the records to be read right after a start. That takes milliseconds.
-const START: Duration = Duration::from_secs(4);
+/// How long a request waits for the daemon to load its records after a start. Loading normally takes milliseconds.
+const STARTUP_TIMEOUT: Duration = Duration::from_secs(4);
 
 #[derive(Debug)]
 struct Service {
     requests: Arc<ScaleRequests>,
-    bodies: Bodies,
+    body_reader: BodyReader,
 }
 
 pub(crate) fn router(requests: Arc<ScaleRequests>, max_body_bytes: usize) -> Router {
     Router::new()
         .route("/scale_config", get(scale_config))
         .route("/scale_to", post(scale_to))
-        .route("/openapi.json", get(describe))
+        .route("/openapi.json", get(openapi_document))
         .method_not_allowed_fallback(async || problem::method_not_allowed())
         .fallback(async || problem::not_found())
-        .with_state(Arc::new(Service { requests, bodies: Bodies::new(max_body_bytes) }))
+        .with_state(Arc::new(Service { requests, body_reader: BodyReader::new(max_body_bytes) }))
 }
 
-/// Answers from memory, without waiting for a provider, a plan or the disk.
+/// Returns the current scale from memory, without waiting for a provider, a plan or the disk.
 async fn scale_config(State(service): State<Arc<Service>>) -> Result<Response, Problem> {
-    let mut shown = service.requests.shown();
-    let shown = tokio::time::timeout(START, shown.wait_for(Option::is_some)).await;
-    let scale = shown.ok().and_then(Result::ok).and_then(|scale| *scale).ok_or_else(problem::unavailable)?;
-    let Scale { desired, available, min, max } = scale;
-    // In the order of the specification's example.
+    let mut receiver = service.requests.shown();
+    let scale = match tokio::time::timeout(STARTUP_TIMEOUT, receiver.wait_for(Option::is_some)).await {
+        Ok(Ok(scale)) => *scale,
+        Ok(Err(_)) | Err(_) => None,
+    };
+    let Scale { desired, available, min, max } = scale.ok_or_else(problem::unavailable)?;
+
+    // The JSON is formatted by hand, to keep the fields in the order of the example in Polars' specification.
     let text = format!(r#"{{"desired":{desired},"available":{available},"min":{min},"max":{max}}}"#);
-    Ok(json(text))
+    Ok(json_response(text))
 }
 
+/// Submits a scale request, and responds once it is committed.
 async fn scale_to(
     State(service): State<Arc<Service>>,
     request: Request<Body>,
@@ -57,22 +61,24 @@ async fn scale_to(
     if !is_json(request.headers()) {
         return Err(problem::not_json());
     }
-    let request = scale_to::parse(&service.bodies.read(request.into_body()).await?)?;
-    problem::result(service.requests.ask(request).await)?;
+    let request = scale_to::parse(&service.body_reader.read(request.into_body()).await?)?;
+    problem::check_outcome(service.requests.ask(request).await)?;
     Ok(StatusCode::NO_CONTENT)
 }
 
-async fn describe(base: Option<Extension<BasePath>>) -> Response {
+async fn openapi_document(base: Option<Extension<BasePath>>) -> Response {
     let base = base.map(|Extension(BasePath(base))| base).unwrap_or_default();
-    json(openapi::document(&base).to_string())
+    json_response(openapi::document(&base).to_string())
 }
 
 fn is_json(headers: &HeaderMap) -> bool {
-    let kind = headers.get(header::CONTENT_TYPE).and_then(|value| value.to_str().ok()).unwrap_or_default();
-    let kind = kind.split(';').next().unwrap_or_default().trim().to_ascii_lowercase();
-    kind == "application/json" || kind.starts_with("application/") && kind.ends_with("+json")
+    let content_type =
+        headers.get(header::CONTENT_TYPE).and_then(|value| value.to_str().ok()).unwrap_or_default();
+    let content_type = content_type.split(';').next().unwrap_or_default().trim().to_ascii_lowercase();
+    content_type == "application/json"
+        || content_type.starts_with("application/") && content_type.ends_with("+json")
 }
 
-fn json(text: String) -> Response {
+fn json_response(text: String) -> Response {
     ([(header::CONTENT_TYPE, "application/json")], text).into_response()
 }

@@ -1,18 +1,19 @@
-//! The OpenAPI document: the one of the specification, with our errors.
+//! Builds the response to `GET /openapi.json`: Polars' specification of the API, extended with Ostler's errors.
 
 use serde_json::{Value, json};
 
-/// The unchanged document of the specification.
+/// Polars' OpenAPI document, unmodified.
 const SPECIFICATION: &str = include_str!("openapi.json");
 
-/// The specification says nothing about errors.
-const CONFIG_ERRORS: &[(&str, &str)] = &[
+/// The error responses of `GET /scale_config`, by HTTP status. Polars' specification defines none.
+const SCALE_CONFIG_ERRORS: &[(&str, &str)] = &[
     ("401", "The bearer token is missing or wrong."),
     ("403", "The caller's address is not allowed, or a web page of another site calls."),
     ("421", "The host name is not listed."),
     ("503", "The state is not known yet."),
 ];
-const SCALE_ERRORS: &[(&str, &str)] = &[
+/// The error responses of `POST /scale_to`, by HTTP status.
+const SCALE_TO_ERRORS: &[(&str, &str)] = &[
     ("400", "The body is not a valid JSON object."),
     ("401", "The bearer token is missing or wrong."),
     ("403", "The caller's address is not allowed, or a web page of another site calls."),
@@ -29,17 +30,17 @@ const SCALE_ERRORS: &[(&str, &str)] = &[
     ("503", "The new target could not be saved. Try again."),
 ];
 
-/// The document of a service with this base path.
+/// Builds the OpenAPI document for a service with the base path `path`.
 pub(super) fn document(path: &str) -> Value {
     let mut document: Value = serde_json::from_str(SPECIFICATION).expect("the file is JSON, a test reads it");
     document["servers"] = json!([{ "url": if path.is_empty() { "/" } else { path } }]);
     // JSON Schema does not know the format `uint32`.
     document["components"]["schemas"]["ScaleToBody"]["properties"]["amount"]["maximum"] = json!(u32::MAX);
-    document["components"]["schemas"]["Problem"] = problem();
-    for (call, method, errors) in
-        [("/scale_config", "get", CONFIG_ERRORS), ("/scale_to", "post", SCALE_ERRORS)]
+    document["components"]["schemas"]["Problem"] = problem_schema();
+    for (route, method, errors) in
+        [("/scale_config", "get", SCALE_CONFIG_ERRORS), ("/scale_to", "post", SCALE_TO_ERRORS)]
     {
-        let responses = &mut document["paths"][call][method]["responses"];
+        let responses = &mut document["paths"][route][method]["responses"];
         for (status, description) in errors {
             responses[*status] = json!({
                 "description": description,
@@ -50,7 +51,8 @@ pub(super) fn document(path: &str) -> Value {
     document
 }
 
-fn problem() -> Value {
+/// The JSON Schema of an error response.
+fn problem_schema() -> Value {
     json!({
         "type": "object",
         "description": "A problem document (RFC 9457).",
@@ -72,18 +74,18 @@ mod tests {
 
     #[test]
     fn the_document_contains_the_whole_specification() {
-        fn holds(ours: &Value, theirs: &Value) -> bool {
-            match (ours, theirs) {
-                (Value::Object(ours), Value::Object(theirs)) => {
-                    theirs.iter().all(|(key, value)| ours.get(key).is_some_and(|mine| holds(mine, value)))
-                }
-                _ => ours == theirs,
+        fn contains(actual: &Value, expected: &Value) -> bool {
+            match (actual, expected) {
+                (Value::Object(actual), Value::Object(expected)) => expected
+                    .iter()
+                    .all(|(key, value)| actual.get(key).is_some_and(|inner| contains(inner, value))),
+                _ => actual == expected,
             }
         }
-        let theirs: Value = serde_json::from_str(SPECIFICATION).expect("JSON");
-        let ours = document("/a/b");
-        assert!(holds(&ours, &theirs));
-        assert_eq!(ours["servers"][0]["url"], "/a/b");
+        let expected: Value = serde_json::from_str(SPECIFICATION).expect("JSON");
+        let actual = document("/a/b");
+        assert!(contains(&actual, &expected));
+        assert_eq!(actual["servers"][0]["url"], "/a/b");
         assert_eq!(document("")["servers"][0]["url"], "/");
     }
 }

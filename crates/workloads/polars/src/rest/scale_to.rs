@@ -1,4 +1,4 @@
-//! The body of `POST /scale_to`.
+//! Parses and validates the JSON body of `POST /scale_to`.
 
 use crate::problem;
 use ostler_http::Problem;
@@ -7,10 +7,10 @@ use serde::de::{Deserialize, Deserializer, Error};
 use serde_json::error::Category;
 use std::collections::BTreeSet;
 
-/// The longest name that one of our workers can have.
+/// The maximum length of the name of a worker that Ostler has launched.
 const NAME_BYTES_MAX: usize = 200;
 
-/// Unknown fields are skipped without being stored.
+/// The request body. Unknown fields are skipped without being stored.
 #[derive(serde::Deserialize)]
 struct ScaleTo {
     amount: Option<Amount>,
@@ -18,6 +18,7 @@ struct ScaleTo {
     workers_to_delete: Option<BTreeSet<InstanceId>>,
 }
 
+/// The requested total number of workers.
 struct Amount(u32);
 
 impl<'de> Deserialize<'de> for Amount {
@@ -32,36 +33,41 @@ impl<'de> Deserialize<'de> for Amount {
     }
 }
 
+/// Parses a request body. A syntax error yields status 400, and an invalid field yields 422 with the field's path.
 pub(super) fn parse(body: &[u8]) -> Result<ScaleRequest, Problem> {
-    // Serde would accept a list of the fields' values, too.
+    // Serde would also deserialize the struct from an array.
     if body.trim_ascii_start().first() != Some(&b'{') {
         return Err(problem::malformed(&"expected a JSON object"));
     }
+
     let mut json = serde_json::Deserializer::from_slice(body);
     let request: ScaleTo = serde_path_to_error::deserialize(&mut json).map_err(|error| {
         let field = error.path().to_string();
         match error.inner().classify() {
-            Category::Data if field != "." => problem::field(&field, error.inner()),
+            Category::Data if field != "." => problem::invalid_field(&field, error.inner()),
             _ => problem::malformed(error.inner()),
         }
     })?;
     json.end().map_err(|error| problem::malformed(&error))?;
-    let missing = || problem::field("amount", &"missing; set it to the total number of workers");
+
+    let Some(Amount(amount)) = request.amount else {
+        return Err(problem::invalid_field("amount", &"missing; set it to the total number of workers"));
+    };
     Ok(ScaleRequest {
-        amount: request.amount.ok_or_else(missing)?.0,
-        keep: names(request.workers_to_keep),
-        delete: names(request.workers_to_delete),
+        amount,
+        keep: valid_worker_names(request.workers_to_keep),
+        delete: valid_worker_names(request.workers_to_delete),
     })
 }
 
-fn names(names: Option<BTreeSet<InstanceId>>) -> BTreeSet<InstanceId> {
+fn valid_worker_names(names: Option<BTreeSet<InstanceId>>) -> BTreeSet<InstanceId> {
     let mut names = names.unwrap_or_default();
-    names.retain(|name| is_name(name.as_str()));
+    names.retain(|name| is_valid_worker_name(name.as_str()));
     names
 }
 
-/// Whether one of our workers can have this name. Other names are ignored.
-pub(crate) fn is_name(name: &str) -> bool {
+/// Whether a worker that Ostler has launched could have this name. Other names in a request are ignored.
+pub(crate) fn is_valid_worker_name(name: &str) -> bool {
     !name.is_empty() && name.len() <= NAME_BYTES_MAX
 }
 
@@ -70,14 +76,14 @@ mod tests {
     use super::*;
     use expect_test::{Expect, expect};
 
-    fn check(bodies: &[&str], expected: &Expect) {
+    fn check(body_reader: &[&str], expected: &Expect) {
         let parsed = |body: &&str| match parse(body.as_bytes()) {
             Ok(request) => {
                 format!("{body} => {} keep {:?} delete {:?}\n", request.amount, request.keep, request.delete)
             }
             Err(problem) => format!("{body} => {} {}\n", problem.status.as_u16(), problem.detail),
         };
-        expected.assert_eq(&bodies.iter().map(parsed).collect::<String>());
+        expected.assert_eq(&body_reader.iter().map(parsed).collect::<String>());
     }
 
     #[test]

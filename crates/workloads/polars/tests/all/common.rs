@@ -1,4 +1,4 @@
-//! A service on real sockets, and behind it a loop that says what the test wants.
+//! Starts a scaling service on real sockets, with a fake main loop whose replies the test controls.
 
 use ostler_http::Followed;
 use ostler_model::{Scale, ScaleRequest};

@@ -1,4 +1,4 @@
-//! The contract of workloads.
+//! Runs the conformance suite for workloads against the Polars workload.
 
 use super::common::{Served, serve};
 use async_trait::async_trait;

@@ -1,9 +1,9 @@
-//! The scaling service over real sockets.
+//! Tests of the Polars scaling service over real sockets.
 
 mod common;
 mod conformance;
-mod frozen;
-mod hostile;
-mod names;
+mod host_names;
+mod limits;
+mod paused_clock;
 mod service;
 mod tls;

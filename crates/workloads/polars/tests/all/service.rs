@@ -1,4 +1,4 @@
-//! The service as a scheduler meets it: real sockets, and behind them a loop that says what the test wants.
+//! The REST and gRPC APIs as a scheduler uses them, over real sockets and with a fake main loop.
 
 use super::common::{JSON, SHOWN, client, config, scale_to, serve};
 use ostler_http::{Followed, Token};

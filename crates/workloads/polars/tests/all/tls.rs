@@ -1,7 +1,7 @@
-//! The service by TLS.
+//! The scaling service over TLS.
 
 use super::common::{Served, config, serve};
-use super::frozen::frozen;
+use super::paused_clock::frozen;
 use ostler_http::{Followed, TlsFiles, Token};
 use ostler_testkit::polars::http;
 use ostler_testkit::ports::free_address;

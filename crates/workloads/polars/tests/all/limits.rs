@@ -1,7 +1,7 @@
-//! Callers that are slow, greedy or silent, and what they cost the others.
+//! The limits that keep slow, idle or excessive callers from affecting other callers.
 
 use super::common::{JSON, Served, client, serve};
-use super::frozen::frozen;
+use super::paused_clock::frozen;
 use axum::http::Request;
 use ostler_testkit::polars::http;
 use ostler_workload::Outcome;

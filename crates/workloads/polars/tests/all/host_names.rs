@@ -1,4 +1,4 @@
-//! A web page can point its own host name at the service, and so call it from a browser of somebody who reaches it.
+//! The check of host names, which protects against DNS rebinding from a web page.
 
 use super::common::{JSON, Served, serve};
 use expect_test::expect;

@@ -1,4 +1,4 @@
-//! A clock that stands still, so that no time limit of the service runs out however slow the host is.
+//! Pauses Tokio's clock, so that the service's timeouts do not expire on a slow host.
 
 use std::sync::mpsc;
 use std::time::Duration;
