@@ -1,4 +1,5 @@
-//! The layers of knowledge, and which price counts.
+//! Combines the user's price table, the provider's live prices and the built-in data on EC2, to decide which instance
+//! types are available and what they cost.
 
 use crate::ec2;
 use crate::machine::{Label, MachineType, describes_type};
@@ -9,53 +10,56 @@ use ostler_model::{Price, Timestamp};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-/// All that is known about the machines of one provider.
+/// Everything that is known about the instance types of one provider.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Catalogue {
-    /// EC2's types and their built-in prices apply.
+    /// Whether the built-in instance types and prices of EC2 apply.
     pub is_ec2: bool,
-    /// What the provider has answered.
+    /// The latest prices from the provider.
     pub live: Arc<Prices>,
-    /// The user's table.
+    /// The user's own price table.
     pub own: Arc<Prices>,
-    /// The first that matches applies.
+    /// The user's discounts. The first matching one applies.
     pub discounts: Vec<Discount>,
 }
 
-/// So many percent off the machines that meet some requirements.
+/// A percentage off the price of the machines that meet all `requirements`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Discount {
     pub percent: u32,
-    /// Without one on the capacity type, it is for on-demand machines only.
+    /// Unless one of them is on the capacity type, the discount applies only to on-demand machines.
     pub requirements: Vec<Requirement>,
 }
 
-/// A price for an hour, and where it is from.
+/// An hourly price, together with its origin.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Priced {
-    /// After the discount.
+    /// The price after the discount.
     pub price: Price,
     pub source: Source,
-    /// When a live source last confirmed it.
+    /// When a live source last confirmed the price. `None` for other sources.
     pub at: Option<Timestamp>,
-    /// In percent.
+    /// The discount that was applied, in percent.
     pub discount: u32,
 }
 
-/// Where a price is from.
+/// The origin of a price, ordered from the most to the least reliable.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Source {
+    /// The user's own price table.
     Own,
+    /// The provider's live prices.
     Live,
+    /// The built-in on-demand prices of EC2.
     BuiltIn,
-    /// No source has the price of this capacity type, so the on-demand price stands in.
+    /// No source has a price for this capacity type, so the on-demand price is used.
     OnDemand,
     /// No source has a price, so it is estimated from the size.
     Size,
 }
 
 impl Source {
-    /// For people and programs.
+    /// The short name, for both human-readable and machine-readable output.
     pub const fn name(self) -> &'static str {
         match self {
             Self::Own => "own",
@@ -66,6 +70,7 @@ impl Source {
         }
     }
 
+    /// A phrase that explains the source to users.
     pub fn meaning(self) -> String {
         match self {
             Self::Own => "your own prices".to_owned(),
@@ -78,56 +83,64 @@ impl Source {
 }
 
 impl Catalogue {
-    /// The type of this name. It has no size if nothing describes it.
+    /// Looks up an instance type, merging what all layers say about it. An unknown type has a size of zero.
     pub fn machine(&self, name: &str) -> MachineType {
         let entries = || [&self.live, &self.own].into_iter().filter_map(|prices| prices.entry(name));
         let mut machine = ec2::machine(name).unwrap_or_else(|| MachineType {
             name: entries().next().map_or(name, |entry| &entry.machine.name).to_owned(),
             ..MachineType::default()
         });
-        entries().for_each(|entry| machine.correct(&entry.machine));
+        for entry in entries() {
+            machine.correct(&entry.machine);
+        }
         machine
     }
 
-    /// The regions that its lists have prices for.
+    /// The regions for which the user's table or the live prices have region-wide prices.
     pub fn regions(&self) -> BTreeSet<&str> {
         self.own.regions().chain(self.live.regions()).collect()
     }
 
-    /// Every type whose size is known.
+    /// All instance types whose size is known.
     pub(crate) fn machines(&self) -> Vec<MachineType> {
-        let told = self.live.entries.keys().chain(self.own.entries.keys()).map(String::as_str);
-        let mut names: BTreeSet<&str> = told.collect();
+        let mut names: BTreeSet<&str> =
+            self.live.entries.keys().chain(self.own.entries.keys()).map(String::as_str).collect();
         if self.is_ec2 {
             names.extend(ec2::names().map(|name| -> &str { name }));
         }
         names.into_iter().map(|name| self.machine(name)).filter(MachineType::has_size).collect()
     }
 
-    /// The source that says what is sold, if there is one.
+    /// The price list that names everything available, if there is one. Live prices take precedence.
     pub(crate) fn complete(&self) -> Option<&Prices> {
         [&*self.live, &*self.own].into_iter().find(|prices| prices.is_complete)
     }
 
-    /// Whether such a machine can be had, as far as is known. An empty zone is any.
+    /// Whether the instance type is available with this capacity type, as far as is known. An empty zone means any.
     pub(crate) fn sells(&self, machine: &MachineType, capacity: Capacity, zone: &str) -> bool {
-        let sold_by = |prices: &Prices, capacity: Option<Capacity>| {
+        let is_listed_in = |prices: &Prices, capacity: Option<Capacity>| {
             prices.entry(&machine.name).is_some_and(|entry| entry.sells(capacity, zone))
         };
         if let Some(complete) = self.complete() {
-            return sold_by(complete, Some(capacity));
+            return is_listed_in(complete, Some(capacity));
         }
-        let is_told = |capacity| sold_by(&self.own, capacity) || sold_by(&self.live, capacity);
-        let built_in = machine.facts.filter(|_| self.is_ec2);
-        match capacity {
-            _ if is_told(Some(capacity)) => true,
-            Capacity::OnDemand => is_told(None) || built_in.is_some(),
-            Capacity::Spot => built_in.map_or_else(|| is_told(None), |facts| facts.has_spot),
-            Capacity::Reserved => false,
+
+        let is_listed = |capacity| is_listed_in(&self.own, capacity) || is_listed_in(&self.live, capacity);
+        if is_listed(Some(capacity)) {
+            return true;
+        }
+
+        // Fall back to the built-in data, and to prices that name no capacity type.
+        let built_in = if self.is_ec2 { machine.facts } else { None };
+        match (capacity, built_in) {
+            (Capacity::OnDemand, Some(_)) => true,
+            (Capacity::Spot, Some(facts)) => facts.has_spot,
+            (Capacity::OnDemand | Capacity::Spot, None) => is_listed(None),
+            (Capacity::Reserved, _) => false,
         }
     }
 
-    /// What such a machine counts for. That is zero only if the user says so. An empty zone is any.
+    /// The hourly price after discounts. It is zero only if the user has set it so. An empty zone means any.
     pub fn price(&self, machine: &MachineType, capacity: Capacity, zone: &str) -> Priced {
         let listed = self.list_price(machine, capacity, zone);
         let matching = self.discounts.iter().find(|discount| discount.matches(machine, capacity, zone));
@@ -136,43 +149,65 @@ impl Catalogue {
         Priced { price, discount, ..listed }
     }
 
-    /// The same without discounts.
+    /// The hourly price before discounts, from the best source that has one.
     pub(crate) fn list_price(&self, machine: &MachineType, capacity: Capacity, zone: &str) -> Priced {
-        let priced = |price, source, at| Priced { price, source, at, discount: 0 };
-        let told = |(prices, source, capacity): (&Arc<Prices>, Source, Option<Capacity>)| {
-            let (price, at) = prices.entry(&machine.name)?.price(capacity, zone)?;
-            Some(priced(price, source, at))
+        let own = |capacity| look_up_price(&self.own, Source::Own, machine, capacity, zone);
+        let live = |capacity| look_up_price(&self.live, Source::Live, machine, capacity, zone);
+
+        // A price without a capacity type is meant for on-demand machines, so there the user's price beats a live one.
+        // For other capacity types it is only a fallback.
+        let exact = Some(capacity);
+        let listed = if capacity == Capacity::OnDemand {
+            own(exact).or_else(|| own(None)).or_else(|| live(exact))
+        } else {
+            own(exact).or_else(|| live(exact)).or_else(|| own(None))
         };
-        let (own, live) = ((&self.own, Source::Own), (&self.live, Source::Live));
-        let mut order = [(own, Some(capacity)), (live, Some(capacity)), (own, None), (live, None)];
-        // A price without a capacity type is meant for on-demand machines. For others it is only better than nothing.
-        if capacity == Capacity::OnDemand {
-            order.swap(1, 2);
+        if let Some(listed) = listed.or_else(|| live(None)) {
+            return listed;
         }
-        let found =
-            order.into_iter().find_map(|((prices, source), capacity)| told((prices, source, capacity)));
-        let built_in = ec2::price(&machine.name).filter(|_| self.is_ec2);
-        match (found, capacity, built_in) {
-            (Some(found), ..) => found,
-            (None, Capacity::OnDemand, Some(price)) => priced(price, Source::BuiltIn, None),
-            (None, Capacity::OnDemand, None) => priced(machine.estimated_price(), Source::Size, None),
-            (None, ..) => {
-                let full = self.list_price(machine, Capacity::OnDemand, zone);
-                Priced { source: full.source.max(Source::OnDemand), ..full }
-            }
+
+        if capacity != Capacity::OnDemand {
+            let on_demand = self.list_price(machine, Capacity::OnDemand, zone);
+            return Priced { source: on_demand.source.max(Source::OnDemand), ..on_demand };
         }
+        if self.is_ec2
+            && let Some(price) = ec2::price(&machine.name)
+        {
+            return Priced { price, source: Source::BuiltIn, at: None, discount: 0 };
+        }
+        Priced { price: machine.estimated_price(), source: Source::Size, at: None, discount: 0 }
     }
 }
 
+/// Looks up a price in one list. A `capacity` of `None` selects the prices that name no capacity type.
+fn look_up_price(
+    prices: &Prices,
+    source: Source,
+    machine: &MachineType,
+    capacity: Option<Capacity>,
+    zone: &str,
+) -> Option<Priced> {
+    let (price, at) = prices.entry(&machine.name)?.price(capacity, zone)?;
+    Some(Priced { price, source, at, discount: 0 })
+}
+
 impl Discount {
+    /// Whether the discount applies. A requirement on a label whose value is unknown counts as not met.
     fn matches(&self, machine: &MachineType, capacity: Capacity, zone: &str) -> bool {
+        let names_capacity_type =
+            self.requirements.iter().any(|requirement| requirement.key == CAPACITY_TYPE);
+        if capacity != Capacity::OnDemand && !names_capacity_type {
+            return false;
+        }
+
         let label = |key: &str| match key {
             CAPACITY_TYPE => Label::Is(capacity.name().to_owned()),
             ZONE if !zone.is_empty() => Label::Is(zone.to_owned()),
             _ if describes_type(key) => machine.label(key),
             _ => Label::Unknown,
         };
-        (capacity == Capacity::OnDemand || self.requirements.iter().any(|one| one.key == CAPACITY_TYPE))
-            && self.requirements.iter().all(|one| one.is_met_by(&label(&one.key)) == Some(true))
+        self.requirements
+            .iter()
+            .all(|requirement| requirement.is_met_by(&label(&requirement.key)) == Some(true))
     }
 }

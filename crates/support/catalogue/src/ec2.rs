@@ -1,11 +1,12 @@
-//! The built-in facts of EC2's instance types. `tools/catalogue/derive.py` writes `data/ec2-types.txt`.
+//! The built-in specifications and prices of EC2 instance types, parsed from the files in `data/` on first use.
+//! `tools/catalogue/derive.py` generates `data/ec2-types.txt`.
 
 use crate::machine::{Label, MachineType};
 use ostler_model::Price;
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
 
-/// Which prices are built in. Other regions have nearly the same proportions.
+/// Describes the built-in prices to users. In other regions, the ratios between prices are nearly the same.
 pub const PRICES_OF: &str = "on-demand prices of us-east-1 in July 2026";
 
 static PRICES: LazyLock<BTreeMap<&str, Price>> = LazyLock::new(|| {
@@ -18,19 +19,19 @@ static PRICES: LazyLock<BTreeMap<&str, Price>> = LazyLock::new(|| {
 
 static TYPES: LazyLock<BTreeMap<&str, Facts>> = LazyLock::new(|| {
     let lines = include_str!("../data/ec2-types.txt").lines().filter(|line| !line.starts_with('#'));
-    let facts = lines.map(|line| Facts::read(line).expect("the built-in table is valid"));
+    let facts = lines.map(|line| Facts::parse(line).expect("the built-in table is valid"));
     facts.map(|facts| (facts.name, facts)).collect()
 });
 
-/// What EC2 says about one type. A fact that it lacks is `-`.
+/// The specification of one EC2 instance type. A text field is `-` if EC2 gives no value for it.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Facts {
     pub(crate) name: &'static str,
     pub(crate) cpus: u32,
     pub(crate) mebibytes: u64,
-    /// As many as the interfaces of its default network card have addresses for.
+    /// The pod limit, from the IP addresses that the interfaces of the default network card can have.
     pub(crate) pods: u32,
-    /// The same over all cards.
+    /// The pod limit if the interfaces of all network cards were used.
     pub(crate) addresses: u32,
     pub(crate) architecture: &'static str,
     hypervisor: &'static str,
@@ -39,19 +40,23 @@ pub(crate) struct Facts {
     ebs_megabits: &'static str,
     network_megabits: &'static str,
     pub(crate) nvme_gigabytes: &'static str,
+    /// `true` or `false`: whether traffic between instances is encrypted in transit.
     encryption: &'static str,
+    /// `true` or `false`: whether Nitro Enclaves are supported.
     enclaves: &'static str,
     pub(crate) has_spot: bool,
+    /// The number of branch network interfaces, which pods with their own security groups use.
     pub(crate) branch_interfaces: u32,
+    /// The maximum number of Elastic Fabric Adapters.
     pub(crate) efas: u32,
     pub(crate) neuron_cores: u32,
     pub(crate) devices: Option<Devices>,
 }
 
-/// The GPUs or other accelerators of a type.
+/// The GPUs or other accelerators of an instance type.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Devices {
-    /// `gpu` or `accelerator`, as in the names of labels.
+    /// `gpu` or `accelerator`, as in Karpenter's labels such as `instance-gpu-name`.
     pub(crate) kind: &'static str,
     manufacturer: &'static str,
     pub(crate) model: &'static str,
@@ -59,7 +64,7 @@ pub(crate) struct Devices {
     mebibytes: &'static str,
 }
 
-/// The built-in type of this name.
+/// Looks up a built-in instance type by its name.
 pub fn machine(name: &str) -> Option<MachineType> {
     facts(name).map(MachineType::built_in)
 }
@@ -68,7 +73,7 @@ pub(crate) fn facts(name: &str) -> Option<&'static Facts> {
     TYPES.get(name)
 }
 
-/// A few retired types have a price and no facts.
+/// Looks up the built-in on-demand price of an instance type. A few retired types have a price but no specification.
 pub fn price(name: &str) -> Option<Price> {
     PRICES.get(name).copied()
 }
@@ -78,9 +83,10 @@ pub(crate) fn names() -> impl Iterator<Item = &'static str> {
 }
 
 impl Facts {
-    fn read(line: &'static str) -> Option<Self> {
-        let mut words = line.split(' ');
-        let mut next = || words.next();
+    /// Parses one line of `data/ec2-types.txt`, whose columns are in the order of the fields.
+    fn parse(line: &'static str) -> Option<Self> {
+        let mut columns = line.split(' ');
+        let mut next = || columns.next();
         let name = next()?;
         Some(Self {
             name,
@@ -114,7 +120,7 @@ impl Facts {
         })
     }
 
-    /// `key` is what follows `instance-` in the name of the label.
+    /// The value of Karpenter's label `karpenter.k8s.aws/instance-<key>`.
     pub(crate) fn label(&self, key: &str) -> Label {
         let value = match key {
             // Karpenter gives metal machines this label with an empty value.
@@ -132,10 +138,13 @@ impl Facts {
         if value == "-" { Label::Absent } else { Label::Is(value.to_owned()) }
     }
 
+    /// The value of a label about accelerators, for a key such as `gpu-count` or `accelerator-name`.
     fn device_label(&self, key: &str) -> Label {
-        let Some((kind @ ("gpu" | "accelerator"), what)) = key.split_once('-') else { return Label::Unknown };
+        let Some((kind @ ("gpu" | "accelerator"), attribute)) = key.split_once('-') else {
+            return Label::Unknown;
+        };
         let devices = self.devices.as_ref().filter(|devices| devices.kind == kind);
-        let value = match what {
+        let value = match attribute {
             "name" => devices.map(|devices| devices.model.to_lowercase()),
             "manufacturer" => devices.map(|devices| devices.manufacturer.to_owned()),
             "count" => devices.map(|devices| devices.count.to_string()),
@@ -147,7 +156,7 @@ impl Facts {
 }
 
 impl Devices {
-    /// What their device plug-in calls them.
+    /// The extended resource under which the Kubernetes device plugin offers these devices, if it is known.
     pub(crate) fn resource(&self) -> Option<&'static str> {
         match self.manufacturer {
             _ if self.count == 0 => None,
@@ -159,12 +168,17 @@ impl Devices {
     }
 }
 
-/// The label that follows from a name: `m7gd.large` is of category `m`, generation `7`, family `m7gd` and size `large`.
+/// The value of the label `instance-<key>`, if it can be derived from the name of the instance type. For example,
+/// `m7gd.large` has the category `m`, the generation `7`, the family `m7gd` and the size `large`.
 pub(crate) fn label_in_name<'n>(name: &'n str, key: &str) -> Option<&'n str> {
     let (family, size) = name.split_once('.')?;
     let (category, rest) = family.split_at(family.find(|c: char| !c.is_ascii_alphabetic())?);
-    // In `u-6tb1`, the first number is the memory.
-    let rest = rest.split_once("tb").filter(|_| rest.starts_with('-')).map_or(rest, |(_, rest)| rest);
+
+    // In a family such as `u-6tb1`, the first number is the memory, and the generation follows it.
+    let rest = match rest.split_once("tb") {
+        Some((_, generation)) if rest.starts_with('-') => generation,
+        _ => rest,
+    };
     match key {
         "family" => Some(family),
         "category" => Some(category),

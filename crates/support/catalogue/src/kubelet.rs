@@ -1,25 +1,27 @@
-//! What the kubelet keeps from pods.
+//! Computes a node's allocatable resources from its capacity, by subtracting the kubelet's reservations and eviction
+//! thresholds.
 
 use crate::machine::{DISK, MIB};
 use ostler_model::kube::quantity::{NANO, nanos};
 
 const MILLION: u64 = 1_000_000;
 
-/// The settings of a kubelet that change what its node offers. `None` stands for the default.
+/// The kubelet settings that affect a node's allocatable resources. `None` means the default.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Kubelet {
-    /// Each amount replaces the default of the instance type.
+    /// `kubeReserved`. Each amount that is set replaces the instance type's default.
     pub kube_reserved: Reserved,
+    /// `systemReserved`, which is zero by default.
     pub system_reserved: Reserved,
     /// The hard eviction threshold `memory.available`.
     pub memory_available: Option<Threshold>,
     /// The hard eviction threshold `nodefs.available`.
     pub nodefs_available: Option<Threshold>,
-    /// Zero means no limit.
+    /// `podsPerCore`. Zero means no limit.
     pub pods_per_core: u32,
 }
 
-/// One of the kubelet's reservations. Memory and disk are in bytes.
+/// The amounts of `kubeReserved` or `systemReserved`. Memory and disk are in bytes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Reserved {
     pub millicpus: Option<u64>,
@@ -27,43 +29,44 @@ pub struct Reserved {
     pub disk: Option<u64>,
 }
 
-/// How much of a resource must stay free.
+/// An eviction threshold: how much of a resource must stay free.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Threshold {
     Bytes(u64),
+    /// A fraction of the capacity. 100,000 is 10%.
     Millionths(u64),
 }
 
 impl Kubelet {
-    /// `usual` is what the instance type reserves by default.
-    pub(crate) fn usable_millicpus(&self, capacity: u64, usual: u64) -> u64 {
+    /// The allocatable CPU in millicores. `default_reserved` is the instance type's default for `kubeReserved`.
+    pub(crate) fn usable_millicpus(&self, capacity: u64, default_reserved: u64) -> u64 {
         capacity
-            .saturating_sub(self.kube_reserved.millicpus.unwrap_or(usual))
+            .saturating_sub(self.kube_reserved.millicpus.unwrap_or(default_reserved))
             .saturating_sub(self.system_reserved.millicpus.unwrap_or(0))
     }
 
-    /// `usual` is what the instance type reserves by default.
-    pub(crate) fn usable_memory(&self, capacity: u64, usual: u64) -> u64 {
+    /// The allocatable memory in bytes. `default_reserved` is the instance type's default for `kubeReserved`.
+    pub(crate) fn usable_memory(&self, capacity: u64, default_reserved: u64) -> u64 {
         let threshold = self.memory_available.unwrap_or(Threshold::Bytes(100 * MIB));
         capacity
-            .saturating_sub(self.kube_reserved.memory.unwrap_or(usual))
+            .saturating_sub(self.kube_reserved.memory.unwrap_or(default_reserved))
             .saturating_sub(self.system_reserved.memory.unwrap_or(0))
-            .saturating_sub(threshold.of(capacity))
+            .saturating_sub(threshold.bytes(capacity))
     }
 
-    /// The bytes that pods may use of a disk, rounded down to mebibytes.
+    /// The allocatable `ephemeral-storage` in bytes, rounded down to whole mebibytes.
     pub fn usable_disk(&self, capacity: u64) -> u64 {
         let threshold = self.nodefs_available.unwrap_or(Threshold::Millionths(MILLION / 10));
         let usable = capacity
             .saturating_sub(self.kube_reserved.disk.unwrap_or(1 << 30))
             .saturating_sub(self.system_reserved.disk.unwrap_or(0))
-            .saturating_sub(threshold.of(capacity));
+            .saturating_sub(threshold.bytes(capacity));
         usable / MIB * MIB
     }
 }
 
 impl Reserved {
-    /// Reserves so many cores or bytes. Returns `false` for a resource that cannot be reserved.
+    /// Sets the reservation of a resource, in cores or bytes. Returns `false` if the resource cannot be reserved.
     pub fn set(&mut self, resource: &str, amount: f64) -> bool {
         match resource {
             "cpu" => self.millicpus = Some((amount * 1000.0).round() as u64),
@@ -76,7 +79,7 @@ impl Reserved {
 }
 
 impl Threshold {
-    /// Reads a quantity such as `500Mi`, or a percentage.
+    /// Parses a quantity such as `500Mi`, or a percentage such as `5%`.
     pub fn read(text: &str) -> Option<Self> {
         let Some(percent) = text.strip_suffix('%') else {
             return u64::try_from(nanos(text).ok()? / NANO).ok().map(Self::Bytes);
@@ -90,9 +93,10 @@ impl Threshold {
         }
     }
 
-    fn of(self, capacity: u64) -> u64 {
+    /// The threshold in bytes, for a resource with this capacity.
+    fn bytes(self, capacity: u64) -> u64 {
         match self {
-            Self::Bytes(bytes) => bytes,
+            Self::Bytes(amount) => amount,
             Self::Millionths(share) => {
                 (u128::from(capacity) * u128::from(share)).div_ceil(MILLION.into()) as u64
             }

@@ -1,87 +1,120 @@
-//! The prices of a source that is asked again and again. A bad answer leaves the last good ones in place.
+//! Keeps the latest good prices from a source that is polled, such as a cloud's pricing API or Karpenter's metrics.
+//! Each update is checked for implausible prices and smoothed. A failed update leaves the previous prices in place.
 
-use crate::average::Average;
+use crate::average::MovingAverage;
 use crate::ec2;
 use crate::prices::{Capacity, Entry, Prices, Quote};
 use ostler_model::{Price, Timestamp};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-/// No cloud asks so many times more or less than its list price.
-const ABSURD_FACTOR: u64 = 100;
-/// The same for a price that is only estimated from the size, perhaps in another currency.
-const ABSURD_FACTOR_BY_SIZE: u64 = 10_000;
+/// A price is implausible if it is more than this factor above or below the built-in list price.
+const PLAUSIBLE_FACTOR: u64 = 100;
+/// The factor for types without a built-in price. It is wider, because the reference is only an estimate from the size,
+/// and the price may be in another currency.
+const PLAUSIBLE_FACTOR_FOR_ESTIMATES: u64 = 10_000;
 
-/// What a source has said so far.
+/// The current state of one live price source.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Live {
     /// The last good prices.
     pub prices: Arc<Prices>,
-    /// When it last gave a usable price.
+    /// When the source last returned usable prices. `None` if it never has.
     pub at: Option<Timestamp>,
-    /// What was wrong with its last answer.
+    /// The error or warning of the last update, if it had one.
     pub problem: Option<String>,
-    /// By the `node_class` of a pool's template, as JSON.
+    /// The status of each node class. The key is the JSON of the `node_class` in a pool's template.
     pub node_classes: BTreeMap<String, NodeClass>,
 }
 
-/// What Karpenter has found out about a node class.
+/// What Karpenter has resolved for a node class, such as an `EC2NodeClass`.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct NodeClass {
-    /// Those that it has an image for. It is empty if the class does not say.
+    /// The architectures for which the class has an image. It is empty if that is unknown.
     pub architectures: BTreeSet<String>,
-    /// Those of its subnets. It is empty if the class does not say.
+    /// The zones of the class's subnets. It is empty if they are unknown.
     pub zones: BTreeSet<String>,
-    /// By the name of the zone, which differs from one account to the next.
+    /// The id of each zone, by its name. The mapping differs between accounts.
     pub zone_ids: BTreeMap<String, String>,
 }
 
+/// The results of checking the prices of one update.
+#[derive(Default)]
+struct Plausibility {
+    plausible: usize,
+    implausible: usize,
+    /// Describes the first implausible price.
+    example: Option<String>,
+}
+
 impl Live {
-    /// Takes in an answer, or why there was none.
-    pub fn update(&mut self, answer: Result<Prices, String>, now: Timestamp) {
-        let is_usable = |prices: &Prices| prices.entries.values().any(|entry| entry.zones().next().is_some());
-        let mut new = match answer {
-            Ok(prices) if is_usable(&prices) => prices,
-            Ok(_) => return self.problem = Some("it offers no machine".to_owned()),
-            Err(why) => return self.problem = Some(why),
+    /// Applies the result of polling the source.
+    pub fn update(&mut self, response: Result<Prices, String>, now: Timestamp) {
+        let mut new_prices = match response {
+            Ok(prices) => prices,
+            Err(error) => {
+                self.problem = Some(error);
+                return;
+            }
         };
-        let (mut absurd, mut example, mut plausible) = (0, None, 0);
-        for (key, entry) in &mut new.entries {
-            let (name, range) = (entry.machine.name.clone(), plausible_prices(entry));
-            let known = self.prices.entries.get(key);
-            for (place, quote) in &mut entry.quotes {
-                let before =
-                    known.and_then(|known| known.quotes.get(place)).copied().unwrap_or(Quote::of(None));
+        if !new_prices.entries.values().any(|entry| entry.zones().next().is_some()) {
+            self.problem = Some("it offers no machine".to_owned());
+            return;
+        }
+
+        let Plausibility { plausible, implausible, example } = self.check_and_smooth(&mut new_prices, now);
+        self.problem = match example {
+            Some(example) => Some(format!("{implausible} of its prices are absurd, such as {example}")),
+            None => new_prices.warnings.first().cloned(),
+        };
+
+        if implausible <= plausible {
+            self.at = Some(now);
+        } else if self.at.is_some() {
+            // If most prices are implausible, the rest of the response is suspect too, so keep the last good one.
+            return;
+        }
+        self.prices = Arc::new(new_prices);
+    }
+
+    /// Replaces each plausible price in `new_prices` by its moving average, and each other one by its previous value.
+    fn check_and_smooth(&self, new_prices: &mut Prices, now: Timestamp) -> Plausibility {
+        let mut result = Plausibility::default();
+        for (key, entry) in &mut new_prices.entries {
+            let range = plausible_prices(entry);
+            let previous_entry = self.prices.entries.get(key);
+            for (market, quote) in &mut entry.quotes {
                 let Some(price) = quote.price else { continue };
-                // Karpenter makes reservations nearly free, so that they are used first.
-                if range.contains(&price) || place.0 == Some(Capacity::Reserved) && price <= *range.end() {
-                    let average = before.average.map_or(Average::of(price), |average| average.with(price));
-                    (quote.price, quote.at, quote.average) = (Some(average.price), Some(now), Some(average));
-                    plausible += 1;
+                let previous = previous_entry
+                    .and_then(|entry| entry.quotes.get(market))
+                    .copied()
+                    .unwrap_or(Quote::new(None));
+
+                // Karpenter prices reserved capacity near zero so that it is used first, so it has no lower bound.
+                let is_reserved = market.capacity == Some(Capacity::Reserved);
+                if range.contains(&price) || (is_reserved && price <= *range.end()) {
+                    let average = previous
+                        .average
+                        .map_or(MovingAverage::new(price), |average| average.with_sample(price));
+                    *quote =
+                        Quote { price: Some(average.price), at: Some(now), average: Some(average), ..*quote };
+                    result.plausible += 1;
                 } else {
-                    *quote = Quote { is_sold: quote.is_sold, ..before };
-                    example.get_or_insert_with(|| format!("{price} for {name}"));
-                    absurd += 1;
+                    *quote = Quote { is_sold: quote.is_sold, ..previous };
+                    result.example.get_or_insert_with(|| format!("{price} for {}", entry.machine.name));
+                    result.implausible += 1;
                 }
             }
         }
-        let absurd_text =
-            example.map(|example| format!("{absurd} of its prices are absurd, such as {example}"));
-        self.problem = absurd_text.or_else(|| new.warnings.first().cloned());
-        if absurd <= plausible {
-            self.at = Some(now);
-        } else if self.at.is_some() {
-            // What else such an answer says is not to be trusted either.
-            return;
-        }
-        self.prices = Arc::new(new);
+        result
     }
 }
 
+/// The range of hourly prices that are plausible for an instance type. It never includes zero.
 fn plausible_prices(entry: &Entry) -> std::ops::RangeInclusive<Price> {
-    let (usual, factor) = match ec2::price(&entry.machine.name) {
-        Some(price) => (price, ABSURD_FACTOR),
-        None => (entry.machine.estimated_price(), ABSURD_FACTOR_BY_SIZE),
+    let (reference, factor) = match ec2::price(&entry.machine.name) {
+        Some(price) => (price, PLAUSIBLE_FACTOR),
+        None => (entry.machine.estimated_price(), PLAUSIBLE_FACTOR_FOR_ESTIMATES),
     };
-    Price((usual.0 / factor).max(1))..=usual.times(factor)
+    Price((reference.0 / factor).max(1))..=reference.times(factor)
 }

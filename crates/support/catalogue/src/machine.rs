@@ -1,69 +1,85 @@
-//! One type of machine: its labels, and what it offers to work.
+//! Describes one instance type: the values of its well-known labels, and the resources that a Kubernetes node or a Ray
+//! worker of that type has.
 
 use crate::ec2::{self, Facts};
 use crate::kubelet::Kubelet;
 use ostler_model::kube::{ARCH, INSTANCE_TYPE, NEURON_CORE, POD_ENI, PODS, architecture};
 use ostler_model::{Labels, Price, Quantity, Resources};
 
-/// The domains of AWS's labels: for Karpenter, and for EKS Auto Mode.
+/// The label domains of Karpenter's provider for AWS, and of EKS Auto Mode.
 pub const AWS: [&str; 2] = ["karpenter.k8s.aws", "eks.amazonaws.com"];
-/// The domain of the labels of Karpenter's provider for Azure.
+/// The label domain of Karpenter's provider for Azure.
 pub const AZURE: &str = "karpenter.azure.com";
-/// The same for Google Cloud.
+/// The label domain of Karpenter's provider for Google Cloud.
 pub const GOOGLE: &str = "karpenter.k8s.gcp";
-/// The resource by which a node offers its disk to pods.
+/// The Kubernetes resource for a node's disk space.
 pub const DISK: &str = "ephemeral-storage";
 pub(crate) const MIB: u64 = 1 << 20;
-/// The default disk on AWS. Azure's is larger, and the first node of an offering corrects it.
-const USUAL_DISK: u64 = 20 << 30;
-/// The kubelet's own default.
-const USUAL_PODS: u32 = 110;
-/// The kubelet keeps so many ten-thousandths of each core in a range: from the first core, the second, the third and the fifth on.
-const RESERVED_CPU: [(u64, u64, u64); 4] =
-    [(0, 1000, 600), (1000, 2000, 100), (2000, 4000, 50), (4000, u64::MAX, 25)];
+/// The default disk size on AWS. Azure's is larger, which is corrected once an offering's first node has joined.
+const DEFAULT_DISK_BYTES: u64 = 20 << 30;
+/// The kubelet's default for `maxPods`.
+const DEFAULT_MAX_PODS: u32 = 110;
+/// The default CPU reservation on EC2: 6% of the first core, 1% of the second, 0.5% of the next two, and 0.25% of the
+/// rest.
+const RESERVED_CPU_TIERS: [CpuTier; 4] = [
+    CpuTier { millicpus: 0..1000, basis_points: 600 },
+    CpuTier { millicpus: 1000..2000, basis_points: 100 },
+    CpuTier { millicpus: 2000..4000, basis_points: 50 },
+    CpuTier { millicpus: 4000..u64::MAX, basis_points: 25 },
+];
 
-/// A type of machine, wherever it is sold.
+/// The share that the kubelet reserves of one range of a machine's CPU.
+struct CpuTier {
+    millicpus: std::ops::Range<u64>,
+    basis_points: u64,
+}
+
+/// An instance type, independent of zone and capacity type.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct MachineType {
-    /// The cloud's name for it.
+    /// The cloud's name for the type, such as `m5.large`.
     pub name: String,
-    /// Zero if its size is not known.
+    /// The vCPUs in thousandths. It is zero if the size is unknown.
     pub millicpus: u64,
-    /// In bytes.
+    /// The nominal memory in bytes.
     pub memory: u64,
-    /// What a table adds: devices, `pods` and `ephemeral-storage`.
+    /// The resources that a price table sets: devices, `pods` and `ephemeral-storage`.
     pub(crate) resources: Resources,
-    /// What a table adds.
+    /// The labels that a price table sets.
     pub labels: Labels,
+    /// The built-in specification, if this is an EC2 type.
     pub(crate) facts: Option<&'static Facts>,
 }
 
-/// What is known of one label of a type.
+/// The value of one label for an instance type.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Label {
+    /// Nodes of the type have the label with this value.
     Is(String),
+    /// Nodes of the type are known not to have the label.
     Absent,
+    /// The catalogue has no information about the label.
     Unknown,
 }
 
-/// What a workload gets of a machine.
+/// How the usable resources of a machine are computed, which depends on the kind of workload.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub enum Shape {
-    /// What Kubernetes leaves to pods.
+    /// The allocatable resources of a Kubernetes node.
     Node {
-        /// The same on every node, whatever its type.
+        /// Resources that the pool sets for every node, regardless of its type.
         fixed: Resources,
-        /// The local disks of a type, if it has any, are the node's `ephemeral-storage`.
+        /// Whether the type's local NVMe disks, if it has any, provide the node's `ephemeral-storage`.
         local_disks: bool,
         kubelet: Kubelet,
     },
-    /// The whole machine, in the names of Ray.
+    /// The whole machine, under Ray's resource names.
     #[default]
     Worker,
 }
 
 impl Shape {
-    /// A node whose pool says nothing about its resources.
+    /// A Kubernetes node with default settings.
     pub fn usual_node() -> Self {
         Self::Node { fixed: Resources::default(), local_disks: false, kubelet: Kubelet::default() }
     }
@@ -72,12 +88,14 @@ impl Shape {
 /// Whether the value of a label depends on the instance type.
 pub fn describes_type(key: &str) -> bool {
     let (domain, name) = key.split_once('/').unwrap_or_default();
-    let is_of_cloud = domain.starts_with("karpenter.") || AWS.contains(&domain);
-    let is_of_type = name.starts_with("instance-") && name != "instance-tenancy" || name.starts_with("sku-");
-    [ARCH, INSTANCE_TYPE].contains(&key) || is_of_cloud && is_of_type
+    let is_cloud_domain = domain.starts_with("karpenter.") || AWS.contains(&domain);
+    let is_type_label =
+        (name.starts_with("instance-") && name != "instance-tenancy") || name.starts_with("sku-");
+    [ARCH, INSTANCE_TYPE].contains(&key) || (is_cloud_domain && is_type_label)
 }
 
-/// As Ray's own autoscaler counts: the other 30 % of the memory are for the object store.
+/// The Ray resources of a machine, as Ray's own autoscaler computes them. `memory` is in bytes, and only 70% of it is
+/// offered, since the rest goes to the object store.
 pub fn ray_resources(cpus: u32, gpus: u32, gpu_model: Option<&str>, memory: u64) -> Resources {
     let model = gpu_model.map(|model| format!("accelerator_type:{model}"));
     let amounts = [("CPU", cpus.into()), ("GPU", gpus.into()), ("memory", memory / 10 * 7)];
@@ -104,43 +122,54 @@ impl MachineType {
         }
     }
 
-    /// Takes over what another source says about the same type.
+    /// Overrides this type's size, resources and labels with those that another source specifies for it.
     pub(crate) fn correct(&mut self, other: &Self) {
         if other.has_size() {
-            (self.millicpus, self.memory) = (other.millicpus, other.memory);
+            self.millicpus = other.millicpus;
+            self.memory = other.memory;
         }
         self.resources.overwrite(&other.resources);
         self.labels.extend(other.labels.clone());
     }
 
-    /// A table may have only its price.
+    /// Whether the CPUs and memory are known. A price table may list a type with only its price.
     pub const fn has_size(&self) -> bool {
         self.millicpus > 0
     }
 
-    /// The most pods that its network interfaces have addresses for, if it is one of EC2's.
+    /// The number of pods for which the network interfaces have IP addresses. `None` unless this is an EC2 type.
     pub fn pod_limit(&self) -> Option<u32> {
         self.facts.map(|facts| facts.pods)
     }
 
-    /// How many Windows pods get an address. They use only the first network interface, whose size follows from the pod limit.
+    /// The number of IP addresses for Windows pods, which use only the first network interface. `None` unless this is
+    /// an EC2 type.
     pub fn windows_addresses(&self) -> Option<u32> {
+        // The pod limit is `interfaces * addresses per interface + 2`, so search for a per-interface count that fits.
         const PER_INTERFACE: [u32; 9] = [49, 63, 29, 14, 11, 9, 5, 3, 1];
-        let all = self.pod_limit()?.checked_sub(2)?;
-        PER_INTERFACE.into_iter().find(|&each| all > each && all.is_multiple_of(each))
+        let total = self.pod_limit()?.checked_sub(2)?;
+        PER_INTERFACE.into_iter().find(|&count| total > count && total.is_multiple_of(count))
     }
 
-    /// How many Elastic Fabric Adapters it can have.
+    /// The maximum number of Elastic Fabric Adapters.
     pub fn efas(&self) -> u32 {
         self.facts.map_or(0, |facts| facts.efas)
     }
 
-    /// A table comes before the built-in facts, and these before the name.
+    /// The value of a label on nodes of this type. A price table's labels take precedence over the built-in
+    /// specification and over what the type's name implies.
     pub fn label(&self, key: &str) -> Label {
+        if let Some(value) = self.labels.get(key) {
+            return Label::Is(value.to_string());
+        }
+        if key == INSTANCE_TYPE {
+            return Label::Is(self.name.clone());
+        }
+        if key == ARCH {
+            return Label::Is(self.architecture().to_owned());
+        }
+
         let known = match key.split_once('/').unwrap_or_default() {
-            _ if self.labels.contains_key(key) => self.labels.get(key).map(ToString::to_string),
-            _ if key == INSTANCE_TYPE => Some(self.name.clone()),
-            _ if key == ARCH => Some(self.architecture().to_owned()),
             (_, "instance-cpu" | "sku-cpu") if self.has_size() => Some(millis(self.millicpus).to_string()),
             (_, "instance-memory" | "sku-memory") if self.has_size() => {
                 Some(((self.memory + MIB / 2) / MIB).to_string())
@@ -160,11 +189,11 @@ impl MachineType {
     }
 
     fn architecture(&self) -> &'static str {
-        let otherwise = if self.name.contains("arm64") { "arm64" } else { "amd64" };
-        self.facts.map(|facts| facts.architecture).or_else(|| architecture(&self.name)).unwrap_or(otherwise)
+        let fallback = if self.name.contains("arm64") { "arm64" } else { "amd64" };
+        self.facts.map(|facts| facts.architecture).or_else(|| architecture(&self.name)).unwrap_or(fallback)
     }
 
-    /// `Standard_D4s_v5` is of family `D` and version `5`.
+    /// Derives a label from the name of an Azure size. For example, `Standard_D4s_v5` has family `D` and version `5`.
     fn azure_label(&self, key: &str) -> Option<String> {
         let size = self.name.strip_prefix("Standard_")?;
         let value = match key {
@@ -178,7 +207,7 @@ impl MachineType {
         Some(value.to_owned())
     }
 
-    /// What the machine has before Kubernetes reserves its part.
+    /// The CPU, memory and devices of the machine, before anything is reserved.
     pub fn capacity(&self) -> Resources {
         let mut capacity = self.devices();
         capacity.overwrite(
@@ -187,6 +216,7 @@ impl MachineType {
         capacity
     }
 
+    /// The extended resources, such as `nvidia.com/gpu`. A price table overrides the built-in specification.
     pub fn devices(&self) -> Resources {
         let built_in = self.facts.and_then(|facts| facts.devices.as_ref());
         let built_in = built_in.and_then(|devices| Some((devices.resource()?, units(devices.count.into()))));
@@ -202,7 +232,7 @@ impl MachineType {
         gpus.map(|(_, count)| count.to_f64() as u32).fold(0, u32::saturating_add)
     }
 
-    /// Whether its name says that it has accelerators, but nothing says how many.
+    /// Whether the name implies accelerators, although no source says how many there are.
     pub fn has_unknown_devices(&self) -> bool {
         let category = ec2::label_in_name(&self.name, "category").unwrap_or_default();
         let is_accelerated =
@@ -210,51 +240,67 @@ impl MachineType {
         is_accelerated && self.facts.is_none() && self.devices().0.is_empty()
     }
 
-    /// What work can use of it. That is nothing if its size is not known.
+    /// The resources that a workload can use on a machine of this type. The result is empty if the size is unknown.
     pub fn offers(&self, shape: &Shape) -> Resources {
+        if !self.has_size() {
+            return Resources::default();
+        }
+
         match shape {
-            _ if !self.has_size() => Resources::default(),
             Shape::Node { fixed, local_disks, kubelet } => self.allocatable(fixed, *local_disks, kubelet),
             Shape::Worker => {
-                let devices = self.facts.and_then(|facts| facts.devices.as_ref()).filter(|_| self.gpus() > 0);
                 let cpus = u32::try_from(self.millicpus / 1000).unwrap_or(u32::MAX);
-                ray_resources(cpus, self.gpus(), devices.map(|devices| devices.model), self.memory)
+                let gpus = self.gpus();
+                let gpu_model = match self.facts.and_then(|facts| facts.devices.as_ref()) {
+                    Some(devices) if gpus > 0 => Some(devices.model),
+                    _ => None,
+                };
+                ray_resources(cpus, gpus, gpu_model, self.memory)
             }
         }
     }
 
+    /// Predicts `status.allocatable` of a Kubernetes node of this type.
     fn allocatable(&self, fixed: &Resources, local_disks: bool, kubelet: &Kubelet) -> Resources {
+        // Start with the defaults. A disk is assumed only for the types of clouds that are recognized.
         let mut resources = self.devices();
-        resources.0.insert(PODS.into(), units(self.pod_limit().unwrap_or(USUAL_PODS).into()));
+        resources.0.insert(PODS.into(), units(self.pod_limit().unwrap_or(DEFAULT_MAX_PODS).into()));
         if self.facts.is_some() || architecture(&self.name).is_some() {
-            resources.0.insert(DISK.into(), units(kubelet.usable_disk(USUAL_DISK)));
+            resources.0.insert(DISK.into(), units(kubelet.usable_disk(DEFAULT_DISK_BYTES)));
         }
         if let Some(facts) = self.facts {
-            let add_ons = [(POD_ENI, facts.branch_interfaces), (NEURON_CORE, facts.neuron_cores)];
-            let add_ons = add_ons.into_iter().filter(|(_, count)| *count > 0);
-            resources.0.extend(add_ons.map(|(name, count)| (name.into(), units(count.into()))));
+            for (name, count) in [(POD_ENI, facts.branch_interfaces), (NEURON_CORE, facts.neuron_cores)] {
+                if count > 0 {
+                    resources.0.insert(name.into(), units(count.into()));
+                }
+            }
         }
+
+        // The price table overrides the defaults, and the pool's settings override both.
         resources.overwrite(&self.resources);
         resources.overwrite(fixed);
-        let local = self.facts.and_then(|facts| facts.nvme_gigabytes.parse::<u64>().ok());
-        if let Some(gigabytes) = local.filter(|_| local_disks) {
+        if local_disks
+            && let Some(gigabytes) = self.facts.and_then(|facts| facts.nvme_gigabytes.parse::<u64>().ok())
+        {
             resources.0.insert(DISK.into(), units(kubelet.usable_disk(gigabytes * 1_000_000_000)));
         }
         if kubelet.pods_per_core > 0 {
-            let most = units((self.millicpus / 1000).max(1).saturating_mul(kubelet.pods_per_core.into()));
-            let pods = resources.get(PODS).min(most);
+            let limit = units((self.millicpus / 1000).max(1).saturating_mul(kubelet.pods_per_core.into()));
+            let pods = resources.get(PODS).min(limit);
             resources.0.insert(PODS.into(), pods);
         }
 
+        // CPU and memory come last, because the memory reservation depends on the pod limit. Fixed amounts stay.
         let pods = resources.get(PODS).to_f64() as u64;
-        let millicpus = kubelet.usable_millicpus(self.millicpus, self.usual_reserved_millicpus());
-        let memory = kubelet.usable_memory(self.visible_memory(), self.usual_reserved_memory(pods));
+        let millicpus = kubelet.usable_millicpus(self.millicpus, self.default_reserved_millicpus());
+        let memory = kubelet.usable_memory(self.visible_memory(), self.default_reserved_memory(pods));
         resources.0.entry("cpu".into()).or_insert(millis(millicpus));
         resources.0.entry("memory".into()).or_insert(units(memory));
         resources
     }
 
-    /// The bytes that the hypervisor and the kernel leave, which the node reports as its capacity.
+    /// Estimates the node's memory capacity in bytes, after the overhead of the hypervisor and the kernel. The overhead
+    /// is 7.5% on EC2, after another 64 MiB on arm64, and 10% elsewhere.
     fn visible_memory(&self) -> u64 {
         let Some(facts) = self.facts else { return self.memory / MIB * 9 / 10 * MIB };
 
@@ -263,29 +309,35 @@ impl MachineType {
         (mebibytes - (mebibytes * 75).div_ceil(1000)) * MIB
     }
 
-    fn usual_reserved_millicpus(&self) -> u64 {
+    /// The default CPU of `kubeReserved`: [`RESERVED_CPU_TIERS`] on EC2, and 4% elsewhere.
+    fn default_reserved_millicpus(&self) -> u64 {
         if self.facts.is_none() {
             return (self.millicpus * 4).div_ceil(100);
         }
 
-        let reserved =
-            |(from, to, share): (u64, u64, u64)| self.millicpus.min(to).saturating_sub(from) * share / 10_000;
-        RESERVED_CPU.map(reserved).iter().sum()
+        let mut reserved = 0;
+        for CpuTier { millicpus, basis_points } in RESERVED_CPU_TIERS {
+            let in_tier = self.millicpus.min(millicpus.end).saturating_sub(millicpus.start);
+            reserved += in_tier * basis_points / 10_000;
+        }
+        reserved
     }
 
-    fn usual_reserved_memory(&self, pods: u64) -> u64 {
+    /// The default memory of `kubeReserved` in bytes: 255 MiB plus 11 MiB per pod on EC2, and 500 MiB elsewhere.
+    fn default_reserved_memory(&self, pods: u64) -> u64 {
         let Some(facts) = self.facts else { return 500 * MIB };
 
-        // Some images reserve memory for the pods that the kubelet allows, and others for those that could
-        // have an address.
+        // Some images reserve memory by the kubelet's pod limit, and others by the number of IP addresses. Assume the
+        // larger one.
         pods.max(facts.addresses.into()).saturating_mul(11 * MIB).saturating_add(255 * MIB)
     }
 
-    /// Stands in for an unknown price. It is above the rates of the large clouds, so that a known price is preferred.
+    /// Estimates an hourly price from the size, for types without a known price. The rates (0.06 per vCPU, about 0.008
+    /// per GiB and 10 per device) are above those of the large clouds, so that types with a known price are preferred.
     pub(crate) fn estimated_price(&self) -> Price {
-        const OF_UNKNOWN_SIZE: Price = Price(1_000_000);
+        const PRICE_FOR_UNKNOWN_SIZE: Price = Price(1_000_000);
         let by_size = Price(60).times(self.millicpus) + Price(8).times(self.memory / MIB);
         let devices = self.devices().iter().map(|(_, count)| count.to_f64() as u64).max().unwrap_or(0);
-        if self.has_size() { by_size + Price(10_000_000).times(devices) } else { OF_UNKNOWN_SIZE }
+        if self.has_size() { by_size + Price(10_000_000).times(devices) } else { PRICE_FOR_UNKNOWN_SIZE }
     }
 }

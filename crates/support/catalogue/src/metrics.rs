@@ -1,14 +1,15 @@
-//! Types and prices in the metrics of Karpenter.
+//! Reads instance types and prices from the Prometheus metrics that Karpenter exports.
 
-use crate::prices::{Capacity, Prices};
+use crate::prices::{Capacity, Market, Prices};
 use std::collections::BTreeSet;
 
-/// The metrics of Karpenter's providers that export offerings begin so.
-const PREFIX: &str = "karpenter_cloudprovider_instance_type_";
-/// Larger sizes are errors, and would overflow.
+/// The prefix of the metrics in which Karpenter's cloud providers describe instance types and offerings.
+const METRIC_PREFIX: &str = "karpenter_cloudprovider_instance_type_";
+/// Larger CPU or memory values are ignored, since they must be wrong and would overflow.
 const SIZE_MAX: f64 = 1e15;
 
-pub(crate) fn are_in(text: &str) -> bool {
+/// Whether the text is in Prometheus' exposition format, rather than a price table.
+pub(crate) fn is_prometheus_text(text: &str) -> bool {
     let is_declaration = |line: &str| {
         line.starts_with("# TYPE ")
             && [" gauge", " counter", " summary"].iter().any(|kind| line.ends_with(kind))
@@ -16,32 +17,49 @@ pub(crate) fn are_in(text: &str) -> bool {
     text.lines().any(|line| is_declaration(line) || line.starts_with("karpenter_"))
 }
 
-pub(crate) fn read(text: &str) -> Result<Prices, String> {
-    let samples: Vec<_> = text.lines().filter_map(|line| sample(line.strip_prefix(PREFIX)?)).collect();
-    let of = |metric: &'static str| samples.iter().filter(move |sample| sample.metric == metric);
-    let unavailable: BTreeSet<_> =
-        of("offering_available").filter(|sample| sample.value == 0.0).map(|sample| sample.offering).collect();
+/// Parses the metrics into a complete price list. Fails if they contain no prices.
+pub(crate) fn parse(text: &str) -> Result<Prices, String> {
+    let samples: Vec<_> =
+        text.lines().filter_map(|line| parse_sample(line.strip_prefix(METRIC_PREFIX)?)).collect();
+    let samples_of = |metric: &'static str| samples.iter().filter(move |sample| sample.metric == metric);
+    let unavailable: BTreeSet<_> = samples_of("offering_available")
+        .filter(|sample| sample.value == 0.0)
+        .map(|sample| sample.labels)
+        .collect();
+
+    // Karpenter exports a price of 0 for offerings that do not exist.
     let mut prices = Prices { is_complete: true, ..Prices::default() };
-    // Karpenter exports a price of 0 for every offering that is not sold.
-    for Sample { offering, value, .. } in of("offering_price_estimate").filter(|price| price.value != 0.0) {
-        let [name, zone, capacity] = *offering;
-        let Some(capacity) = Capacity::read(capacity) else { continue };
-        prices.sell(name, capacity, zone, Some(*value));
-        if let Some(quote) = prices.entry_mut(name).quotes.get_mut(&(Some(capacity), zone.to_owned())) {
-            quote.is_sold = !unavailable.contains(offering);
-        }
-    }
-    for size in of("cpu_cores").chain(of("memory_bytes")).filter(|size| (1.0..SIZE_MAX).contains(&size.value))
+    for Sample { labels, value, .. } in
+        samples_of("offering_price_estimate").filter(|sample| sample.value != 0.0)
     {
-        let Some(entry) = prices.entries.get_mut(&size.offering[0].to_ascii_lowercase()) else { continue };
-        match size.metric {
-            "cpu_cores" => entry.machine.millicpus = (size.value.min(1e6) * 1000.0) as u64,
-            _ => entry.machine.memory = size.value.round() as u64,
+        let Some(capacity) = Capacity::read(labels.capacity_type) else { continue };
+        prices.sell(labels.instance_type, capacity, labels.zone, Some(*value));
+
+        let market = Market { capacity: Some(capacity), zone: labels.zone.to_owned() };
+        if let Some(quote) = prices.entry_mut(labels.instance_type).quotes.get_mut(&market) {
+            quote.is_sold = !unavailable.contains(labels);
         }
     }
+
+    // Add the sizes of the types that have a price.
+    for sample in samples_of("cpu_cores").chain(samples_of("memory_bytes")) {
+        if !(1.0..SIZE_MAX).contains(&sample.value) {
+            continue;
+        }
+        let Some(entry) = prices.entries.get_mut(&sample.labels.instance_type.to_ascii_lowercase()) else {
+            continue;
+        };
+        match sample.metric {
+            "cpu_cores" => entry.machine.millicpus = (sample.value.min(1e6) * 1000.0) as u64,
+            _ => entry.machine.memory = sample.value.round() as u64,
+        }
+    }
+
+    // CPUs without memory are not a usable size, so mark the size as unknown.
     for entry in prices.entries.values_mut().filter(|entry| entry.machine.memory == 0) {
         entry.machine.millicpus = 0;
     }
+
     if prices.is_empty() {
         return Err("these metrics have no prices. Only some of Karpenter's providers export them, such as AWS's, and only \
                     from the replica that leads, for the node classes of existing NodePools"
@@ -50,23 +68,37 @@ pub(crate) fn read(text: &str) -> Result<Prices, String> {
     Ok(prices)
 }
 
+/// One line of the metrics.
 struct Sample<'a> {
+    /// The metric's name without [`METRIC_PREFIX`].
     metric: &'a str,
-    /// The instance type, the zone and the capacity type.
-    offering: [&'a str; 3],
+    labels: OfferingLabels<'a>,
     value: f64,
 }
 
-/// `cpu_cores{instance_type="m5.large"} 2`
-fn sample(line: &str) -> Option<Sample<'_>> {
+/// The labels that identify an offering. A label that a sample does not have is empty.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct OfferingLabels<'a> {
+    instance_type: &'a str,
+    zone: &'a str,
+    capacity_type: &'a str,
+}
+
+/// Parses a line such as `cpu_cores{instance_type="m5.large"} 2`. Returns `None` if it names no instance type.
+fn parse_sample(line: &str) -> Option<Sample<'_>> {
     let (metric, rest) = line.split_once('{')?;
     let (labels, value) = rest.rsplit_once('}')?;
+    let value = value.split_whitespace().next()?.parse().ok()?;
+
     let label = |name: &str| {
         let found =
             labels.split(',').filter_map(|label| label.split_once('=')).find(|(key, _)| key.trim() == name);
         found.map_or("", |(_, value)| value.trim_matches('"'))
     };
-    let value = value.split_whitespace().next()?.parse().ok()?;
-    let offering = ["instance_type", "zone", "capacity_type"].map(label);
-    (!offering[0].is_empty()).then_some(Sample { metric, offering, value })
+    let labels = OfferingLabels {
+        instance_type: label("instance_type"),
+        zone: label("zone"),
+        capacity_type: label("capacity_type"),
+    };
+    (!labels.instance_type.is_empty()).then_some(Sample { metric, labels, value })
 }

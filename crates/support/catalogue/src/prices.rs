@@ -1,6 +1,6 @@
-//! What one source says about types and their prices.
+//! A price list from one source: its instance types, and their price for each capacity type and zone.
 
-use crate::average::Average;
+use crate::average::MovingAverage;
 use crate::machine::MachineType;
 use crate::{ec2, export, metrics, region, table};
 use ostler_model::{Price, Timestamp};
@@ -17,12 +17,12 @@ pub const SPOT_LABELS: [(&str, &str); 5] = [
     ("cloud.google.com/gke-preemptible", "true"),
     ("kubernetes.azure.com/scalesetpriority", "spot"),
 ];
-/// AWS has about 1,400 types, in up to 6 zones and 3 capacity types.
+/// The maximum number of lines in a price list. AWS has about 1,400 types, in up to 6 zones and 3 capacity types.
 pub(crate) const LINES_MAX: usize = 200_000;
-/// No machine costs this much for an hour, in any currency.
+/// The upper bound for an hourly price, which no machine reaches in any currency.
 pub(crate) const PRICE_MAX: f64 = 1e9;
 
-/// How a machine is paid for.
+/// A capacity type, as in Karpenter: the purchase option of a machine.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Capacity {
     OnDemand,
@@ -33,7 +33,7 @@ pub enum Capacity {
 impl Capacity {
     pub const ALL: [Self; 3] = [Self::OnDemand, Self::Spot, Self::Reserved];
 
-    /// Its value of the label [`CAPACITY_TYPE`].
+    /// The value of the label [`CAPACITY_TYPE`].
     pub const fn name(self) -> &'static str {
         match self {
             Self::OnDemand => "on-demand",
@@ -42,7 +42,7 @@ impl Capacity {
         }
     }
 
-    /// Reads `Spot`, `ON_DEMAND` and the like.
+    /// Parses a capacity type, ignoring case and separators, so that `Spot` and `ON_DEMAND` are accepted.
     pub fn read(text: &str) -> Option<Self> {
         match &*text.to_ascii_lowercase().replace(['-', '_', ' '], "") {
             "ondemand" => Some(Self::OnDemand),
@@ -59,107 +59,122 @@ impl fmt::Display for Capacity {
     }
 }
 
-/// Types and their prices: a table, Karpenter's metrics, or the answer of a cloud.
+/// Instance types and their prices, from a price table, Karpenter's metrics or a cloud's API.
 #[derive(Clone, PartialEq, Eq, Default)]
 pub struct Prices {
-    /// By name in lower case.
+    /// The instance types, by their name in lower case.
     pub(crate) entries: BTreeMap<String, Entry>,
-    /// It names everything that is sold, so what it lacks cannot be launched.
+    /// Whether the list names everything that is available, so that nothing else can be launched.
     pub is_complete: bool,
     /// The zone of each subnet.
     pub subnets: BTreeMap<String, String>,
-    /// What is doubtful in it, or was skipped.
+    /// Warnings about lines that were ambiguous or skipped.
     pub warnings: Vec<String>,
 }
 
+/// One instance type in a price list.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub(crate) struct Entry {
     pub(crate) machine: MachineType,
-    pub(crate) quotes: BTreeMap<Place, Quote>,
+    pub(crate) quotes: BTreeMap<Market, Quote>,
 }
 
-/// A capacity type and a zone. `None` and the empty text stand for all.
-pub(crate) type Place = (Option<Capacity>, String);
+/// The capacity type and location to which a price applies.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Default)]
+pub(crate) struct Market {
+    /// `None` if the source names no capacity type.
+    pub(crate) capacity: Option<Capacity>,
+    /// A zone, a region in the form `eu-central-1*`, or empty for all zones.
+    pub(crate) zone: String,
+}
 
+/// The price and availability of an instance type in one [`Market`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Quote {
-    /// `None` if the source only says that it is sold.
+    /// The hourly price. `None` if the source reports only the availability.
     pub(crate) price: Option<Price>,
     pub(crate) is_sold: bool,
     /// When a live source last confirmed the price.
     pub(crate) at: Option<Timestamp>,
-    /// Of a live source's answers so far.
-    pub(crate) average: Option<Average>,
+    /// The moving average of the prices so far. `None` unless the source is a live one.
+    pub(crate) average: Option<MovingAverage>,
 }
 
 impl Quote {
-    pub(crate) const fn of(price: Option<Price>) -> Self {
+    pub(crate) const fn new(price: Option<Price>) -> Self {
         Self { price, is_sold: true, at: None, average: None }
     }
 }
 
-/// A price that is not zero stays above zero.
+/// Converts an amount of money to a [`Price`], which counts millionths. A positive amount never rounds to zero.
 pub(crate) fn price_of(amount: f64) -> Price {
     Price(((amount * 1e6).round() as u64).max(u64::from(amount > 0.0)))
 }
 
 impl Prices {
-    /// Reads Karpenter's metrics, a downloaded price list, or a table as `docs/guides/machines.md` describes it.
+    /// Parses Karpenter's metrics, a cloud's downloaded price list, or a table in the format that
+    /// `docs/guides/machines.md` describes. The format is detected from the text.
     ///
     /// # Errors
-    /// There are no prices, or a line is invalid. The text says which.
+    /// The text has no prices, or an invalid line.
     pub fn read(text: &str) -> Result<Self, String> {
         let text = text.trim_start_matches('\u{feff}');
         if let Some(table) = export::as_table(&mut text.as_bytes()) {
-            return table::read(&table?);
+            return table::parse(&table?);
         }
         if text.lines().nth(LINES_MAX).is_some() {
             return Err(format!("it has more than {LINES_MAX} lines"));
         }
-        if metrics::are_in(text) { metrics::read(text) } else { table::read(text) }
+        if metrics::is_prometheus_text(text) { metrics::parse(text) } else { table::parse(text) }
     }
 
-    /// Records that a type is sold, and for how much if that is known. An amount that is no price counts as zero, which
-    /// [`Live`](crate::Live) refuses.
+    /// Records that an instance type is available, with its hourly price if that is known. An invalid amount is stored
+    /// as zero, which [`Live`](crate::Live) rejects as implausible.
     pub fn sell(&mut self, name: &str, capacity: Capacity, zone: &str, amount: Option<f64>) {
         let price = amount.map(|amount| if amount < PRICE_MAX { price_of(amount) } else { Price::ZERO });
-        self.entry_mut(name).quotes.insert((Some(capacity), zone.to_owned()), Quote::of(price));
+        let market = Market { capacity: Some(capacity), zone: zone.to_owned() };
+        self.entry_mut(name).quotes.insert(market, Quote::new(price));
     }
 
     pub fn is_empty(&self) -> bool {
         self.entries.is_empty()
     }
 
-    /// Its types, as far as it describes them.
+    /// The instance types, with only the data that this list has about them.
     pub fn types(&self) -> impl Iterator<Item = &MachineType> {
         self.entries.values().map(|entry| &entry.machine)
     }
 
-    /// The same with each spot price at so many thousandths, for simulations.
+    /// Returns a copy in which each spot price is multiplied by `thousandths() / 1000`. Simulations use it.
     #[must_use]
     pub fn with_spot_scaled(&self, mut thousandths: impl FnMut() -> u64) -> Self {
         let mut scaled = self.clone();
-        let quotes = scaled.entries.values_mut().flat_map(|entry| &mut entry.quotes);
-        for (_, quote) in quotes.filter(|((capacity, _), _)| *capacity == Some(Capacity::Spot)) {
-            quote.price = quote.price.map(|price| Price(price.times(thousandths()).0 / 1000));
+        for (market, quote) in scaled.entries.values_mut().flat_map(|entry| &mut entry.quotes) {
+            if market.capacity == Some(Capacity::Spot)
+                && let Some(price) = &mut quote.price
+            {
+                *price = Price(price.times(thousandths()).0 / 1000);
+            }
         }
         scaled
     }
 
-    /// Whether it has a price of spot machines.
+    /// Whether any instance type is available as spot.
     pub fn has_spot(&self) -> bool {
         self.entries.values().any(|entry| entry.sells(Some(Capacity::Spot), ""))
     }
 
-    /// The zones in which it sells anything.
+    /// The zones in which any instance type is available.
     pub fn zones(&self) -> BTreeSet<&str> {
         self.entries.values().flat_map(Entry::zones).filter(|zone| !zone.is_empty()).collect()
     }
 
+    /// Looks up an instance type, ignoring case.
     pub(crate) fn entry(&self, name: &str) -> Option<&Entry> {
         self.entries.get(name).or_else(|| self.entries.get(&name.to_ascii_lowercase()))
     }
 
+    /// Looks up an instance type, and adds it if it is missing. An EC2 type gets EC2's spelling of its name.
     pub(crate) fn entry_mut(&mut self, name: &str) -> &mut Entry {
         self.entries.entry(name.to_ascii_lowercase()).or_insert_with_key(|lower| {
             let name = ec2::facts(lower).map_or(name, |facts| facts.name).to_owned();
@@ -175,28 +190,34 @@ impl fmt::Debug for Prices {
 }
 
 impl Entry {
+    /// The zones in which the type is available. A region-wide or global quote yields an empty string.
     pub(crate) fn zones(&self) -> impl Iterator<Item = &str> {
-        let places =
-            self.quotes.iter().filter(|(_, quote)| quote.is_sold).map(|((_, place), _)| place.as_str());
-        places.map(|place| if region::named(place).is_some() { "" } else { place })
+        let zones =
+            self.quotes.iter().filter(|(_, quote)| quote.is_sold).map(|(market, _)| market.zone.as_str());
+        zones.map(|zone| if region::region_name(zone).is_some() { "" } else { zone })
     }
 
-    /// The quotes that apply in a zone, or in any zone if it is empty.
-    fn quotes(&self, capacity: Option<Capacity>, zone: &str) -> impl Iterator<Item = (&str, &Quote)> {
-        let applies = move |(own, own_zone): &Place| *own == capacity && region::covers(own_zone, zone);
-        let quotes = self.quotes.iter().filter(move |(place, _)| applies(place));
-        quotes.map(|((_, zone), quote)| (zone.as_str(), quote))
+    /// The quotes with exactly this capacity type that apply in `zone`, or in any zone if `zone` is empty.
+    fn quotes_in(&self, capacity: Option<Capacity>, zone: &str) -> impl Iterator<Item = (&Market, &Quote)> {
+        self.quotes
+            .iter()
+            .filter(move |(market, _)| market.capacity == capacity && region::covers(&market.zone, zone))
     }
 
+    /// Whether the type is available with this capacity type in `zone`, or in any zone if `zone` is empty.
     pub(crate) fn sells(&self, capacity: Option<Capacity>, zone: &str) -> bool {
-        self.quotes(capacity, zone).any(|(_, quote)| quote.is_sold)
+        self.quotes_in(capacity, zone).any(|(_, quote)| quote.is_sold)
     }
 
-    /// The zone's own price comes first, and then its region's. A machine that may come from any zone counts at the highest price.
+    /// Returns the price in `zone`, and when a live source last confirmed it.
+    ///
+    /// The zone's own price takes precedence over its region's, and that over a global one. Among several candidates,
+    /// as for an empty `zone`, the highest available price applies, since the machine may be launched in any of them.
     pub(crate) fn price(&self, capacity: Option<Capacity>, zone: &str) -> Option<(Price, Option<Timestamp>)> {
-        let priced = self.quotes(capacity, zone).filter(|(_, quote)| quote.price.is_some());
-        let (_, quote) =
-            priced.max_by_key(|(own, quote)| (*own == zone, !own.is_empty(), quote.is_sold, quote.price))?;
+        let priced = self.quotes_in(capacity, zone).filter(|(_, quote)| quote.price.is_some());
+        let (_, quote) = priced.max_by_key(|(market, quote)| {
+            (market.zone == zone, !market.zone.is_empty(), quote.is_sold, quote.price)
+        })?;
         Some((quote.price?, quote.at))
     }
 }

@@ -1,46 +1,48 @@
-//! Prices for a whole region. A table has `eu-central-1*` in the place of their zone.
+//! Supports prices that apply to a whole region. The location of a price is a zone such as `eu-central-1a`, a region
+//! written as `eu-central-1*`, or empty for all zones.
 
 use crate::prices::Prices;
 
-/// `None` for a single zone.
-pub(crate) fn named(place: &str) -> Option<&str> {
-    place.strip_suffix('*')
+/// Returns the region's name if the location is a whole region, and `None` otherwise.
+pub(crate) fn region_name(location: &str) -> Option<&str> {
+    location.strip_suffix('*')
 }
 
-/// Zones are called `eu-central-1a`, `europe-west4-a` or `northeurope-1`. A region also stands for itself.
+/// Whether a zone such as `eu-central-1a`, `europe-west4-a` or `northeurope-1` is in a region, or is the region itself.
 fn is_in_region(zone: &str, region: &str) -> bool {
     zone.strip_prefix(region).is_some_and(|rest| matches!(rest.as_bytes(), [] | [b'a'..=b'z'] | [b'-', _]))
 }
 
-/// Does a price for this place apply in the zone? Either may be empty, which stands for all.
-pub(crate) fn covers(place: &str, zone: &str) -> bool {
+/// Whether a price for the location `location` applies in `zone`. An empty value of either matches everything.
+pub(crate) fn covers(location: &str, zone: &str) -> bool {
     zone.is_empty()
-        || place.is_empty()
-        || place == zone
-        || named(place).is_some_and(|region| is_in_region(zone, region))
+        || location.is_empty()
+        || location == zone
+        || region_name(location).is_some_and(|region| is_in_region(zone, region))
 }
 
 impl Prices {
+    /// The regions that have region-wide prices, possibly with duplicates.
     pub(crate) fn regions(&self) -> impl Iterator<Item = &str> {
-        self.places().filter_map(named)
+        self.locations().filter_map(region_name)
     }
 
-    /// Whether any of them applies in this zone or region.
+    /// Whether any price applies in `zone`, which may also be the name of a region.
     pub fn apply_in(&self, zone: &str) -> bool {
-        self.places().any(|place| covers(place, zone) || is_in_region(place, zone))
+        self.locations().any(|location| covers(location, zone) || is_in_region(location, zone))
     }
 
-    /// Without the prices for other regions.
+    /// Returns a copy without the region-wide prices of other regions.
     #[must_use]
     pub fn in_region(&self, region: &str) -> Self {
         let mut prices = self.clone();
         for entry in prices.entries.values_mut() {
-            entry.quotes.retain(|(_, place), _| named(place).is_none_or(|own| own == region));
+            entry.quotes.retain(|market, _| region_name(&market.zone).is_none_or(|name| name == region));
         }
         prices
     }
 
-    fn places(&self) -> impl Iterator<Item = &str> {
-        self.entries.values().flat_map(|entry| entry.quotes.keys()).map(|(_, place)| place.as_str())
+    fn locations(&self) -> impl Iterator<Item = &str> {
+        self.entries.values().flat_map(|entry| entry.quotes.keys()).map(|market| market.zone.as_str())
     }
 }

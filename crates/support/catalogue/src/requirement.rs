@@ -1,21 +1,21 @@
-//! Requirements on machines, in the keys and operators of Karpenter.
+//! Label requirements that select instance types, with the keys and operators of a Karpenter NodePool.
 
 use crate::machine::Label;
 use ostler_model::kube::{ARCH, INSTANCE_TYPE, OS, ZONE};
 use std::fmt;
 
-/// Each combination of values of the user's own labels multiplies the offerings, so there are at most this many.
+/// The maximum number of combinations of values for a pool's custom labels. Each combination multiplies its offerings.
 pub const VARIANTS_MAX: usize = 8;
 
-/// Karpenter reads the older name of each of these labels as the newer one.
-const ALIASES: [(&str, &str); 4] = [
+/// Deprecated label keys and their replacements, which Karpenter treats as equivalent.
+const DEPRECATED_KEYS: [(&str, &str); 4] = [
     ("beta.kubernetes.io/arch", ARCH),
     ("beta.kubernetes.io/os", OS),
     ("beta.kubernetes.io/instance-type", INSTANCE_TYPE),
     ("failure-domain.beta.kubernetes.io/zone", ZONE),
 ];
 
-/// One condition on one label.
+/// A condition on the value of one label, like an entry of a NodePool's `requirements`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Requirement {
     pub key: String,
@@ -37,7 +37,7 @@ pub enum Operator {
 }
 
 impl Operator {
-    /// Each with its name.
+    /// All operators, with their names in a NodePool.
     pub const ALL: [(&'static str, Self); 8] = [
         ("In", Self::In),
         ("NotIn", Self::NotIn),
@@ -49,13 +49,14 @@ impl Operator {
         ("Lte", Self::Lte),
     ];
 
-    /// Its name in a NodePool.
+    /// The operator's name in a NodePool.
     pub fn name(self) -> &'static str {
         Self::ALL.iter().find(|(_, operator)| *operator == self).map_or("", |(name, _)| name)
     }
 }
 
 impl Requirement {
+    /// Creates a requirement, replacing a deprecated key by its current name.
     pub fn new(key: &str, operator: Operator, values: impl IntoIterator<Item = impl Into<String>>) -> Self {
         Self {
             key: Self::current_key(key).to_owned(),
@@ -66,20 +67,22 @@ impl Requirement {
 
     /// The newer name of a deprecated label, or else the key itself.
     pub fn current_key(key: &str) -> &str {
-        ALIASES.iter().find(|(old, _)| *old == key).map_or(key, |(_, new)| new)
+        DEPRECATED_KEYS.iter().find(|(old, _)| *old == key).map_or(key, |(_, new)| new)
     }
 
-    /// What its operator needs as values, if it has something else.
+    /// Validates `values` for the operator. If they are invalid, returns a description of what the operator expects.
     pub fn lacks(&self) -> Option<&'static str> {
         match self.operator {
-            Operator::In => self.values.is_empty().then_some("a value"),
-            Operator::NotIn | Operator::Exists | Operator::DoesNotExist => None,
-            _ => (!matches!(&self.values[..], [bound] if bound.parse::<u64>().is_ok()))
-                .then_some("one whole number"),
+            Operator::In if self.values.is_empty() => Some("a value"),
+            Operator::In | Operator::NotIn | Operator::Exists | Operator::DoesNotExist => None,
+            Operator::Gt | Operator::Gte | Operator::Lt | Operator::Lte => match &self.values[..] {
+                [bound] if bound.parse::<u64>().is_ok() => None,
+                _ => Some("one whole number"),
+            },
         }
     }
 
-    /// `None` if that cannot be told.
+    /// Whether the label meets the requirement. Returns `None` if the label's value is unknown.
     pub fn is_met_by(&self, label: &Label) -> Option<bool> {
         match label {
             Label::Is(value) => Some(self.allows(value)),
@@ -88,6 +91,7 @@ impl Requirement {
         }
     }
 
+    /// Whether a label with this value meets the requirement. A numeric comparison fails if either side is no number.
     fn allows(&self, value: &str) -> bool {
         let is_listed = || self.values.iter().any(|listed| listed == value);
         let order = || value.parse::<f64>().ok()?.partial_cmp(&self.values.first()?.parse().ok()?);
@@ -104,14 +108,21 @@ impl Requirement {
     }
 }
 
-/// Whether all requirements on a label allow this value.
+/// Whether `value` meets all the requirements on the label `key`.
 pub fn allow(requirements: &[Requirement], key: &str, value: &str) -> bool {
-    requirements.iter().filter(|one| one.key == key).all(|one| one.allows(value))
+    requirements
+        .iter()
+        .filter(|requirement| requirement.key == key)
+        .all(|requirement| requirement.allows(value))
 }
 
-/// The values that the requirements list for a label and allow; `None` if they list none.
+/// The values of the first `In` requirement on `key` that also meet all the other requirements on it. Returns `None`
+/// if there is no `In` requirement on `key`.
 pub fn listed<'a>(requirements: &'a [Requirement], key: &str) -> Option<Vec<&'a str>> {
-    let values = &requirements.iter().find(|one| one.key == key && one.operator == Operator::In)?.values;
+    let values = &requirements
+        .iter()
+        .find(|requirement| requirement.key == key && requirement.operator == Operator::In)?
+        .values;
     Some(values.iter().map(String::as_str).filter(|value| allow(requirements, key, value)).collect())
 }
 

@@ -1,6 +1,6 @@
-//! AWS's Price List, and SkyPilot's catalogues.
+//! Streams the CSV formats of downloaded price lists: the AWS Price List, and SkyPilot's catalogues.
 
-use super::{Kept, Quote, number};
+use super::{OfferingKey, Quote, SelectedPrices, Size, parse_number};
 use crate::ec2;
 use crate::prices::Capacity;
 use crate::table::split;
@@ -10,8 +10,8 @@ use std::io::{BufRead, Read};
 
 const LINE_BYTES_MAX: usize = 1 << 20;
 
-/// The row of an ordinary Linux machine has these cells, as far as the list has the columns.
-const ORDINARY: [(&str, &str); 9] = [
+/// The cell values that identify a plain on-demand Linux machine in the AWS Price List. Missing columns are ignored.
+const PLAIN_LINUX_CELLS: [(&str, &str); 9] = [
     ("TermType", "OnDemand"),
     ("MarketOption", "OnDemand"),
     ("Unit", "Hrs"),
@@ -23,60 +23,72 @@ const ORDINARY: [(&str, &str); 9] = [
     ("Location Type", "AWS Region"),
 ];
 
-pub(super) fn aws(source: &mut dyn BufRead) -> Result<Kept, String> {
-    let mut kept = Kept::default();
-    each_row(source, "PricePerUnit", &["Linux", "Shared", "OnDemand"], |row| {
-        if ORDINARY.iter().any(|(title, value)| row.0.get(title).is_some_and(|cell| cell != value)) {
+/// Reads the on-demand Linux prices of each region from the AWS Price List.
+pub(super) fn read_aws_price_list(source: &mut dyn BufRead) -> Result<SelectedPrices, String> {
+    let mut selected = SelectedPrices::default();
+    for_each_row(source, "PricePerUnit", &["Linux", "Shared", "OnDemand"], |row| {
+        if PLAIN_LINUX_CELLS.iter().any(|(title, value)| row.0.get(title).is_some_and(|cell| cell != value)) {
             return Ok(());
         }
 
         let name = row.cell("Instance Type");
-        let mut quote = Quote { price: number(row.cell("PricePerUnit"))?, ..Quote::default() };
+        let mut quote = Quote { price: parse_number(row.cell("PricePerUnit"))?, ..Quote::default() };
+        // The built-in data is more precise, so the size is taken only for types that are not built in.
         if ec2::facts(name).is_none() {
-            quote.size = size(row.cell("vCPU"), row.cell("Memory").trim_end_matches(" GiB"));
+            quote.size = parse_size(row.cell("vCPU"), row.cell("Memory").trim_end_matches(" GiB"));
         }
-        kept.add((name.to_owned(), Capacity::OnDemand, format!("{}*", row.cell("Region Code"))), quote)
+        selected.add(OfferingKey::in_region(name, Capacity::OnDemand, row.cell("Region Code")), quote)
     })?;
-    Ok(kept)
+    Ok(selected)
 }
 
-/// Its zones on AWS are ids, which each account has other names for. So a region counts at the price of its dearest zone.
-pub(super) fn skypilot(source: &mut dyn BufRead) -> Result<Kept, String> {
-    let mut kept = Kept::default();
-    each_row(source, "InstanceType", &[], |row| {
+/// Reads on-demand and spot prices from a SkyPilot catalogue. Its AWS zones are ids, which map to different names in
+/// each account, so each region gets the price of its most expensive zone.
+pub(super) fn read_skypilot_catalogue(source: &mut dyn BufRead) -> Result<SelectedPrices, String> {
+    let mut selected = SelectedPrices::default();
+    for_each_row(source, "InstanceType", &[], |row| {
         let name = row.cell("InstanceType");
         let mut quote = Quote::default();
         if ec2::facts(name).is_none() {
-            quote.size = size(row.cell("vCPUs"), row.cell("MemoryGiB"));
-            quote.extras.extend(gpus(row.cell("AcceleratorName"), number(row.cell("AcceleratorCount"))?));
-            quote.extras.extend((row.cell("Arch") == "arm64").then(|| format!("{ARCH}=arm64")));
+            quote.size = parse_size(row.cell("vCPUs"), row.cell("MemoryGiB"));
+            if let Some(gpus) =
+                gpu_resource(row.cell("AcceleratorName"), parse_number(row.cell("AcceleratorCount"))?)
+            {
+                quote.extras.push(gpus);
+            }
+            if row.cell("Arch") == "arm64" {
+                quote.extras.push(format!("{ARCH}=arm64"));
+            }
         }
 
         for (title, capacity) in [("Price", Capacity::OnDemand), ("SpotPrice", Capacity::Spot)] {
-            let sale = (name.to_owned(), capacity, format!("{}*", row.cell("Region")));
-            kept.add(sale, Quote { price: number(row.cell(title))?, ..quote.clone() })?;
+            let key = OfferingKey::in_region(name, capacity, row.cell("Region"));
+            selected.add(key, Quote { price: parse_number(row.cell(title))?, ..quote.clone() })?;
         }
         Ok(())
     })?;
-    Ok(kept)
+    Ok(selected)
 }
 
-fn size(cores: &str, gibibytes: &str) -> Option<(f64, f64)> {
-    number(cores).ok().zip(number(gibibytes).ok()).filter(|&(cores, memory)| cores > 0.0 && memory > 0.0)
+/// Returns `None` unless both cells are positive numbers.
+fn parse_size(cores: &str, gibibytes: &str) -> Option<Size> {
+    let size = Size { cores: parse_number(cores).ok()?, gibibytes: parse_number(gibibytes).ok()? };
+    (size.cores > 0.0 && size.gibibytes > 0.0).then_some(size)
 }
 
-/// A part of a GPU is not offered to pods, and neither are accelerators of other makers.
-fn gpus(model: &str, count: f64) -> Option<String> {
+/// Formats a type's GPUs as a table cell, such as `nvidia.com/gpu=4`. Returns `None` for a fraction of a GPU and for
+/// other kinds of accelerators, which pods cannot request as GPUs.
+fn gpu_resource(model: &str, count: f64) -> Option<String> {
     let is_any_of = |names: &[&str]| names.iter().any(|name| model.to_lowercase().starts_with(name));
     if count < 1.0 || is_any_of(&["tpu", "gaudi", "inferentia", "trainium"]) {
         return None;
     }
 
-    let maker = if is_any_of(&["mi", "radeon", "amd"]) { "amd" } else { "nvidia" };
-    Some(format!("{maker}.com/gpu={}", count.floor()))
+    let vendor = if is_any_of(&["mi", "radeon", "amd"]) { "amd" } else { "nvidia" };
+    Some(format!("{vendor}.com/gpu={}", count.floor()))
 }
 
-/// Cells by the titles of their columns.
+/// The cells of one row, by the titles of their columns.
 struct Row<'t>(BTreeMap<&'t str, String>);
 
 impl Row<'_> {
@@ -85,17 +97,18 @@ impl Row<'_> {
     }
 }
 
-/// The header is the first line with `title`. Rows that lack one of the `words` are skipped without being split.
-fn each_row(
+/// Calls `read` for each row below the header, which is the first line that contains `title`. For speed, lines that do
+/// not contain all `words` are skipped without being split.
+fn for_each_row(
     source: &mut dyn BufRead,
     title: &str,
     words: &[&str],
     mut read: impl FnMut(Row<'_>) -> Result<(), String>,
 ) -> Result<(), String> {
     let mut titles = Vec::new();
-    for (number, line) in (1_u64..).zip(std::iter::from_fn(|| next_line(source).transpose())) {
-        let here = |why: String| format!("line {number}: {why}");
-        let line = line.map_err(here)?;
+    for (line_number, line) in (1_u64..).zip(std::iter::from_fn(|| next_line(source).transpose())) {
+        let with_line_number = |reason: String| format!("line {line_number}: {reason}");
+        let line = line.map_err(with_line_number)?;
         if titles.is_empty() && line.contains(title) {
             titles = split(&line, b',');
             continue;
@@ -106,13 +119,18 @@ fn each_row(
 
         let cells = split(&line, b',');
         if cells.len() != titles.len() {
-            return Err(here(format!("it has {} cells, but the header has {}", cells.len(), titles.len())));
+            return Err(with_line_number(format!(
+                "it has {} cells, but the header has {}",
+                cells.len(),
+                titles.len()
+            )));
         }
-        read(Row(titles.iter().map(String::as_str).zip(cells).collect())).map_err(here)?;
+        read(Row(titles.iter().map(String::as_str).zip(cells).collect())).map_err(with_line_number)?;
     }
     Ok(())
 }
 
+/// Reads one line of limited length. Returns `None` at the end of the input.
 fn next_line(source: &mut dyn BufRead) -> Result<Option<String>, String> {
     let mut line = String::new();
     match source.take(LINE_BYTES_MAX as u64).read_line(&mut line).map_err(|error| error.to_string())? {

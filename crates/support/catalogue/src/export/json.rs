@@ -1,32 +1,35 @@
-//! EC2's spot history, and Azure's Retail Prices. A file may have several pages, one after the other.
+//! Streams the JSON formats of downloaded price lists: EC2's spot price history, and Azure's Retail Prices.
 
-use super::{Kept, Quote, number};
+use super::{OfferingKey, Quote, SelectedPrices, parse_number};
 use crate::prices::Capacity;
 use serde::de::{Error, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer};
 use std::fmt;
 use std::io::Read;
 
-pub(super) fn pages(source: impl Read) -> Result<Kept, String> {
-    let mut kept = Kept::default();
+/// Reads one or more concatenated pages of either API's response.
+pub(super) fn read_pages(source: impl Read) -> Result<SelectedPrices, String> {
+    let mut selected = SelectedPrices::default();
     for page in serde_json::Deserializer::from_reader(source).into_iter::<Page>() {
         let page = page.map_err(|error| error.to_string())?;
-        for (sale, quote) in page.spot_price_history.0.into_iter().chain(page.items.0) {
-            kept.add(sale, quote)?;
+        for (key, quote) in page.spot_price_history.0.into_iter().chain(page.items.0) {
+            selected.add(key, quote)?;
         }
     }
-    Ok(kept)
+    Ok(selected)
 }
 
+/// One page of a response. EC2 fills `SpotPriceHistory`, and Azure fills `Items`.
 #[derive(Default, Deserialize)]
 #[serde(default, rename_all = "PascalCase")]
 struct Page {
     #[serde(deserialize_with = "spot_prices")]
-    spot_price_history: Kept,
+    spot_price_history: SelectedPrices,
     #[serde(deserialize_with = "retail_prices")]
-    items: Kept,
+    items: SelectedPrices,
 }
 
+/// A row of EC2's `DescribeSpotPriceHistory`.
 #[derive(Deserialize)]
 #[serde(rename_all = "PascalCase")]
 struct SpotPrice {
@@ -37,16 +40,24 @@ struct SpotPrice {
     timestamp: String,
 }
 
-fn spot_prices<'de, D: Deserializer<'de>>(list: D) -> Result<Kept, D::Error> {
-    list.deserialize_seq(OneByOne(|row: SpotPrice, kept| {
+fn spot_prices<'de, D: Deserializer<'de>>(list: D) -> Result<SelectedPrices, D::Error> {
+    list.deserialize_seq(RowVisitor(|row: SpotPrice, selected| {
         if !row.product_description.starts_with("Linux/UNIX") {
             return Ok(());
         }
-        let quote = Quote { since: row.timestamp, price: number(&row.spot_price)?, ..Quote::default() };
-        kept.add((row.instance_type, Capacity::Spot, row.availability_zone), quote)
+        let quote = Quote { since: row.timestamp, price: parse_number(&row.spot_price)?, ..Quote::default() };
+        selected.add(
+            OfferingKey {
+                instance_type: row.instance_type,
+                capacity: Capacity::Spot,
+                location: row.availability_zone,
+            },
+            quote,
+        )
     }))
 }
 
+/// A row of Azure's Retail Prices API.
 #[derive(Default, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 struct RetailPrice {
@@ -62,7 +73,8 @@ struct RetailPrice {
 }
 
 impl RetailPrice {
-    fn is_ordinary(&self) -> bool {
+    /// Whether this is the hourly pay-as-you-go or spot price of a plain Linux VM.
+    fn is_plain_linux_vm(&self) -> bool {
         let other_products =
             ["Windows", "Cloud Services", "CloudServices", "Dedicated Host", "DedicatedHost"];
         self.service_name == "Virtual Machines"
@@ -73,32 +85,32 @@ impl RetailPrice {
     }
 }
 
-fn retail_prices<'de, D: Deserializer<'de>>(list: D) -> Result<Kept, D::Error> {
-    list.deserialize_seq(OneByOne(|row: RetailPrice, kept| {
-        if !row.is_ordinary() {
+fn retail_prices<'de, D: Deserializer<'de>>(list: D) -> Result<SelectedPrices, D::Error> {
+    list.deserialize_seq(RowVisitor(|row: RetailPrice, selected| {
+        if !row.is_plain_linux_vm() {
             return Ok(());
         }
         let capacity = if row.sku_name.ends_with("Spot") { Capacity::Spot } else { Capacity::OnDemand };
         let quote = Quote { since: row.effective_start_date, price: row.retail_price, ..Quote::default() };
-        kept.add((row.arm_sku_name, capacity, format!("{}*", row.arm_region_name)), quote)
+        selected.add(OfferingKey::in_region(&row.arm_sku_name, capacity, &row.arm_region_name), quote)
     }))
 }
 
-/// Reads a list without holding its rows.
-struct OneByOne<Row>(fn(Row, &mut Kept) -> Result<(), String>);
+/// A serde visitor that passes each row of an array to a function, so that the array is never held in memory.
+struct RowVisitor<Row>(fn(Row, &mut SelectedPrices) -> Result<(), String>);
 
-impl<'de, Row: Deserialize<'de>> Visitor<'de> for OneByOne<Row> {
-    type Value = Kept;
+impl<'de, Row: Deserialize<'de>> Visitor<'de> for RowVisitor<Row> {
+    type Value = SelectedPrices;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("a list of prices")
     }
 
-    fn visit_seq<A: SeqAccess<'de>>(self, mut rows: A) -> Result<Kept, A::Error> {
-        let mut kept = Kept::default();
+    fn visit_seq<A: SeqAccess<'de>>(self, mut rows: A) -> Result<SelectedPrices, A::Error> {
+        let mut selected = SelectedPrices::default();
         while let Some(row) = rows.next_element()? {
-            self.0(row, &mut kept).map_err(Error::custom)?;
+            self.0(row, &mut selected).map_err(Error::custom)?;
         }
-        Ok(kept)
+        Ok(selected)
     }
 }

@@ -1,5 +1,6 @@
-//! Price lists as they are downloaded. They can have millions of rows, so they are read as a stream, and the few about ordinary
-//! Linux machines become an ordinary table.
+//! Converts the price lists that clouds offer for download into Ostler's own table format.
+//!
+//! Such a list can have millions of rows, so it is streamed, and only the prices of plain Linux machines are kept.
 
 mod csv;
 mod json;
@@ -9,38 +10,43 @@ use std::collections::BTreeMap;
 use std::fmt::Write;
 use std::io::{BufRead, Read};
 
-/// So much of its beginning shows the layout of a list.
+/// How many bytes at the start of a list are inspected to detect its format and currency.
 const HEAD_BYTES: usize = 4096;
 /// AWS's list for all regions has several gigabytes.
 const CSV_BYTES_MAX: u64 = 32 << 30;
 const JSON_BYTES_MAX: u64 = 1 << 30;
 
-/// The text of a table with the prices of such a list. `None` if it is none, and then nothing has been consumed.
+/// Converts a downloaded price list to the text of a price table. Returns `None`, without consuming any input, if the
+/// source is not in one of the known formats.
 ///
 /// # Errors
-/// The list is damaged, or has no price of an ordinary Linux machine.
+/// The list is malformed, or has no price of a plain Linux machine.
 pub fn as_table(source: &mut dyn BufRead) -> Option<Result<String, String>> {
-    Some(Layout::of(source.fill_buf().ok()?)?.to_table(source))
+    Some(Format::detect(source.fill_buf().ok()?)?.to_table(source))
 }
 
+/// The known formats of price lists.
 #[derive(Clone, Copy)]
-enum Layout {
+enum Format {
     AwsPriceList,
+    /// Recognized only to tell the user to download the CSV instead.
     AwsPriceListAsJson,
     SkyPilot,
-    /// EC2's spot history, or Azure's Retail Prices.
-    Pages,
+    /// JSON pages of EC2's spot price history, or of Azure's Retail Prices.
+    JsonPages,
 }
 
-impl Layout {
-    fn of(text: &[u8]) -> Option<Self> {
+impl Format {
+    /// Detects the format from the JSON keys or CSV titles at the start of the text.
+    fn detect(text: &[u8]) -> Option<Self> {
         let head = String::from_utf8_lossy(&text[..text.len().min(HEAD_BYTES)]);
         let head = head.trim_start_matches('\u{feff}').trim_start();
         if head.starts_with('{') {
             let has = |key: &str| head.contains(&format!("\"{key}\""));
-            let pages = (has("SpotPriceHistory") || has("BillingCurrency") || has("retailPrice"))
-                .then_some(Self::Pages);
-            return pages.or(has("offerCode").then_some(Self::AwsPriceListAsJson));
+            if has("SpotPriceHistory") || has("BillingCurrency") || has("retailPrice") {
+                return Some(Self::JsonPages);
+            }
+            return if has("offerCode") { Some(Self::AwsPriceListAsJson) } else { None };
         }
 
         let titles: Vec<&str> =
@@ -60,50 +66,70 @@ impl Layout {
             source.consume(BYTE_ORDER_MARK.len());
         }
 
+        // The currency is carried over as a comment in the table.
         let head = source.fill_buf().map(|head| &head[..head.len().min(HEAD_BYTES)]).unwrap_or_default();
         let currency = crate::currency(&String::from_utf8_lossy(head)).map(|name| format!("# {name}\n"));
 
-        let kept = match self {
-            Self::AwsPriceList => csv::aws(&mut source.take(CSV_BYTES_MAX))?,
-            Self::SkyPilot => csv::skypilot(&mut source.take(CSV_BYTES_MAX))?,
-            Self::Pages => json::pages(source.take(JSON_BYTES_MAX))?,
+        let selected = match self {
+            Self::AwsPriceList => csv::read_aws_price_list(&mut source.take(CSV_BYTES_MAX))?,
+            Self::SkyPilot => csv::read_skypilot_catalogue(&mut source.take(CSV_BYTES_MAX))?,
+            Self::JsonPages => json::read_pages(source.take(JSON_BYTES_MAX))?,
             Self::AwsPriceListAsJson => {
                 return Err("this is AWS's Price List as JSON; download index.csv instead".to_owned());
             }
         };
-        if kept.0.is_empty() {
+        if selected.0.is_empty() {
             return Err("it has no price of an ordinary Linux machine".to_owned());
         }
-        Ok(kept.table() + &currency.unwrap_or_default())
+        Ok(selected.to_table() + &currency.unwrap_or_default())
     }
 }
 
-/// A type, a capacity type, and a zone or region.
-type Sale = (String, Capacity, String);
+/// Identifies what a price is for.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct OfferingKey {
+    instance_type: String,
+    capacity: Capacity,
+    /// A zone, or a region in the form `eu-central-1*`.
+    location: String,
+}
 
+impl OfferingKey {
+    fn in_region(instance_type: &str, capacity: Capacity, region: &str) -> Self {
+        Self { instance_type: instance_type.to_owned(), capacity, location: format!("{region}*") }
+    }
+}
+
+/// One price from a list, with what the list says about its instance type.
 #[derive(Default, Clone)]
 struct Quote {
-    /// In ISO 8601, if the list has a history.
+    /// When the price took effect, in ISO 8601. It is empty unless the list has a history.
     since: String,
     price: f64,
-    /// Cores and GiB.
-    size: Option<(f64, f64)>,
-    /// Each is `KEY=VALUE`.
+    size: Option<Size>,
+    /// Further cells for the table, each of the form `KEY=VALUE`.
     extras: Vec<String>,
 }
 
-#[derive(Default)]
-struct Kept(BTreeMap<Sale, Quote>);
+#[derive(Clone, Copy)]
+struct Size {
+    cores: f64,
+    gibibytes: f64,
+}
 
-impl Kept {
-    /// Of several prices for the same sale, the newest counts, and then the highest. Lists have zero where nothing is sold.
-    fn add(&mut self, sale: Sale, quote: Quote) -> Result<(), String> {
-        let (name, _, place) = &sale;
-        if !is_word(name) || !is_word(place) || quote.price <= 0.0 {
+/// The prices that have been selected from a list so far.
+#[derive(Default)]
+struct SelectedPrices(BTreeMap<OfferingKey, Quote>);
+
+impl SelectedPrices {
+    /// Adds a price. Among several for one key, the newest wins, and then the highest. A price of zero is ignored,
+    /// because lists use it for unavailable offerings. Fails once there are too many prices.
+    fn add(&mut self, key: OfferingKey, quote: Quote) -> Result<(), String> {
+        if !is_valid_cell(&key.instance_type) || !is_valid_cell(&key.location) || quote.price <= 0.0 {
             return Ok(());
         }
 
-        let known = self.0.entry(sale).or_default();
+        let known = self.0.entry(key).or_default();
         if (&quote.since, quote.price) > (&known.since, known.price) {
             *known = quote;
         }
@@ -115,22 +141,25 @@ impl Kept {
         Ok(())
     }
 
-    fn table(&self) -> String {
+    fn to_table(&self) -> String {
         let mut table = String::new();
-        for ((name, capacity, place), Quote { price, size, extras, .. }) in &self.0 {
-            let size = size.map(|(cores, memory)| format!(" {cores} {memory}Gi")).unwrap_or_default();
-            _ = writeln!(table, "{name}{size} {price} {place} {capacity} {}", extras.join(" "));
+        for (OfferingKey { instance_type, capacity, location }, Quote { price, size, extras, .. }) in &self.0
+        {
+            let size =
+                size.map(|Size { cores, gibibytes }| format!(" {cores} {gibibytes}Gi")).unwrap_or_default();
+            _ = writeln!(table, "{instance_type}{size} {price} {location} {capacity} {}", extras.join(" "));
         }
         table
     }
 }
 
-fn is_word(text: &str) -> bool {
+/// Whether a name from a list can be written as one cell of the table.
+fn is_valid_cell(text: &str) -> bool {
     (2..128).contains(&text.len()) && text.chars().all(|c| c.is_ascii_alphanumeric() || "-_.*".contains(c))
 }
 
-/// An empty cell is zero.
-fn number(text: &str) -> Result<f64, String> {
+/// Parses a number that may have commas between thousands. An empty cell is zero.
+fn parse_number(text: &str) -> Result<f64, String> {
     if text.is_empty() {
         return Ok(0.0);
     }

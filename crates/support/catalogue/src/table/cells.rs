@@ -1,4 +1,5 @@
-//! Prices and amounts in the cells of a table.
+//! Parses the prices and resource amounts in the cells of a price table. It accepts currencies, units and decimal
+//! commas as spreadsheets write them, and rejects values that are ambiguous.
 
 use crate::machine::MIB;
 use crate::prices::{PRICE_MAX, price_of};
@@ -7,49 +8,55 @@ use ostler_model::kube::quantity::{NANO, suffix};
 use std::collections::BTreeSet;
 
 const CURRENCIES: [&str; 8] = ["usd", "eur", "gbp", "jpy", "cny", "chf", "inr", "cad"];
-const SIGNS: [char; 6] = ['$', '€', '£', '¥', '￥', '円'];
+const CURRENCY_SIGNS: [char; 6] = ['$', '€', '£', '¥', '￥', '円'];
 const PERIODS: [&str; 5] = ["/hour", "/hr", "/h", "per hour", "hourly"];
-/// Larger amounts are errors, and would overflow.
+/// Larger amounts are rejected, since they must be wrong and would overflow.
 const AMOUNT_MAX: f64 = 1e15;
 
-/// What is left of a cell without its currency and its `per hour`.
+/// Removes currencies and periods from a cell, so that `$0.19/hr` becomes `0.19`.
 fn without_unit(text: &str) -> String {
-    let mut text = text.to_lowercase().replace(SIGNS, "");
+    let mut text = text.to_lowercase().replace(CURRENCY_SIGNS, "");
     for word in PERIODS.iter().chain(&CURRENCIES) {
         text = text.replace(word, "");
     }
     text.trim().to_owned()
 }
 
-/// The currency that a table or a price list names, unless it names several. Many currencies have the sign `$` or `¥`.
+/// Detects the currency of a price list. Returns `None` if the text names none or several. A code such as `USD` takes
+/// precedence over a sign, because many currencies share `$` and `¥`.
 pub fn currency(text: &str) -> Option<String> {
     let words = text.split(|c: char| !c.is_ascii_alphabetic()).filter(|word| word.len() == 3);
     let codes = words.filter(|word| CURRENCIES.iter().any(|code| code.eq_ignore_ascii_case(word)));
-    let mut named = BTreeSet::from_iter(codes.map(str::to_ascii_uppercase));
-    if named.is_empty() {
-        named.extend(text.matches(SIGNS).map(str::to_owned));
+    let mut currencies = BTreeSet::from_iter(codes.map(str::to_ascii_uppercase));
+    if currencies.is_empty() {
+        currencies.extend(text.matches(CURRENCY_SIGNS).map(str::to_owned));
     }
 
-    named.pop_first().filter(|_| named.is_empty())
+    if currencies.len() == 1 { currencies.pop_first() } else { None }
 }
 
-/// Whether the cell only says in what the price is given, as `USD` does.
+/// Whether the cell is empty or holds only the unit of a price, such as `USD` or `/hr`.
 pub(super) fn is_unit(text: &str) -> bool {
     without_unit(text).is_empty()
 }
 
-/// Whether the cell says that there is no such price.
+/// Whether the cell is empty or a placeholder for a missing value, such as `N/A`.
 pub(super) fn is_blank(text: &str) -> bool {
     ["", "-", "n/a", "na", "unavailable"].contains(&&*text.to_ascii_lowercase())
 }
 
-/// A number with a decimal point or a decimal comma. Between semicolons, a comma never separates thousands.
-fn number(text: &str, separator: u8) -> Result<Option<f64>, String> {
+/// Parses a non-negative number with a decimal point or a decimal comma, and returns `None` if the text is not one.
+///
+/// Fails for a text such as `1,234`, where the comma may also separate thousands. In tables whose cell `separator` is a
+/// semicolon, a lone comma is always a decimal comma.
+fn parse_number(text: &str, separator: u8) -> Result<Option<f64>, String> {
+    // If both signs occur, the last one is the decimal sign.
     let plain = match (text.rfind(','), text.rfind('.')) {
         (Some(comma), Some(point)) if comma < point => text.replace(',', ""),
         (Some(_), Some(_)) => text.replace('.', "").replace(',', "."),
         (Some(comma), None) => {
-            let (decimal, whole) = (text.replace(',', "."), text.replace(',', ""));
+            let decimal = text.replace(',', ".");
+            let whole = text.replace(',', "");
             let may_be_thousands = text.len() - comma == 4 && comma <= 3 && !text.starts_with('0');
             if may_be_thousands && separator != b';' && whole.parse::<u64>().is_ok() {
                 return Err(format!("is `{text}`, which may mean {decimal} or {whole}; write one of them"));
@@ -61,34 +68,46 @@ fn number(text: &str, separator: u8) -> Result<Option<f64>, String> {
     Ok(plain.parse().ok().filter(|number: &f64| number.is_finite() && *number >= 0.0))
 }
 
-pub(super) fn price(text: &str, separator: u8) -> Result<Price, String> {
-    let amount = number(&without_unit(text), separator).map_err(|why| format!("the price {why}"))?;
+/// Parses an hourly price such as `0.192` or `$0.192/hr`.
+pub(super) fn parse_price(text: &str, separator: u8) -> Result<Price, String> {
+    let amount =
+        parse_number(&without_unit(text), separator).map_err(|reason| format!("the price {reason}"))?;
     let price = amount.filter(|amount| *amount < PRICE_MAX).map(price_of);
     price.ok_or_else(|| format!("the price is `{text}`, which is not a number such as `0.192`"))
 }
 
-/// Spreadsheets write units in any case, and with a `B`.
-fn as_kubernetes_writes(resource: &str, unit: &str) -> String {
+/// Converts a unit such as `GiB` or `vCPUs`, in any case, to the suffix of a Kubernetes quantity.
+fn to_quantity_suffix(resource: &str, unit: &str) -> String {
     let upper = unit.to_ascii_uppercase();
     match upper.as_str() {
         "VCPU" | "VCPUS" => String::new(),
         "K" => "k".to_owned(),
+        // Keep the case, since `m` means milli and `M` mega.
         "M" => unit.to_owned(),
-        // Clouds mean powers of 1024 when they give memory in these.
+        // When clouds give memory in GB or MB, they mean powers of 1024.
         "GB" | "MB" if resource == "memory" => upper.replace('B', "i"),
         _ => upper.replace("IB", "i").replace('I', "i"),
     }
 }
 
-/// `4`, `500m`, `16Gi` or `16 GiB`. `unit` is that of the column, for a number that has none.
-pub(super) fn amount(resource: &str, text: &str, unit: &str, separator: u8) -> Result<f64, String> {
+/// Parses an amount such as `4`, `500m`, `16Gi` or `16 GiB`. `column_unit` applies if the text has no unit.
+pub(super) fn parse_amount(
+    resource: &str,
+    text: &str,
+    column_unit: &str,
+    separator: u8,
+) -> Result<f64, String> {
     let digits = text.trim_end_matches(|c: char| c.is_ascii_alphabetic());
-    let unit = Some(&text[digits.len()..]).filter(|own| !own.is_empty()).unwrap_or(unit);
+    let unit = if digits.len() < text.len() { &text[digits.len()..] } else { column_unit };
     let digits = digits.trim();
+
+    let factor = suffix(&to_quantity_suffix(resource, unit)).map(|nanos| nanos as f64 / NANO as f64);
+    let number = parse_number(digits, separator).map_err(|reason| format!("{resource} {reason}"))?;
+    let amount = number.zip(factor).map(|(number, factor)| number * factor);
+
     let is_bytes = matches!(resource, "memory" | "ephemeral-storage");
-    let factor = suffix(&as_kubernetes_writes(resource, unit)).map(|nanos| nanos as f64 / NANO as f64);
-    let amount = number(digits, separator).map_err(|why| format!("{resource} {why}"))?;
-    match amount.zip(factor).map(|(amount, factor)| amount * factor).filter(|amount| *amount < AMOUNT_MAX) {
+    match amount.filter(|amount| *amount < AMOUNT_MAX) {
+        // Less than a mebibyte means that the unit is missing or wrong, as in `16` or `512m`.
         Some(bytes) if is_bytes && bytes > 0.0 && bytes < MIB as f64 => {
             let meant = if unit == "m" { "Mi" } else { "Gi" };
             Err(format!(

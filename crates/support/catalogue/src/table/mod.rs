@@ -1,4 +1,7 @@
-//! Tables of prices as people write them, and as spreadsheets save them.
+//! Parses the user's price table, whether it was written by hand or saved from a spreadsheet.
+//!
+//! The separator and an optional header row are detected from the text. With a header, `header.rs` finds the columns by
+//! their titles. Without one, `row.rs` interprets the cells by their position.
 
 mod cells;
 mod header;
@@ -6,45 +9,50 @@ mod row;
 
 pub use cells::currency;
 
-use crate::prices::{Place, Prices, Quote};
+use crate::prices::{Market, Prices, Quote};
 use header::Header;
 use row::Row;
 use std::collections::BTreeMap;
 
-/// Separators of cells. A space stands for any white space.
+/// The supported cell separators. A space stands for any whitespace.
 const SEPARATORS: [u8; 4] = [b';', b',', b'\t', b' '];
-/// A header is among the first so many lines.
+/// How many lines at the top are searched for a header.
 const TITLE_LINES_MAX: usize = 20;
+/// How many warnings are kept. The rest are only counted.
 const WARNINGS_MAX: usize = 10;
 
-/// The number of a line, and its text.
+/// A line's number, counted from 1, and its text.
 type Line<'t> = (usize, &'t str);
 
-pub(crate) fn read(text: &str) -> Result<Prices, String> {
-    let text = with_whole_cells(text);
-    // Old spreadsheets end their lines with a carriage return alone.
+/// A header row, and where it was found.
+struct FoundHeader {
+    header: Header,
+    /// The index of the header among the non-blank lines.
+    index: usize,
+    separator: u8,
+}
+
+/// Parses a price table. An error message names the line that is invalid.
+pub(crate) fn parse(text: &str) -> Result<Prices, String> {
+    let text = join_multiline_cells(text);
+    // Old spreadsheets end their lines with only a carriage return.
     let lines = text.lines().flat_map(|line| line.split('\r')).map(without_comment);
     let is_blank = |line: &str| line.chars().all(|c| c.is_whitespace() || ";,\"".contains(c));
     let lines: Vec<Line<'_>> = (1..).zip(lines).filter(|(_, line)| !is_blank(line)).collect();
-    let mut table = Table::default();
+
+    let mut table = TableBuilder::default();
     match find_header(&lines)? {
-        Some((place, separator, header)) => {
-            for &(number, line) in &lines[place + 1..] {
-                let cells = split(line, separator);
-                let rows = header.rows(&cells, separator).map_err(|why| format!("line {number}: {why}"))?;
-                if rows.is_empty() {
-                    table.warn(format!("line {number} has no price, and is skipped"));
-                }
-                rows.into_iter().for_each(|row| table.add(number, row));
-            }
+        Some(FoundHeader { header, index, separator }) => {
+            table.add_with_header(&header, &lines[index + 1..], separator)?
         }
         None => table.add_without_header(&lines)?,
     }
     table.finish()
 }
 
-/// Moves the line breaks within quoted cells to the end of their row, so that later rows keep their numbers.
-fn with_whole_cells(text: &str) -> String {
+/// Joins each row that has line breaks inside a quoted cell into one line. Empty lines take the place of the joined
+/// ones, so that later rows keep their line numbers.
+fn join_multiline_cells(text: &str) -> String {
     let has_odd_quotes = |line: &str| !line.matches('"').count().is_multiple_of(2);
     let opens_a_cell = |line: &str| {
         let cells = line.replace("\"\"", "");
@@ -65,14 +73,16 @@ fn with_whole_cells(text: &str) -> String {
     lines.join("\n")
 }
 
+/// Removes a comment that begins with `#` outside of quotes.
 fn without_comment(line: &str) -> &str {
     let begins_comment = |&(at, _): &(usize, &str)| {
-        // A spreadsheet writes errors such as `#N/A` into its cells.
+        // A `#` at the start of a cell is a spreadsheet error such as `#N/A`, not a comment.
         !line[..at].ends_with([';', ',']) && line[..at].matches('"').count().is_multiple_of(2)
     };
     line.match_indices('#').find(begins_comment).map_or(line, |(at, _)| &line[..at])
 }
 
+/// Splits a line into its cells, and removes their quotes and surrounding whitespace.
 pub(crate) fn split(line: &str, separator: u8) -> Vec<String> {
     if separator == b' ' {
         return line.split_whitespace().map(|word| word.trim_matches('"').to_owned()).collect();
@@ -86,25 +96,27 @@ pub(crate) fn split(line: &str, separator: u8) -> Vec<String> {
     record.iter().map(|cell| cell.trim().trim_matches('"').to_owned()).collect()
 }
 
-/// The header's place among the lines, and its separator.
-fn find_header(lines: &[Line<'_>]) -> Result<Option<(usize, u8, Header)>, String> {
-    let before_rows = lines.iter().take(TITLE_LINES_MAX).take_while(|(_, line)| !begins_with_a_type(line));
+/// Searches the lines before the first data row for a header. A caption above the header may look like one too, so the
+/// last match wins.
+fn find_header(lines: &[Line<'_>]) -> Result<Option<FoundHeader>, String> {
+    let before_rows =
+        lines.iter().take(TITLE_LINES_MAX).take_while(|(_, line)| !starts_with_instance_type(line));
     let mut found = None;
-    for (place, &(number, line)) in before_rows.enumerate() {
-        let next = lines.get(place + 1).map_or("", |(_, next)| next);
-        let header = |separator: u8| {
-            let (titles, below) = (split(line, separator), split(next, separator));
-            // Words alone do not say where a title such as `price per hour` ends.
-            let is_aligned = if separator == b' ' { titles.len() == below.len() } else { below.len() > 1 };
-            Some((separator, Header::read(&titles).filter(|_| is_aligned)?))
-        };
-        // A title may look like a header, so the last one counts.
-        if let Some((separator, header)) = SEPARATORS.into_iter().find_map(header) {
-            found = Some(
-                header
-                    .map(|header| (place, separator, header))
-                    .map_err(|why| format!("line {number}: {why}")),
-            );
+    for (index, &(number, line)) in before_rows.enumerate() {
+        let next_line = lines.get(index + 1).map_or("", |(_, next)| next);
+        for separator in SEPARATORS {
+            // Whitespace also splits a title such as `price per hour`, so there the number of cells must match.
+            let titles = split(line, separator);
+            let cells_below = split(next_line, separator).len();
+            let is_aligned = if separator == b' ' { titles.len() == cells_below } else { cells_below > 1 };
+
+            if is_aligned && let Some(result) = Header::parse(&titles) {
+                found = Some(match result {
+                    Ok(header) => Ok(FoundHeader { header, index, separator }),
+                    Err(reason) => Err(format!("line {number}: {reason}")),
+                });
+                break;
+            }
         }
     }
     found.transpose()
@@ -115,67 +127,97 @@ fn first_word(line: &str) -> &str {
     line.split(|c: char| c.is_whitespace() || ";,\"".contains(c)).next().unwrap_or_default()
 }
 
-/// `m7i.large`, `Standard_D4s_v5` and `n2-standard-4` are no words of a title.
-fn begins_with_a_type(line: &str) -> bool {
+/// Whether the line begins with what looks like an instance type, such as `m7i.large`, `Standard_D4s_v5` or
+/// `n2-standard-4`. Such a line is a data row, not a title.
+fn starts_with_instance_type(line: &str) -> bool {
     let word = first_word(line);
     word.starts_with(|c: char| c.is_ascii_alphabetic())
         && word.contains(|c: char| c.is_ascii_digit())
         && word.contains(['.', '_', '-'])
 }
 
-/// What follows the name in most lines.
-fn usual_separator(lines: &[Line<'_>]) -> u8 {
+/// Detects the separator of a table without a header. It is a semicolon or a comma if that follows the first word in
+/// most lines or in the last one, and whitespace otherwise.
+fn detect_separator(lines: &[Line<'_>]) -> u8 {
     let after_name = |line: &str| {
         let (_, rest) = line.split_once(first_word(line))?;
         rest.trim_start_matches('"').trim_start().bytes().next()
     };
     let count = |separator: u8| lines.iter().filter(|(_, line)| after_name(line) == Some(separator)).count();
     let last = lines.last().and_then(|(_, line)| after_name(line));
-    let is_usual = |&separator: &u8| count(separator) * 2 > lines.len() || last == Some(separator);
-    [b';', b','].into_iter().find(is_usual).unwrap_or(b' ')
+    let is_likely = |&separator: &u8| count(separator) * 2 > lines.len() || last == Some(separator);
+    [b';', b','].into_iter().find(is_likely).unwrap_or(b' ')
 }
 
+/// Collects the rows of a table into a price list.
 #[derive(Default)]
-struct Table {
+struct TableBuilder {
     prices: Prices,
-    /// The line of each price.
-    lines: BTreeMap<(String, Place), usize>,
-    warnings_left_off: usize,
+    /// The line number of each price, by the type's lower-case name and the market, for warnings about duplicates.
+    line_numbers: BTreeMap<(String, Market), usize>,
+    omitted_warnings: usize,
 }
 
-impl Table {
-    fn add_without_header(&mut self, lines: &[Line<'_>]) -> Result<(), String> {
-        let separator = usual_separator(lines);
-        let mut titles = Vec::new();
+impl TableBuilder {
+    /// Adds the lines below a header.
+    fn add_with_header(&mut self, header: &Header, lines: &[Line<'_>], separator: u8) -> Result<(), String> {
         for &(number, line) in lines {
             let cells = split(line, separator);
-            match Row::by_position(&cells, separator) {
+            let rows =
+                header.parse_line(&cells, separator).map_err(|reason| format!("line {number}: {reason}"))?;
+            if rows.is_empty() {
+                self.warn(format!("line {number} has no price, and is skipped"));
+            }
+            for row in rows {
+                self.add(number, row);
+            }
+        }
+        Ok(())
+    }
+
+    /// Adds the lines of a table without a header. Invalid lines before the first row are skipped as captions.
+    fn add_without_header(&mut self, lines: &[Line<'_>]) -> Result<(), String> {
+        let separator = detect_separator(lines);
+        let mut last_caption_error = None;
+        for &(number, line) in lines {
+            let cells = split(line, separator);
+            match Row::parse_positional(&cells, separator) {
                 Ok(row) => {
-                    row.doubt().into_iter().for_each(|doubt| self.warn(format!("line {number}: {doubt}")));
+                    if let Some(warning) = row.zone_warning() {
+                        self.warn(format!("line {number}: {warning}"));
+                    }
                     self.add(number, row);
                 }
-                Err(why) if self.prices.is_empty() && !begins_with_a_type(line) => {
-                    header::check_period(line).map_err(|why| format!("line {number}: {why}"))?;
-                    titles.push(format!("line {number}: {why}"));
-                    // A line that has a number of its own may have been meant as a row.
+                Err(reason) if self.prices.is_empty() && !starts_with_instance_type(line) => {
+                    header::check_period(line).map_err(|reason| format!("line {number}: {reason}"))?;
+                    last_caption_error = Some(format!("line {number}: {reason}"));
+                    // A line with a numeric cell may have been meant as a row.
                     if cells.iter().skip(1).any(|cell| cell.starts_with(|c: char| c.is_ascii_digit())) {
                         self.warn(format!("line {number} is skipped as a title"));
                     }
                 }
-                Err(why) => return Err(format!("line {number}: {why}")),
+                Err(reason) => return Err(format!("line {number}: {reason}")),
             }
         }
-        titles.pop().filter(|_| self.prices.is_empty()).map_or(Ok(()), Err)
+
+        // If no line was a valid row, report why the last one was not.
+        match last_caption_error {
+            Some(error) if self.prices.is_empty() => Err(error),
+            _ => Ok(()),
+        }
     }
 
+    /// Adds the row from line `number`. If an earlier line has a different price, this one wins, with a warning.
     fn add(&mut self, number: usize, row: Row) {
-        let Row { machine, place, price } = row;
+        let Row { machine, market, price } = row;
         let entry = self.prices.entry_mut(&machine.name);
         entry.machine.correct(&machine);
-        let before = entry.quotes.insert(place.clone(), Quote::of(Some(price)));
-        let earlier = self.lines.insert((machine.name.to_ascii_lowercase(), place), number);
-        if let Some((line, other)) =
-            earlier.zip(before.and_then(|quote| quote.price).filter(|other| *other != price))
+        let previous_quote = entry.quotes.insert(market.clone(), Quote::new(Some(price)));
+        let previous_line = self.line_numbers.insert((machine.name.to_ascii_lowercase(), market), number);
+
+        if let Some(line) = previous_line
+            && let Some(other) = previous_quote.and_then(|quote| quote.price)
+            && other != price
         {
             let name = machine.name;
             self.warn(format!(
@@ -188,16 +230,16 @@ impl Table {
         if self.prices.warnings.len() < WARNINGS_MAX {
             self.prices.warnings.push(warning);
         } else {
-            self.warnings_left_off += 1;
+            self.omitted_warnings += 1;
         }
     }
 
     fn finish(mut self) -> Result<Prices, String> {
         if self.prices.is_empty() {
-            return Err(format!("it has no line {}", row::FORMS));
+            return Err(format!("it has no line {}", row::ROW_SYNTAX));
         }
-        if self.warnings_left_off > 0 {
-            self.prices.warnings.push(format!("there are {} more warnings", self.warnings_left_off));
+        if self.omitted_warnings > 0 {
+            self.prices.warnings.push(format!("there are {} more warnings", self.omitted_warnings));
         }
         Ok(self.prices)
     }

@@ -1,30 +1,34 @@
-//! One price in a table.
+//! A single row of the user's price table, and the parser for rows whose cells are identified by their position.
 
 use super::cells;
 use crate::machine::MachineType;
-use crate::prices::{Capacity, Place};
+use crate::prices::{Capacity, Market};
 use crate::region;
 use ostler_model::{Price, Quantity};
 
-pub(super) const FORMS: &str =
+/// Describes the valid forms of a row, for error messages.
+pub(super) const ROW_SYNTAX: &str =
     "`NAME PRICE` or `NAME CPU MEMORY PRICE`, which `ZONE`, `CAPACITY-TYPE` and `KEY=VALUE` may follow";
-/// `KEY=VALUE` is a resource if the key ends with one of these, and otherwise a label.
-const DEVICES: [&str; 8] = ["/gpu", "/tpu", "/neuron", "/neuroncore", "/gaudi", "/efa", "/pod-eni", "/fpga"];
+/// A `KEY=VALUE` cell is a resource if the key ends with one of these suffixes.
+const DEVICE_SUFFIXES: [&str; 8] =
+    ["/gpu", "/tpu", "/neuron", "/neuroncore", "/gaudi", "/efa", "/pod-eni", "/fpga"];
 const CPUS_MAX: f64 = 1e6;
 
+/// The hourly price of one instance type in one market.
 #[derive(Clone, Default)]
 pub(super) struct Row {
     pub(super) machine: MachineType,
-    pub(super) place: Place,
+    pub(super) market: Market,
     pub(super) price: Price,
 }
 
 impl Row {
-    pub(super) fn named(name: &str) -> Result<Self, String> {
+    /// Creates a row with only a name. Fails if `name` cannot be the name of an instance type.
+    pub(super) fn new(name: &str) -> Result<Self, String> {
         if name.is_empty()
             || name.contains(|c: char| c.is_whitespace() || c.is_control() || ";,/".contains(c))
         {
-            return Err(format!("`{name}` is not the name of an instance type; expected {FORMS}"));
+            return Err(format!("`{name}` is not the name of an instance type; expected {ROW_SYNTAX}"));
         }
         Ok(Self {
             machine: MachineType { name: name.to_owned(), ..MachineType::default() },
@@ -32,76 +36,83 @@ impl Row {
         })
     }
 
-    /// A row of a table without a header.
-    pub(super) fn by_position(all: &[String], separator: u8) -> Result<Self, String> {
-        let (pairs, words): (Vec<&str>, Vec<&str>) = all
+    /// Parses the cells of a row without the help of a header. [`ROW_SYNTAX`] describes the syntax.
+    pub(super) fn parse_positional(line: &[String], separator: u8) -> Result<Self, String> {
+        let (pairs, words): (Vec<&str>, Vec<&str>) = line
             .iter()
             .map(String::as_str)
             .filter(|cell| !cells::is_unit(cell))
             .partition(|cell| cell.contains('='));
+
+        // The row has a size if its third cell is a number.
         let is_number = |cell: &str| cell.starts_with(|c: char| c.is_ascii_digit());
-        let (name, size, price, place) = match words[..] {
-            [name, cpu, memory, price, ref place @ ..] if is_number(memory) => {
-                (name, Some((cpu, memory)), price, place)
+        let (mut row, price, rest) = match words[..] {
+            [name, cpu, memory, price, ref rest @ ..] if is_number(memory) => {
+                let mut row = Self::new(name)?;
+                row.set_size(cpu, memory, "", separator)?;
+                (row, price, rest)
             }
-            [name, price, ref place @ ..] if !place.iter().copied().any(is_number) => {
-                (name, None, price, place)
+            [name, price, ref rest @ ..] if !rest.iter().copied().any(is_number) => {
+                (Self::new(name)?, price, rest)
             }
-            _ => return Err(format!("expected {FORMS}")),
+            _ => return Err(format!("expected {ROW_SYNTAX}")),
         };
-        let mut row = Self::named(name)?;
-        if let Some((cpu, memory)) = size {
-            row.set_size(cpu, (memory, ""), separator)?;
-        }
-        row.price = cells::price(price, separator)?;
-        for word in place {
+        row.price = cells::parse_price(price, separator)?;
+
+        // One zone and one capacity type may follow, in either order.
+        for word in rest {
             match Capacity::read(word) {
-                Some(capacity) if row.place.0.is_none() => row.place.0 = Some(capacity),
-                None if row.place.1.is_empty() => row.set_zone(word)?,
-                _ => row.set_capacity(word).and(Err(format!("expected {FORMS}")))?,
+                Some(capacity) if row.market.capacity.is_none() => row.market.capacity = Some(capacity),
+                None if row.market.zone.is_empty() => row.set_zone(word)?,
+                _ => {
+                    // A word after the zone is reported as an invalid capacity type, unless it is a second valid one.
+                    row.set_capacity(word)?;
+                    return Err(format!("expected {ROW_SYNTAX}"));
+                }
             }
         }
+
         for (key, value) in pairs.iter().filter_map(|pair| pair.split_once('=')) {
-            row.set(key, value, separator)?;
+            row.set_attribute(key, value, separator)?;
         }
         Ok(row)
     }
 
+    /// Parses the CPU and memory cells. `memory_unit` applies if the memory cell has no unit.
     pub(super) fn set_size(
         &mut self,
         cpu: &str,
-        (memory, unit): (&str, &str),
+        memory: &str,
+        memory_unit: &str,
         separator: u8,
     ) -> Result<(), String> {
-        self.machine.millicpus =
-            (cells::amount("cpu", cpu, "", separator)?.min(CPUS_MAX) * 1000.0).round() as u64;
-        self.machine.memory = cells::amount("memory", memory, unit, separator)?.round() as u64;
+        let cpus = cells::parse_amount("cpu", cpu, "", separator)?.min(CPUS_MAX);
+        self.machine.millicpus = (cpus * 1000.0).round() as u64;
+        self.machine.memory = cells::parse_amount("memory", memory, memory_unit, separator)?.round() as u64;
         Ok(())
     }
 
+    /// Sets the zone, which may also be a whole region such as `eu-central-1*`.
     pub(super) fn set_zone(&mut self, zone: &str) -> Result<(), String> {
-        if !region::named(zone)
-            .unwrap_or(zone)
-            .chars()
-            .all(|c| c.is_ascii_alphanumeric() || "-_.".contains(c))
-        {
+        let name = region::region_name(zone).unwrap_or(zone);
+        if !name.chars().all(|c| c.is_ascii_alphanumeric() || "-_.".contains(c)) {
             return Err(format!("`{zone}` is neither a zone nor a capacity type"));
         }
-        self.place.1 = zone.to_ascii_lowercase();
+        self.market.zone = zone.to_ascii_lowercase();
         Ok(())
     }
 
     pub(super) fn set_capacity(&mut self, text: &str) -> Result<(), String> {
         let invalid =
             || format!("the capacity type is `{text}`, but must be `on-demand`, `spot` or `reserved`");
-        self.place.0 = Some(Capacity::read(text).ok_or_else(invalid)?);
+        self.market.capacity = Some(Capacity::read(text).ok_or_else(invalid)?);
         Ok(())
     }
 
-    /// Adds a resource or a label.
-    pub(super) fn set(&mut self, key: &str, value: &str, separator: u8) -> Result<(), String> {
+    /// Adds a resource if `key` names one, and a label otherwise.
+    pub(super) fn set_attribute(&mut self, key: &str, value: &str, separator: u8) -> Result<(), String> {
         if is_resource(key) {
-            let amount = cells::amount(key, value, "", separator)?.round();
+            let amount = cells::parse_amount(key, value, "", separator)?.round();
             self.machine.resources.0.insert(key.into(), Quantity::units(amount as i64));
         } else {
             self.machine.labels.insert(key.into(), value.into());
@@ -109,15 +120,16 @@ impl Row {
         Ok(())
     }
 
-    /// The zones of all clouds have a number, so another word is probably a misspelled capacity type.
-    pub(super) fn doubt(&self) -> Option<String> {
-        let zone = &self.place.1;
+    /// Returns a warning if the zone is probably a misspelled capacity type. Real zone names contain a digit.
+    pub(super) fn zone_warning(&self) -> Option<String> {
+        let zone = &self.market.zone;
         let is_word =
             zone.len() > 2 && !zone.contains(|c: char| c.is_ascii_digit()) && !zone.contains("zone");
-        (is_word && region::named(zone).is_none()).then(|| format!("`{zone}` is taken for a zone"))
+        (is_word && region::region_name(zone).is_none()).then(|| format!("`{zone}` is taken for a zone"))
     }
 }
 
+/// Whether a key or column title names a Kubernetes resource rather than a label.
 pub(super) fn is_resource(key: &str) -> bool {
-    matches!(key, "pods" | "ephemeral-storage") || DEVICES.iter().any(|end| key.ends_with(end))
+    matches!(key, "pods" | "ephemeral-storage") || DEVICE_SUFFIXES.iter().any(|suffix| key.ends_with(suffix))
 }

@@ -1,4 +1,4 @@
-//! Sources that move, fail or talk nonsense.
+//! Live price sources whose prices fluctuate, fail to load or are implausible.
 
 use crate::{metrics, price};
 use ostler_catalogue::Capacity::Spot;

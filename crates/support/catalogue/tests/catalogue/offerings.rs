@@ -1,4 +1,4 @@
-//! What requirements expand to.
+//! Expanding the requirements of a pool into offerings.
 
 use crate::{metrics, price, with_table};
 use ostler_catalogue::Capacity::{OnDemand, Spot};

@@ -1,4 +1,4 @@
-//! Price files as people save them.
+//! Parsing price tables that were written by hand or saved from spreadsheets.
 
 use crate::{price, with_table};
 use ostler_catalogue::Capacity::{OnDemand, Spot};
