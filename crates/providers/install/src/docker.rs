@@ -1,9 +1,9 @@
-//! The `docker` section of Ray's cluster files: on such machines, commands run in a container.
+//! Builds the shell commands for the `docker` section of Ray's cluster files, with which a worker runs in a container.
 
 use ostler_provider::quote;
 use serde::Deserialize;
 
-/// As in Ray's cluster files. What is only for the head is not read.
+/// The `docker` section, with the keys and defaults of Ray's cluster files. Keys for the head node are ignored.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 #[serde(default)]
 pub(crate) struct Docker {
@@ -16,6 +16,13 @@ pub(crate) struct Docker {
     use_podman: bool,
     disable_automatic_runtime_detection: bool,
     disable_shm_size_detection: bool,
+}
+
+/// A bind mount for the container.
+pub(crate) struct Mount {
+    pub(crate) host_path: String,
+    /// A leading `~/` stands for the home directory that the image sets.
+    pub(crate) container_path: String,
 }
 
 impl Default for Docker {
@@ -35,7 +42,7 @@ impl Default for Docker {
 }
 
 impl Docker {
-    /// Ray takes an empty section, or one without a container's name, for none.
+    /// Whether workers run in a container. As in Ray, a section without a container name or an image is ignored.
     pub(crate) fn is_used(&self) -> bool {
         !self.container_name.is_empty() && self.image().is_some()
     }
@@ -48,47 +55,59 @@ impl Docker {
         if self.use_podman { "podman" } else { "docker" }
     }
 
-    /// The shell command that ends the container, and all that runs in it.
-    pub(crate) fn stop(&self) -> String {
+    /// The shell command that stops the container and everything in it.
+    pub(crate) fn stop_command(&self) -> String {
         format!("{} stop {}", self.program(), quote(&self.container_name))
     }
 
-    /// The shell command that runs another one in the container. Variables are passed by name, so that their values are in no list of
-    /// processes.
-    pub(crate) fn exec<'v>(&self, command: &str, variables: impl Iterator<Item = &'v String>) -> String {
+    /// The shell command that runs `command` in the container. The variables are passed by name only, so that their
+    /// values do not appear in the host's process list.
+    pub(crate) fn exec_command<'v>(
+        &self,
+        command: &str,
+        variables: impl Iterator<Item = &'v String>,
+    ) -> String {
         let variables: String = variables.map(|name| format!("-e {name} ")).collect();
-        let (program, container) = (self.program(), quote(&self.container_name));
+        let program = self.program();
+        let container = quote(&self.container_name);
         format!("{program} exec -it {variables}{container} /bin/bash -c {}", quote(command))
     }
 
-    /// A script that starts the container unless it runs. `mounts`: directories of the host, and where the container has them.
-    pub(crate) fn start(&self, mounts: &[(String, String)]) -> String {
-        let (program, name) = (self.program(), quote(&self.container_name));
+    /// A script that pulls the image, and starts the container unless it is already running. The script collects the
+    /// arguments that depend on the host in `"$@"`.
+    pub(crate) fn start_script(&self, mounts: &[Mount]) -> String {
+        let program = self.program();
+        let name = quote(&self.container_name);
         let image = quote(self.image().unwrap_or_default());
-        let pull = match self.pull_before_run {
-            true => format!("{program} pull {image}"),
-            false => format!("{program} image inspect {image} >/dev/null 2>&1 || {program} pull {image}"),
+        let pull = if self.pull_before_run {
+            format!("{program} pull {image}")
+        } else {
+            format!("{program} image inspect {image} >/dev/null 2>&1 || {program} pull {image}")
         };
-        let shm = self.options().any(|option| option.contains("--shm-size"));
-        // As Ray does: 30 % of the memory for the object store, and a tenth more.
-        let shm = match shm || self.disable_shm_size_detection {
-            true => "",
-            false => {
-                r#"set -- "$@" "--shm-size=$(awk '/MemAvailable/ {s = $2 * 1024 * 0.33; if (s > 2e11) s = 2e11; printf "%.0f", s}' /proc/meminfo)b""#
-            }
+
+        // As in Ray, shared memory is 30% of the available memory for the object store, plus a tenth, up to 200 GB.
+        let has_shm_option = self.options().any(|option| option.contains("--shm-size"));
+        let shm = if has_shm_option || self.disable_shm_size_detection {
+            ""
+        } else {
+            r#"set -- "$@" "--shm-size=$(awk '/MemAvailable/ {s = $2 * 1024 * 0.33; if (s > 2e11) s = 2e11; printf "%.0f", s}' /proc/meminfo)b""#
         };
-        let runtime = match self.disable_automatic_runtime_detection {
-            true => String::new(),
-            false => format!(
+
+        // Use NVIDIA's runtime if it is installed and the host has a working GPU.
+        let runtime = if self.disable_automatic_runtime_detection {
+            String::new()
+        } else {
+            format!(
                 "if {program} info -f '{{{{.Runtimes}}}}' | grep -q nvidia-container-runtime && nvidia-smi >/dev/null 2>&1; then\n\
                  set -- \"$@\" --runtime=nvidia\nfi"
-            ),
+            )
         };
+
         let mounts: String = mounts
             .iter()
-            .map(|(from, to)| match to.strip_prefix("~/") {
-                Some(rest) => format!("set -- \"$@\" -v {}:\"$home\"/{}\n", quote(from), quote(rest)),
-                None => format!("set -- \"$@\" -v {}:{}\n", quote(from), quote(to)),
+            .map(|Mount { host_path, container_path }| match container_path.strip_prefix("~/") {
+                Some(rest) => format!("set -- \"$@\" -v {}:\"$home\"/{}\n", quote(host_path), quote(rest)),
+                None => format!("set -- \"$@\" -v {}:{}\n", quote(host_path), quote(container_path)),
             })
             .collect();
         let options = self.options().cloned().collect::<Vec<_>>().join(" ");
@@ -107,6 +126,7 @@ set --
         )
     }
 
+    /// The user's options for `docker run`.
     fn options(&self) -> impl Iterator<Item = &String> {
         self.run_options.iter().chain(&self.worker_run_options)
     }

@@ -1,7 +1,7 @@
-//! Carries out the steps of a recipe, with tries, limits and a log.
+//! Executes the steps of a [`Recipe`] on a machine over SSH, with retries and a log file for each machine.
 
-use crate::recipe::{Recipe, Step, Work, environment};
-use crate::ssh::{Host, Ssh, explain, last_line, no_program};
+use crate::recipe::{Action, Recipe, Step, environment_script};
+use crate::ssh::{Host, Ssh, classify_failure, last_line, missing_program_error};
 use backon::{BackoffBuilder, ExponentialBuilder};
 use ostler_model::{CloudId, FailureClass};
 use ostler_provider::{ProviderError, quote};
@@ -15,67 +15,68 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant, SystemTime};
 use tokio::process::Command;
 
-/// A step that fails is tried again after these waits: a package mirror may be busy, or the machine still occupied with its start.
-const AGAIN: [Duration; 2] = [Duration::from_secs(2), Duration::from_secs(10)];
-/// A machine may refuse the login for this long, until its start has put the key in place.
-const KEY_ARRIVES: Duration = Duration::from_secs(120);
-/// How long a short script may take.
-const SCRIPT: Duration = Duration::from_secs(20);
-/// Bytes of a log.
-const LOG_MAX: u64 = 64 << 20;
-/// How long logs are kept.
-const LOG_KEPT: Duration = Duration::from_secs(7 * 24 * 3600);
+/// The delays before the retries of a failed step. A package mirror may be busy, or the machine may still be booting.
+const RETRY_DELAYS: [Duration; 2] = [Duration::from_secs(2), Duration::from_secs(10)];
+/// How long a refused login is retried, since a booting machine may not have installed the SSH key yet.
+const KEY_INSTALL_TIMEOUT: Duration = Duration::from_secs(120);
+/// The timeout of Ostler's own short scripts. The user's commands have none here.
+const SCRIPT_TIMEOUT: Duration = Duration::from_secs(20);
+/// A command is aborted once the machine's log is larger than this.
+const LOG_BYTES_MAX: u64 = 64 << 20;
+const LOG_RETENTION: Duration = Duration::from_secs(7 * 24 * 3600);
 
-/// Prepares machines. Each has a log in one directory.
+/// Sets up machines over SSH, and tracks the progress of each installation.
 #[derive(Debug)]
 pub struct Installer {
     ssh: Ssh,
-    dir: PathBuf,
-    boot: Duration,
-    /// What is being done on each machine.
+    /// The directory with one log file per machine.
+    log_dir: PathBuf,
+    /// How long a new machine may take to accept SSH connections.
+    boot_timeout: Duration,
+    /// The title of the current step of each running installation.
     progress: Mutex<BTreeMap<CloudId, String>>,
 }
 
-/// One machine to prepare.
+/// The inputs for setting up one machine.
 pub struct Job<'a> {
-    /// Its id at the provider.
+    /// The provider's id of the machine.
     pub id: &'a CloudId,
-    /// Its address.
+    /// The machine's SSH address.
     pub host: &'a Host,
-    /// The name of the cluster that it will join.
+    /// The name of the cluster that the machine will join.
     pub cluster: &'a str,
-    /// What to do.
+    /// The files to copy and the commands to run.
     pub recipe: &'a Recipe,
-    /// What its commands get to know. May hold secrets.
+    /// The environment variables of the commands. They may contain secrets.
     pub variables: &'a BTreeMap<String, String>,
 }
 
 impl fmt::Debug for Job<'_> {
-    /// Without the variables.
+    /// Omits the variables, which may contain secrets.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Job").field("id", self.id).field("host", self.host).finish_non_exhaustive()
     }
 }
 
 impl Installer {
-    /// `dir` is for logs; a machine may take `boot` until it answers.
+    /// Creates `log_dir` if it is missing. `boot_timeout` is how long a new machine may take to accept connections.
     ///
     /// # Errors
     /// `OSTLER-P727`: the directory cannot be used.
-    pub fn open(ssh: Ssh, dir: PathBuf, boot: Duration) -> Result<Self, ProviderError> {
-        // Commands may print secrets.
-        let made = std::fs::DirBuilder::new().recursive(true).mode(0o700).create(&dir);
-        made.map_err(|error| unusable(&dir, &error))?;
-        Ok(Self { ssh, dir, boot, progress: Mutex::default() })
+    pub fn open(ssh: Ssh, log_dir: PathBuf, boot_timeout: Duration) -> Result<Self, ProviderError> {
+        // The directory is private, because commands may print secrets.
+        let created = std::fs::DirBuilder::new().recursive(true).mode(0o700).create(&log_dir);
+        created.map_err(|error| file_error(&log_dir, &error))?;
+        Ok(Self { ssh, log_dir, boot_timeout, progress: Mutex::default() })
     }
 
-    /// Connects to hosts in the same way.
+    /// The SSH client, for running other commands with the same login and connections.
     pub fn ssh(&self) -> &Ssh {
         &self.ssh
     }
 
-    /// Does everything on a machine that makes it a worker. It can be repeated at any time, and does nothing once the worker has been
-    /// started. Dropping the future stops it.
+    /// Runs all steps that turn a machine into a worker. It is safe to repeat, and does nothing once the worker has
+    /// been started. Dropping the future aborts the installation.
     ///
     /// # Errors
     /// Those of [`Ssh::run`]; `OSTLER-P725`: a command failed three times.
@@ -83,46 +84,53 @@ impl Installer {
         self.install_if(job, || std::future::ready(Ok(()))).await
     }
 
-    /// The same on a host that others may use too: each step runs only if `may_go_on` succeeds right before it.
+    /// Like [`install`](Self::install), for a host that may be shared. `precondition` must succeed right before each
+    /// attempt of each step.
     ///
     /// # Errors
     /// As [`install`](Self::install).
     pub async fn install_if<F: Future<Output = Result<(), ProviderError>>>(
         &self,
         job: &Job<'_>,
-        may_go_on: impl Fn() -> F,
+        precondition: impl Fn() -> F,
     ) -> Result<(), ProviderError> {
-        let _end = Progress(self, job.id);
-        self.say(job.id, "waiting for an installation that began before Ostler's restart");
-        let log = self.log(job.id).await?;
-        self.say(job.id, "waiting for SSH");
+        let _progress = ProgressGuard { installer: self, id: job.id };
+        self.set_progress(job.id, "waiting for an installation that began before Ostler's restart");
+        let log = self.lock_log(job.id).await?;
+
+        self.set_progress(job.id, "waiting for SSH");
         let name = file_name(job.id);
-        if self.reach(job, &environment(&name, job.variables)).await? {
+        let output = self.run_when_reachable(job, &environment_script(&name, job.variables)).await?;
+        if output.trim() == "started" {
             return Ok(());
         }
+
         for step in job.recipe.steps(&name, job.cluster, job.variables) {
-            self.say(job.id, &step.title);
-            self.take(job, &step, &log, &may_go_on).await?;
+            self.set_progress(job.id, &step.title);
+            self.run_step_with_retries(job, &step, &log, &precondition).await?;
         }
         Ok(())
     }
 
-    /// Checks that this host has what an installation needs.
+    /// Checks that the host where Ostler runs has the programs, the key and the files that an installation needs.
     ///
     /// # Errors
-    /// `OSTLER-P724`: a program is missing. `OSTLER-P721`: the key is. `OSTLER-P725`: a file to copy is.
+    /// `OSTLER-P724`: a program is missing. `OSTLER-P721`: the private key cannot be read. `OSTLER-P725`: a file to
+    /// copy is missing.
     pub async fn check(&self, pool: &str, recipe: &Recipe) -> Result<(), ProviderError> {
-        let programs = [Some(("ssh", "-V")), recipe.copies_files().then_some(("rsync", "--version"))];
-        for (program, version) in programs.into_iter().flatten() {
-            Command::new(program).arg(version).output().await.map_err(|error| no_program(program, &error))?;
+        check_program("ssh", "-V").await?;
+        if recipe.copies_files() {
+            check_program("rsync", "--version").await?;
         }
+
         if let Some(key) = self.ssh.key_file()
-            && let Err(error) = File::open(expand(&key.to_string_lossy()))
+            && let Err(error) = File::open(expand_home(&key.to_string_lossy()))
         {
             let message = format!("cannot read the private key {}: {error}", key.display());
             return Err(ProviderError::new(FailureClass::Denied, "OSTLER-P721", message));
         }
-        match recipe.sources().find(|source| !Path::new(&expand(source)).exists()) {
+
+        match recipe.sources().find(|source| !Path::new(&expand_home(source)).exists()) {
             Some(source) => {
                 let message = format!("pool {pool}: `file_mounts`: {source} does not exist on this host");
                 Err(ProviderError::new(FailureClass::Permanent, "OSTLER-P725", message))
@@ -131,106 +139,119 @@ impl Installer {
         }
     }
 
-    /// What is being done on a machine, or was, and where its log is.
+    /// Describes the current step of a machine's installation, and the path of its log. Returns `None` if no
+    /// installation is running and there is no log.
     pub fn details(&self, id: &CloudId) -> Option<String> {
         let log = self.path(id);
-        let progress = self.lock().get(id).cloned();
+        let progress = self.progress.lock().get(id).cloned();
         match progress {
             Some(step) => Some(format!("installing: {step}; log: {}", log.display())),
             None => log.exists().then(|| format!("log of the installation: {}", log.display())),
         }
     }
 
-    /// Waits until the machine answers. True: its worker has been started already.
-    async fn reach(&self, job: &Job<'_>, script: &str) -> Result<bool, ProviderError> {
-        let pauses = ExponentialBuilder::new()
+    /// Runs `script` on the machine and returns its output, retrying with a backoff while the machine boots.
+    async fn run_when_reachable(&self, job: &Job<'_>, script: &str) -> Result<String, ProviderError> {
+        let started_at = Instant::now();
+        let mut delays = ExponentialBuilder::new()
             .with_min_delay(Duration::from_millis(500))
-            .with_max_delay(Duration::from_secs(5));
-        let (began, mut pauses) = (Instant::now(), pauses.without_max_times().build());
+            .with_max_delay(Duration::from_secs(5))
+            .without_max_times()
+            .build();
         loop {
-            let error = match self.ssh.run(job.host, script, &[], SCRIPT).await {
-                Ok(output) => return Ok(output.trim() == "started"),
+            let error = match self.ssh.run(job.host, script, &[], SCRIPT_TIMEOUT).await {
+                Ok(output) => return Ok(output),
                 Err(error) => error,
             };
-            let patience = match error.class {
-                FailureClass::Transient => self.boot,
-                FailureClass::Denied => self.boot.min(KEY_ARRIVES),
+            let retry_for = match error.class {
+                FailureClass::Transient => self.boot_timeout,
+                FailureClass::Denied => self.boot_timeout.min(KEY_INSTALL_TIMEOUT),
                 _ => Duration::ZERO,
             };
-            let pause = pauses.next().filter(|_| began.elapsed() <= patience);
-            tokio::time::sleep(pause.ok_or(error)?).await;
+            match delays.next() {
+                Some(delay) if started_at.elapsed() <= retry_for => tokio::time::sleep(delay).await,
+                _ => return Err(error),
+            }
         }
     }
 
-    async fn take<F: Future<Output = Result<(), ProviderError>>>(
+    /// Runs one step, and retries transient failures after [`RETRY_DELAYS`]. The final error is permanent.
+    async fn run_step_with_retries<F: Future<Output = Result<(), ProviderError>>>(
         &self,
         job: &Job<'_>,
         step: &Step,
         log: &File,
-        may_go_on: &impl Fn() -> F,
+        precondition: &impl Fn() -> F,
     ) -> Result<(), ProviderError> {
-        let mut again = AGAIN.iter();
+        let mut delays = RETRY_DELAYS.iter();
         loop {
-            let tried = async {
-                may_go_on().await?;
-                self.try_once(job, step, log).await
+            let attempt = async {
+                precondition().await?;
+                self.run_step(job, step, log).await
             };
-            let failure = match tried.await {
-                Ok(()) => return Ok(()),
-                Err(failure) => failure,
-            };
-            match again.next() {
-                Some(wait) if failure.class == FailureClass::Transient => tokio::time::sleep(*wait).await,
+            let Err(failure) = attempt.await else { return Ok(()) };
+
+            match delays.next() {
+                Some(delay) if failure.class == FailureClass::Transient => tokio::time::sleep(*delay).await,
                 _ => {
-                    let (what, log) = (failure.message, self.path(job.id));
+                    let reason = failure.message;
+                    let log = self.path(job.id);
                     let message =
-                        format!("{}: {} failed: {what}; log: {}", job.host, step.title, log.display());
+                        format!("{}: {} failed: {reason}; log: {}", job.host, step.title, log.display());
                     return Err(ProviderError::new(FailureClass::Permanent, "OSTLER-P725", message));
                 }
             }
         }
     }
 
-    async fn try_once(&self, job: &Job<'_>, step: &Step, log: &File) -> Result<(), ProviderError> {
-        let _ = writeln!(&mut &*log, "\n==> {}", step.title); // what matters comes from the command
-        match &step.work {
-            Work::Run(command) => self.run(self.ssh.terminal(job.host, command), job, log).await,
-            Work::LogOut => {
+    async fn run_step(&self, job: &Job<'_>, step: &Step, log: &File) -> Result<(), ProviderError> {
+        // The heading is only a convenience, so a failure to write it is ignored.
+        let _ = writeln!(&mut &*log, "\n==> {}", step.title);
+        match &step.action {
+            Action::Run(command) => self.run(self.ssh.terminal_command(job.host, command), job, log).await,
+            Action::LogOut => {
                 self.ssh.log_out(job.host).await;
                 Ok(())
             }
-            Work::Copy { from, to, options, optional } => {
-                let from = expand(from);
+            Action::Copy { from, to, options, optional } => {
+                let from = expand_home(from);
                 if *optional && !Path::new(&from).exists() {
                     return Ok(());
                 }
-                // The contents of a directory, not the directory itself.
+
+                // With a trailing slash, rsync copies the contents of a directory rather than the directory itself.
                 let slash = if Path::new(&from).is_dir() && !from.ends_with('/') { "/" } else { "" };
-                let (from, to) = (format!("{from}{slash}"), format!("{to}{slash}"));
+                let from = format!("{from}{slash}");
+                let to = format!("{to}{slash}");
+
+                // rsync does not create missing parent directories.
                 let parent = to.rsplit_once('/').map_or("", |(parent, _)| parent);
                 if !matches!(parent, "" | "~") {
                     let mkdir = format!("mkdir -p {}", quote_path(parent));
-                    self.ssh.run(job.host, &mkdir, &[], SCRIPT).await?;
+                    self.ssh.run(job.host, &mkdir, &[], SCRIPT_TIMEOUT).await?;
                 }
-                self.run(self.ssh.copy(job.host, &from, &to, options), job, log).await
+                self.run(self.ssh.copy_command(job.host, &from, &to, options), job, log).await
             }
         }
     }
 
-    /// The log is the command's output. So it holds the log's lock as well, also when Ostler is killed.
+    /// Runs a local `ssh` or `rsync` command with its output appended to `log`. The child process inherits the log's
+    /// lock, so the lock lasts as long as the command, even if Ostler is killed.
     async fn run(&self, mut command: Command, job: &Job<'_>, log: &File) -> Result<(), ProviderError> {
-        let unusable = |error| unusable(&self.path(job.id), &error);
-        let from = log.metadata().map_err(unusable)?.len();
-        command.stdout(log.try_clone().map_err(unusable)?).stderr(log.try_clone().map_err(unusable)?);
+        let file_error = |error| file_error(&self.path(job.id), &error);
+        let output_start = log.metadata().map_err(file_error)?.len();
+        command.stdout(log.try_clone().map_err(file_error)?).stderr(log.try_clone().map_err(file_error)?);
         let program = command.as_std().get_program().to_string_lossy().into_owned();
         let spawned = command.process_group(0).kill_on_drop(true).spawn();
-        let mut child = spawned.map_err(|error| no_program(&program, &error))?;
+        let mut child = spawned.map_err(|error| missing_program_error(&program, &error))?;
+
+        // While waiting, check that the command does not fill the disk.
         let status = loop {
             tokio::select! {
-                status = child.wait() => break status.map_err(unusable)?,
+                status = child.wait() => break status.map_err(file_error)?,
                 () = tokio::time::sleep(Duration::from_secs(2)) => {
-                    if log.metadata().is_ok_and(|metadata| metadata.len() > LOG_MAX) {
-                        let message = format!("it wrote more than {} MB", LOG_MAX >> 20);
+                    if log.metadata().is_ok_and(|metadata| metadata.len() > LOG_BYTES_MAX) {
+                        let message = format!("it wrote more than {} MB", LOG_BYTES_MAX >> 20);
                         return Err(ProviderError::new(FailureClass::Permanent, "OSTLER-P725", message));
                     }
                 }
@@ -239,92 +260,108 @@ impl Installer {
         if status.success() {
             return Ok(());
         }
-        let said = said_since(log, from);
+
+        // ssh exits with 255 for its own errors, and otherwise with the code of the remote command.
+        let output = read_log_tail(log, output_start);
         Err(match status.code() {
-            Some(255) => explain(job.host, Some(255), &said),
+            Some(255) => classify_failure(job.host, Some(255), &output),
             code => {
                 let code = code.map_or("killed".to_owned(), |code| format!("exit code {code}"));
-                let message = format!("{} ({code})", last_line(&said));
+                let message = format!("{} ({code})", last_line(&output));
                 ProviderError::new(FailureClass::Transient, "OSTLER-P725", message)
             }
         })
     }
 
-    /// Opens the log once nobody else works on this machine.
-    async fn log(&self, id: &CloudId) -> Result<File, ProviderError> {
-        self.forget_old_logs();
+    /// Opens a machine's log and waits for its lock, which keeps two installations from running at the same time.
+    async fn lock_log(&self, id: &CloudId) -> Result<File, ProviderError> {
+        self.remove_old_logs();
         let path = self.path(id);
         let opened = OpenOptions::new().create(true).read(true).append(true).mode(0o600).open(&path);
-        let log = opened.map_err(|error| unusable(&path, &error))?;
+        let log = opened.map_err(|error| file_error(&path, &error))?;
         loop {
             match log.try_lock() {
                 Ok(()) => return Ok(log),
                 Err(TryLockError::WouldBlock) => tokio::time::sleep(Duration::from_millis(200)).await,
-                Err(TryLockError::Error(error)) => return Err(unusable(&path, &error)),
+                Err(TryLockError::Error(error)) => return Err(file_error(&path, &error)),
             }
         }
     }
 
-    fn forget_old_logs(&self) {
+    fn remove_old_logs(&self) {
         let age = |entry: &std::fs::DirEntry| {
             SystemTime::now().duration_since(entry.metadata().ok()?.modified().ok()?).ok()
         };
-        for entry in std::fs::read_dir(&self.dir).into_iter().flatten().flatten() {
-            if age(&entry).is_some_and(|age| age > LOG_KEPT) {
-                let _ = std::fs::remove_file(entry.path()); // tried again with the next machine
+        for entry in std::fs::read_dir(&self.log_dir).into_iter().flatten().flatten() {
+            if age(&entry).is_some_and(|age| age > LOG_RETENTION) {
+                // If this fails, the next installation tries again.
+                let _ = std::fs::remove_file(entry.path());
             }
         }
     }
 
-    /// Where the log of a machine's installation is.
+    /// The path of the log of a machine's installation.
     pub fn path(&self, id: &CloudId) -> PathBuf {
-        self.dir.join(format!("{}.log", file_name(id)))
+        self.log_dir.join(format!("{}.log", file_name(id)))
     }
 
-    fn say(&self, id: &CloudId, step: &str) {
-        self.lock().insert(id.clone(), step.to_owned());
-    }
-
-    fn lock(&self) -> parking_lot::MutexGuard<'_, BTreeMap<CloudId, String>> {
-        self.progress.lock()
+    fn set_progress(&self, id: &CloudId, step: &str) {
+        self.progress.lock().insert(id.clone(), step.to_owned());
     }
 }
 
-/// Ends the progress of a machine, also when its installation is dropped.
-struct Progress<'a>(&'a Installer, &'a CloudId);
+/// Removes a machine's progress entry when its installation ends or is cancelled.
+struct ProgressGuard<'a> {
+    installer: &'a Installer,
+    id: &'a CloudId,
+}
 
-impl Drop for Progress<'_> {
+impl Drop for ProgressGuard<'_> {
     fn drop(&mut self) {
-        self.0.lock().remove(self.1);
+        self.installer.progress.lock().remove(self.id);
     }
 }
 
-/// What a command has written.
-fn said_since(mut log: &File, from: u64) -> String {
+/// Checks that a local program can be started.
+async fn check_program(program: &str, version_flag: &str) -> Result<(), ProviderError> {
+    Command::new(program)
+        .arg(version_flag)
+        .output()
+        .await
+        .map_err(|error| missing_program_error(program, &error))?;
+    Ok(())
+}
+
+/// Reads at most the last 4 KiB of the log after `offset`, for an error message. The result is empty if reading fails.
+fn read_log_tail(mut log: &File, offset: u64) -> String {
     let mut text = Vec::new();
-    let start = log.metadata().map_or(from, |metadata| from.max(metadata.len().saturating_sub(4096)));
-    let _ = log.seek(SeekFrom::Start(start)).and_then(|_| log.read_to_end(&mut text)); // then there is nothing to quote
+    let start = log.metadata().map_or(offset, |metadata| offset.max(metadata.len().saturating_sub(4096)));
+    if log.seek(SeekFrom::Start(start)).is_ok() {
+        let _ = log.read_to_end(&mut text);
+    }
     String::from_utf8_lossy(&text).into_owned()
 }
 
+/// Converts a machine's id to the base name of its files, both locally and in `~/.ostler` on the machine.
 pub(crate) fn file_name(id: &CloudId) -> String {
     let safe = |c: char| if c.is_ascii_alphanumeric() || "-_.".contains(c) { c } else { '_' };
     id.as_str().chars().map(safe).collect()
 }
 
-fn expand(path: &str) -> String {
+/// Expands a leading `~/` to the local home directory.
+fn expand_home(path: &str) -> String {
     match (path.strip_prefix("~/"), std::env::var("HOME")) {
         (Some(rest), Ok(home)) => format!("{home}/{rest}"),
         _ => path.to_owned(),
     }
 }
 
-/// One word for a shell, which still replaces `~`.
+/// Quotes a remote path for the shell, leaving a leading `~/` unquoted so that the shell expands it.
 fn quote_path(path: &str) -> String {
     path.strip_prefix("~/").map_or_else(|| quote(path), |rest| format!("~/{}", quote(rest)))
 }
 
-fn unusable(path: &Path, error: &std::io::Error) -> ProviderError {
+fn file_error(path: &Path, error: &std::io::Error) -> ProviderError {
     let message = format!("cannot use {}: {error}", path.display());
     ProviderError::new(FailureClass::Transient, "OSTLER-P727", message)
 }

@@ -1,6 +1,9 @@
-//! What makes a machine a worker, as steps. Pure.
+//! Turns the setup section of a pool's template into the steps that make a machine a worker. There is no IO here.
+//!
+//! The order follows `ray up`: copy files, run the initialization commands, start the Docker container if there is one,
+//! and run the setup and start commands.
 
-use crate::docker::Docker;
+use crate::docker::{Docker, Mount};
 use crate::ssh::LIFE;
 use ostler_config::InstallTemplate;
 use ostler_model::FailureClass;
@@ -11,33 +14,34 @@ use serde_json::Value;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// What to do on a new machine, in the words of Ray's cluster files. Other settings of a template are none of its business.
+/// The instructions for setting up a new machine, under the keys of Ray's cluster files, such as `setup_commands`.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Recipe {
     template: InstallTemplate,
-    /// The template's `docker` section, which the configuration passes on unread.
+    /// The template's `docker` section, which the configuration crate does not parse.
     docker: Option<Docker>,
 }
 
-/// One step, and its name for people.
+/// One step of an installation, with a title for logs and status.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Step {
     pub(crate) title: String,
-    pub(crate) work: Work,
+    pub(crate) action: Action,
 }
 
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) enum Work {
-    /// A shell command on the machine.
+pub(crate) enum Action {
+    /// Runs a shell command on the machine.
     Run(String),
-    /// A copy of a local file or directory; one that is missing may be `optional`.
+    /// Copies a local file or directory with these rsync `options`. If `optional`, a missing source is skipped.
     Copy { from: String, to: String, options: Vec<String>, optional: bool },
-    /// The end of the shared connection. A login gets its groups only once, and a command may have added the user to `docker`.
+    /// Closes the shared SSH connection. A command may have added the user to the `docker` group, which takes effect
+    /// only with a new login.
     LogOut,
 }
 
 impl Recipe {
-    /// Reads the settings of a pool's template.
+    /// Parses the setup instructions in a pool's template, and ignores its other settings.
     ///
     /// # Errors
     /// `OSTLER-P726`: a setting has the wrong type.
@@ -45,128 +49,145 @@ impl Recipe {
         if template.is_null() {
             return Ok(Self::default());
         }
-        let unreadable = |error: serde_json::Error| {
+        let invalid_template = |error: serde_json::Error| {
             let message = format!("pool {pool}: the template cannot be read: {error}");
             ProviderError::new(FailureClass::Permanent, "OSTLER-P726", message)
         };
-        let template = InstallTemplate::deserialize(template).map_err(unreadable)?;
-        let docker = Option::deserialize(&template.docker).map_err(unreadable)?;
+        let template = InstallTemplate::deserialize(template).map_err(invalid_template)?;
+        let docker = Option::deserialize(&template.docker).map_err(invalid_template)?;
         Ok(Self { template, docker })
     }
 
-    /// Whether machines need `rsync`.
+    /// Whether the recipe copies any files, which requires `rsync`.
     pub fn copies_files(&self) -> bool {
         !self.template.file_mounts.is_empty() || !self.template.cluster_synced_files.is_empty()
     }
 
-    /// The files and directories on this host that must exist.
+    /// The local sources of `file_mounts`, which must exist.
     pub(crate) fn sources(&self) -> impl Iterator<Item = &Arc<str>> {
         self.template.file_mounts.values()
     }
 
-    /// The shell command that ends what a search for processes would not find: the container.
+    /// The shell command that stops the worker's container, whose processes cannot be found from the host. `None` if
+    /// the recipe uses no container.
     pub fn stop_command(&self) -> Option<String> {
-        self.docker().map(Docker::stop)
+        self.docker().map(Docker::stop_command)
     }
 
     fn docker(&self) -> Option<&Docker> {
         self.docker.as_ref().filter(|docker| docker.is_used())
     }
 
-    /// All steps. `name` is that of the machine's files in `~/.ostler`, where [`environment`] has put `variables`.
+    /// Builds all steps. `name` is the base name of the machine's files in `~/.ostler`. The steps expect that
+    /// [`environment_script`] has written `variables` to `<name>.env` there.
     pub(crate) fn steps(&self, name: &str, cluster: &str, variables: &BTreeMap<String, String>) -> Vec<Step> {
-        let given = format!(". ~/.ostler/{name}.env");
-        let here = |command: &str| in_login_shell(&format!("{given} && ({command})"));
-        // A command for Docker itself is for the host.
-        let inside = |command: &str| match self.docker() {
+        let load_variables = format!(". ~/.ostler/{name}.env");
+        let on_host = |command: &str| in_login_shell(&format!("{load_variables} && ({command})"));
+        // With a container, commands run inside it, except for those that call Docker itself.
+        let on_worker = |command: &str| match self.docker() {
             Some(docker) if !command.starts_with(docker.program()) => {
-                let exec = docker.exec(&in_login_shell(&format!("({command})")), variables.keys());
-                format!("{given} && {exec}")
+                let exec = docker.exec_command(&in_login_shell(&format!("({command})")), variables.keys());
+                format!("{load_variables} && {exec}")
             }
-            _ => here(command),
+            _ => on_host(command),
         };
-        let mut steps = self.copies(cluster);
-        for step in numbered("initialization command", &self.template.initialization_commands, here) {
-            steps.extend([step, Step { title: "logging out".to_owned(), work: Work::LogOut }]);
+
+        let mut steps = self.copy_steps(cluster);
+        for step in numbered_steps("initialization command", &self.template.initialization_commands, on_host)
+        {
+            steps.push(step);
+            steps.push(Step { title: "logging out".to_owned(), action: Action::LogOut });
         }
+
         if let Some(docker) = self.docker() {
-            let mounts =
-                self.template.file_mounts.keys().map(|to| (mount_point(cluster, to), to.to_string()));
-            let start = docker.start(&mounts.collect::<Vec<_>>());
+            let mounts: Vec<Mount> = self
+                .template
+                .file_mounts
+                .keys()
+                .map(|path| Mount { host_path: mount_point(cluster, path), container_path: path.to_string() })
+                .collect();
             steps.push(Step {
                 title: "starting the container".to_owned(),
-                work: Work::Run(format!("sh -c {}", quote(&start))),
+                action: Action::Run(format!("sh -c {}", quote(&docker.start_script(&mounts)))),
             });
         }
-        steps.extend(numbered("setup command", &self.template.setup_commands, inside));
-        // In one go, and noted on the machine: once the worker has been started, nothing of this may be repeated.
+        steps.extend(numbered_steps("setup command", &self.template.setup_commands, on_worker));
+
+        // The start commands form a single step that ends by writing a marker file, because none of them may be
+        // repeated once the worker is running.
         let mut start: Vec<String> =
-            self.template.start_commands.iter().map(|command| inside(command)).collect();
-        start.push(format!("printf %s {} >~/.ostler/{name}.started", started_for(variables)));
+            self.template.start_commands.iter().map(|command| on_worker(command)).collect();
+        start.push(format!("printf %s {} >~/.ostler/{name}.started", start_marker(variables)));
         start.push(format!("rm -f ~/.ostler/{name}.env"));
         let title = "start commands".to_owned();
-        steps.push(Step { title, work: Work::Run(format!("sh -c {}", quote(&start.join(" && ")))) });
+        steps.push(Step { title, action: Action::Run(format!("sh -c {}", quote(&start.join(" && ")))) });
         steps
     }
 
-    fn copies(&self, cluster: &str) -> Vec<Step> {
-        let exclude =
-            self.template.rsync_exclude.iter().flat_map(|what| ["--exclude".to_owned(), what.to_string()]);
-        let filter = self
-            .template
-            .rsync_filter
-            .iter()
-            .flat_map(|file| ["--filter".to_owned(), format!("dir-merge,- {file}")]);
-        let options: Vec<String> = exclude.chain(filter).collect();
+    /// Builds the steps that copy `file_mounts`, and then the optional `cluster_synced_files`.
+    fn copy_steps(&self, cluster: &str) -> Vec<Step> {
+        let mut options = Vec::new();
+        for pattern in &self.template.rsync_exclude {
+            options.extend(["--exclude".to_owned(), pattern.to_string()]);
+        }
+        for file in &self.template.rsync_filter {
+            options.extend(["--filter".to_owned(), format!("dir-merge,- {file}")]);
+        }
+
         let copy = |from: &str, to: &str, optional| {
             let to = if self.docker().is_some() { mount_point(cluster, to) } else { to.to_owned() };
-            let work = Work::Copy { from: from.to_owned(), to, options: options.clone(), optional };
-            Step { title: format!("copying {from}"), work }
+            let action = Action::Copy { from: from.to_owned(), to, options: options.clone(), optional };
+            Step { title: format!("copying {from}"), action }
         };
         let mounts = self.template.file_mounts.iter().map(|(to, from)| copy(from, to, false));
         mounts.chain(self.template.cluster_synced_files.iter().map(|path| copy(path, path, true))).collect()
     }
 }
 
-/// A script that puts the variables on the machine, where only its user can read them. It prints `started` if the worker has been started
-/// already, for this session of the cluster or, while that is not known, for any.
-pub(crate) fn environment(name: &str, variables: &BTreeMap<String, String>) -> String {
+/// Builds the script that writes `variables` to `~/.ostler/<name>.env`, readable only by the user, and removes files
+/// older than a week there. If the worker has already been started since the last boot, it prints `started` instead of
+/// writing. That start must have been for the cluster's current session, or for any session while that is unknown.
+pub(crate) fn environment_script(name: &str, variables: &BTreeMap<String, String>) -> String {
     let lines: String =
         variables.iter().map(|(name, value)| format!("export {name}={}\n", quote(value))).collect();
-    let started_for = started_for(variables);
+    let start_marker = start_marker(variables);
     format!(
         r#"umask 077
 mkdir -p ~/.ostler && cd ~/.ostler || exit
 find . -type f -mtime +7 -exec rm -f {{}} +
-case $(cat {name}.started 2>/dev/null) in {started_for}*) echo started; exit 0 ;; esac
+case $(cat {name}.started 2>/dev/null) in {start_marker}*) echo started; exit 0 ;; esac
 cat >{name}.env <<'END OF VARIABLES'
 {lines}END OF VARIABLES
 "#
     )
 }
 
-/// A shell word for this boot of the machine and this session of the cluster.
-fn started_for(variables: &BTreeMap<String, String>) -> String {
+/// The content of the `.started` marker, as a shell word: the machine's boot id, and the cluster's session if known.
+fn start_marker(variables: &BTreeMap<String, String>) -> String {
     let session = variables.get(SESSION).map(|session| quote(&format!(" {session}"))).unwrap_or_default();
     format!("\"{LIFE}\"{session}")
 }
 
-fn numbered(what: &str, commands: &[Arc<str>], run: impl Fn(&str) -> String) -> Vec<Step> {
+/// Builds one step per command, with a title such as `setup command 1 of 3 (pip install …)`. `wrap` turns a command
+/// into the full command line for the machine.
+fn numbered_steps(kind: &str, commands: &[Arc<str>], wrap: impl Fn(&str) -> String) -> Vec<Step> {
     let count = commands.len();
-    let step = |(n, command): (usize, &Arc<str>)| {
-        let short: String = command.trim().chars().take(60).collect();
-        Step { title: format!("{what} {} of {count} ({short})", n + 1), work: Work::Run(run(command)) }
-    };
-    commands.iter().enumerate().map(step).collect()
+    let mut steps = Vec::with_capacity(count);
+    for (index, command) in commands.iter().enumerate() {
+        let excerpt: String = command.trim().chars().take(60).collect();
+        let title = format!("{kind} {} of {count} ({excerpt})", index + 1);
+        steps.push(Step { title, action: Action::Run(wrap(command)) });
+    }
+    steps
 }
 
-/// As `ray up` runs them: many people set up their path in `.bashrc`.
+/// Wraps a command in an interactive login shell, as `ray up` does, since many users set their `PATH` in `.bashrc`.
 fn in_login_shell(command: &str) -> String {
     let command = format!("source ~/.bashrc; export OMP_NUM_THREADS=1 PYTHONWARNINGS=ignore; {command}");
     format!("bash --login -c -i {}", quote(&command))
 }
 
-/// Where Ray puts files that a container mounts.
+/// The path on the host from which `path` is mounted into the container. It is the one that Ray uses.
 fn mount_point(cluster: &str, path: &str) -> String {
     format!("/tmp/ray_tmp_mount/{cluster}/{}", path.trim_start_matches('/'))
 }
@@ -180,10 +201,10 @@ mod tests {
     fn steps(template: Value) -> String {
         let recipe = Recipe::of("p", &template).expect("it is right");
         let variables = BTreeMap::from([("RAY_HEAD_IP".to_owned(), "10.0.0.1".to_owned())]);
-        let line = |step: Step| match step.work {
-            Work::Run(command) => format!("{}:\n  {command}\n", step.title),
-            Work::Copy { from, to, options, .. } => format!("{}: {from} → {to} {options:?}\n", step.title),
-            Work::LogOut => format!("{}\n", step.title),
+        let line = |step: Step| match step.action {
+            Action::Run(command) => format!("{}:\n  {command}\n", step.title),
+            Action::Copy { from, to, options, .. } => format!("{}: {from} → {to} {options:?}\n", step.title),
+            Action::LogOut => format!("{}\n", step.title),
         };
         recipe.steps("m", "demo", &variables).into_iter().map(line).collect()
     }

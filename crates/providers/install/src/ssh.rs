@@ -1,4 +1,5 @@
-//! Commands on other hosts, by the system's `ssh`.
+//! Runs commands and copies files on remote hosts with the system's `ssh` and `rsync`, and turns their failures into
+//! errors that say what to do.
 
 use ostler_config::LoginConfig;
 use ostler_model::FailureClass;
@@ -13,19 +14,19 @@ use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::process::Command;
 
-/// Bytes that are read of what a script prints.
-const OUTPUT_MAX: u64 = 1 << 20;
-/// How long a host may take to accept a connection.
-const CONNECT_S: u32 = 5;
+/// How much of a script's stdout and of its stderr is read.
+const OUTPUT_BYTES_MAX: u64 = 1 << 20;
+const CONNECT_TIMEOUT_SECS: u32 = 5;
 
-/// A line that sets our output apart from what a host's shell prints at login, for example in `~/.bashrc`.
-const MARK: &str = "ostler-output";
+/// A line that separates a script's output from whatever the host's shell prints at login, as from `~/.bashrc`.
+const OUTPUT_MARKER: &str = "ostler-output";
 
-/// In a shell: a text that is another one after each start of the host, also if the host is a container.
+/// A shell expression whose value changes with each boot of the host. It includes the start time of PID 1, so that it
+/// also changes when the host is a container that is restarted.
 pub const LIFE: &str =
     "$(cat /proc/sys/kernel/random/boot_id)-$(cut -d ' ' -f 22 /proc/1/stat 2>/dev/null || true)";
 
-/// Where a host is: `HOST`, `USER@HOST`, `HOST:PORT` or `USER@HOST:PORT`.
+/// An SSH destination: `HOST`, `USER@HOST`, `HOST:PORT` or `USER@HOST:PORT`.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Host {
     user: Option<String>,
@@ -34,7 +35,7 @@ pub struct Host {
 }
 
 impl Host {
-    /// Its name or address, without the user and the port.
+    /// The host name or IP address, without the user and the port.
     pub fn name(&self) -> &str {
         &self.name
     }
@@ -48,6 +49,7 @@ impl FromStr for Host {
             Some((user, address)) => (Some(user.to_owned()), address),
             None => (None, text),
         };
+        // An IPv6 address with a port is written in brackets, as in `[fd00::5]:22`.
         let (name, port) = match address.strip_prefix('[').and_then(|rest| rest.split_once(']')) {
             Some((name, "")) => (name, None),
             Some((name, port)) => (name, Some(port.strip_prefix(':').ok_or(())?)),
@@ -58,18 +60,21 @@ impl FromStr for Host {
             },
         };
         let port = port.map(|port| port.parse().map_err(drop)).transpose()?;
-        // Nothing that `ssh` would take for an option, or a shell for more than a word.
+
+        // Reject anything that `ssh` would take for an option, or that a shell would interpret.
         let is_plain = |text: &str| {
             let allowed = |c: char| c.is_ascii_alphanumeric() || "._-:%".contains(c);
             !text.is_empty() && !text.starts_with('-') && text.chars().all(allowed)
         };
-        let plain = is_plain(name) && user.as_deref().is_none_or(is_plain);
-        plain.then(|| Self { user, name: name.to_owned(), port }).ok_or(())
+        if !is_plain(name) || !user.as_deref().is_none_or(is_plain) {
+            return Err(());
+        }
+        Ok(Self { user, name: name.to_owned(), port })
     }
 }
 
 impl fmt::Display for Host {
-    /// As `ssh-keygen -R` wants it.
+    /// Formats the host as in `known_hosts`, which is also what `ssh-keygen -R` expects.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.port {
             Some(port) => write!(f, "[{}]:{port}", self.name),
@@ -78,92 +83,112 @@ impl fmt::Display for Host {
     }
 }
 
-/// Which host keys are accepted.
+/// The policy for verifying SSH host keys.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub enum HostKeys {
-    /// Any. A new machine has a new key, and often the address of an old machine.
+    /// Accept any key. A new cloud machine has a new key, and often reuses the address of an earlier machine.
     Any,
-    /// The one that this file or the user's own `known_hosts` has. The first key of a new host is added to the file.
+    /// Trust on first use: check against this file and the user's `known_hosts`, and add new hosts to this file.
     Known(PathBuf),
 }
 
-/// Runs `ssh`. Commands for one host share a connection.
+/// An SSH client with fixed login settings. Commands for the same host share one connection (`ControlMaster`).
 #[derive(Debug)]
 pub struct Ssh {
     login: LoginConfig,
     host_keys: HostKeys,
-    /// Where connections are shared.
-    sockets: PathBuf,
+    /// The directory for the control sockets of shared connections.
+    socket_dir: PathBuf,
 }
 
 impl Ssh {
-    /// Connects to nothing yet.
+    /// Creates a client, without connecting to any host.
     pub fn new(login: LoginConfig, host_keys: HostKeys) -> Self {
-        Self { sockets: sockets(), login, host_keys }
+        Self { socket_dir: default_socket_dir(), login, host_keys }
     }
 
-    /// `ssh` with its options, without a host.
-    fn program(&self, host: &Host) -> Vec<String> {
-        let mut words = vec!["ssh".to_owned()];
-        let mut option = |text: String| words.extend(["-o".to_owned(), text]);
-        option("BatchMode=yes".to_owned());
-        option("LogLevel=ERROR".to_owned());
-        option(format!("ConnectTimeout={CONNECT_S}"));
-        option("ServerAliveInterval=5".to_owned());
-        option("ServerAliveCountMax=3".to_owned());
+    /// The command line of `ssh` with all options for `host`, but without the destination.
+    fn base_argv(&self, host: &Host) -> Vec<String> {
+        let mut argv = vec!["ssh".to_owned()];
+        for option in self.config_options() {
+            argv.extend(["-o".to_owned(), option]);
+        }
+        if let Some(file) = &self.login.key_file {
+            argv.extend(["-i".to_owned(), file.display().to_string()]);
+        }
+        if let Some(port) = host.port {
+            argv.extend(["-p".to_owned(), port.to_string()]);
+        }
+        argv
+    }
+
+    /// The `ssh_config` options that are passed with `-o`.
+    fn config_options(&self) -> Vec<String> {
+        let mut options = vec![
+            "BatchMode=yes".to_owned(),
+            "LogLevel=ERROR".to_owned(),
+            format!("ConnectTimeout={CONNECT_TIMEOUT_SECS}"),
+            "ServerAliveInterval=5".to_owned(),
+            "ServerAliveCountMax=3".to_owned(),
+        ];
         match &self.host_keys {
             HostKeys::Any => {
-                option("StrictHostKeyChecking=no".to_owned());
-                option("UserKnownHostsFile=/dev/null".to_owned());
+                options.push("StrictHostKeyChecking=no".to_owned());
+                options.push("UserKnownHostsFile=/dev/null".to_owned());
             }
             HostKeys::Known(file) => {
-                option("StrictHostKeyChecking=accept-new".to_owned());
-                option(format!("UserKnownHostsFile=\"{}\" ~/.ssh/known_hosts", file.display()));
+                options.push("StrictHostKeyChecking=accept-new".to_owned());
+                options.push(format!("UserKnownHostsFile=\"{}\" ~/.ssh/known_hosts", file.display()));
             }
         }
         if let Some(command) = &self.login.proxy_command {
-            option(format!("ProxyCommand={command}"));
+            options.push(format!("ProxyCommand={command}"));
         }
-        // A cleaner of temporary files may have removed the directory since the last command.
-        if let Some(dir) = private(&self.sockets) {
-            // A connection that was made with another key is another one.
-            let mut login = DefaultHasher::new();
-            (&self.login, &self.host_keys).hash(&mut login);
-            option("ControlMaster=auto".to_owned());
-            option("ControlPersist=30".to_owned());
-            option(format!("ControlPath={}/{:08x}-%C", dir.display(), login.finish() as u32));
+
+        // The directory is checked for every command, since a cleaner of temporary files may have removed it.
+        if ensure_private_dir(&self.socket_dir) {
+            // The socket's name includes a hash of the login, so that different keys do not share a connection.
+            let mut hasher = DefaultHasher::new();
+            (&self.login, &self.host_keys).hash(&mut hasher);
+            options.push("ControlMaster=auto".to_owned());
+            options.push("ControlPersist=30".to_owned());
+            options.push(format!(
+                "ControlPath={}/{:08x}-%C",
+                self.socket_dir.display(),
+                hasher.finish() as u32
+            ));
         }
-        if let Some(file) = &self.login.key_file {
-            option("IdentitiesOnly=yes".to_owned());
-            words.extend(["-i".to_owned(), file.display().to_string()]);
+
+        if self.login.key_file.is_some() {
+            options.push("IdentitiesOnly=yes".to_owned());
         }
-        if let Some(port) = host.port {
-            words.extend(["-p".to_owned(), port.to_string()]);
-        }
-        words
+        options
     }
 
-    fn target(&self, host: &Host) -> String {
+    /// The destination argument of `ssh`. A user in `host` overrides the configured one.
+    fn destination(&self, host: &Host) -> String {
         match host.user.as_ref().or(self.login.user.as_ref()) {
             Some(user) => format!("{user}@{}", host.name),
             None => host.name.clone(),
         }
     }
 
-    /// Runs a command as a person in a terminal would: what it starts ends when the connection does, and `sudo` may ask for a terminal.
-    pub(crate) fn terminal(&self, host: &Host, command: &str) -> Command {
-        let words = self.program(host);
-        let mut ssh = Command::new(&words[0]);
-        ssh.args(&words[1..]).args(["-tt", &self.target(host), "--", command]).stdin(Stdio::null());
+    /// Builds an `ssh` command that runs `command` in a pseudo-terminal. `sudo` may require one, and it makes the
+    /// remote processes exit when the connection closes.
+    pub(crate) fn terminal_command(&self, host: &Host, command: &str) -> Command {
+        let argv = self.base_argv(host);
+        let mut ssh = Command::new(&argv[0]);
+        ssh.args(&argv[1..]).args(["-tt", &self.destination(host), "--", command]).stdin(Stdio::null());
         ssh
     }
 
-    /// Makes the next command log in again. Commands that are using the shared connection go on.
+    /// Stops sharing the current connection, so that the next command logs in again. Running commands continue.
     pub(crate) async fn log_out(&self, host: &Host) {
-        let words = self.program(host);
-        let mut ssh = Command::new(&words[0]);
-        ssh.args(&words[1..]).args(["-O", "stop", &self.target(host)]);
-        let _ = ssh.stdin(Stdio::null()).kill_on_drop(true).output().await; // there may be no shared connection
+        let argv = self.base_argv(host);
+        let mut ssh = Command::new(&argv[0]);
+        ssh.args(&argv[1..]).args(["-O", "stop", &self.destination(host)]);
+        // This fails if there is no shared connection, which is fine.
+        let _ = ssh.stdin(Stdio::null()).kill_on_drop(true).output().await;
     }
 
     /// The private key, if one is configured.
@@ -171,27 +196,35 @@ impl Ssh {
         self.login.key_file.as_deref()
     }
 
-    /// Copies a file or a directory to a host.
-    pub(crate) fn copy(&self, host: &Host, from: &str, to: &str, options: &[String]) -> Command {
-        // rsync takes anything before its own first bytes for another protocol.
-        let skip =
-            format!(r#""$@" | {{ while read -r line && [ "$line" != {MARK} ]; do :; done; exec cat; }}"#);
-        let words = ["sh", "-c", &skip, "sh"].map(str::to_owned).into_iter().chain(self.program(host));
-        let rsh: Vec<String> = words.map(|word| rsh_word(&word)).collect();
+    /// Builds an `rsync` command that copies a file or directory to a host.
+    pub(crate) fn copy_command(&self, host: &Host, from: &str, to: &str, options: &[String]) -> Command {
+        // Output from the remote login shell would corrupt rsync's protocol. So the remote side prints the marker
+        // before it starts rsync, and a wrapper around `ssh` discards everything up to that line.
+        let skip_banner = format!(
+            r#""$@" | {{ while read -r line && [ "$line" != {OUTPUT_MARKER} ]; do :; done; exec cat; }}"#
+        );
+        let argv =
+            ["sh", "-c", &skip_banner, "sh"].map(str::to_owned).into_iter().chain(self.base_argv(host));
+        let rsh: Vec<String> = argv.map(|word| quote_for_rsh(&word)).collect();
+
+        // rsync needs brackets around an IPv6 address.
         let name = if host.name.contains(':') { format!("[{}]", host.name) } else { host.name.clone() };
-        let target = self.target(host).replace(&host.name, &name);
+        let destination = self.destination(host).replace(&host.name, &name);
+
         let mut rsync = Command::new("rsync");
         rsync.args(["-az", "--blocking-io", "--rsh", &rsh.join(" ")]);
-        rsync.arg(format!("--rsync-path=echo; echo {MARK}; rsync")).args(options).arg("--");
-        rsync.args([from, &format!("{target}:{to}")]).stdin(Stdio::null());
+        rsync.arg(format!("--rsync-path=echo; echo {OUTPUT_MARKER}; rsync")).args(options).arg("--");
+        rsync.args([from, &format!("{destination}:{to}")]).stdin(Stdio::null());
         rsync
     }
 
-    /// Runs a script with `sh`, which gets `arguments` as `$1` and so on, and returns what it prints.
+    /// Runs `script` with `sh` on the host, with `arguments` as `$1` and so on, and returns its stdout.
     ///
     /// # Errors
-    /// `OSTLER-P720` the host cannot be reached, `OSTLER-P721` it refuses the login, `OSTLER-P722` its key has changed, `OSTLER-P723` the
-    /// script failed.
+    /// - `OSTLER-P720`: the host cannot be reached, or does not finish within `limit`.
+    /// - `OSTLER-P721`: the host refuses the login.
+    /// - `OSTLER-P722`: the host's key has changed.
+    /// - `OSTLER-P723`: the script failed.
     pub async fn run(
         &self,
         host: &Host,
@@ -199,109 +232,121 @@ impl Ssh {
         arguments: &[&str],
         limit: Duration,
     ) -> Result<String, ProviderError> {
-        let words = self.program(host);
+        let argv = self.base_argv(host);
         let arguments: Vec<String> = arguments.iter().map(|argument| quote(argument)).collect();
-        let mut ssh = Command::new(&words[0]);
-        ssh.args(&words[1..]).args([&self.target(host), "--", "sh", "-s", "--"]).args(arguments);
+        let mut ssh = Command::new(&argv[0]);
+        ssh.args(&argv[1..]).args([&self.destination(host), "--", "sh", "-s", "--"]).args(arguments);
         ssh.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).kill_on_drop(true);
-        let mut child = ssh.spawn().map_err(|error| no_program("ssh", &error))?;
-        let (stdin, stdout, stderr) = (child.stdin.take(), child.stdout.take(), child.stderr.take());
-        let (Some(mut stdin), Some(stdout), Some(stderr)) = (stdin, stdout, stderr) else {
-            return Err(unreachable(host, "ssh has no pipes"));
+        let mut child = ssh.spawn().map_err(|error| missing_program_error("ssh", &error))?;
+        let (Some(mut stdin), Some(stdout), Some(stderr)) =
+            (child.stdin.take(), child.stdout.take(), child.stderr.take())
+        else {
+            return Err(unreachable_error(host, "ssh has no pipes"));
         };
-        let (mut output, mut complaint) = (Vec::new(), Vec::new());
-        let (mut stdout, mut stderr) = (stdout.take(OUTPUT_MAX), stderr.take(OUTPUT_MAX));
-        let script = format!("printf '\\n{MARK}\\n'; trap 'echo {MARK}' EXIT\n{script}");
-        let talk = async {
+
+        // Markers around the script's output separate it from what the shell prints at login and logout.
+        let script = format!("printf '\\n{OUTPUT_MARKER}\\n'; trap 'echo {OUTPUT_MARKER}' EXIT\n{script}");
+        let mut stdout = stdout.take(OUTPUT_BYTES_MAX);
+        let mut stderr = stderr.take(OUTPUT_BYTES_MAX);
+        let mut output = Vec::new();
+        let mut error_output = Vec::new();
+        let communicate = async {
             let write = async {
-                let _ = stdin.write_all(script.as_bytes()).await; // ssh says itself why it does not listen
+                // If the write fails, ssh has exited, and its stderr gives the better explanation.
+                let _ = stdin.write_all(script.as_bytes()).await;
                 drop(stdin);
             };
             let (_, read, _) =
-                tokio::join!(write, stdout.read_to_end(&mut output), stderr.read_to_end(&mut complaint));
+                tokio::join!(write, stdout.read_to_end(&mut output), stderr.read_to_end(&mut error_output));
             read?;
             child.wait().await
         };
-        match tokio::time::timeout(limit, talk).await {
-            Err(_) => Err(unreachable(host, &format!("no answer within {} s", limit.as_secs()))),
-            Ok(Err(error)) => Err(unreachable(host, &error.to_string())),
+
+        match tokio::time::timeout(limit, communicate).await {
+            Err(_) => Err(unreachable_error(host, &format!("no answer within {} s", limit.as_secs()))),
+            Ok(Err(error)) => Err(unreachable_error(host, &error.to_string())),
             Ok(Ok(status)) if status.success() => {
                 let output = String::from_utf8_lossy(&output);
-                let answer = output.split(&format!("{MARK}\n")).nth(1).map(str::to_owned);
-                answer.ok_or_else(|| {
+                let between_markers = output.split(&format!("{OUTPUT_MARKER}\n")).nth(1).map(str::to_owned);
+                between_markers.ok_or_else(|| {
                     let message =
                         format!("{host}: its shell does not run Ostler's commands: {}", last_line(&output));
                     ProviderError::new(FailureClass::Transient, "OSTLER-P723", message)
                 })
             }
-            Ok(Ok(status)) => Err(explain(host, status.code(), &String::from_utf8_lossy(&complaint))),
+            Ok(Ok(status)) => {
+                Err(classify_failure(host, status.code(), &String::from_utf8_lossy(&error_output)))
+            }
         }
     }
 }
 
-/// Why `ssh` failed, in one sentence.
-pub(crate) fn explain(host: &Host, code: Option<i32>, complaint: &str) -> ProviderError {
-    let last = last_line(complaint);
+/// Builds the error for a failed `ssh` from its exit code and stderr. The code 255 means that `ssh` itself failed, and
+/// any other comes from the remote command.
+pub(crate) fn classify_failure(host: &Host, code: Option<i32>, error_output: &str) -> ProviderError {
+    let last = last_line(error_output);
     if code != Some(255) {
-        let how = code.map_or("was killed".to_owned(), |code| format!("exit code {code}"));
-        let message = format!("{host}: {last} ({how})");
+        let exit = code.map_or("was killed".to_owned(), |code| format!("exit code {code}"));
+        let message = format!("{host}: {last} ({exit})");
         return ProviderError::new(FailureClass::Transient, "OSTLER-P723", message);
     }
-    let (code, why) = if complaint.contains("Host key verification failed")
-        || complaint.contains("HOST IDENTIFICATION HAS CHANGED")
+
+    let denied =
+        |code, reason: String| ProviderError::new(FailureClass::Denied, code, format!("{host}: {reason}"));
+    if error_output.contains("Host key verification failed")
+        || error_output.contains("HOST IDENTIFICATION HAS CHANGED")
     {
-        // ssh says `Offending ED25519 key in FILE:LINE`.
+        // ssh names the file with the old key in a line such as `Offending ED25519 key in FILE:LINE`.
         let offending =
-            complaint.lines().find_map(|line| line.strip_prefix("Offending ")?.split_once(" key in "));
+            error_output.lines().find_map(|line| line.strip_prefix("Offending ")?.split_once(" key in "));
         let file =
-            offending.and_then(|(_, place)| place.trim().rsplit_once(':')).map_or("", |(file, _)| file);
+            offending.and_then(|(_, location)| location.trim().rsplit_once(':')).map_or("", |(file, _)| file);
         let file = if file.is_empty() { String::new() } else { format!("-f {} ", quote(file)) };
-        let why = format!(
+        let reason = format!(
             "its host key has changed. If the host was reinstalled, run `ssh-keygen {file}-R '{host}'`. Otherwise another machine may be answering at its address"
         );
-        ("OSTLER-P722", why)
-    } else if complaint.contains("Permission denied") {
-        ("OSTLER-P721", format!("the login was refused; check the user and the key ({last})"))
-    } else {
-        return unreachable(host, &last);
-    };
-    ProviderError::new(FailureClass::Denied, code, format!("{host}: {why}"))
+        return denied("OSTLER-P722", reason);
+    }
+    if error_output.contains("Permission denied") {
+        return denied("OSTLER-P721", format!("the login was refused; check the user and the key ({last})"));
+    }
+    unreachable_error(host, &last)
 }
 
-pub(crate) fn unreachable(host: &Host, why: &str) -> ProviderError {
-    let message = format!("{host} cannot be reached over SSH: {why}");
+pub(crate) fn unreachable_error(host: &Host, reason: &str) -> ProviderError {
+    let message = format!("{host} cannot be reached over SSH: {reason}");
     ProviderError::new(FailureClass::Transient, "OSTLER-P720", message)
 }
 
-pub(crate) fn no_program(name: &str, error: &std::io::Error) -> ProviderError {
+pub(crate) fn missing_program_error(name: &str, error: &std::io::Error) -> ProviderError {
     let message = format!("cannot run `{name}`: {error}. Install it where Ostler runs");
     ProviderError::new(FailureClass::Permanent, "OSTLER-P724", message)
 }
 
-/// What a program said last.
+/// The last line of a program's output, for an error message.
 pub(crate) fn last_line(text: &str) -> String {
     ostler_provider::last_line(text).unwrap_or_else(|| "no output".to_owned())
 }
 
-/// One word for `rsync --rsh`, which knows quotes but no backslashes.
-fn rsh_word(text: &str) -> String {
+/// Quotes an argument for `rsync --rsh`, which supports quotes but not backslash escapes.
+fn quote_for_rsh(text: &str) -> String {
     if text.contains([' ', '\'']) { format!("\"{}\"", text.replace('"', "\"\"")) } else { text.to_owned() }
 }
 
-/// Sockets have short paths, so their directory cannot be beside the store.
-fn sockets() -> PathBuf {
+/// The directory for control sockets. It is not in Ostler's state directory, because socket paths must be short.
+fn default_socket_dir() -> PathBuf {
     match std::env::var_os("XDG_RUNTIME_DIR").filter(|dir| Path::new(dir).is_dir()) {
         Some(dir) => PathBuf::from(dir).join("ostler-ssh"),
         None => PathBuf::from(format!("/tmp/ostler-ssh-{}", rustix::process::getuid().as_raw())),
     }
 }
 
-/// Creates the directory if it is missing. `None`: that fails, or somebody else could write to it.
-fn private(dir: &Path) -> Option<&Path> {
-    let _ = std::fs::DirBuilder::new().mode(0o700).create(dir); // it may be there
-    let found = std::fs::symlink_metadata(dir).ok()?;
-    let is_ours = found.uid() == rustix::process::getuid().as_raw();
-    (found.is_dir() && is_ours && found.mode() & 0o077 == 0).then_some(dir)
+/// Creates the directory if it is missing, and returns whether it exists and only the current user can access it.
+fn ensure_private_dir(dir: &Path) -> bool {
+    // Creating fails if the directory exists, and the check below covers all other failures.
+    let _ = std::fs::DirBuilder::new().mode(0o700).create(dir);
+    let Ok(metadata) = std::fs::symlink_metadata(dir) else { return false };
+    metadata.is_dir() && metadata.uid() == rustix::process::getuid().as_raw() && metadata.mode() & 0o077 == 0
 }
 
 #[cfg(test)]
@@ -326,25 +371,29 @@ mod tests {
         let parent = std::env::temp_dir().join(format!("ostler-sockets-{}", std::process::id()));
         let (login, host_keys) = (LoginConfig::default(), HostKeys::Any);
         let (ssh, host) =
-            (Ssh { login, host_keys, sockets: parent.join("ssh") }, "a".parse().expect("an address"));
-        let shares = || ssh.program(&host).iter().any(|word| word.starts_with("ControlPath="));
+            (Ssh { login, host_keys, socket_dir: parent.join("ssh") }, "a".parse().expect("an address"));
+        let shares = || ssh.base_argv(&host).iter().any(|word| word.starts_with("ControlPath="));
         for _ in 0..2 {
             std::fs::create_dir(&parent).expect("a directory");
-            assert!(shares() && ssh.sockets.is_dir());
+            assert!(shares() && ssh.socket_dir.is_dir());
             std::fs::remove_dir_all(&parent).expect("a cleaner removes it");
         }
         assert!(!shares(), "without a place for sockets, each command connects by itself");
     }
 
     #[test]
-    fn each_trouble_says_what_to_do() {
+    fn each_error_says_what_to_do() {
         let host: Host = "node-1:2222".parse().expect("an address");
         let changed = "@@@\n@ WARNING: REMOTE HOST IDENTIFICATION HAS CHANGED! @\nOffending RSA key in /k/hosts:7\nHost key verification failed.\n";
         let texts = [
-            explain(&host, Some(255), changed),
-            explain(&host, Some(255), "ray@node-1: Permission denied (publickey).\r\n"),
-            explain(&host, Some(255), "ssh: connect to host node-1 port 2222: Connection refused\r\n"),
-            explain(&host, Some(1), "mktemp: failed to create file: No space left on device\n"),
+            classify_failure(&host, Some(255), changed),
+            classify_failure(&host, Some(255), "ray@node-1: Permission denied (publickey).\r\n"),
+            classify_failure(
+                &host,
+                Some(255),
+                "ssh: connect to host node-1 port 2222: Connection refused\r\n",
+            ),
+            classify_failure(&host, Some(1), "mktemp: failed to create file: No space left on device\n"),
         ];
         expect![[r#"
             [node-1]:2222: its host key has changed. If the host was reinstalled, run `ssh-keygen -f '/k/hosts' -R '[node-1]:2222'`. Otherwise another machine may be answering at its address [OSTLER-P722]

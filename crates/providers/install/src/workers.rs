@@ -1,4 +1,5 @@
-//! What is at work on a host, as the host itself reports it. Start commands usually stop Ray, so they need this answer first.
+//! Lists the Ray nodes and other workers that run on a host. Start commands usually include `ray stop`, so Ostler must
+//! know what is running before it sets up a host that has been used before.
 
 use crate::installer::{Installer, file_name};
 use crate::ssh::Host;
@@ -7,34 +8,35 @@ use ostler_provider::ProviderError;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-/// How long a host may take to answer.
-const LIMIT: Duration = Duration::from_secs(9);
+/// The timeout of each script on the host.
+const SCRIPT_TIMEOUT: Duration = Duration::from_secs(9);
 
 /// All workers on one host, including those that Ostler did not start.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Workers {
     /// The Ray nodes of all clusters, heads included.
     pub raylets: Vec<Raylet>,
-    /// The launches of any Ostler that have processes there.
+    /// The launch tokens in the environments of the host's processes, from any Ostler.
     pub tokens: BTreeSet<LaunchToken>,
 }
 
-/// The process of one Ray node.
+/// The raylet process of one Ray node.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Raylet {
-    /// Ray draws this id at random, so it proves which cluster the process belongs to.
+    /// The node's id. Ray generates it at random, so it proves which cluster the process belongs to.
     pub node: NodeId,
-    /// The address of its head.
+    /// The address of the node's GCS.
     pub gcs: String,
-    /// `None` also if its environment cannot be read, as in a container with another user.
+    /// The launch token in the process's environment. `None` if there is none or if the environment cannot be read, as
+    /// in a container with another user.
     pub token: Option<LaunchToken>,
 }
 
 impl Workers {
-    /// Defines the shell function `workers`.
+    /// A shell script that defines the function `workers`, which prints the workers on a host.
     pub const SCRIPT: &str = include_str!("workers.sh");
 
-    /// Reads what that function has printed, and skips other lines.
+    /// Parses the output of the shell function `workers`, and skips all other lines.
     pub fn read(output: &str) -> Self {
         let mut workers = Self::default();
         for line in output.lines() {
@@ -42,9 +44,11 @@ impl Workers {
                 ["raylet", node, gcs, token] => workers.raylets.push(Raylet {
                     node: node.into(),
                     gcs: gcs.to_owned(),
-                    token: (!token.is_empty()).then(|| token.into()),
+                    token: if token.is_empty() { None } else { Some(token.into()) },
                 }),
-                ["token", token] => drop(workers.tokens.insert(token.into())),
+                ["token", token] => {
+                    workers.tokens.insert(token.into());
+                }
                 _ => {}
             }
         }
@@ -53,8 +57,11 @@ impl Workers {
 }
 
 impl Installer {
-    /// Prepares a machine that another Ostler has set up for a new installation. False: it may be at work, or the host that answers at
-    /// its address is not that machine. `token` is that of its launch, and `nodes` are those of our own cluster.
+    /// Checks whether a machine that another Ostler has set up is abandoned. If so, removes its `.started` marker so
+    /// that it can be installed again, and returns `true`.
+    ///
+    /// Returns `false` if the machine may be working, or if a different machine responds at its address. `token` is
+    /// the machine's launch token, and `nodes` are the nodes of this Ostler's cluster.
     ///
     /// # Errors
     /// Those of [`Ssh::run`](crate::Ssh::run).
@@ -66,22 +73,28 @@ impl Installer {
         nodes: &[Node],
     ) -> Result<bool, ProviderError> {
         let name = file_name(id);
-        let notes =
+        let list_markers =
             r#"for note in env started; do if [ -e ~/.ostler/"$1.$note" ]; then echo "$note"; fi; done"#;
-        let script = format!("{}{notes}\nworkers", Workers::SCRIPT);
-        let output = self.ssh().run(host, &script, &[&name], LIMIT).await?;
-        let (workers, has_note) = (Workers::read(&output), |note| output.lines().any(|line| line == note));
+        let script = format!("{}{list_markers}\nworkers", Workers::SCRIPT);
+        let output = self.ssh().run(host, &script, &[&name], SCRIPT_TIMEOUT).await?;
+        let workers = Workers::read(&output);
+        let has_marker = |marker| output.lines().any(|line| line == marker);
+
+        // Addresses repeat across networks, so only the files of its installation prove that this is the machine. An
+        // `.env` file means an unfinished installation, which is still running if a process has the token.
+        let is_abandoned =
+            if has_marker("env") { !workers.tokens.contains(token) } else { has_marker("started") };
+
+        // A raylet is harmless only if this cluster knows it as its head, or as the node of another machine.
         let is_of_another_machine = |raylet: &Raylet| {
             let node = nodes.iter().find(|node| node.id == raylet.node);
             node.is_some_and(|node| node.head || node.cloud.as_ref().is_some_and(|cloud| cloud != id))
         };
-        // Addresses repeat across networks. Only the files of its installation show that this is the machine.
-        let is_abandoned =
-            if has_note("env") { !workers.tokens.contains(token) } else { has_note("started") };
         if !is_abandoned || !workers.raylets.iter().all(is_of_another_machine) {
             return Ok(false);
         }
-        self.ssh().run(host, r#"rm -f ~/.ostler/"$1.started""#, &[&name], LIMIT).await?;
+
+        self.ssh().run(host, r#"rm -f ~/.ostler/"$1.started""#, &[&name], SCRIPT_TIMEOUT).await?;
         Ok(true)
     }
 }
