@@ -1,55 +1,65 @@
-//! Between Ray's node providers and the contract. Pure.
+//! Converts between the JSON messages of `bridge.py` and the types of the `Provider` trait: machines, their tags, and
+//! the errors of clouds. There is no IO here.
 
-use crate::memory::Tags;
+use crate::tag_store::Tags;
 use ostler_model::{CloudId, CloudInstance, CloudPhase, FailureClass, InstanceId, LaunchToken};
 use ostler_provider::{LaunchSpec, ProviderError, one_line, tags};
 use serde::Deserialize;
 use serde_json::{Map, Value, json};
 
-/// Among remembered tags: the token that the machine itself carries, from before it was taken over under another name.
-const REPLACES: &str = "ostler-replaces";
+/// A tag that exists only in the local tag store, for a machine that was taken over under a new instance id. Its value
+/// is the original launch token, which the machine still carries in the cloud.
+const REPLACED_TOKEN_TAG: &str = "ostler-replaces";
 
-/// One line of the script.
+/// One line of output from `bridge.py`.
 #[derive(Debug, Deserialize)]
-pub(crate) struct Answer {
+pub(crate) struct Response {
+    /// The id of the call that this responds to.
     pub(crate) id: u64,
+    /// The return value, if the call succeeded.
     #[serde(default)]
     pub(crate) ok: Value,
-    pub(crate) error: Option<Complaint>,
+    pub(crate) error: Option<PythonException>,
 }
 
-/// An exception of the node provider.
+/// A Python exception that the node provider raised.
 #[derive(Debug, Deserialize)]
-pub(crate) struct Complaint {
+pub(crate) struct PythonException {
+    /// The name of the exception's class.
     #[serde(rename = "type")]
     pub(crate) kind: String,
-    /// The cloud's own name for it.
+    /// The cloud's error code or HTTP status, if there is one.
     pub(crate) code: Option<String>,
     pub(crate) text: String,
-    /// The cloud may have carried out the request: the connection was lost, for example.
+    /// Whether the cloud may have carried out the request anyway, as after a lost connection.
     pub(crate) uncertain: bool,
 }
 
-/// A machine as the script lists it.
+/// A machine in the listing from `bridge.py`.
 #[derive(Debug, Deserialize)]
 pub(crate) struct Machine {
     pub(crate) id: CloudId,
+    /// The tags in the cloud. The values of Ostler's tags are encoded with [`encode_tag_value`].
     tags: Tags,
     running: bool,
+    /// One address for each host. A TPU slice has several hosts.
     addresses: Vec<Option<String>>,
 }
 
 impl Machine {
-    /// The address of each of its hosts; none while one of them has no address yet.
+    /// The addresses of all the machine's hosts. The result is empty until every host has an address.
     pub(crate) fn addresses(&self) -> Vec<String> {
         self.addresses.iter().cloned().collect::<Option<_>>().unwrap_or_default()
     }
 
-    /// Its node type, if it is a worker that Ray's own autoscaler launched.
-    pub(crate) fn rays_node_type(&self) -> Option<&str> {
+    /// The machine's node type, if it is a worker that Ray's own autoscaler launched.
+    pub(crate) fn node_type_if_launched_by_ray(&self) -> Option<&str> {
         let tag = |name: &str| self.tags.get(name).map(String::as_str);
-        let is_rays = tag(tags::SITE).is_none() && tag("ray-launch-config") != Some("ostler");
-        tag("ray-user-node-type").filter(|_| is_rays && tag("ray-node-type") == Some("worker"))
+        let is_from_ostler = tag(tags::SITE).is_some() || tag("ray-launch-config") == Some("ostler");
+        if is_from_ostler || tag("ray-node-type") != Some("worker") {
+            return None;
+        }
+        tag("ray-user-node-type")
     }
 
     pub(crate) fn is_running_head(&self) -> bool {
@@ -60,29 +70,40 @@ impl Machine {
         self.tags.get("ray-node-type").is_some_and(|kind| kind == "head")
     }
 
-    /// Its own tags, and the `remembered` ones that the node provider has forgotten or that replace them.
-    pub(crate) fn tags(&self, remembered: Option<Tags>) -> Tags {
-        // Setting up the head as a worker would end the cluster, whatever was remembered for its id.
-        let remembered = remembered.filter(|_| !self.is_head()).unwrap_or_default();
-        let plain = |key: &str, value: &str| if is_ours(key) { decode(value) } else { value.to_owned() };
-        let own: Tags = self.tags.iter().map(|(key, value)| (key.clone(), plain(key, value))).collect();
-        // A node provider may use an id again, so a new name holds only for the launch that it was given to.
-        if remembered.get(REPLACES).is_some_and(|token| own.get(tags::TOKEN) == Some(token)) {
-            own.into_iter().chain(remembered).collect()
+    /// Merges the machine's decoded tags with the `stored_tags` ones from the local tag store.
+    pub(crate) fn tags(&self, stored_tags: Option<Tags>) -> Tags {
+        // Stored tags never apply to the head, because setting it up as a worker would destroy the cluster.
+        let stored_tags = if self.is_head() { Tags::new() } else { stored_tags.unwrap_or_default() };
+        let decoded = |key: &str, value: &str| {
+            if is_ostler_tag(key) { decode_tag_value(value) } else { value.to_owned() }
+        };
+        let in_cloud: Tags =
+            self.tags.iter().map(|(key, value)| (key.clone(), decoded(key, value))).collect();
+
+        // The cloud's tags win, unless the machine was taken over. A node provider may reuse a machine id, so a
+        // takeover applies only while the machine still has the same launch token.
+        if stored_tags.get(REPLACED_TOKEN_TAG).is_some_and(|token| in_cloud.get(tags::TOKEN) == Some(token)) {
+            in_cloud.into_iter().chain(stored_tags).collect()
         } else {
-            remembered.into_iter().chain(own).collect()
+            stored_tags.into_iter().chain(in_cloud).collect()
         }
     }
 
-    /// The token of its launch, if it is of this site.
-    pub(crate) fn token(&self, site: &str, remembered: Option<Tags>) -> Option<LaunchToken> {
-        Some(tags::read(site, &self.tags(remembered))?.ok()?.token)
+    /// The machine's launch token, if it has valid tags of this `site`.
+    pub(crate) fn token(&self, site: &str, stored_tags: Option<Tags>) -> Option<LaunchToken> {
+        Some(tags::read(site, &self.tags(stored_tags))?.ok()?.token)
     }
 
-    /// `None`: it is not of this site.
-    pub(crate) fn read(self, site: &str, remembered: Option<Tags>) -> Option<Result<CloudInstance, String>> {
-        let (all, address) = (self.tags(remembered), self.addresses().into_iter().next().unwrap_or_default());
-        Some(match tags::read(site, &all)? {
+    /// Converts the machine for a listing. Returns `None` if it does not belong to this `site`, and an error if its
+    /// tags are invalid.
+    pub(crate) fn into_instance(
+        self,
+        site: &str,
+        stored_tags: Option<Tags>,
+    ) -> Option<Result<CloudInstance, String>> {
+        let merged_tags = self.tags(stored_tags);
+        let address = self.addresses().into_iter().next().unwrap_or_default();
+        Some(match tags::read(site, &merged_tags)? {
             Ok(tagged) => Ok(CloudInstance {
                 id: self.id,
                 workload: tagged.workload,
@@ -99,42 +120,54 @@ impl Machine {
                 outdated: None,
                 cannot_end: None,
             }),
-            Err(why) => Err(format!("machine {}: {why}", self.id)),
+            Err(reason) => Err(format!("machine {}: {reason}", self.id)),
         })
     }
 }
 
-/// The tags to remember for a machine that gets a new name.
-pub(crate) fn renamed(mut all: Tags, name: &InstanceId) -> Tags {
-    let token = all.insert(tags::TOKEN.to_owned(), LaunchToken::of(name, 1).to_string());
-    all.entry(REPLACES.to_owned()).or_insert(token.unwrap_or_default());
-    all.insert(tags::INSTANCE.to_owned(), name.to_string());
-    all.insert(tags::ATTEMPT.to_owned(), "1".to_owned());
-    all
+/// The tags to store for a machine that is taken over under the new instance id `name`.
+pub(crate) fn tags_for_takeover(mut machine_tags: Tags, name: &InstanceId) -> Tags {
+    let old_token = machine_tags.insert(tags::TOKEN.to_owned(), LaunchToken::of(name, 1).to_string());
+    // After repeated takeovers, this stays the token that the machine has in the cloud.
+    machine_tags.entry(REPLACED_TOKEN_TAG.to_owned()).or_insert(old_token.unwrap_or_default());
+    machine_tags.insert(tags::INSTANCE.to_owned(), name.to_string());
+    machine_tags.insert(tags::ATTEMPT.to_owned(), "1".to_owned());
+    machine_tags
 }
 
-/// The tags that `ray down` and other tools of Ray look for, and ours.
-pub(crate) fn all_tags(cluster: &str, spec: &LaunchSpec, token: &LaunchToken, ours: &Tags) -> Tags {
-    let rays = [
+/// The tags for a new machine: `spec_tags` with Ostler's values encoded, plus those that Ray's tools such as `ray down`
+/// search for.
+pub(crate) fn tags_for_launch(
+    cluster: &str,
+    spec: &LaunchSpec,
+    token: &LaunchToken,
+    spec_tags: &Tags,
+) -> Tags {
+    let mut launch_tags = Tags::new();
+    for (key, value) in spec_tags {
+        launch_tags
+            .insert(key.clone(), if is_ostler_tag(key) { encode_tag_value(value) } else { value.clone() });
+    }
+
+    let ray_tags = [
         ("ray-node-name", format!("ray-{cluster}-worker")),
         ("ray-node-type", "worker".to_owned()),
         ("ray-node-status", "up-to-date".to_owned()),
         ("ray-user-node-type", spec.pool.to_string()),
         ("ray-launch-config", "ostler".to_owned()),
-        ("ray-launch-request", encode(token.as_str())),
+        ("ray-launch-request", encode_tag_value(token.as_str())),
     ];
-    let ours = ours
-        .iter()
-        .map(|(key, value)| (key.clone(), if is_ours(key) { encode(value) } else { value.clone() }));
-    ours.chain(rays.map(|(key, value)| (key.to_owned(), value))).collect()
+    launch_tags.extend(ray_tags.map(|(key, value)| (key.to_owned(), value)));
+    launch_tags
 }
 
-fn is_ours(key: &str) -> bool {
+fn is_ostler_tag(key: &str) -> bool {
     key.starts_with(tags::PREFIX)
 }
 
-/// Google allows lower-case letters, digits, `-` and `_` in the values of its tags. Everything else becomes `_2e_`, and `_` becomes `__`.
-fn encode(value: &str) -> String {
+/// Encodes a tag value in the characters that Google Cloud allows: lower-case letters, digits, `-` and `_`. An `_` is
+/// doubled, and any other byte is written in hex between underscores, so that `.` becomes `_2e_`.
+fn encode_tag_value(value: &str) -> String {
     let mut encoded = String::new();
     for byte in value.bytes() {
         match byte {
@@ -146,14 +179,17 @@ fn encode(value: &str) -> String {
     encoded
 }
 
-fn decode(value: &str) -> String {
-    let (mut decoded, mut rest) = (Vec::new(), value);
+/// Reverses [`encode_tag_value`].
+fn decode_tag_value(value: &str) -> String {
+    let mut decoded = Vec::new();
+    let mut rest = value;
     while let Some((plain, after)) = rest.split_once('_') {
         decoded.extend(plain.bytes());
         let Some((code, tail)) = after.split_once('_') else {
             rest = after;
             break;
         };
+        // In `__`, the code is empty.
         decoded.push(u8::from_str_radix(code, 16).unwrap_or(b'_'));
         rest = tail;
     }
@@ -161,8 +197,8 @@ fn decode(value: &str) -> String {
     String::from_utf8_lossy(&decoded).into_owned()
 }
 
-/// What the node provider gets for a launch, beside the tags: its settings, and what the machine offers.
-pub(crate) fn machine_settings(spec: &LaunchSpec) -> Map<String, Value> {
+/// The arguments of the node provider's launch call, except for the tags.
+pub(crate) fn launch_arguments(spec: &LaunchSpec) -> Map<String, Value> {
     let resources: Map<_, _> =
         spec.resources.iter().map(|(name, amount)| (name.to_string(), json!(amount.to_f64()))).collect();
     let node_config = spec.template.get("node_config").filter(|config| !config.is_null());
@@ -173,16 +209,17 @@ pub(crate) fn machine_settings(spec: &LaunchSpec) -> Map<String, Value> {
     ])
 }
 
-/// What the host at `index` of a machine offers. Only the first host of a TPU slice has the resource by which work asks for a whole slice.
-pub(crate) fn of_host(spec: &LaunchSpec, index: usize) -> LaunchSpec {
+/// The launch spec for the host at `index` of a machine. In a TPU slice, only the first host has the `TPU-…-head`
+/// resource, by which work requests a whole slice.
+pub(crate) fn spec_for_host(spec: &LaunchSpec, index: usize) -> LaunchSpec {
     let is_for_slice = |name: &str| name.starts_with("TPU-") && name.ends_with("-head");
     let resources = spec.resources.iter().filter(|(name, _)| index == 0 || !is_for_slice(name));
     LaunchSpec { resources: resources.map(|(name, amount)| (&**name, amount)).collect(), ..spec.clone() }
 }
 
-/// Words in the codes and messages of clouds, and what they mean; the first that is found counts. Codes of AWS are in `CamelCase`, of
-/// Google in `UPPER_CASE` or `camelCase`.
-const MEANINGS: [(FailureClass, &[&str]); 5] = [
+/// Keywords in the error codes and messages of clouds, by the failure class that they indicate. The first match wins,
+/// so the more specific classes come first. AWS uses `CamelCase` codes, and Google `UPPER_CASE` or `camelCase`.
+const ERROR_KEYWORDS: [(FailureClass, &[&str]); 5] = [
     (
         FailureClass::Throttled,
         &[
@@ -265,33 +302,39 @@ const MEANINGS: [(FailureClass, &[&str]); 5] = [
     ),
 ];
 
-/// What an exception means for the launch.
-pub(crate) fn refusal(operation: &str, complaint: &Complaint) -> ProviderError {
-    let code = complaint.code.as_deref().unwrap_or_default();
-    let means = |text: &str| {
-        MEANINGS
-            .iter()
-            .find(|(_, words)| words.iter().any(|word| text.contains(word)))
-            .map(|(class, _)| *class)
-    };
-    // The code is exact; an exception may quote anything in its text.
+/// The failure class of the first entry of [`ERROR_KEYWORDS`] that has a keyword in `text`.
+fn class_by_keyword(text: &str) -> Option<FailureClass> {
+    let entry =
+        ERROR_KEYWORDS.iter().find(|(_, keywords)| keywords.iter().any(|keyword| text.contains(keyword)));
+    entry.map(|(class, _)| *class)
+}
+
+/// Converts an exception from the node provider's `operation` to a classified error.
+pub(crate) fn error_from_exception(operation: &str, exception: &PythonException) -> ProviderError {
+    let code = exception.code.as_deref().unwrap_or_default();
     let by_status = match code {
         "401" | "403" => Some(FailureClass::Denied),
         "429" => Some(FailureClass::Throttled),
         "400" | "404" => Some(FailureClass::Permanent),
         _ => None,
     };
-    let class =
-        means(code).or_else(|| means(&complaint.text)).or(by_status).or_else(|| means(&complaint.kind));
-    // Waiting for the machine of a launch that was plainly refused would keep the work from other node types.
-    let is_refused = operation == "launch" && !complaint.uncertain;
+    // The code comes first because it is exact, while the text may quote anything.
+    let class = class_by_keyword(code)
+        .or_else(|| class_by_keyword(&exception.text))
+        .or(by_status)
+        .or_else(|| class_by_keyword(&exception.kind));
+
+    // An unknown error from a launch that certainly failed is permanent. Otherwise Ostler would wait for the machine,
+    // and not try other node types.
+    let is_refused = operation == "launch" && !exception.uncertain;
     let class = class.unwrap_or(if is_refused { FailureClass::Permanent } else { FailureClass::Transient });
+
     let hint = match class {
         FailureClass::Denied => ". Check the cloud's credentials and permissions on this host",
         _ => "",
     };
-    let name = if code.is_empty() { &complaint.kind } else { code };
-    let text = one_line(&complaint.text);
+    let name = if code.is_empty() { &exception.kind } else { code };
+    let text = one_line(&exception.text);
     let message = format!("{operation}: {}{hint} ({name})", text.trim_end_matches('.'));
     ProviderError::new(class, "OSTLER-P704", message)
 }
@@ -304,13 +347,13 @@ mod tests {
     #[test]
     fn tags_fit_every_cloud() {
         for text in ["i-0a-7.1", "ray.worker_default", "GPU", "a__b_", "é", ""] {
-            let encoded = encode(text);
+            let encoded = encode_tag_value(text);
             assert!(
                 encoded.bytes().all(|b| b.is_ascii_lowercase() || b.is_ascii_digit() || b"-_".contains(&b))
             );
-            assert_eq!(decode(&encoded), text, "{encoded}");
+            assert_eq!(decode_tag_value(&encoded), text, "{encoded}");
         }
-        assert_eq!(encode("i-0a-7.1"), "i-0a-7_2e_1");
+        assert_eq!(encode_tag_value("i-0a-7.1"), "i-0a-7_2e_1");
     }
 
     #[test]
@@ -340,8 +383,10 @@ mod tests {
         ];
         let line = |(kind, code, text): (&str, &str, &str)| {
             let code = Some(code.to_owned()).filter(|code| !code.is_empty());
-            let error =
-                refusal("launch", &Complaint { kind: kind.into(), code, text: text.into(), uncertain: true });
+            let error = error_from_exception(
+                "launch",
+                &PythonException { kind: kind.into(), code, text: text.into(), uncertain: true },
+            );
             format!("{:?}: {error}\n", error.class)
         };
         expect![[r#"

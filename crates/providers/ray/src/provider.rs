@@ -1,8 +1,9 @@
-//! The provider contract on top of a node provider of Ray.
+//! Implements [`Provider`] on top of one of Ray's Python node providers. It adds what those do not guarantee: launches
+//! that are idempotent by token, persistent tags, and the setup of machines over SSH.
 
 use crate::map::{self, Machine};
-use crate::memory::{Memory, Tags};
 use crate::process::Bridge;
+use crate::tag_store::{TagStore, Tags};
 use async_trait::async_trait;
 use ostler_config::RayNodesConfig;
 use ostler_install::{Host, HostKeys, Installer, Job, Recipe, Ssh};
@@ -22,23 +23,26 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tokio::task::JoinSet;
 
-/// A machine may take this long until it can be logged in to, as with Ray.
-const BOOT: Duration = Duration::from_secs(900);
+/// How long a new machine may take to accept SSH logins. Ray waits equally long.
+const BOOT_TIMEOUT: Duration = Duration::from_secs(900);
 
-/// Machines from a node provider of Ray.
+/// A provider that launches machines through a node provider of Ray. Clones share their state.
 #[derive(Clone)]
 pub struct RayNodesProvider(pub(crate) Arc<Inner>);
 
 pub(crate) struct Inner {
     pub(crate) config: RayNodesConfig,
-    lists_rays_workers: bool,
+    /// Whether listings include the workers that Ray's own autoscaler launched.
+    lists_ray_launched_workers: bool,
     bridge: Bridge,
+    /// The journal on disk that makes launches idempotent.
     launches: Launches,
-    pub(crate) memory: Memory,
+    pub(crate) tag_store: TagStore,
+    /// `None` if the cluster file sets `disable_node_updaters`, so that machines join by themselves.
     pub(crate) installer: Option<Installer>,
     pools: Mutex<Vec<ServedPool>>,
-    /// Our machines in the newest list, with their addresses.
-    seen: Mutex<BTreeMap<CloudId, Vec<String>>>,
+    /// The addresses of this site's machines in the latest listing.
+    addresses_by_id: Mutex<BTreeMap<CloudId, Vec<String>>>,
 }
 
 impl fmt::Debug for RayNodesProvider {
@@ -50,22 +54,23 @@ impl fmt::Debug for RayNodesProvider {
 }
 
 impl RayNodesProvider {
-    /// Prepares the state directory. Python is started by the first call.
+    /// Prepares the state directory. The Python process is not started until the first call.
     ///
-    /// With `lists_rays_workers`, the list includes the workers that Ray's own autoscaler launched under this cluster name.
+    /// If `lists_ray_launched_workers` is set, listings include the workers that Ray's own autoscaler launched under
+    /// the same cluster name.
     ///
     /// # Errors
     /// `OSTLER-P401` or `OSTLER-P727`: the state directory cannot be used.
     pub fn open(
         mut config: RayNodesConfig,
-        lists_rays_workers: bool,
+        lists_ray_launched_workers: bool,
         access: Access,
     ) -> Result<Self, ProviderError> {
         config.state_dir = own_dir(&config.state_dir, access);
 
-        // What node providers print may hold secrets.
-        let made = std::fs::DirBuilder::new().recursive(true).mode(0o700).create(&config.state_dir);
-        made.map_err(|error| {
+        // The directory is private, because the output of node providers may contain secrets.
+        let created = std::fs::DirBuilder::new().recursive(true).mode(0o700).create(&config.state_dir);
+        created.map_err(|error| {
             let message = format!("cannot use {}: {error}", config.state_dir.display());
             ProviderError::new(FailureClass::Permanent, "OSTLER-P401", message)
         })?;
@@ -75,16 +80,16 @@ impl RayNodesProvider {
             None
         } else {
             let ssh = Ssh::new(config.login.clone(), HostKeys::Any);
-            Some(Installer::open(ssh, config.state_dir.join("install"), BOOT)?)
+            Some(Installer::open(ssh, config.state_dir.join("install"), BOOT_TIMEOUT)?)
         };
         Ok(Self(Arc::new(Inner {
-            lists_rays_workers,
+            lists_ray_launched_workers,
             bridge: Bridge::new(&config, access),
             launches: Launches::open(&config.state_dir)?,
-            memory: Memory::open(config.state_dir.join("tags.json")),
+            tag_store: TagStore::open(config.state_dir.join("tags.json")),
             installer,
             pools: Mutex::default(),
-            seen: Mutex::default(),
+            addresses_by_id: Mutex::default(),
             config,
         })))
     }
@@ -97,7 +102,7 @@ impl Provider for RayNodesProvider {
         Capabilities {
             joins_by_itself: self.0.installer.is_none(),
             chooses_victims: false,
-            // A repeated launch may have to wait for the call before it.
+            // A retried launch may have to wait for the previous call first.
             answers_within: Millis(2 * config.timeout.0),
             appears_within: config.appears_within,
             gone_within: config.gone_within,
@@ -107,30 +112,34 @@ impl Provider for RayNodesProvider {
     }
 
     fn configure(&self, pools: &[ServedPool]) -> Result<(), ProviderError> {
-        pools.iter().try_for_each(|pool| Recipe::of(pool.pool.as_str(), &pool.template).map(drop))?;
+        for pool in pools {
+            Recipe::of(pool.pool.as_str(), &pool.template)?;
+        }
         *self.0.pools.lock() = pools.to_vec();
         Ok(())
     }
 
     async fn list(&self) -> Result<Listing, ProviderError> {
         let inner = self.0.clone();
-        // Python may need longer to start than a caller waits, and would have to start again for the next one.
+        // Python may take longer to start than the caller waits. If the start were cancelled, no call would succeed.
         complete(async move { inner.list().await }).await
     }
 
     async fn launch(&self, spec: &LaunchSpec, token: &LaunchToken) -> Result<CloudId, ProviderError> {
-        let (inner, spec, token) = (self.0.clone(), spec.clone(), token.clone());
+        let inner = self.0.clone();
+        let spec = spec.clone();
+        let token = token.clone();
         complete(async move { inner.launch(&spec, &token).await }).await
     }
 
     async fn terminate(&self, id: &CloudId) -> Result<(), ProviderError> {
-        // Only machines of this site may be terminated, whatever the id says.
+        // Terminate only machines that a listing shows as belonging to this site, whatever id is passed.
         if self.0.addresses(id).is_none() {
             self.0.list().await?;
         }
         if self.0.addresses(id).is_some() {
             self.0.bridge.call("terminate", json!({ "node": id })).await?;
-            self.0.memory.mark_terminated(id);
+            self.0.tag_store.mark_terminated(id);
         }
         Ok(())
     }
@@ -145,29 +154,39 @@ impl Provider for RayNodesProvider {
             let message = format!("machine {id} has no address yet");
             return Err(ProviderError::new(FailureClass::Transient, "OSTLER-P705", message));
         };
-        // The hosts of a TPU slice may wait for each other while they start.
+
+        // The hosts of a TPU slice may wait for each other during startup, so they are set up concurrently.
         let mut installations = JoinSet::new();
         for (index, host) in hosts.into_iter().enumerate() {
-            let (inner, id, spec) = (self.0.clone(), id.clone(), spec.clone());
+            let inner = self.0.clone();
+            let id = id.clone();
+            let spec = spec.clone();
             installations.spawn(async move { inner.install(&id, &spec, index, &host).await });
         }
         installations.join_all().await.into_iter().collect()
     }
 
     async fn dry_run(&self, spec: &LaunchSpec) -> Result<DryRun, ProviderError> {
+        // A template that `ray up` has yet to complete cannot be checked.
         if spec.template["awaits_ray_up"] == true {
             return Ok(DryRun::Passed);
         }
-        let (config, pool) = (&self.0.config, spec.pool.as_str());
+
+        let config = &self.0.config;
+        let pool = spec.pool.as_str();
         if let Some(installer) = &self.0.installer {
             installer.check(pool, &Recipe::of(pool, &spec.template)?).await?;
         }
+
         let token = LaunchToken::of(&spec.instance, spec.attempt);
-        let ours = tags::write(&config.site, spec, &token)?;
-        let mut with = map::machine_settings(spec);
-        with.insert("tags".into(), json!(map::all_tags(&config.cluster_name, spec, &token, &ours)));
-        let skipped_because = self.0.bridge.call("check", with.into()).await?;
-        Ok(skipped_because.as_str().map_or(DryRun::Passed, |why| DryRun::Skipped(why.to_owned())))
+        let spec_tags = tags::write(&config.site, spec, &token)?;
+        let mut arguments = map::launch_arguments(spec);
+        arguments.insert(
+            "tags".into(),
+            json!(map::tags_for_launch(&config.cluster_name, spec, &token, &spec_tags)),
+        );
+        let skipped_because = self.0.bridge.call("check", arguments.into()).await?;
+        Ok(skipped_because.as_str().map_or(DryRun::Passed, |reason| DryRun::Skipped(reason.to_owned())))
     }
 
     fn log_file(&self, id: &CloudId) -> Option<PathBuf> {
@@ -187,38 +206,56 @@ impl Inner {
         self.launches.forget_old();
         let machines = self.machines().await?;
         self.bridge.has_listed.store(true, Ordering::Relaxed);
-        self.memory.keep(&machines.iter().map(|machine| &machine.id).collect());
-        let (mut listing, mut seen) = (Listing::default(), BTreeMap::new());
+        self.tag_store.prune(&machines.iter().map(|machine| &machine.id).collect());
+
+        let mut listing = Listing::default();
+        let mut addresses_by_id = BTreeMap::new();
         for machine in machines {
-            let (remembered, addresses) = (self.memory.tags(&machine.id), machine.addresses());
-            let is_unknown = remembered.is_none() && self.lists_rays_workers;
-            let assumed = self.tags_for_rays(&machine, || "".into()).filter(|_| is_unknown);
-            let is_launched = assumed.is_none();
-            match machine.read(&self.config.site, remembered.or(assumed)) {
+            let stored_tags = self.tag_store.tags(&machine.id);
+            let addresses = machine.addresses();
+
+            // A worker of Ray's own autoscaler is listed under synthetic tags, and without an instance record.
+            let synthetic_tags = if stored_tags.is_none() && self.lists_ray_launched_workers {
+                self.synthesize_tags(&machine, || "".into())
+            } else {
+                None
+            };
+            let is_launched_by_ray = synthetic_tags.is_some();
+
+            match machine.into_instance(&self.config.site, stored_tags.or(synthetic_tags)) {
                 Some(Ok(mut instance)) => {
-                    instance.launched_for.take_if(|_| !is_launched);
-                    seen.insert(instance.id.clone(), addresses);
+                    if is_launched_by_ray {
+                        instance.launched_for = None;
+                    }
+                    addresses_by_id.insert(instance.id.clone(), addresses);
                     listing.instances.push(instance);
                 }
                 Some(Err(reason)) => listing.skipped.push(reason),
                 None => {}
             }
         }
+
         listing.instances.sort_by(|a, b| a.id.cmp(&b.id));
-        *self.seen.lock() = seen;
+        *self.addresses_by_id.lock() = addresses_by_id;
         Ok(listing)
     }
 
-    /// The tags that a worker of Ray's own autoscaler would have if Ostler had launched it.
-    pub(crate) fn tags_for_rays(&self, machine: &Machine, name: impl FnOnce() -> InstanceId) -> Option<Tags> {
-        let node_type = machine.rays_node_type()?;
+    /// The tags that a worker of Ray's own autoscaler would have if Ostler had launched it under the instance id from
+    /// `new_instance_id`. Returns `None` for any other machine.
+    pub(crate) fn synthesize_tags(
+        &self,
+        machine: &Machine,
+        new_instance_id: impl FnOnce() -> InstanceId,
+    ) -> Option<Tags> {
+        let node_type = machine.node_type_if_launched_by_ray()?;
         let pools = self.pools.lock();
-        // Its node type may have left the file since.
+        // The node type may have been removed from the cluster file since the launch, and then any pool will do.
         let pool = pools.iter().find(|pool| pool.pool.as_str() == node_type).or(pools.first())?;
-        let spec = LaunchSpec { pool: node_type.into(), instance: name(), ..pool.trial() };
+        let spec = LaunchSpec { pool: node_type.into(), instance: new_instance_id(), ..pool.trial() };
         tags::write(&self.config.site, &spec, &LaunchToken::of(&spec.instance, spec.attempt)).ok()
     }
 
+    /// Lists all machines of the cluster, including those that Ostler does not own.
     pub(crate) async fn machines(&self) -> Result<Vec<Machine>, ProviderError> {
         let machines = self.bridge.call("list", json!({})).await?;
         serde_json::from_value(machines).map_err(|error| {
@@ -238,36 +275,42 @@ impl Inner {
     ) -> Result<(), ProviderError> {
         let Some(installer) = &self.installer else { return Ok(()) };
         let token = LaunchToken::of(&spec.instance, spec.attempt);
-        let variables = variables::for_installation(id, &map::of_host(spec, index), &token);
+        let variables = variables::for_installation(id, &map::spec_for_host(spec, index), &token);
         let recipe = Recipe::of(spec.pool.as_str(), &spec.template)?;
         let id = host_id(id, index);
         let cluster = &self.config.cluster_name;
         installer.install(&Job { id: &id, host, cluster, recipe: &recipe, variables: &variables }).await
     }
 
-    /// Launches a machine for this token, unless that has been done before.
+    /// Launches a machine for `token`, or returns the one that an earlier call launched for it.
     async fn launch(&self, spec: &LaunchSpec, token: &LaunchToken) -> Result<CloudId, ProviderError> {
-        let ours = tags::write(&self.config.site, spec, token)?;
+        let spec_tags = tags::write(&self.config.site, spec, token)?;
         if let Some(id) = self.launches.made(token)? {
             return Ok(id);
         }
+
+        // Check again under the token's lock, since a concurrent call may have finished in the meantime.
         let attempt = self.launches.begin(token, self.config.timeout).await?;
         if let Some(id) = self.launches.made(token)? {
             return Ok(id);
         }
-        let mut with = map::machine_settings(spec);
-        with.insert("tags".into(), json!(map::all_tags(&self.config.cluster_name, spec, token, &ours)));
-        with.insert("lock".into(), json!(self.launches.path(token, "call")));
-        with.insert("look_for_s".into(), json!(self.may_appear_for(&attempt)));
-        let answer = self.bridge.call("launch", with.into()).await;
-        match answer {
+
+        let mut arguments = map::launch_arguments(spec);
+        arguments.insert(
+            "tags".into(),
+            json!(map::tags_for_launch(&self.config.cluster_name, spec, token, &spec_tags)),
+        );
+        arguments.insert("lock".into(), json!(self.launches.path(token, "call")));
+        arguments.insert("look_for_s".into(), json!(self.remaining_listing_delay_secs(&attempt)));
+        match self.bridge.call("launch", arguments.into()).await {
             Ok(id) => {
                 let id = CloudId::new(id.as_str().unwrap_or_default());
-                self.memory.remember(&id, ours);
+                self.tag_store.insert(&id, spec_tags);
                 self.launches.remember(token, &id)?;
                 Ok(id)
             }
             Err(error) => {
+                // After a transient error the machine may exist, so the journal entry stays for the retry.
                 if error.class != FailureClass::Transient {
                     self.launches.forget(token);
                 }
@@ -276,20 +319,21 @@ impl Inner {
         }
     }
 
-    /// How many seconds longer the machine of an earlier call may be missing from the list; `None` if there was no call.
-    fn may_appear_for(&self, attempt: &Attempt) -> Option<u64> {
-        let begun = attempt.log.metadata().and_then(|metadata| metadata.modified()).ok();
-        let age = begun.and_then(|begun| begun.elapsed().ok()).unwrap_or_default();
-        let left = Duration::from_millis(self.config.appears_within.0).saturating_sub(age);
-        attempt.is_repeated.then_some(left.as_secs())
+    /// For how many more seconds a machine from an earlier call with the same token could still be missing from
+    /// listings. Returns `None` if this is the first call.
+    fn remaining_listing_delay_secs(&self, attempt: &Attempt) -> Option<u64> {
+        let started_at = attempt.log.metadata().and_then(|metadata| metadata.modified()).ok();
+        let age = started_at.and_then(|started_at| started_at.elapsed().ok()).unwrap_or_default();
+        let remaining = Duration::from_millis(self.config.appears_within.0).saturating_sub(age);
+        attempt.is_repeated.then_some(remaining.as_secs())
     }
 
     fn addresses(&self, id: &CloudId) -> Option<Vec<String>> {
-        self.seen.lock().get(id).cloned()
+        self.addresses_by_id.lock().get(id).cloned()
     }
 }
 
-/// Each host of a machine has a log and files of its own, under this name.
+/// The id under which the installer keeps the log and files of the host at `index` of a machine.
 pub(crate) fn host_id(id: &CloudId, index: usize) -> CloudId {
     if index == 0 { id.clone() } else { CloudId::new(format!("{id}-host-{index}")) }
 }

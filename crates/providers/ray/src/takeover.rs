@@ -1,4 +1,5 @@
-//! Takes over the workers that Ray's autoscaler or an earlier Ostler has launched under this cluster name.
+//! Takes over the running workers that Ray's own autoscaler or an earlier Ostler has launched under the same cluster
+//! name. A takeover writes new tags to the local tag store, and does not change the machine's tags in the cloud.
 
 use crate::map::{self, Machine};
 use crate::provider::{Inner, RayNodesProvider, host_id};
@@ -11,18 +12,20 @@ use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout_at};
 
-/// Machines that are logged in to together.
-const LOGINS: usize = 32;
-/// Machines that have not answered by then are left for the next call.
-const PATIENCE: Duration = Duration::from_secs(30);
+/// How many machines are checked over SSH concurrently.
+const CONCURRENT_LOGINS_MAX: usize = 32;
+/// The timeout for checking all machines. Those that have not responded are left for the next takeover.
+const CHECK_TIMEOUT: Duration = Duration::from_secs(30);
 
 impl RayNodesProvider {
-    /// From now on, these machines count as launched for the cluster with these `nodes`, each under a new `name`:
+    /// Takes over machines for the cluster with these `nodes`, and returns their ids. Each gets a new instance id from
+    /// `new_instance_id`. Two kinds of machines qualify:
     ///
-    /// - the workers of Ray's own autoscaler;
-    /// - those among `earlier` that an Ostler of this site has set up, and that show at a login that no Ray runs on them.
+    /// - workers that Ray's own autoscaler launched;
+    /// - machines in `earlier` that an Ostler of this site has set up, if a check over SSH shows that no Ray worker of
+    ///   theirs is running.
     ///
-    /// If another head has the same cluster name, only machines whose nodes are in this cluster count. Returns the machines that are new.
+    /// If another head has the same cluster name, only workers whose nodes have joined this cluster are taken over.
     ///
     /// # Errors
     /// The machines cannot be listed.
@@ -30,53 +33,72 @@ impl RayNodesProvider {
         &self,
         nodes: &[Node],
         earlier: &BTreeSet<CloudId>,
-        mut name: impl FnMut() -> InstanceId,
+        mut new_instance_id: impl FnMut() -> InstanceId,
     ) -> Result<Vec<CloudId>, ProviderError> {
-        let (inner, mut taken) = (&self.0, Vec::new());
+        let inner = &self.0;
         let machines = inner.machines().await?;
         let is_only_cluster = has_no_other_head(&machines, nodes);
+        let mut taken = Vec::new();
+
+        // The workers of Ray's own autoscaler.
         let has_joined = |id: &CloudId| nodes.iter().any(|node| node.cloud.as_ref() == Some(id));
-        for machine in machines.iter().filter(|machine| inner.memory.tags(&machine.id).is_none()) {
+        for machine in machines.iter().filter(|machine| inner.tag_store.tags(&machine.id).is_none()) {
             if (is_only_cluster || has_joined(&machine.id))
-                && let Some(tags) = inner.tags_for_rays(machine, &mut name)
+                && let Some(tags) = inner.synthesize_tags(machine, &mut new_instance_id)
             {
-                inner.memory.remember(&machine.id, tags);
+                inner.tag_store.insert(&machine.id, tags);
                 taken.push(machine.id.clone());
             }
         }
-        let earlier = machines.iter().filter(|machine| is_only_cluster && earlier.contains(&machine.id));
-        let earlier = earlier.filter(|machine| !taken.contains(&machine.id)).collect();
-        for machine in self.abandoned(earlier, nodes).await {
-            let tags = machine.tags(inner.memory.tags(&machine.id));
-            inner.memory.remember(&machine.id, map::renamed(tags, &name()));
+
+        // The machines that an earlier Ostler has left behind.
+        let candidates = machines
+            .iter()
+            .filter(|machine| {
+                is_only_cluster && earlier.contains(&machine.id) && !taken.contains(&machine.id)
+            })
+            .collect();
+        for machine in self.reclaim_abandoned(candidates, nodes).await {
+            let tags = machine.tags(inner.tag_store.tags(&machine.id));
+            inner.tag_store.insert(&machine.id, map::tags_for_takeover(tags, &new_instance_id()));
             taken.push(machine.id.clone());
         }
         Ok(taken)
     }
 
-    async fn abandoned<'m>(&self, machines: Vec<&'m Machine>, nodes: &[Node]) -> Vec<&'m Machine> {
-        let (slots, nodes) = (Arc::new(Semaphore::new(LOGINS)), Arc::<[Node]>::from(nodes));
-        let mut logins = JoinSet::new();
-        for (n, machine) in machines.iter().enumerate() {
-            let Some(token) = machine.token(&self.0.config.site, self.0.memory.tags(&machine.id)) else {
+    /// Checks the machines concurrently over SSH, and returns those that were abandoned and can be set up again.
+    async fn reclaim_abandoned<'m>(&self, machines: Vec<&'m Machine>, nodes: &[Node]) -> Vec<&'m Machine> {
+        let permits = Arc::new(Semaphore::new(CONCURRENT_LOGINS_MAX));
+        let nodes = Arc::<[Node]>::from(nodes);
+        let mut checks = JoinSet::new();
+        for (index, machine) in machines.iter().enumerate() {
+            let Some(token) = machine.token(&self.0.config.site, self.0.tag_store.tags(&machine.id)) else {
                 continue;
             };
-            let (inner, slots, nodes) = (self.0.clone(), slots.clone(), nodes.clone());
-            let (id, addresses) = (machine.id.clone(), machine.addresses());
-            logins.spawn(async move {
-                let _slot = slots.acquire().await;
-                inner.reclaim(&id, &addresses, &token, &nodes).await.then_some(n)
+            let inner = self.0.clone();
+            let permits = permits.clone();
+            let nodes = nodes.clone();
+            let id = machine.id.clone();
+            let addresses = machine.addresses();
+            checks.spawn(async move {
+                let _permit = permits.acquire().await;
+                inner.reclaim(&id, &addresses, &token, &nodes).await.then_some(index)
             });
         }
-        let (deadline, mut abandoned) = (Instant::now() + PATIENCE, Vec::new());
-        while let Ok(Some(answer)) = timeout_at(deadline, logins.join_next()).await {
-            abandoned.extend(answer.ok().flatten().map(|n| machines[n]));
+
+        let deadline = Instant::now() + CHECK_TIMEOUT;
+        let mut abandoned = Vec::new();
+        while let Ok(Some(result)) = timeout_at(deadline, checks.join_next()).await {
+            if let Ok(Some(index)) = result {
+                abandoned.push(machines[index]);
+            }
         }
         abandoned
     }
 }
 
 impl Inner {
+    /// Prepares each host of a machine for a new installation. Returns `false` unless all of them were abandoned.
     async fn reclaim(&self, id: &CloudId, addresses: &[String], token: &LaunchToken, nodes: &[Node]) -> bool {
         let Some(installer) = &self.installer else { return false };
         for (index, address) in addresses.iter().enumerate() {
@@ -89,16 +111,17 @@ impl Inner {
     }
 }
 
-/// `ray up` keeps one head for each cluster name, so another head means that the name is not ours alone.
+/// Whether no running head among `machines` belongs to another cluster than the one with these `nodes`. `ray up` keeps
+/// one head per cluster name, so another head means that two clusters share the name.
 fn has_no_other_head(machines: &[Machine], nodes: &[Node]) -> bool {
-    let is_ours = |machine: &Machine, head: &Node| match &head.cloud {
+    let is_machine_of = |machine: &Machine, head: &Node| match &head.cloud {
         Some(cloud) => *cloud == machine.id,
-        // The head of autoscaler v1 does not name its machine, and a loopback address could be that of any.
+        // With autoscaler v1, the head reports no machine id. A loopback address could belong to any machine.
         None => machine.addresses().contains(&head.address) || head.address.starts_with("127."),
     };
     match machines.iter().filter(|machine| machine.is_running_head()).collect::<Vec<_>>()[..] {
         [] => true,
-        [only] => nodes.iter().any(|node| node.head && is_ours(only, node)),
+        [only] => nodes.iter().any(|node| node.head && is_machine_of(only, node)),
         _ => false,
     }
 }
