@@ -1,9 +1,9 @@
-//! The provider contract on top of an inventory.
+//! Implements [`Provider`] for an inventory of SSH hosts: a launch claims a free host, and a termination releases it.
 
-use crate::inventory::{Spot, left_out};
-use crate::map::{Claim, Record};
+use crate::claim::{Claim, ClaimRecord};
+use crate::inventory::{InventoryHost, unconfigured_hosts};
 use crate::occupants::stops_ray;
-use crate::sharing::{Owner, ask_for_one, priority};
+use crate::preemption::{Owner, preempt_host, priority};
 use async_trait::async_trait;
 use ostler_config::SshConfig;
 use ostler_install::{HostKeys, Installer, Job, Recipe, Ssh};
@@ -21,67 +21,66 @@ use std::time::{Duration, Instant};
 use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
 
-/// Hosts that are looked at together.
-const LOOKS: usize = 32;
-/// A host that was claimed a moment ago answers at once, unless it is being restarted.
-const BOOT: Duration = Duration::from_secs(300);
-/// The pause before a host is asked again whether its worker has ended.
-const PAUSE: Duration = Duration::from_secs(2);
-/// How long a call may take: a few operations on a host, and what waits in front of them.
-const ANSWERS_WITHIN: Millis = Millis::secs(60);
+/// How many hosts are polled concurrently.
+const CONCURRENT_POLLS_MAX: usize = 32;
+/// How long an installation waits for a claimed host, which responds at once unless it is rebooting. It is also how
+/// long it waits for a previous worker on the host to exit.
+const BOOT_TIMEOUT: Duration = Duration::from_secs(300);
+/// The interval between polls while waiting for a previous worker to exit.
+const WORKER_EXIT_POLL_INTERVAL: Duration = Duration::from_secs(2);
+/// The upper bound for one provider call: a few operations on a host, plus those that are queued before them.
+const CALL_TIMEOUT: Millis = Millis::secs(60);
 
-/// Hosts of your own.
+/// A provider whose machines are claims on the user's own hosts. Clones share their state.
 #[derive(Debug, Clone)]
 pub struct SshProvider(pub(crate) Arc<Inner>);
 
 #[derive(Debug)]
 pub(crate) struct Inner {
     pub(crate) config: SshConfig,
-    /// A read-only provider changes neither the hosts nor the records of who uses them.
+    /// A read-only provider changes neither the hosts nor the local records of claims.
     access: Access,
-    /// Those of the configuration, and then those that have left it and still have a machine.
-    pub(crate) spots: Vec<Arc<Spot>>,
+    /// The configured hosts, followed by those that were removed from the configuration but still have a machine.
+    pub(crate) hosts: Vec<Arc<InventoryHost>>,
     pub(crate) installer: Arc<Installer>,
+    /// The journal on disk that makes launches idempotent.
     launches: Launches,
-    pub(crate) looks: Arc<Semaphore>,
+    pub(crate) poll_permits: Arc<Semaphore>,
     pools: RwLock<Vec<ServedPool>>,
-    /// The workers of each Ray cluster that had no machine when it was last asked.
-    pub(crate) unplaced: Mutex<BTreeMap<WorkloadId, BTreeSet<NodeId>>>,
+    /// For each Ray cluster, the worker nodes that had no machine at the previous takeover.
+    pub(crate) unmatched_nodes: Mutex<BTreeMap<WorkloadId, BTreeSet<NodeId>>>,
 }
 
 impl SshProvider {
-    /// Prepares the state directory. Connects to no host yet.
+    /// Prepares the state directory and loads the records of claims, without connecting to any host.
     ///
     /// # Errors
     /// `OSTLER-P401` or `OSTLER-P727`: the state directory cannot be used. `OSTLER-P729`: a host's name is not valid.
     pub fn open(config: SshConfig, access: Access) -> Result<Self, ProviderError> {
         let ssh = Ssh::new(config.login.clone(), HostKeys::Known(config.state_dir.join("known_hosts")));
-        let installer = Installer::open(ssh, config.state_dir.join("install"), BOOT)?;
+        let installer = Installer::open(ssh, config.state_dir.join("install"), BOOT_TIMEOUT)?;
         let launches = Launches::open(&config.state_dir)?;
         let dir = config.state_dir.join("hosts");
         std::fs::create_dir_all(&dir).map_err(|error| {
             let message = format!("cannot use {}: {error}", dir.display());
             ProviderError::new(FailureClass::Permanent, "OSTLER-P401", message)
         })?;
-        let left_out = left_out(&dir, &config.hosts);
-        let spots = config
-            .hosts
-            .iter()
-            .map(|name| &**name)
-            .chain(left_out.iter().map(String::as_str))
-            .map(|name| Spot::open(name, &dir, access).map(Arc::new));
-        let spots = spots.collect::<Result<_, _>>()?;
-        let looks = Arc::new(Semaphore::new(LOOKS));
-        let (installer, pools) = (Arc::new(installer), RwLock::default());
+
+        let removed_hosts = unconfigured_hosts(&dir, &config.hosts);
+        let mut hosts = Vec::new();
+        for name in config.hosts.iter().map(|name| &**name).chain(removed_hosts.iter().map(String::as_str)) {
+            hosts.push(Arc::new(InventoryHost::open(name, &dir, access)?));
+        }
+
         Ok(Self(Arc::new(Inner {
             config,
             access,
-            spots,
-            installer,
+            hosts,
+            installer: Arc::new(installer),
             launches,
-            looks,
-            pools,
-            unplaced: Mutex::default(),
+            poll_permits: Arc::new(Semaphore::new(CONCURRENT_POLLS_MAX)),
+            pools: RwLock::default(),
+            unmatched_nodes: Mutex::default(),
         })))
     }
 }
@@ -92,7 +91,7 @@ impl Provider for SshProvider {
         Capabilities {
             joins_by_itself: false,
             chooses_victims: false,
-            answers_within: ANSWERS_WITHIN,
+            answers_within: CALL_TIMEOUT,
             appears_within: Millis(0),
             gone_within: Millis(self.0.config.stop_grace.0 + 10_000),
             shows_tags: false,
@@ -103,7 +102,7 @@ impl Provider for SshProvider {
     fn configure(&self, pools: &[ServedPool]) -> Result<(), ProviderError> {
         for pool in pools {
             Recipe::of(pool.pool.as_str(), &pool.template)?;
-            self.0.allowed(&pool.pool, &pool.template)?;
+            self.0.allowed_hosts(&pool.pool, &pool.template)?;
         }
         *self.0.pools.write() = pools.to_vec();
         Ok(())
@@ -113,72 +112,92 @@ impl Provider for SshProvider {
         if self.0.access.may_write() {
             self.0.launches.forget_old();
         }
-        self.0.look(Spot::is_due).await;
+        self.0.poll_hosts(InventoryHost::is_poll_due).await;
+
         let mut listing = Listing::default();
-        for machine in self.0.spots.iter().filter_map(|spot| spot.machine(&self.0.config.site)) {
+        for machine in self.0.hosts.iter().filter_map(|host| host.machine(&self.0.config.site)) {
             match machine {
                 Ok(instance) => listing.instances.push(instance),
                 Err(reason) => listing.skipped.push(reason),
             }
         }
         listing.instances.sort_by(|a, b| a.id.cmp(&b.id));
-        listing.warnings = self.0.spots.iter().filter_map(|spot| self.0.warning(spot)).collect();
+        listing.warnings =
+            self.0.hosts.iter().filter_map(|host| self.0.foreign_worker_warning(host)).collect();
         Ok(listing)
     }
 
     async fn launch(&self, spec: &LaunchSpec, token: &LaunchToken) -> Result<CloudId, ProviderError> {
-        let (inner, spec, token) = (self.0.clone(), spec.clone(), token.clone());
+        let inner = self.0.clone();
+        let spec = spec.clone();
+        let token = token.clone();
         complete(async move { inner.launch(&spec, &token).await }).await
     }
 
     async fn terminate(&self, id: &CloudId) -> Result<(), ProviderError> {
-        self.0.look(|spot| !spot.was_looked_at()).await;
-        if let Some(spot) = self.0.spot_of(id) {
+        self.0.poll_hosts(|host| !host.was_polled()).await;
+        if let Some(host) = self.0.host_of(id) {
             let grace = Duration::from_millis(self.0.config.stop_grace.0);
-            spot.end(self.0.installer.ssh(), &self.0.config.site, id, grace).await?;
+            host.terminate(self.0.installer.ssh(), &self.0.config.site, id, grace).await?;
         }
         Ok(())
     }
 
     async fn install(&self, id: &CloudId, spec: &LaunchSpec) -> Result<(), ProviderError> {
-        let Some(spot) = self.0.spot_of(id) else {
+        let Some(host) = self.0.host_of(id) else {
             let message = format!("machine {id} has no host any more");
             return Err(ProviderError::new(FailureClass::Permanent, "OSTLER-P728", message));
         };
-        // The token by which the machine's processes are found again.
-        let claimed = spot.state().record.as_ref().and_then(|record| record.claim.token());
+
+        // Use the claim's token, because termination finds the machine's processes by it.
+        let claimed = host.state().record.as_ref().and_then(|record| record.claim.token());
         let token = claimed.unwrap_or_else(|| LaunchToken::of(&spec.instance, spec.attempt));
-        let known = variables::for_installation(id, spec, &token);
+        let variables = variables::for_installation(id, spec, &token);
+
         let recipe = Recipe::of(spec.pool.as_str(), &spec.template)?;
         let cluster = spec.workload.as_str();
-        let job = Job { id, host: &spot.host, cluster, recipe: &recipe, variables: &known };
-        self.0.installer.install_if(&job, || self.0.make_way(spot, id, stops_ray(&spec.template))).await
+        let job = Job { id, host: &host.address, cluster, recipe: &recipe, variables: &variables };
+        self.0
+            .installer
+            .install_if(&job, || self.0.wait_until_safe_to_install(host, id, stops_ray(&spec.template)))
+            .await
     }
 
     async fn check(&self, pools: &[ServedPool]) -> Vec<Problem> {
         if let Err(error) = self.configure(pools) {
             return vec![Problem { pool: None, error }];
         }
+
+        // A host needs rsync if any pool that may use it copies files.
         let recipe = |pool: &ServedPool| Recipe::of(pool.pool.as_str(), &pool.template).unwrap_or_default();
-        let copying = pools.iter().filter(|pool| recipe(pool).copies_files());
-        let need_rsync: Vec<_> =
-            copying.flat_map(|pool| self.0.allowed(&pool.pool, &pool.template)).flatten().collect();
+        let mut need_rsync = Vec::new();
+        for pool in pools.iter().filter(|pool| recipe(pool).copies_files()) {
+            need_rsync.extend(self.0.allowed_hosts(&pool.pool, &pool.template).unwrap_or_default());
+        }
+
+        // Check the hosts concurrently, but report their errors in the order of the inventory.
         let mut checks = JoinSet::new();
-        for (n, spot) in self.0.spots.iter().enumerate() {
-            let needs_rsync = need_rsync.iter().any(|other| Arc::ptr_eq(other, spot));
-            let (inner, spot) = (self.0.clone(), spot.clone());
+        for (index, host) in self.0.hosts.iter().enumerate() {
+            let needs_rsync = need_rsync.iter().any(|other| Arc::ptr_eq(other, host));
+            let inner = self.0.clone();
+            let host = host.clone();
             checks.spawn(async move {
-                let _slot = inner.looks.acquire().await;
-                (n, spot.check(inner.installer.ssh(), needs_rsync).await)
+                let _permit = inner.poll_permits.acquire().await;
+                (index, host.check(inner.installer.ssh(), needs_rsync).await)
             });
         }
-        let of_hosts: BTreeMap<_, _> = checks.join_all().await.into_iter().collect();
-        let of_hosts =
-            of_hosts.into_values().filter_map(|result| Some(Problem { pool: None, error: result.err()? }));
-        let mut problems: Vec<_> = of_hosts.collect();
+        let results: BTreeMap<_, _> = checks.join_all().await.into_iter().collect();
+        let mut problems: Vec<_> = results
+            .into_values()
+            .filter_map(Result::err)
+            .map(|error| Problem { pool: None, error })
+            .collect();
+
+        // Check the programs and files that each pool needs where Ostler runs.
         for pool in pools {
-            let here = self.0.installer.check(pool.pool.as_str(), &recipe(pool)).await;
-            problems.extend(here.err().map(|error| Problem { pool: Some(pool.pool.clone()), error }));
+            if let Err(error) = self.0.installer.check(pool.pool.as_str(), &recipe(pool)).await {
+                problems.push(Problem { pool: Some(pool.pool.clone()), error });
+            }
         }
         problems
     }
@@ -193,80 +212,103 @@ impl Provider for SshProvider {
 }
 
 impl Inner {
-    /// Looks at all hosts for which that is `wanted`, some at a time.
-    pub(crate) async fn look(&self, wanted: impl Fn(&Spot) -> bool) {
-        let mut looks = JoinSet::new();
-        for spot in self.spots.iter().filter(|spot| wanted(spot)) {
-            let (spot, slots) = (spot.clone(), self.looks.clone());
-            let (site, installer) = (self.config.site.clone(), self.installer.clone());
-            looks.spawn(async move {
-                let _slot = slots.acquire_owned().await;
-                let _ = spot.look(installer.ssh(), &site).await; // the host remembers its trouble
+    /// Polls the hosts for which `should_poll` is true, with limited concurrency.
+    pub(crate) async fn poll_hosts(&self, should_poll: impl Fn(&InventoryHost) -> bool) {
+        let mut polls = JoinSet::new();
+        for host in self.hosts.iter().filter(|host| should_poll(host)) {
+            let host = host.clone();
+            let permits = self.poll_permits.clone();
+            let site = self.config.site.clone();
+            let installer = self.installer.clone();
+            polls.spawn(async move {
+                let _permit = permits.acquire_owned().await;
+                // An error is recorded in the host's state.
+                let _ = host.poll(installer.ssh(), &site).await;
             });
         }
-        while looks.join_next().await.is_some() {}
+        while polls.join_next().await.is_some() {}
     }
 
-    /// Succeeds once the commands of this machine can end no Ray node or worker that they have not started themselves.
-    async fn make_way(&self, spot: &Spot, id: &CloudId, stops_ray: bool) -> Result<(), ProviderError> {
-        let refusal = |class, message| Err(ProviderError::new(class, "OSTLER-P728", message));
-        let began = Instant::now();
+    /// Succeeds once the installation of machine `id` cannot stop any worker that it has not started itself.
+    /// `stops_ray` is whether its commands would stop all Ray nodes on the host.
+    async fn wait_until_safe_to_install(
+        &self,
+        host: &InventoryHost,
+        id: &CloudId,
+        stops_ray: bool,
+    ) -> Result<(), ProviderError> {
+        let fail = |class, message| Err(ProviderError::new(class, "OSTLER-P728", message));
+        let started_at = Instant::now();
         loop {
-            spot.look(self.installer.ssh(), &self.config.site).await?;
-            let found_running = {
-                let state = spot.state();
+            host.poll(self.installer.ssh(), &self.config.site).await?;
+            let previous_worker = {
+                let state = host.state();
                 let Some(record) = state.record.as_ref().filter(|record| record.claim.id == *id) else {
-                    return refusal(FailureClass::Permanent, format!("machine {id} has no host any more"));
+                    return fail(FailureClass::Permanent, format!("machine {id} has no host any more"));
                 };
-                if let Some(worker) = state.stranger(Some(record), stops_ray) {
-                    return refusal(FailureClass::Transient, format!("{worker} runs there"));
+                if let Some(worker) = state.foreign_worker(Some(record), stops_ray) {
+                    return fail(FailureClass::Transient, format!("{worker} runs there"));
                 }
-                state.stranger(Some(&Record::new(record.claim.clone(), &spot.name)), stops_ray)
+
+                // A record without node ids owns only processes with its token, so this finds any node that
+                // was taken over.
+                state.foreign_worker(Some(&ClaimRecord::new(record.claim.clone(), &host.name)), stops_ray)
             };
-            // A node that was taken over is at work until it ends by itself, as it does after a restart of its head.
-            match found_running {
+
+            // A node that was taken over may still have work, so wait until it exits by itself, as it does after
+            // a restart of its head.
+            match previous_worker {
                 None => return Ok(()),
-                Some(_) if began.elapsed() < BOOT => tokio::time::sleep(PAUSE).await,
-                Some(worker) => return refusal(FailureClass::Permanent, format!("{worker} runs there")),
+                Some(_) if started_at.elapsed() < BOOT_TIMEOUT => {
+                    tokio::time::sleep(WORKER_EXIT_POLL_INTERVAL).await
+                }
+                Some(worker) => return fail(FailureClass::Permanent, format!("{worker} runs there")),
             }
         }
     }
 
-    /// Why a host without a claim is not used.
-    pub(crate) fn warning(&self, spot: &Arc<Spot>) -> Option<String> {
+    /// Returns a warning if a configured host has no claim, but cannot be used because a foreign worker runs there.
+    pub(crate) fn foreign_worker_warning(&self, host: &Arc<InventoryHost>) -> Option<String> {
         let pools = self.pools.read();
-        let stops_ray = pools.iter().any(|pool| self.is_allowed(pool, spot) && stops_ray(&pool.template));
-        let state = spot.state();
-        let is_unclaimed = state.record.is_none()
-            && !state.taken
-            && self.config.hosts.iter().any(|name| **name == spot.name);
-        let worker = state.stranger(None, stops_ray).filter(|_| is_unclaimed)?;
+        let stops_ray = pools.iter().any(|pool| self.is_allowed(pool, host) && stops_ray(&pool.template));
+        let state = host.state();
+        let is_configured = self.config.hosts.iter().any(|name| **name == host.name);
+        if state.record.is_some() || state.has_foreign_claim || !is_configured {
+            return None;
+        }
+
+        let worker = state.foreign_worker(None, stops_ray)?;
         Some(format!(
             "host {} is not used, because {worker} runs there. Stop that, or remove the host from the configuration",
-            spot.name
+            host.name
         ))
     }
 
-    pub(crate) fn is_allowed(&self, pool: &ServedPool, spot: &Arc<Spot>) -> bool {
-        let allowed = self.allowed(&pool.pool, &pool.template).unwrap_or_default();
-        allowed.iter().any(|other| Arc::ptr_eq(other, spot))
+    /// Whether `pool` may use the host.
+    pub(crate) fn is_allowed(&self, pool: &ServedPool, host: &Arc<InventoryHost>) -> bool {
+        let allowed_hosts = self.allowed_hosts(&pool.pool, &pool.template).unwrap_or_default();
+        allowed_hosts.iter().any(|other| Arc::ptr_eq(other, host))
     }
 
-    pub(crate) fn spot_of(&self, id: &CloudId) -> Option<&Arc<Spot>> {
-        let has = |spot: &&Arc<Spot>| {
-            spot.state().record.as_ref().is_some_and(|record| !record.ended && record.claim.id == *id)
-        };
-        self.spots.iter().find(has)
+    /// Finds the host of a machine that has not been terminated.
+    pub(crate) fn host_of(&self, id: &CloudId) -> Option<&Arc<InventoryHost>> {
+        self.hosts.iter().find(|host| {
+            host.state().record.as_ref().is_some_and(|record| !record.terminated && record.claim.id == *id)
+        })
     }
 
-    /// The hosts of a pool: all, or those that its template names.
-    fn allowed(&self, pool: &OfferingId, template: &Value) -> Result<Vec<&Arc<Spot>>, ProviderError> {
-        let configured = || self.spots.iter().take(self.config.hosts.len());
+    /// The hosts that a pool may use: those in its template's `hosts`, or else all configured ones.
+    fn allowed_hosts(
+        &self,
+        pool: &OfferingId,
+        template: &Value,
+    ) -> Result<Vec<&Arc<InventoryHost>>, ProviderError> {
+        let configured = || self.hosts.iter().take(self.config.hosts.len());
         let Some(names) = template.get("hosts").and_then(Value::as_array) else {
             return Ok(configured().collect());
         };
         let find = |name: &Value| {
-            configured().find(|spot| name.as_str() == Some(&spot.name)).ok_or_else(|| {
+            configured().find(|host| name.as_str() == Some(&host.name)).ok_or_else(|| {
                 let message = format!("pool {pool}: the provider has no host {name}; add it to its `hosts`");
                 ProviderError::new(FailureClass::Permanent, "OSTLER-P729", message)
             })
@@ -274,80 +316,96 @@ impl Inner {
         names.iter().map(find).collect()
     }
 
-    /// Claims a host for this token, unless that has been done before.
+    /// Claims a free host for `token`, or returns the machine that an earlier call created for it.
     async fn launch(&self, spec: &LaunchSpec, token: &LaunchToken) -> Result<CloudId, ProviderError> {
         let tags = tags::write(&self.config.site, spec, token)?;
-        let spots = self.allowed(&spec.pool, &spec.template)?;
+        let hosts = self.allowed_hosts(&spec.pool, &spec.template)?;
         let stop = Recipe::of(spec.pool.as_str(), &spec.template)?.stop_command();
         if let Some(id) = self.launches.made(token)? {
             return Ok(id);
         }
-        let _attempt = self.launches.begin(token, ANSWERS_WITHIN).await?;
+
+        // Check again under the token's lock, since a concurrent call may have finished in the meantime.
+        let _attempt = self.launches.begin(token, CALL_TIMEOUT).await?;
         if let Some(id) = self.launches.made(token)? {
             return Ok(id);
         }
-        self.look(|spot| !spot.was_looked_at()).await;
-        let claimed_before = self.spots.iter().find_map(|spot| {
-            let record = spot.state().record.clone().filter(|record| !record.ended)?;
+
+        // An earlier call may have claimed a host, and crashed before it wrote the journal.
+        self.poll_hosts(|host| !host.was_polled()).await;
+        let claimed_before = self.hosts.iter().find_map(|host| {
+            let record = host.state().record.clone().filter(|record| !record.terminated)?;
             (record.claim.token().as_ref() == Some(token)).then_some(record.claim.id)
         });
         if let Some(id) = claimed_before {
             self.launches.remember(token, &id)?;
             return Ok(id);
         }
-        let owner = (spec.workload.clone(), spec.pool.clone());
+
+        // Try the hosts that appear to be free, in order. The claim on the host itself decides.
+        let owner = Owner { workload: spec.workload.clone(), offering: spec.pool.clone() };
         let stops_ray = stops_ray(&spec.template);
-        for spot in &spots {
-            if !reserve(spot, &owner, stops_ray) {
+        for host in &hosts {
+            if !try_reserve(host, &owner, stops_ray) {
                 continue;
             }
             let claim = Claim {
-                id: CloudId::new(format!("{token}@{}", spot.name)),
+                id: CloudId::new(format!("{token}@{}", host.name)),
                 tags: tags.clone(),
                 stop: stop.clone(),
                 address: None,
             };
-            let record = Record::new(claim.clone(), &spot.name);
-            let is_ours = spot.claim(self.installer.ssh(), &self.config.site, record, stops_ray).await;
-            spot.state().reserved = false;
-            if is_ours {
+            let record = ClaimRecord::new(claim.clone(), &host.name);
+            let is_claimed = host.try_claim(self.installer.ssh(), &self.config.site, record, stops_ray).await;
+            host.state().reserved = false;
+            if is_claimed {
                 self.launches.remember(token, &claim.id)?;
                 return Ok(claim.id);
             }
         }
+
+        // No host is free. Fail, and preempt a pool with a lower priority so that a later launch can succeed.
         self.launches.forget(token);
-        let mut refusal = none_free(&spots);
-        let of = |pool: &ServedPool| ((pool.workload.clone(), pool.pool.clone()), priority(&pool.template));
-        let priorities = self.pools.read().iter().map(of).collect();
-        if let Some(host) = ask_for_one(&spots, &owner, priority(&spec.template), &priorities) {
-            refusal.message.push_str(&format!("; {host} will be free within ten minutes"));
+        let mut error = no_free_host_error(&hosts);
+        let priorities =
+            self.pools.read().iter().map(|pool| (Owner::from_pool(pool), priority(&pool.template))).collect();
+        if let Some(host) = preempt_host(&hosts, &owner, priority(&spec.template), &priorities) {
+            error.message.push_str(&format!("; {host} will be free within ten minutes"));
         }
-        Err(refusal)
+        Err(error)
     }
 }
 
-/// A host that seems free, for one launch alone.
-fn reserve(spot: &Spot, owner: &Owner, stops_ray: bool) -> bool {
-    let mut state = spot.state();
-    let is_free = !state.reserved && state.record.is_none() && !state.taken && state.trouble.is_none();
-    let is_free = is_free && state.is_for(owner) && state.stranger(None, stops_ray).is_none();
-    state.reserved |= is_free;
+/// Reserves a host for one launch if its cached state says that it is free, so that concurrent launches try different
+/// hosts. The caller must clear `reserved` afterwards.
+fn try_reserve(host: &InventoryHost, owner: &Owner, stops_ray: bool) -> bool {
+    let mut state = host.state();
+    let is_free = !state.reserved
+        && state.record.is_none()
+        && !state.has_foreign_claim
+        && state.last_error.is_none()
+        && state.is_available_to(owner)
+        && state.foreign_worker(None, stops_ray).is_none();
+    if is_free {
+        state.reserved = true;
+    }
     is_free
 }
 
-fn none_free(spots: &[&Arc<Spot>]) -> ProviderError {
-    let troubles: Vec<String> =
-        spots.iter().filter_map(|spot| Some(spot.state().trouble.as_ref()?.message.clone())).collect();
-    let used = spots.len() - troubles.len();
-    let mut message = match (used, troubles.len()) {
+/// The out-of-capacity error, which says how many of the hosts are in use and how many have errors.
+fn no_free_host_error(hosts: &[&Arc<InventoryHost>]) -> ProviderError {
+    let errors: Vec<String> =
+        hosts.iter().filter_map(|host| Some(host.state().last_error.as_ref()?.message.clone())).collect();
+    let used = hosts.len() - errors.len();
+    let mut message = match (used, errors.len()) {
         (0, 0) => "there are no hosts".to_owned(),
         (1, 0) => "the only host is in use".to_owned(),
         (_, 0) => format!("all {used} hosts are in use"),
         (0, _) => "no host can be used".to_owned(),
-        (1, _) => format!("1 host is in use, and {} cannot be used", troubles.len()),
-        _ => format!("{used} hosts are in use, and {} cannot be used", troubles.len()),
+        (1, _) => format!("1 host is in use, and {} cannot be used", errors.len()),
+        _ => format!("{used} hosts are in use, and {} cannot be used", errors.len()),
     };
-    if let Some(first) = troubles.first() {
+    if let Some(first) = errors.first() {
         message.push_str(&format!(": {first}"));
     }
     ProviderError::new(FailureClass::OutOfCapacity, "OSTLER-P728", message)

@@ -1,7 +1,8 @@
-//! Makes machines of the workers that a cluster has on our hosts already, without touching them.
+//! Takes over the Ray workers that already run on inventory hosts, by claiming their hosts without restarting them.
 
-use crate::inventory::{Spot, State};
-use crate::map::{Claim, Record};
+use crate::claim::{Claim, ClaimRecord};
+use crate::inventory::{HostState, InventoryHost};
+use crate::preemption::Owner;
 use crate::provider::{Inner, SshProvider};
 use ostler_install::Recipe;
 use ostler_model::{CloudId, InstanceId, LaunchToken, Node, NodeStatus, OfferingId};
@@ -10,20 +11,28 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use tokio::task::JoinSet;
 
-/// A Ray cluster that uses the hosts.
+/// A Ray cluster whose workers may run on the inventory's hosts.
 #[derive(Debug, Clone, Default)]
 pub struct RayCluster {
-    /// Its pools at this provider.
+    /// The cluster's pools that use this provider.
     pub pools: Vec<ServedPool>,
-    /// Pools take over no workers above these numbers, because those would have to go.
+    /// The maximum size of each pool. No workers are taken over beyond it, since they would be removed right away.
     pub maximums: BTreeMap<OfferingId, u32>,
-    /// The nodes that it reports.
+    /// The nodes that the cluster reports.
     pub nodes: Vec<Node>,
 }
 
+/// A host that can be taken over.
+struct Candidate<'c> {
+    /// The pool that gets the machine.
+    pool: &'c ServedPool,
+    /// The worker nodes on the host. There is at least one.
+    nodes: Vec<&'c Node>,
+}
+
 impl SshProvider {
-    /// Claims the hosts on which workers of this cluster run, each under a new `name`, and returns how many there are. It can be repeated
-    /// at any time, and then finds the hosts that did not answer before.
+    /// Claims the unclaimed hosts on which workers of `cluster` run, and returns their number. Each machine gets a new
+    /// instance id from `name`. Repeating the call is safe, and picks up hosts that were unreachable before.
     ///
     /// # Errors
     /// The template of a pool is invalid.
@@ -33,86 +42,105 @@ impl SshProvider {
         mut name: impl FnMut() -> InstanceId,
     ) -> Result<usize, ProviderError> {
         let inner = &self.0;
-        // Free hosts are asked only now and then, so a new node without a machine is a reason to ask at once.
+        // Free hosts are polled rarely, so poll them now if a new node has appeared without a machine.
         if inner.has_new_workers(cluster) {
-            inner.look(|spot| matches!(*spot.state(), State { record: None, trouble: None, .. })).await;
+            inner
+                .poll_hosts(|host| matches!(*host.state(), HostState { record: None, last_error: None, .. }))
+                .await;
         }
+
         let mut count = 0;
-        for spot in &inner.spots {
-            cluster.recognize(spot);
-            let Some((pool, nodes)) = inner.candidate(cluster, spot) else { continue };
+        for host in &inner.hosts {
+            cluster.record_nodes(host);
+            let Some(Candidate { pool, nodes }) = inner.candidate(cluster, host) else { continue };
+
             let spec = LaunchSpec { instance: name(), ..pool.trial() };
             let token = LaunchToken::of(&spec.instance, spec.attempt);
             let claim = Claim {
-                // The planner finds the machine of a node by the id that the node reports, or else by its address.
-                id: nodes[0].cloud.clone().unwrap_or_else(|| CloudId::new(format!("{token}@{}", spot.name))),
+                // The planner matches a node to its machine by the id that the node reports, or else by its address.
+                id: nodes[0].cloud.clone().unwrap_or_else(|| CloudId::new(format!("{token}@{}", host.name))),
                 tags: tags::write(&inner.config.site, &spec, &token)?,
                 stop: Recipe::of(pool.pool.as_str(), &pool.template)?.stop_command(),
                 address: Some(nodes[0].address.clone()),
             };
             let nodes = nodes.iter().map(|node| node.id.clone()).collect();
-            let record = Record { nodes, ..Record::new(claim, &spot.name) };
-            count += usize::from(spot.claim(inner.installer.ssh(), &inner.config.site, record, false).await);
+            let record = ClaimRecord { nodes, ..ClaimRecord::new(claim, &host.name) };
+            if host.try_claim(inner.installer.ssh(), &inner.config.site, record, false).await {
+                count += 1;
+            }
         }
         Ok(count)
     }
 
-    /// Names the hosts that would be neither used nor taken over for these clusters. It changes nothing.
+    /// Returns a warning for each unclaimed host that runs a foreign worker, so that it would be neither used nor taken
+    /// over for any of `clusters`. No host is claimed or released.
     pub async fn skipped(&self, clusters: &[RayCluster]) -> Vec<String> {
-        let mut questions = JoinSet::new();
-        for spot in &self.0.spots {
-            let (inner, spot) = (self.0.clone(), spot.clone());
-            questions.spawn(async move {
-                let _slot = inner.looks.acquire().await;
-                spot.ask(inner.installer.ssh())
-                    .await
-                    .is_ok_and(|answer| answer.claim.is_none())
-                    .then_some(spot)
+        let mut queries = JoinSet::new();
+        for host in &self.0.hosts {
+            let inner = self.0.clone();
+            let host = host.clone();
+            queries.spawn(async move {
+                let _permit = inner.poll_permits.acquire().await;
+                let report = host.fetch_report(inner.installer.ssh()).await.ok()?;
+                report.claim.is_none().then_some(host)
             });
         }
-        let unclaimed: Vec<_> = questions.join_all().await.into_iter().flatten().collect();
-        let warning = |spot: &Arc<Spot>| {
-            unclaimed.iter().find(|other| Arc::ptr_eq(other, spot))?;
-            clusters.iter().for_each(|cluster| cluster.note_head(spot));
-            let is_taken_over = clusters.iter().any(|cluster| self.0.candidate(cluster, spot).is_some());
-            self.0.warning(spot).filter(|_| !is_taken_over)
-        };
-        self.0.spots.iter().filter_map(warning).collect()
+        let unclaimed: Vec<_> = queries.join_all().await.into_iter().flatten().collect();
+
+        let mut warnings = Vec::new();
+        for host in &self.0.hosts {
+            if !unclaimed.iter().any(|other| Arc::ptr_eq(other, host)) {
+                continue;
+            }
+            for cluster in clusters {
+                cluster.record_head(host);
+            }
+            let is_taken_over = clusters.iter().any(|cluster| self.0.candidate(cluster, host).is_some());
+            if !is_taken_over && let Some(warning) = self.0.foreign_worker_warning(host) {
+                warnings.push(warning);
+            }
+        }
+        warnings
     }
 }
 
 impl Inner {
-    /// Has the cluster got a worker since the last call that is on none of our machines?
+    /// Whether the cluster has a worker without a machine that it did not have at the previous call.
     fn has_new_workers(&self, cluster: &RayCluster) -> bool {
         let Some(pool) = cluster.pools.first() else { return false };
-        let has_no_machine = |node: &&Node| node.cloud.as_ref().is_none_or(|id| self.spot_of(id).is_none());
-        let now: BTreeSet<_> = cluster.workers().filter(has_no_machine).map(|node| node.id.clone()).collect();
-        let before = self.unplaced.lock().insert(pool.workload.clone(), now.clone());
-        !now.is_subset(&before.unwrap_or_default())
+        let current: BTreeSet<_> = cluster
+            .workers()
+            .filter(|node| node.cloud.as_ref().is_none_or(|id| self.host_of(id).is_none()))
+            .map(|node| node.id.clone())
+            .collect();
+        let previous = self.unmatched_nodes.lock().insert(pool.workload.clone(), current.clone());
+        !current.is_subset(&previous.unwrap_or_default())
     }
 
-    /// The pool that takes over this host, with the nodes on it.
-    fn candidate<'c>(
-        &self,
-        cluster: &'c RayCluster,
-        spot: &Arc<Spot>,
-    ) -> Option<(&'c ServedPool, Vec<&'c Node>)> {
-        let nodes = cluster.nodes_on(&spot.name, &spot.state())?;
-        if nodes[0].cloud.as_ref().is_some_and(|id| self.spot_of(id).is_some()) {
+    /// Decides whether the cluster can take over the host, and for which pool.
+    fn candidate<'c>(&self, cluster: &'c RayCluster, host: &Arc<InventoryHost>) -> Option<Candidate<'c>> {
+        let nodes = cluster.nodes_on(&host.name, &host.state())?;
+        let has_machine = nodes[0].cloud.as_ref().is_some_and(|id| self.host_of(id).is_some());
+        if has_machine {
             return None;
         }
-        let can_take = |pool: &&ServedPool| {
-            let owner = Some((pool.workload.clone(), pool.pool.clone()));
-            let machines = self.spots.iter().filter(|spot| spot.state().owner() == owner).count();
-            let has_room = cluster.maximums.get(&pool.pool).is_none_or(|max| machines < *max as usize);
-            has_room && self.is_allowed(pool, spot)
+
+        // A node whose node type is one of the pools must go to that pool. Any other goes to the first one with room.
+        let own_pool = cluster.pools.iter().find(|pool| nodes[0].pool.as_ref() == Some(&pool.pool));
+        let pool = match own_pool {
+            Some(pool) if self.can_take_over(cluster, pool, host) => pool,
+            Some(_) => return None,
+            None => cluster.pools.iter().find(|pool| self.can_take_over(cluster, pool, host))?,
         };
-        let own = cluster.pools.iter().find(|pool| nodes[0].pool.as_ref() == Some(&pool.pool));
-        let pool = match own {
-            Some(own) => Some(own).filter(can_take),
-            None => cluster.pools.iter().find(can_take),
-        };
-        Some((pool?, nodes))
+        Some(Candidate { pool, nodes })
+    }
+
+    /// Whether `pool` is below its maximum and may use the host.
+    fn can_take_over(&self, cluster: &RayCluster, pool: &ServedPool, host: &Arc<InventoryHost>) -> bool {
+        let owner = Some(Owner::from_pool(pool));
+        let machines = self.hosts.iter().filter(|host| host.state().owner() == owner).count();
+        let has_room = cluster.maximums.get(&pool.pool).is_none_or(|max| machines < *max as usize);
+        has_room && self.is_allowed(pool, host)
     }
 }
 
@@ -121,58 +149,73 @@ impl RayCluster {
         self.nodes.iter().filter(|node| !node.head && node.status.is_up())
     }
 
-    fn note_head(&self, spot: &Spot) {
+    /// Stores the id of the cluster's head in the host's state, so that the head is recognized if it runs there.
+    fn record_head(&self, host: &InventoryHost) {
         let head = self.nodes.iter().find(|node| node.head && node.status != NodeStatus::Dead);
         if let Some((pool, head)) = self.pools.first().zip(head) {
-            spot.state().heads.insert(pool.workload.clone(), head.id.clone());
+            host.state().heads.insert(pool.workload.clone(), head.id.clone());
         }
     }
 
-    /// Notes which Ray nodes on a host are the head or those of its machine. A process in a container cannot tell that itself.
-    fn recognize(&self, spot: &Spot) {
-        self.note_head(spot);
-        spot.amend(|record| {
+    /// Stores the ids of the cluster's head and of the nodes of the host's machine. A raylet in a container can be
+    /// recognized only by its node id, because its environment cannot be read.
+    fn record_nodes(&self, host: &InventoryHost) {
+        self.record_head(host);
+        host.update_record(|record| {
             let claim = &record.claim;
-            let is_its = |node: &&Node| match &node.cloud {
+            let is_of_machine = |node: &&Node| match &node.cloud {
                 Some(cloud) => *cloud == claim.id,
                 None => claim.address.as_ref() == Some(&node.address),
             };
-            let nodes: BTreeSet<_> = self.workers().filter(is_its).map(|node| node.id.clone()).collect();
+            let nodes: BTreeSet<_> =
+                self.workers().filter(is_of_machine).map(|node| node.id.clone()).collect();
             if !nodes.is_empty() {
                 record.nodes = nodes;
             }
         });
     }
 
-    /// The workers on an unclaimed host, if they are all of this cluster and can be matched to one machine. The list is never empty.
-    fn nodes_on(&self, host: &str, state: &State) -> Option<Vec<&Node>> {
-        if state.record.is_some() || state.taken || state.trouble.is_some() {
+    /// The worker nodes on an unclaimed host, if there are any, all of them belong to this cluster, and they can be
+    /// matched to a single machine.
+    fn nodes_on(&self, name: &str, state: &HostState) -> Option<Vec<&Node>> {
+        if state.record.is_some() || state.has_foreign_claim || state.last_error.is_some() {
             return None;
         }
-        let raylets = state.workers.raylets.iter().filter(|raylet| !state.is_head(raylet));
-        let nodes = raylets.map(|raylet| self.workers().find(|node| node.id == raylet.node));
-        let mut nodes: Vec<&Node> = nodes.collect::<Option<_>>()?;
+
+        // Every raylet on the host, other than a known head, must be a worker of this cluster.
+        let mut nodes = Vec::new();
+        for raylet in state.workers.raylets.iter().filter(|raylet| !state.is_head(raylet)) {
+            nodes.push(self.workers().find(|node| node.id == raylet.node)?);
+        }
+
+        // A host may hide the processes of other users, so fall back to matching by machine id or address.
         if nodes.is_empty() {
-            // A host may hide the processes of other users.
             let has_address =
-                |node: &Node| node.address == host || state.address.as_ref() == Some(&node.address);
-            let is_here = |node: &&Node| match node.cloud.as_ref().map(CloudId::as_str) {
-                Some(id) => id == host || id == node.address && has_address(node),
+                |node: &Node| node.address == name || state.address.as_ref() == Some(&node.address);
+            let is_on_host = |node: &&Node| match node.cloud.as_ref().map(CloudId::as_str) {
+                Some(id) => id == name || (id == node.address && has_address(node)),
                 None => has_address(node),
             };
-            nodes = self.workers().filter(is_here).collect();
+            nodes = self.workers().filter(is_on_host).collect();
         }
+
         let first = *nodes.first()?;
-        let is_one_machine =
-            nodes.iter().all(|node| node.cloud == first.cloud && node.address == first.address);
+        if !nodes.iter().all(|node| node.cloud == first.cloud && node.address == first.address) {
+            return None;
+        }
+
+        // A node without a machine id is matched by its address, so no node elsewhere may have the same one.
         let shares_address = |other: &Node| {
             other.status.is_up()
                 && other.address == first.address
                 && nodes.iter().all(|node| node.id != other.id)
         };
-        let can_be_matched = first.cloud.is_some() || !self.nodes.iter().any(shares_address);
-        // A worker that an Ostler has launched elsewhere, such as a process on this host, has a machine already.
-        let is_for_host = |token| first.cloud == Some(CloudId::new(format!("{token}@{host}")));
-        (is_one_machine && can_be_matched && state.workers.tokens.iter().all(is_for_host)).then_some(nodes)
+        if first.cloud.is_none() && self.nodes.iter().any(shares_address) {
+            return None;
+        }
+
+        // A worker that an Ostler launched through another provider, such as a local process, already has a machine.
+        let is_for_host = |token| first.cloud == Some(CloudId::new(format!("{token}@{name}")));
+        state.workers.tokens.iter().all(is_for_host).then_some(nodes)
     }
 }

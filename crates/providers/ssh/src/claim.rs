@@ -1,4 +1,5 @@
-//! Who uses a host, and which machine that is. Pure.
+//! The claim that marks an SSH host as being in use by one machine, its local record, and the host's response to a
+//! poll. There is no IO here.
 
 use ostler_install::Workers;
 use ostler_model::{CloudId, CloudInstance, CloudPhase, EndNotice, LaunchToken, NodeId};
@@ -7,15 +8,17 @@ use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
-/// Who uses a host: one line of JSON on the host itself.
+/// Marks a host as being in use by one machine. It is stored on the host itself, as one line of JSON.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize, Serialize)]
 pub(crate) struct Claim {
+    /// The machine's id, usually `TOKEN@HOST`.
     pub(crate) id: CloudId,
+    /// The machine's tags, which name its site, workload, pool and launch token.
     pub(crate) tags: BTreeMap<String, String>,
-    /// Ends what a search for processes would not find.
+    /// The shell command that stops the machine's container, whose processes cannot be found from the host.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) stop: Option<String>,
-    /// The address of a node that ran before the claim, which is all that such a node may say about its machine.
+    /// The address of a Ray node that was taken over. Such a node may report no machine id, and is matched by this.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) address: Option<String>,
 }
@@ -25,8 +28,9 @@ impl Claim {
         self.tags.get(tags::TOKEN).map(|token| LaunchToken::from(token.as_str()))
     }
 
-    /// The machine that uses a host. `None`: it belongs to another site.
-    pub(crate) fn machine(
+    /// Converts the claim to a machine for a listing. Returns `None` if the claim belongs to another site, and an error
+    /// if its tags are invalid. `address` applies unless the claim has its own.
+    pub(crate) fn to_instance(
         &self,
         site: &str,
         host: &str,
@@ -50,17 +54,18 @@ impl Claim {
             outdated: None,
             cannot_end: None,
         };
-        Some(tags::read(site, &self.tags)?.map(machine).map_err(|why| format!("host {host}: {why}")))
+        Some(tags::read(site, &self.tags)?.map(machine).map_err(|reason| format!("host {host}: {reason}")))
     }
 }
 
-/// Our claim of a host, also on disk here: it counts while the host cannot be reached.
+/// A claim of this Ostler, which is also saved locally so that the machine stays listed while its host is unreachable.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize, Serialize)]
-pub(crate) struct Record {
+pub(crate) struct ClaimRecord {
     pub(crate) claim: Claim,
-    /// Its machine was terminated, but the host does not know yet.
-    pub(crate) ended: bool,
-    /// The host as the configuration names it. Earlier releases have it only in the id.
+    /// The machine counts as terminated, but the host may still hold the claim. The next successful poll releases it.
+    #[serde(rename = "ended")]
+    pub(crate) terminated: bool,
+    /// The host's name in the configuration. `None` in records of earlier releases, which have it only in the id.
     #[serde(default)]
     pub(crate) host: Option<String>,
     /// The Ray nodes that the cluster has reported for the machine.
@@ -68,33 +73,35 @@ pub(crate) struct Record {
     pub(crate) nodes: BTreeSet<NodeId>,
 }
 
-impl Record {
+impl ClaimRecord {
     pub(crate) fn new(claim: Claim, host: &str) -> Self {
-        Self { claim, ended: false, host: Some(host.to_owned()), nodes: BTreeSet::new() }
+        Self { claim, terminated: false, host: Some(host.to_owned()), nodes: BTreeSet::new() }
     }
 }
 
-/// What `host.sh look` has printed.
+/// The parsed output of the `look` and `peek` operations of `host.sh`.
 #[derive(Debug)]
-pub(crate) struct Answer {
+pub(crate) struct HostReport {
+    /// The claim on the host, which may belong to any Ostler.
     pub(crate) claim: Option<Claim>,
-    pub(crate) ending: bool,
-    /// The worker of the machine that we asked about was started since the host's last restart.
+    /// Whether the host is stopping the processes of its machine.
+    pub(crate) is_terminating: bool,
+    /// Whether the worker of the queried machine has been started since the host's last boot.
     pub(crate) started: bool,
-    /// The address at which the host has received our connection, unless that came through a tunnel.
+    /// The address on which the host accepted the SSH connection. `None` for loopback, as with a tunnel.
     pub(crate) address: Option<String>,
     pub(crate) workers: Workers,
 }
 
-impl Answer {
-    pub(crate) fn read(output: &str) -> Self {
-        let has = |word| output.lines().any(|line| line == word);
+impl HostReport {
+    pub(crate) fn parse(output: &str) -> Self {
+        let has_line = |word| output.lines().any(|line| line == word);
         let address = output.lines().find_map(|line| line.strip_prefix("address ")?.parse::<IpAddr>().ok());
         let address = address.map(|address| address.to_canonical().to_string());
         Self {
             claim: output.lines().next().and_then(|line| serde_json::from_str(line).ok()),
-            ending: has("ending"),
-            started: has("started"),
+            is_terminating: has_line("ending"),
+            started: has_line("started"),
             address: address.filter(|address| !matches!(address.as_str(), "127.0.0.1" | "::1")),
             workers: Workers::read(output),
         }
