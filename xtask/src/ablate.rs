@@ -120,25 +120,25 @@ fn without(scenario: &Scenario, rules: &str) -> Scenario {
 
 fn meets_expectations(scenario: Scenario) -> bool {
     let mut simulation = Simulation::new(scenario);
-    simulation.run().is_ok() && simulation.unmet().is_empty()
+    simulation.run().is_ok() && simulation.unmet_expectations().is_empty()
 }
 
 fn simulate(scenario: Scenario) -> Day {
     let end = START + scenario.end;
-    let mut simulation = Simulation::new(scenario).without_books();
+    let mut simulation = Simulation::new(scenario).without_statistics();
     let mut samples = Vec::new();
-    while simulation.world.now < end {
-        if let Err(broken) = simulation.run_until(end.min(simulation.world.now + SKEW_INTERVAL)) {
+    while simulation.env.now < end {
+        if let Err(broken) = simulation.run_until(end.min(simulation.env.now + SKEW_INTERVAL)) {
             println!("a promise is broken {broken}");
-            simulation.forgive();
+            simulation.take_violation();
         }
-        let clusters = simulation.world.sites.values().filter_map(|site| site.cluster.kube());
+        let clusters = simulation.env.workloads.values().filter_map(|site| site.cluster.kube());
         samples.extend(clusters.flat_map(|cluster| cluster.skewed_apps()));
     }
 
-    let clusters = simulation.world.sites.values().filter_map(|site| site.cluster.kube());
+    let clusters = simulation.env.workloads.values().filter_map(|site| site.cluster.kube());
     Day {
-        score: Score::of(&simulation.world),
+        score: Score::from_environment(&simulation.env),
         skewed: samples.iter().filter(|&&is_skewed| is_skewed).count() as f64 / samples.len().max(1) as f64,
         cost_writes: clusters.map(|cluster| cluster.cost_writes).sum(),
     }

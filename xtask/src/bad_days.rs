@@ -113,10 +113,10 @@ pub(crate) fn play_file(args: &Play) -> Result<bool, String> {
         std::fs::read_to_string(&args.file).map_err(|error| format!("{}: {error}", args.file.display()))?;
     let scenario = load_scenario(&text, &args.file).map_err(|problems| problems.to_string())?;
     let mut simulation = Simulation::new(scenario);
-    simulation.trace.wanted = args.trace;
+    simulation.trace.is_enabled = args.trace;
     let broken = simulation.run().err().map(|broken| broken.to_string());
-    print!("{}{}", simulation.trace, Score::of(&simulation.world));
-    let wrong: Vec<String> = broken.into_iter().chain(simulation.unmet()).collect();
+    print!("{}{}", simulation.trace, Score::from_environment(&simulation.env));
+    let wrong: Vec<String> = broken.into_iter().chain(simulation.unmet_expectations()).collect();
     wrong.iter().for_each(|what| println!("FAILED     {what}"));
     Ok(wrong.is_empty())
 }

@@ -4,8 +4,8 @@
 use ostler_model::kube::{Cluster, Filter, KubePolicy};
 use ostler_model::{SpecIx, Timestamp};
 use ostler_scaling::decision::Unfit;
-use ostler_scaling::kubernetes::scheduler::ledger::Ledger;
-use ostler_workload_kubernetes::map::{self, Facts, Named, Release};
+use ostler_scaling::kubernetes::scheduler::cluster::SimulatedCluster;
+use ostler_workload_kubernetes::map::{self, Facts, ObjectStore, Release};
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -40,12 +40,12 @@ impl Outcome {
 pub(crate) fn judge(case: &Value) -> Result<Vec<Vec<Result<(), Unfit>>>, String> {
     let policy = KubePolicy { filters_off: off(case)?, ..KubePolicy::default() };
     let cluster = cluster(case)?;
-    let ledger = Ledger::new(&cluster, &policy);
-    let node = |node| ledger.node(name(node)).ok_or_else(|| format!("node {} is lost", name(node)));
+    let ledger = SimulatedCluster::new(&cluster, &policy);
+    let node = |node| ledger.node_by_name(name(node)).ok_or_else(|| format!("node {} is lost", name(node)));
     let nodes: Vec<_> = list(case, "nodes").iter().map(node).collect::<Result<_, _>>()?;
     let row = |probe| {
         let spec = spec_of(&cluster, probe).ok_or_else(|| format!("{} is lost", name(probe)))?;
-        Ok(nodes.iter().map(|&node| ledger.fit(spec, node)).collect())
+        Ok(nodes.iter().map(|&node| ledger.check_fit(spec, node)).collect())
     };
     list(case, "probes").iter().map(row).collect()
 }
@@ -120,7 +120,7 @@ fn namespace(object: &Value) -> &str {
 /// Of a version as Kubernetes' modules have it (`v1.36.3`).
 fn release(case: &Value) -> Release {
     let version = case["version"].as_str().unwrap_or_default();
-    Release::of(version.split('.').nth(1).unwrap_or_default())
+    Release::parse(version.split('.').nth(1).unwrap_or_default())
 }
 
 fn off(case: &Value) -> Result<BTreeSet<Filter>, String> {
@@ -141,18 +141,18 @@ fn spec_of(cluster: &Cluster, probe: &Value) -> Option<SpecIx> {
 pub(crate) fn cluster(case: &Value) -> Result<Cluster, String> {
     let release = release(case);
     let read = |object: Value| {
-        map::pod(object, release).and_then(|pod| pod.ok_or_else(|| "it has ended".to_owned()))
+        map::parse_pod(object, release).and_then(|pod| pod.ok_or_else(|| "it has ended".to_owned()))
     };
     let mut pods = read_all(case, "pods", read)?;
-    pods.good.append(&mut read_all(case, "probes", read)?.good);
+    pods.parsed.append(&mut read_all(case, "probes", read)?.parsed);
     let facts = Facts {
         pods,
-        nodes: read_all(case, "nodes", map::node)?,
-        csi_nodes: read_all(case, "csinodes", map::csi_node)?,
-        claims: read_all(case, "claims", map::volume_claim)?,
-        volumes: read_all(case, "volumes", map::persistent_volume)?,
-        classes: read_all(case, "classes", map::class)?,
-        namespaces: read_all(case, "namespaces", map::namespace)?,
+        nodes: read_all(case, "nodes", map::parse_node)?,
+        csi_nodes: read_all(case, "csinodes", map::parse_csi_node)?,
+        claims: read_all(case, "claims", map::parse_volume_claim)?,
+        volumes: read_all(case, "volumes", map::parse_volume)?,
+        storage_classes: read_all(case, "classes", map::parse_storage_class)?,
+        namespaces: read_all(case, "namespaces", map::parse_namespace)?,
         ..Facts::default()
     };
     let state = map::workload_state(&facts, &BTreeMap::new(), Timestamp::default());
@@ -164,12 +164,12 @@ fn read_all<T>(
     case: &Value,
     field: &str,
     read: impl Fn(Value) -> Result<T, String>,
-) -> Result<Named<T>, String> {
-    let mut all = Named::default();
+) -> Result<ObjectStore<T>, String> {
+    let mut all = ObjectStore::default();
     for object in list(case, field) {
         let (namespace, name) = (namespace(object), name(object));
         let facts = read(object.clone()).map_err(|why| format!("{field} {namespace}/{name}: {why}"))?;
-        all.good.insert((namespace.into(), name.into()), Arc::new(facts));
+        all.parsed.insert((namespace.into(), name.into()), Arc::new(facts));
     }
     Ok(all)
 }

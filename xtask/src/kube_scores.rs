@@ -3,8 +3,8 @@
 use crate::kube_case::{cluster, list, name};
 use ostler_kube_sim::{ClosedNodes, Profile, Scheduler};
 use ostler_model::kube::{CLOSED_TAINTS, KubePolicy};
-use ostler_scaling::kubernetes::scheduler::ledger::{Ledger, NodeIx};
-use ostler_scaling::kubernetes::scheduler::predict::{Feasible, likely_node};
+use ostler_scaling::kubernetes::scheduler::cluster::{NodeIx, SimulatedCluster};
+use ostler_scaling::kubernetes::scheduler::predict::{FeasibleNode, likely_node};
 use serde_json::Value;
 use std::fmt;
 
@@ -23,7 +23,7 @@ impl Agreement {
             return Ok(());
         }
         let (cluster, policy) = (cluster(case)?, KubePolicy::default());
-        let ledger = Ledger::new(&cluster, &policy);
+        let ledger = SimulatedCluster::new(&cluster, &policy);
         let taints =
             |node: &Value| &CLOSED_TAINTS[..list(&node["spec"], "taints").len().min(CLOSED_TAINTS.len())];
         let closed: ClosedNodes =
@@ -40,7 +40,7 @@ impl Agreement {
 
             let scored = ledger.nodes().filter(|&node| score(node).is_some());
             let feasible: Vec<_> =
-                scored.map(|node| Feasible { node, taints: closed[id(node)].len() }).collect();
+                scored.map(|node| FeasibleNode { node, taints: closed[id(node)].len() }).collect();
             let simulated =
                 Scheduler::new(&cluster, &policy, Profile::default(), &closed).place(pod, |_| true);
             self.choices += 1;

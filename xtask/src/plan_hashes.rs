@@ -46,7 +46,7 @@ pub(crate) fn run(args: &PlanHashes) -> Result<bool, String> {
     let mut inputs: Vec<Input> =
         files("scenarios".as_ref(), "yaml")?.into_iter().map(Input::Scenario).collect();
     for path in files("crates/support/wire/tests/format_1".as_ref(), "json")? {
-        if Recording::begins(read(&path)?.as_bytes()) {
+        if Recording::has_recording_prefix(read(&path)?.as_bytes()) {
             inputs.push(Input::Recording(path));
         }
     }

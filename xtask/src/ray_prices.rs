@@ -7,7 +7,7 @@ use crate::race::{self, cpu_time};
 use clap::Args;
 use ostler_kube_sim::random::Random;
 use ostler_model::{Offering, Pool, Price, Quantity, Resources, Shape, Task};
-use ostler_scaling::ray::problem::{Decision, OfferingOption, Problem};
+use ostler_scaling::ray::types::{Decision, OfferingState, ScalingInput};
 use ostler_scaling::{ray, ray_exact};
 use serde_json::{Value, json};
 
@@ -234,16 +234,16 @@ fn demand(class: &Class, machines: &[Machine], dice: &mut Random) -> Vec<(Amount
     shapes.into_iter().zip(weights.iter().map(count)).collect()
 }
 
-fn problem(machines: &[Machine], demand: &[(Amounts, u64)]) -> Problem {
-    let offering = |(n, machine): (usize, &Machine)| OfferingOption {
+fn problem(machines: &[Machine], demand: &[(Amounts, u64)]) -> ScalingInput {
+    let offering = |(n, machine): (usize, &Machine)| OfferingState {
         offering: Offering {
             resources: resources(&machine.has),
             max: 100_000,
             price: Price((machine.price * 1e6).round() as u64),
-            ..Offering::only_one_of(Pool::new(format!("type-{n}").into(), "ray".into(), "none".into()))
+            ..Offering::from_plain_pool(Pool::new(format!("type-{n}").into(), "ray".into(), "none".into()))
         },
         availability: Quantity::ONE,
-        recoverable: Quantity::ONE,
+        recoverable_availability: Quantity::ONE,
         backing_off: false,
         pending_unneeded: None,
     };
@@ -251,11 +251,11 @@ fn problem(machines: &[Machine], demand: &[(Amounts, u64)]) -> Problem {
         shape: Shape { resources: resources(shape), selectors: Vec::new() },
         count: *count,
     };
-    Problem {
+    ScalingInput {
         offerings: machines.iter().enumerate().map(offering).collect(),
         tasks: demand.iter().map(task).collect(),
         conserve_gpu: true,
-        ..Problem::default()
+        ..ScalingInput::default()
     }
 }
 

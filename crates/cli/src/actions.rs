@@ -178,7 +178,7 @@ impl CommonArgs {
     ) -> Result<(), CliError> {
         api.submit_action(&workload.workload, action)?;
 
-        let vocabulary = Vocabulary::of_kind(&workload.kind);
+        let vocabulary = Vocabulary::from_kind(&workload.kind);
         let node = vocabulary.node();
         let pool = vocabulary.pool();
         let mut text = match action {
@@ -260,7 +260,10 @@ impl PoolArgs {
             // The name may be that of an offering. An unused offering has no row in the report, but its pool has one.
             let name = OfferingId::from(self.pool.as_str());
             let Some(report) = &workload.report else { return false };
-            report.pools.iter().any(|row| row.pool_name() == name.as_str() || report.counts_in(&name, row))
+            report
+                .pools
+                .iter()
+                .any(|row| row.pool_name() == name.as_str() || report.row_covers_offering(&name, row))
         });
         let workload = expect_one_match("pool", &self.pool, workloads, |workload| {
             format!("{} of {}", self.pool, workload.workload)

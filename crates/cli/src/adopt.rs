@@ -12,7 +12,7 @@ use crate::owner::Claimant;
 use crate::runtime::build_runtime;
 use clap::{ArgGroup, Args};
 use ostler_config::{Configuration, Overrides};
-use ostler_daemon::{Connections, Inventory, RealOutside};
+use ostler_daemon::{ClientFactory, Connections, Inventory};
 use ostler_model::{CloudId, OfferingId, WorkloadId};
 use ostler_planner::{Action, HeldMachine};
 use ostler_store::{Store, Term};
@@ -76,15 +76,15 @@ async fn adopt_in_store(
     term: Term,
     out: &mut Output,
 ) -> Result<Exit, CliError> {
-    let connections = Connections::new(Arc::new(RealOutside::default()), configuration.clone())
+    let connections = Connections::new(Arc::new(ClientFactory::default()), configuration.clone())
         .map_err(CliError::daemon)?;
-    let mut inventory = Inventory::take(store, &connections).await.map_err(CliError::daemon)?;
+    let mut inventory = Inventory::load(store, &connections).await.map_err(CliError::daemon)?;
 
     let mut candidates = Vec::new();
-    for (workload, machine) in inventory.unowned() {
-        candidates.push(AdoptableMachine { workload, id: machine.cloud, offering: machine.pool });
+    for (workload, machine) in inventory.unowned_machines() {
+        candidates.push(AdoptableMachine { workload, id: machine.cloud, offering: machine.offering });
     }
-    for (workload, id, offering) in inventory.held() {
+    for (workload, id, offering) in inventory.held_machines() {
         candidates.push(AdoptableMachine { workload, id, offering });
     }
     adopt_selected(args, candidates, out, |workload, machine| {
@@ -114,10 +114,10 @@ fn adopt_through_api(
         let Some(report) = status.report else { continue };
         let candidate = |id, offering| AdoptableMachine { workload: status.workload.clone(), id, offering };
         for machine in report.unowned {
-            candidates.push(candidate(machine.cloud, machine.pool));
+            candidates.push(candidate(machine.cloud, machine.offering));
         }
         for machine in report.held.into_iter().filter(HeldMachine::is_adoptable) {
-            candidates.push(candidate(machine.cloud, machine.pool));
+            candidates.push(candidate(machine.cloud, machine.offering));
         }
     }
     adopt_selected(args, candidates, out, |workload, machine| {

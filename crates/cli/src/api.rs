@@ -13,7 +13,7 @@ use crate::local_config;
 use cluster::ClusterClient;
 use direct::DirectClient;
 use http::{Response, StatusCode};
-use ostler_console::explain::Past;
+use ostler_console::explain::PastDisruptions;
 use ostler_console::{EntryQuery, LEADER_HEADER, WARNING_HEADER};
 use ostler_model::WorkloadId;
 use ostler_planner::Action;
@@ -170,7 +170,7 @@ impl Api {
         &self,
         name: &str,
         workload: Option<&str>,
-    ) -> Result<Option<Past>, CliError> {
+    ) -> Result<Option<PastDisruptions>, CliError> {
         match self.get("/api/v1/disruptions", &[("what", Some(name)), ("workload", workload)]) {
             Err(CliError::NotOstler { .. }) => Ok(None),
             past => past.map(Some),

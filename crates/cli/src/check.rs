@@ -89,7 +89,7 @@ pub(crate) fn check(args: &CheckArgs, out: &mut Output) -> Result<Exit, CliError
     }
 
     let (configuration, diagnostics) = match loaded {
-        Ok(loaded) => (Some(loaded.configuration), Diagnostics { all: loaded.warnings, left_off: 0 }),
+        Ok(loaded) => (Some(loaded.configuration), Diagnostics { all: loaded.warnings, omitted: 0 }),
         Err(diagnostics) => (None, diagnostics),
     };
     let (problems, warnings) = match &configuration {
@@ -108,7 +108,7 @@ pub(crate) fn check(args: &CheckArgs, out: &mut Output) -> Result<Exit, CliError
             out.json(&CheckOutput {
                 ok,
                 diagnostics: listed,
-                omitted: diagnostics.left_off,
+                omitted: diagnostics.omitted,
                 problems,
                 warnings,
             })?;
@@ -145,7 +145,7 @@ fn print_result(
 }
 
 fn format_problem(problem: &LiveProblem) -> String {
-    let LiveProblem { kind, name, pool, message } = problem;
+    let LiveProblem { kind, name, offering: pool, message } = problem;
     let pool = pool.as_ref().map(|pool| format!(", pool {pool}")).unwrap_or_default();
     format!("{kind} {name}{pool}: {message}")
 }
@@ -155,7 +155,7 @@ fn check_live(configuration: &Configuration, launch: bool) -> Result<LiveReport,
     build_runtime()?.block_on(async {
         // A store that cannot be opened, usually because it does not exist yet, is left out of the checks.
         let store = match configuration.store.kubernetes {
-            None => SqliteStore::open_to_read(&configuration.store.path).ok(),
+            None => SqliteStore::open_read_only(&configuration.store.path).ok(),
             Some(_) => None,
         };
         let store = store.as_ref().map(|store| store as &dyn Store);
@@ -164,12 +164,12 @@ fn check_live(configuration: &Configuration, launch: bool) -> Result<LiveReport,
         let with_node_pools = ostler_daemon::with_node_pools(configuration.clone()).await;
         let configuration = with_node_pools.as_ref().unwrap_or(configuration);
 
-        let mut report = ostler_daemon::check(configuration, store).await;
+        let mut report = ostler_daemon::check_live(configuration, store).await;
         if let Some(following) = &configuration.following {
             let workload_problem = |message| LiveProblem {
                 kind: "workload",
                 name: following.workload.to_string(),
-                pool: None,
+                offering: None,
                 message,
             };
             if let Err(error) = &with_node_pools {
@@ -201,7 +201,7 @@ fn check_store_owner(args: &CheckArgs, configuration: &Configuration) -> Option<
     Some(LiveProblem {
         kind: "store",
         name: store.display().to_string(),
-        pool: None,
+        offering: None,
         message: format!(
             "it belongs to {owner}, so `ostler run` refuses {given}. Give that file a store of its own with \
              `store.path` or --store [OSTLER-U042]"
@@ -211,11 +211,11 @@ fn check_store_owner(args: &CheckArgs, configuration: &Configuration) -> Option<
 
 /// Returns a problem if the store has machines that the configured providers would no longer find.
 fn check_for_orphaned_machines(store: &dyn Store, configuration: &Configuration) -> Option<LiveProblem> {
-    let error = ostler_daemon::check_sites(store, configuration).err()?;
+    let error = ostler_daemon::check_provider_locations(store, configuration).err()?;
     Some(LiveProblem {
         kind: "store",
         name: configuration.store.path.display().to_string(),
-        pool: None,
+        offering: None,
         message: error.to_string(),
     })
 }
@@ -244,8 +244,8 @@ fn to_json_diagnostic(diagnostic: &Diagnostic) -> JsonDiagnostic<'_> {
         severity: if diagnostic.severity == Severity::Error { "error" } else { "warning" },
         code: diagnostic.code.text(),
         file: &diagnostic.file,
-        line: diagnostic.place.map(|place| place.line),
-        column: diagnostic.place.map(|place| place.column),
+        line: diagnostic.location.map(|place| place.line),
+        column: diagnostic.location.map(|place| place.column),
         message: &diagnostic.message,
         hint: &diagnostic.hint,
     }

@@ -5,8 +5,8 @@
 use crate::exit::CliError;
 use clap::{ArgGroup, Args};
 use ostler_config::{Configuration, Loaded, Overrides};
-use ostler_console::shell_word;
-use ostler_daemon::Loader;
+use ostler_console::shell_quote;
+use ostler_daemon::ConfigLoader;
 use parking_lot::Mutex;
 use std::path::{Path, PathBuf};
 
@@ -60,7 +60,7 @@ impl ConfigurationArgs {
         let mut options = Vec::new();
         for (flag, value) in given {
             if let Some(value) = value {
-                options.push(format!("{flag} {}", shell_word(&value)));
+                options.push(format!("{flag} {}", shell_quote(&value)));
             }
         }
         options.join(" ")
@@ -154,7 +154,7 @@ pub(crate) fn read_file(path: &Path) -> Result<String, String> {
     crate::files::read_referenced(path).map_err(|error| error.to_string())
 }
 
-impl Loader for FileLoader {
+impl ConfigLoader for FileLoader {
     fn files(&self) -> Vec<PathBuf> {
         let referenced_files = self.referenced_files.lock();
         [self.args.path()].into_iter().map(Path::to_owned).chain(referenced_files.iter().cloned()).collect()

@@ -18,10 +18,11 @@ use clap::Args;
 use ostler_config::{Configuration, Overrides};
 use ostler_console::unowned_notice;
 use ostler_daemon::{
-    Claims, Connections, Heartbeat, Held, Inventory, Objection, Options, RealOutside, StatusStore, Targets,
+    ClientFactory, Connections, Heartbeat, HeldLease, HeldLeases, Inventory, Objection, Options, StatusStore,
+    TeardownTargets,
 };
 use ostler_lifecycle::{Instance, State, StateName};
-use ostler_model::{CloudId, Millis, counted};
+use ostler_model::{CloudId, Millis, pluralize};
 use ostler_store::{SqliteStore, Store, StoreError};
 use ostler_wire::record_from_text;
 use std::collections::{BTreeMap, BTreeSet};
@@ -92,24 +93,24 @@ pub(crate) fn down(args: &DownArgs, out: &mut Output) -> Result<Exit, CliError> 
     let mut args = args.clone();
 
     // Nothing is stopped or written before these checks. The store is checked again once this process holds it.
-    let targets = build_runtime()?.block_on(Targets::find(&configuration));
-    for description in targets.names() {
+    let targets = build_runtime()?.block_on(TeardownTargets::find(&configuration));
+    for description in targets.descriptions() {
         print_stderr(&description);
     }
-    args.fail_on(targets.unidentified())?;
+    args.fail_on(targets.check_ids())?;
     if args.cluster_gone {
         targets.drop_unreachable_leases(&mut configuration);
     }
     if configuration.store.kubernetes.is_none()
-        && let Ok(store) = SqliteStore::open_to_read(&configuration.store.path)
+        && let Ok(store) = SqliteStore::open_read_only(&configuration.store.path)
     {
-        args.fail_on(targets.against_store(&store))?;
+        args.fail_on(targets.check_store(&store))?;
     }
 
     // A running Ostler would launch the machines again, so stop it. Ask first, while nothing has been changed.
     if let Some(ostler) = claimant.running_ostler(&configuration.store)? {
         if !args.yes {
-            let store = SqliteStore::open_to_read(&configuration.store.path)?;
+            let store = SqliteStore::open_read_only(&configuration.store.path)?;
             print_stderr(&format!("This stops the Ostler that is running (process {}).", ostler.0));
             if !ExpectedMachines::from_store(&store, &configuration)?
                 .confirm(drain_grace(&configuration, &args))?
@@ -123,8 +124,8 @@ pub(crate) fn down(args: &DownArgs, out: &mut Output) -> Result<Exit, CliError> 
     }
 
     let runtime = build_runtime()?;
-    args.fail_on(runtime.block_on(targets.against_leases()).map_err(CliError::daemon)?)?;
-    let work = async |leases: &[Held], heartbeat| {
+    args.fail_on(runtime.block_on(targets.check_leases()).map_err(CliError::daemon)?)?;
+    let work = async |leases: &[HeldLease], heartbeat| {
         terminate_machines(configuration.clone(), &claimant, &targets, leases, heartbeat, &args, out).await
     };
     block_on_daemon(runtime, with_leases(&configuration, work))
@@ -134,8 +135,8 @@ pub(crate) fn down(args: &DownArgs, out: &mut Output) -> Result<Exit, CliError> 
 async fn terminate_machines(
     configuration: Configuration,
     claimant: &Claimant,
-    targets: &Targets,
-    leases: &[Held],
+    targets: &TeardownTargets,
+    leases: &[HeldLease],
     heartbeat: Heartbeat,
     args: &DownArgs,
     out: &mut Output,
@@ -143,7 +144,7 @@ async fn terminate_machines(
     let interrupted = shutdown_signal()?;
     let store_path = configuration.store.path.clone();
     let (mut store, term) = acquire_store(&configuration, claimant, leases).await?;
-    let lease = ostler_daemon::lease(&configuration.store, leases);
+    let lease = ostler_daemon::store_lease_duration(&configuration.store, leases);
 
     // Find out what exists, from the records and from the providers.
     let unconfigured = unconfigured_workloads(&*store, &configuration)?;
@@ -151,12 +152,12 @@ async fn terminate_machines(
     let grace = drain_grace(&configuration, args);
     let on_record = ExpectedMachines::from_store(&*store, &configuration)?;
     let connections = Arc::new(
-        Connections::new(Arc::new(RealOutside::default()), configuration).map_err(CliError::daemon)?,
+        Connections::new(Arc::new(ClientFactory::default()), configuration).map_err(CliError::daemon)?,
     );
-    let inventory = Inventory::take(&*store, &connections).await.map_err(CliError::daemon)?;
+    let inventory = Inventory::load(&*store, &connections).await.map_err(CliError::daemon)?;
     let mut expected = ExpectedMachines::from_inventory(&inventory);
 
-    let objection = targets.against_machines(&inventory, &connections).await;
+    let objection = targets.check_machines(&inventory, &connections).await;
     if matches!(objection, Some(Objection::OtherCluster(_))) {
         // The listed machines may belong to the other cluster, so count only those on record.
         expected = on_record;
@@ -182,11 +183,11 @@ async fn terminate_machines(
         connections,
         store,
         term,
-        lease,
-        claims: Claims::of(leases),
+        lease_duration: lease,
+        leases: HeldLeases::new(leases),
         heartbeat,
-        record: None,
-        rescue: store_path.with_extension("rescue"),
+        record_dir: None,
+        rescue_dir: store_path.with_extension("rescue"),
         reloads: mpsc::channel(1).1, // A shutdown never reloads its configuration.
     };
 
@@ -259,17 +260,22 @@ struct ExpectedMachines {
 impl ExpectedMachines {
     /// Combines the providers' listings with the records, since either may have a machine that the other lacks.
     fn from_inventory(inventory: &Inventory) -> Self {
-        let unowned: BTreeSet<_> =
-            inventory.unowned().into_iter().map(|(workload, machine)| (workload, machine.cloud)).collect();
-        let listed_ids: BTreeSet<_> = inventory.launched().map(|machine| &machine.id).collect();
+        let unowned: BTreeSet<_> = inventory
+            .unowned_machines()
+            .into_iter()
+            .map(|(workload, machine)| (workload, machine.cloud))
+            .collect();
+        let listed_ids: BTreeSet<_> = inventory.launched_machines().map(|machine| &machine.id).collect();
 
-        let mut machines: Vec<_> =
-            inventory.launched().map(|machine| (&machine.workload, &machine.pool, &machine.id)).collect();
+        let mut machines: Vec<_> = inventory
+            .launched_machines()
+            .map(|machine| (&machine.workload, &machine.offering, &machine.id))
+            .collect();
         let mut already_terminated = 0;
         for (workload, record) in inventory.records() {
             if matches!(record.state(), State::Terminating { cloud, .. } if !listed_ids.contains(cloud)) {
                 already_terminated += 1;
-            } else if record.launched_for().is_some()
+            } else if record.launch_cause().is_some()
                 && let Some(id) = record.state().cloud()
             {
                 machines.push((workload, record.offering(), id));
@@ -291,7 +297,7 @@ impl ExpectedMachines {
         for workload in &configuration.workloads {
             let records = store.load(&workload.id)?.instances;
             for record in records.iter().filter_map(|(_, text)| record_from_text(text).ok()) {
-                let is_launched = record.launched_for().is_some() || record.name() != record.id();
+                let is_launched = record.launch_cause().is_some() || record.name() != record.id();
                 if is_launched && let Some(cloud) = record.state().cloud() {
                     owned
                         .entry(format!("{}/{}", workload.id, record.offering()))
@@ -394,5 +400,5 @@ fn print_summary(
 
 /// Formats a count, such as "1 machine" or "3 machines".
 fn machine_count(machines: usize) -> String {
-    counted(machines, "machine")
+    pluralize(machines, "machine")
 }

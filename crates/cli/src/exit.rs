@@ -3,7 +3,7 @@
 use crate::output::Output;
 use crate::{progress, terminal};
 use clap::error::ErrorKind;
-use ostler_console::shell_word;
+use ostler_console::shell_quote;
 use ostler_store::StoreError;
 use ostler_wire::WireError;
 use std::io::{self, Write as _};
@@ -63,7 +63,7 @@ pub(crate) enum CliError {
          --store. If it replaces the first, remove the first, or add `--store {}`, with which the command \
          acts on the first file's Ostler and its machines [OSTLER-U042]",
         store.display(),
-        shell_word(&store.to_string_lossy())
+        shell_quote(&store.to_string_lossy())
     )]
     OtherOwner { store: PathBuf, owner: String, given: String },
     #[error(

@@ -14,8 +14,10 @@ use crate::output::Output;
 use crate::store;
 use crate::table::columns;
 use clap::Args;
-use ostler_console::explain::{self, Explanation, Found, LogEnd, Past, SHOWN_MAX, Wanted};
-use ostler_console::{JournalLine, journal_line, utc};
+use ostler_console::explain::{
+    self, ExplainQuery, Explanation, LogTail, PastDisruptions, SHOWN_MAX, SearchResult,
+};
+use ostler_console::{JournalLine, format_utc, journal_line};
 use ostler_model::WorkloadId;
 use ostler_store::{JournalQuery, Store, Subject};
 use ostler_wire::Status;
@@ -67,7 +69,7 @@ impl ExplainArgs {
 /// Runs `ostler explain`, for up to [`SHOWN_MAX`] matches. The result is negative if nothing matches.
 pub(crate) fn explain(args: &ExplainArgs, out: &mut Output) -> Result<Exit, CliError> {
     let term = args.search_term()?;
-    let wanted = Wanted::new(&term, args.workload.as_deref());
+    let wanted = ExplainQuery::new(&term, args.workload.as_deref());
     let api = Api::for_reading(&args.target, args.file.as_deref())?;
     let status = api.status()?;
     local_config::warn_of_other_ostler(&api, &status, &args.target.api, args.file.as_deref());
@@ -76,7 +78,7 @@ pub(crate) fn explain(args: &ExplainArgs, out: &mut Output) -> Result<Exit, CliE
 
     // Only Kubernetes workloads have a history of disruptions.
     let has_pods = status.workloads.iter().any(|workload| workload.kind == "kubernetes");
-    let past = if has_pods && Past::may_have(&wanted) {
+    let past = if has_pods && PastDisruptions::applies_to(&wanted) {
         api.past_disruptions(&term, wanted.workload())?
     } else {
         None
@@ -89,7 +91,7 @@ pub(crate) fn explain(args: &ExplainArgs, out: &mut Output) -> Result<Exit, CliE
         let log = explanation.details.as_deref().and_then(read_log_tail);
         explanations.push(Explanation { log, journal: recent_entries(&journal, item)?, ..explanation });
     }
-    if found.is_empty() && !past.as_ref().is_some_and(|past| past.has_a_pod(&wanted)) {
+    if found.is_empty() && !past.as_ref().is_some_and(|past| past.matches_pod(&wanted)) {
         explanations = terminated::explain_from_journal(&journal, &wanted, &status)?;
     }
     explanations.extend(disruptions);
@@ -116,20 +118,21 @@ pub(crate) fn explain(args: &ExplainArgs, out: &mut Output) -> Result<Exit, CliE
 /// Prints that nothing matches, with the most similar name, and with a warning if Ostler's view is incomplete.
 fn report_no_match(
     term: &str,
-    wanted: &Wanted<'_>,
+    wanted: &ExplainQuery<'_>,
     status: &Status,
-    past: Option<&Past>,
+    past: Option<&PastDisruptions>,
 ) -> Result<Exit, CliError> {
-    match wanted.blind_spot(status) {
+    match wanted.why_incomplete(status) {
         Some(why) if status.workloads.is_empty() => return Err(CliError::Unavailable { why }),
         Some(why) => print_stderr(&format!("warning: it may exist without Ostler knowing. {why}")),
         None => {}
     }
 
-    let nearest = explain::nearest(status, wanted);
+    let nearest = explain::most_similar_name(status, wanted);
     let suggestion = nearest.map_or_else(String::new, |name| format!(" Did you mean `{name}`?"));
-    let period =
-        past.map(|past| format!(": not now, and not in {}", past.reach(status.at))).unwrap_or_default();
+    let period = past
+        .map(|past| format!(": not now, and not in {}", past.searched_period(status.at)))
+        .unwrap_or_default();
     print_stderr(&format!(
         "nothing found for `{term}`{period}.{suggestion} `ostler status -v` lists all names [OSTLER-U010]"
     ));
@@ -150,7 +153,10 @@ fn store_to_read(args: &ExplainArgs, api: &Api) -> Result<Option<Box<dyn Store>>
 }
 
 /// The newest journal entries about a match, newest first.
-fn recent_entries(journal: &JournalSource<'_>, found: &Found<'_>) -> Result<Vec<JournalLine>, CliError> {
+fn recent_entries(
+    journal: &JournalSource<'_>,
+    found: &SearchResult<'_>,
+) -> Result<Vec<JournalLine>, CliError> {
     let mut lines = Vec::new();
     for (kind, id) in found.subjects() {
         let query = JournalQuery {
@@ -201,12 +207,12 @@ fn print_explanation(explanation: &Explanation, out: &mut Output) -> io::Result<
         let rows: Vec<_> = explanation
             .journal
             .iter()
-            .map(|line| vec![utc(line.at), line.code.clone(), line.message.clone()])
+            .map(|line| vec![format_utc(line.at), line.code.clone(), line.message.clone()])
             .collect();
         out.line("")?;
         out.lines(columns(2, &rows))?;
     }
-    if let Some(LogEnd { path, lines }) = &explanation.log {
+    if let Some(LogTail { path, lines }) = &explanation.log {
         out.line("")?;
         out.line(&format!("  The log ends with ({}):", path.display()))?;
         out.lines(lines.iter().map(|line| format!("    {line}")))?;
@@ -216,10 +222,10 @@ fn print_explanation(explanation: &Explanation, out: &mut Output) -> io::Result<
 
 /// Reads the end of the log file that a machine's details name, as in `exit code 1, log /tmp/m-1.log`. Logs may hold
 /// secrets, so the file is read here with the user's own permissions, and not through the API.
-fn read_log_tail(details: &str) -> Option<LogEnd> {
+fn read_log_tail(details: &str) -> Option<LogTail> {
     let path = PathBuf::from(details.rsplit_once("log ")?.1.trim_end_matches(')'));
     if !path.is_absolute() {
         return None;
     }
-    LogEnd::read(path)
+    LogTail::read(path)
 }

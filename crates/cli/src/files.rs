@@ -82,7 +82,7 @@ fn decode(bytes: Vec<u8>) -> Result<String, String> {
 pub(crate) fn read_prices(path: &Path, bytes_max: u64) -> Result<String, CliError> {
     if path.is_file()
         && let Ok(file) = File::open(path)
-        && let Some(table) = ostler_catalogue::export::as_table(&mut BufReader::new(file))
+        && let Some(table) = ostler_catalogue::export::convert_to_table(&mut BufReader::new(file))
     {
         return table.map_err(|reason| CliError::BadFile {
             path: path.to_owned(),

@@ -11,10 +11,10 @@ use crate::output::Output;
 use crate::runtime::{build_runtime, shutdown_signal};
 use clap::{ArgGroup, Args};
 use ostler_kube_client::Connection;
-use ostler_migrate::common::handover::{Halt, Ostler, Shadow, section};
-use ostler_migrate::in_place::{Direction, Prepared, Request, remove_leftovers};
-use ostler_migrate::karpenter::handover::in_place::Released;
-use ostler_migrate::karpenter::handover::{Handover, Names, WAY_BACK};
+use ostler_migrate::common::handover::{HandoverError, OstlerClient, ShadowFetcher, section};
+use ostler_migrate::in_place::{Direction, PreparedHandover, Request, remove_leftovers};
+use ostler_migrate::karpenter::handover::in_place::ReleasedNodes;
+use ostler_migrate::karpenter::handover::{Handover, NodePoolNames, RESTORE_ADVICE};
 use ostler_model::Access;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -70,7 +70,7 @@ impl HandoverArgs {
         Connection { kubeconfig: kubeconfig.clone(), context: context.clone(), access: Access::ReadWrite }
     }
 
-    fn node_pool_names(&self) -> Names {
+    fn node_pool_names(&self) -> NodePoolNames {
         self.node_pools.iter().cloned().collect()
     }
 
@@ -87,7 +87,7 @@ impl HandoverArgs {
     }
 
     /// A callback that fetches a shadow's response to a dry run from its API.
-    fn shadow_client(&self) -> Shadow {
+    fn shadow_client(&self) -> ShadowFetcher {
         let api = ApiArgs { api: self.api.api.clone(), token_file: self.api.token_file.clone() };
         let Connection { kubeconfig, context, .. } = self.connection();
         let cluster = ClusterArgs { context, kubeconfig, namespace: None, release: None };
@@ -125,7 +125,7 @@ fn hand_over_in_place(args: &HandoverArgs, out: &mut Output) -> Result<Exit, Cli
 
         out.line("")?;
         out.flush()?;
-        let (outcome, released) = match prepared.carry_out(args.timeout).await {
+        let (outcome, released) = match prepared.execute(args.timeout).await {
             Ok(result) => result,
             Err(halt) => return report_halt(halt, "Repeat the command to continue, or reverse it", out),
         };
@@ -146,10 +146,10 @@ fn hand_over_in_place(args: &HandoverArgs, out: &mut Output) -> Result<Exit, Cli
 }
 
 /// Reads the cluster and checks that the handover can be made. Changes nothing.
-async fn prepare(args: &HandoverArgs) -> Result<Prepared, Halt> {
-    let mut ostler = Ostler::of(&args.connection().client()?, args.timeout);
+async fn prepare(args: &HandoverArgs) -> Result<PreparedHandover, HandoverError> {
+    let mut ostler = OstlerClient::new(&args.connection().client()?, args.timeout);
     if args.dry_run && (args.from_karpenter || args.from_cluster_autoscaler) {
-        ostler = ostler.or_shadow(Some(args.shadow_client()));
+        ostler = ostler.with_shadow(Some(args.shadow_client()));
     }
 
     let request = Request {
@@ -158,7 +158,7 @@ async fn prepare(args: &HandoverArgs) -> Result<Prepared, Halt> {
         is_dry_run: args.dry_run,
         timeout: args.timeout,
     };
-    Prepared::new(&request, ostler, &print_stderr).await
+    PreparedHandover::new(&request, ostler, &print_stderr).await
 }
 
 fn problem_lines(title: &str, problems: &BTreeMap<String, String>) -> Vec<String> {
@@ -166,20 +166,21 @@ fn problem_lines(title: &str, problems: &BTreeMap<String, String>) -> Vec<String
 }
 
 /// Reports why the handover stopped, followed by `advice`. A refusal is a negative result, and a failure an error.
-fn report_halt(halt: Halt, advice: &str, out: &mut Output) -> Result<Exit, CliError> {
+fn report_halt(halt: HandoverError, advice: &str, out: &mut Output) -> Result<Exit, CliError> {
     match halt {
-        Halt::Refused(reason) => {
+        HandoverError::Refused(reason) => {
             out.line(&format!("Stopped: {reason}. {advice}."))?;
             Ok(Exit::Negative)
         }
-        Halt::Failed(reason) => Err(CliError::daemon(format!("{reason}. {advice} [OSTLER-P622]"))),
+        HandoverError::Failed(reason) => Err(CliError::daemon(format!("{reason}. {advice} [OSTLER-P622]"))),
     }
 }
 
 /// Hands NodePools over by draining the previous autoscaler's nodes, so that the new autoscaler replaces them.
 fn replace_nodes(args: &HandoverArgs, out: &mut Output) -> Result<Exit, CliError> {
     let &HandoverArgs { to_karpenter, keep_nodes, all, parallel, timeout, .. } = args;
-    let handover = Handover { is_back: to_karpenter, keep_nodes, all, parallel: parallel.into(), timeout };
+    let handover =
+        Handover { is_to_karpenter: to_karpenter, keep_nodes, all, parallel: parallel.into(), timeout };
     let outcome = build_runtime()?.block_on(async {
         let connection = args.connection();
         let outcome =
@@ -187,32 +188,36 @@ fn replace_nodes(args: &HandoverArgs, out: &mut Output) -> Result<Exit, CliError
         let outcome = outcome.map_err(|error| CliError::daemon(format!("{error} [OSTLER-P622]")))?;
 
         // Ostler's leftovers can be removed only once all NodePools are back with Karpenter.
-        if to_karpenter && !keep_nodes && !outcome.is_partial && outcome.stopped.is_none() {
-            remove_leftovers(&connection, &Released::All, &print_stderr).await;
+        if to_karpenter && !keep_nodes && !outcome.is_partial && outcome.abort_reason.is_none() {
+            remove_leftovers(&connection, &ReleasedNodes::All, &print_stderr).await;
         }
         Ok::<_, CliError>(outcome)
     })?;
 
     let previous_owner = if to_karpenter { "Ostler's" } else { "Karpenter's" };
-    out.line(&format!("{previous_owner} nodes: {} retired, {} left", outcome.retired, outcome.left.len()))?;
-    out.lines(outcome.left.iter().map(|(claim, reason)| format!("  nodeclaim/{claim}: {reason}")))?;
+    out.line(&format!(
+        "{previous_owner} nodes: {} retired, {} left",
+        outcome.removed_count,
+        outcome.remaining.len()
+    ))?;
+    out.lines(outcome.remaining.iter().map(|(claim, reason)| format!("  nodeclaim/{claim}: {reason}")))?;
     let title = if keep_nodes { "Warning: these" } else { "These" };
     out.lines(problem_lines(&format!("{title} do not have exactly one autoscaler"), &outcome.problems))?;
     out.lines(outcome.advice)?;
 
-    if let Some(reason) = &outcome.stopped {
+    if let Some(reason) = &outcome.abort_reason {
         out.line(&format!("Stopped: {reason}"))?;
     }
 
     // With `--keep-nodes`, remaining nodes are expected, and problems are only warnings.
-    let is_done = outcome.stopped.is_none()
+    let is_done = outcome.abort_reason.is_none()
         && !outcome.has_lost_budgets
-        && (keep_nodes || outcome.left.is_empty() && outcome.problems.is_empty());
+        && (keep_nodes || outcome.remaining.is_empty() && outcome.problems.is_empty());
     if !is_done {
         out.line("Repeat the command to continue.")?;
     }
     if outcome.has_stopped_pools && (!is_done || keep_nodes) {
-        out.line(&format!("{WAY_BACK}."))?;
+        out.line(&format!("{RESTORE_ADVICE}."))?;
     }
     Ok(if is_done { Exit::Success } else { Exit::Negative })
 }

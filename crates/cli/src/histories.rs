@@ -8,8 +8,8 @@ use crate::exit::{CliError, print_stderr, report_error};
 use crate::{files, progress};
 use ostler_model::WorkloadId;
 use ostler_planner::Snapshot;
-use ostler_sim::recorded::{History, Reading};
-use ostler_wire::changes::{EXTENSION, Frame, Identity, Reader};
+use ostler_sim::recorded::{History, HistoryBuilder};
+use ostler_wire::changes::{ClusterIdentity, EXTENSION, Frame, Reader};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
 use std::path::{Path, PathBuf};
@@ -30,7 +30,7 @@ pub(crate) struct Recorded {
     /// One sentence for each problem with the files, such as a truncated one.
     pub(crate) warnings: Vec<String>,
     /// The cluster in which each workload was recorded.
-    pub(crate) clusters: BTreeMap<WorkloadId, Identity>,
+    pub(crate) clusters: BTreeMap<WorkloadId, ClusterIdentity>,
 }
 
 /// Reads a directory, or a single file. Unreadable files are reported and skipped. Fails if none is usable.
@@ -59,14 +59,14 @@ pub(crate) fn read(path: &Path, snapshots: ReadSnapshots) -> Result<Recorded, Cl
 fn read_headers(
     paths: &[PathBuf],
     warnings: &mut Vec<String>,
-) -> Result<BTreeMap<WorkloadId, Identity>, CliError> {
-    let mut clusters: BTreeMap<WorkloadId, Identity> = BTreeMap::new();
+) -> Result<BTreeMap<WorkloadId, ClusterIdentity>, CliError> {
+    let mut clusters: BTreeMap<WorkloadId, ClusterIdentity> = BTreeMap::new();
     let mut missing_data = BTreeSet::new();
     for path in paths {
         // A file that cannot be opened is reported later, by `read_changes`.
         let Ok(reader) = open(path) else { continue };
         let header = reader.header;
-        missing_data.extend(header.lacks());
+        missing_data.extend(header.missing_information());
 
         let known = clusters.entry(header.workload).or_default();
         if known.differs_from(&header.cluster, header.kind) {
@@ -76,7 +76,7 @@ fn read_headers(
                 header.cluster
             )));
         }
-        if known.name.is_empty() && header.cluster != Identity::default() {
+        if known.name.is_empty() && header.cluster != ClusterIdentity::default() {
             *known = header.cluster;
         }
     }
@@ -114,9 +114,12 @@ fn open(path: &Path) -> Result<Reader<File>, CliError> {
 
 /// Appends the frames of one file to its workload's history. If something is wrong with the file, returns the rest of a
 /// sentence that begins with the file's name.
-fn append(mut reader: Reader<File>, readings: &mut BTreeMap<WorkloadId, Reading>) -> Option<&'static str> {
+fn append(
+    mut reader: Reader<File>,
+    readings: &mut BTreeMap<WorkloadId, HistoryBuilder>,
+) -> Option<&'static str> {
     let header = reader.header.clone();
-    let new = || Reading::new(header.workload.clone(), header.kind);
+    let new = || HistoryBuilder::new(header.workload.clone(), header.kind);
     let reading = readings.entry(header.workload.clone()).or_insert_with(new);
     if reading.kind() != header.kind {
         return Some("is of another kind of workload than the files before it, and is not used");
@@ -143,7 +146,7 @@ fn append(mut reader: Reader<File>, readings: &mut BTreeMap<WorkloadId, Reading>
     for frame in std::iter::once(first).chain(frames) {
         reading.add(frame);
     }
-    reader.is_cut_off().then_some("is cut off or still being written, and is used as far as it is whole")
+    reader.is_truncated().then_some("is cut off or still being written, and is used as far as it is whole")
 }
 
 fn file_name(path: &Path) -> std::ffi::os_str::Display<'_> {
@@ -175,7 +178,7 @@ fn add_snapshots(histories: &mut BTreeMap<WorkloadId, History>, snapshots: &[Sna
         match histories.get_mut(workload) {
             Some(history) => history.learn_from(&snapshots),
             None => {
-                histories.extend(History::of_passes(&snapshots).map(|history| (workload.clone(), history)))
+                histories.extend(History::from_passes(&snapshots).map(|history| (workload.clone(), history)))
             }
         }
     }

@@ -12,8 +12,8 @@ use ostler_config::{Manifest, Overrides, load_manifests};
 use ostler_kube_client::Connection;
 use ostler_migrate::cluster_api;
 use ostler_migrate::cluster_autoscaler::convert as cluster_autoscaler;
-use ostler_migrate::common::convert::{Converted, Invalid};
-use ostler_migrate::common::survey::Survey;
+use ostler_migrate::common::convert::{Converted, InvalidObject};
+use ostler_migrate::common::survey::PodSurvey;
 use ostler_migrate::karpenter::convert::{InstanceTypes, configuration, objects};
 use ostler_model::Access;
 use serde_json::Value;
@@ -173,7 +173,7 @@ impl Manifests {
     }
 
     /// The error for an invalid object, with its file and line if it came from a file.
-    fn input_error(&self, invalid: &Invalid) -> CliError {
+    fn input_error(&self, invalid: &InvalidObject) -> CliError {
         let source = self.0.as_ref().and_then(|objects| objects.get(invalid.object));
         let location =
             source.map(|(file, manifest)| format!("{}:{}: ", file.display(), manifest.line(&invalid.field)));
@@ -210,11 +210,11 @@ fn from_cluster_autoscaler(args: InitArgs, manifests: &Manifests) -> Result<Conv
     build_runtime()?.block_on(async {
         let connection = Connection::from(args.connection);
         let (objects, pods) = match manifests.objects() {
-            Some(objects) => (objects, Survey::default()),
+            Some(objects) => (objects, PodSurvey::default()),
             None => {
                 let client = connection.client().map_err(CliError::daemon)?;
                 let objects = cluster_autoscaler::objects(&client).await.map_err(CliError::daemon)?;
-                (objects, Survey::of(&connection).await)
+                (objects, PodSurvey::read(&connection).await)
             }
         };
 
@@ -227,13 +227,13 @@ fn from_cluster_autoscaler(args: InitArgs, manifests: &Manifests) -> Result<Conv
 fn from_karpenter(args: InitArgs, manifests: &Manifests) -> Result<Converted, CliError> {
     let types = args.instance_types.as_deref().map(read_instance_types).transpose()?;
     let (objects, pods) = match manifests.objects() {
-        Some(objects) => (objects, Survey::default()),
+        Some(objects) => (objects, PodSurvey::default()),
         None => {
             let runtime = build_runtime()?;
             let connection = args.connection.into();
             let pools = runtime.block_on(objects(&connection));
             let pools = pools.map_err(|error| CliError::daemon(format!("{error} [OSTLER-P622]")))?;
-            (pools, runtime.block_on(Survey::of(&connection)))
+            (pools, runtime.block_on(PodSurvey::read(&connection)))
         }
     };
     let converted =

@@ -11,7 +11,7 @@ use crate::output::Output;
 use crate::{local_config, store};
 use clap::Args;
 use ostler_console::explain::kind_and_name;
-use ostler_console::{JournalLine, journal_line, utc};
+use ostler_console::{JournalLine, format_utc, journal_line};
 use ostler_model::{Timestamp, WorkloadId};
 use ostler_store::{JournalQuery, MAX_QUERY_LIMIT, Order, Subject};
 use std::thread::sleep;
@@ -115,7 +115,7 @@ fn print_entry(line: &JournalLine, format: Format, out: &mut Output) -> std::io:
 /// Formats an entry as one line. The message comes last, because its length is unbounded.
 fn format_entry(line: &JournalLine) -> String {
     let JournalLine { at, workload, subject, code, message, .. } = line;
-    format!("{}  {workload}  {subject}  {code}  {message}", utc(*at))
+    format!("{}  {workload}  {subject}  {code}  {message}", format_utc(*at))
 }
 
 /// Parses `--subject`: `KIND/NAME`, `KIND:ID` or `workload`.

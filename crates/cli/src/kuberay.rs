@@ -10,7 +10,7 @@ use crate::run::{DaemonInputs, run_daemon};
 use crate::runtime::{block_on_daemon, build_runtime, shutdown_signal};
 use clap::Args;
 use ostler_config::{
-    Configuration, KubeConnection, KubeRayOptions, OrNever, Overrides, WorkloadKind, shadow_store,
+    Configuration, KubeConnection, KubeRayOptions, OrNever, Overrides, WorkloadKind, shadow_store_path,
 };
 use ostler_daemon::RayClusterSource;
 use rustix::process::{Pid, Signal, kill_process, set_parent_process_death_signal};
@@ -136,7 +136,7 @@ async fn supervise() -> Result<Exit, CliError> {
 
 /// Builds the daemon's inputs. Waits until the RayCluster can be read and the head's GCS accepts connections.
 async fn prepare(args: KubeRayArgs) -> Result<DaemonInputs, CliError> {
-    let store = if args.shadow { shadow_store(&args.store) } else { args.store.clone() };
+    let store = if args.shadow { shadow_store_path(&args.store) } else { args.store.clone() };
     let kubeconfig = write_certificate_kubeconfig(&store).map_err(CliError::daemon)?;
     let connection = KubeConnection { kubeconfig, context: None };
     let KubeRayArgs { give_up_after, mark_busy, unmark_after, .. } = args;
@@ -154,7 +154,7 @@ async fn prepare(args: KubeRayArgs) -> Result<DaemonInputs, CliError> {
 
     let source = RayClusterSource::open(&args.cluster_namespace, &args.cluster_name, options, overrides);
     let source = source.map_err(CliError::daemon)?;
-    let configuration = source.first().await;
+    let configuration = source.wait_for_configuration().await;
     wait_for_head(&configuration).await;
     let reloads = source.watch(configuration.clone());
     Ok(DaemonInputs {

@@ -3,7 +3,7 @@
 use crate::exit::CliError;
 use crate::owner::Claimant;
 use ostler_config::{Configuration, StoreConfig, WorkloadKind};
-use ostler_daemon::{Heartbeat, Held, Standby};
+use ostler_daemon::{Heartbeat, HeldLease, ReplicaStatus};
 use ostler_store::{LeaderError, Store, Term};
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,7 +12,7 @@ use std::time::Duration;
 /// duration, which is enough for the Leases of a crashed Ostler to expire.
 pub(crate) async fn with_leases<T>(
     configuration: &Configuration,
-    work: impl AsyncFnOnce(&[Held], Heartbeat) -> Result<T, CliError>,
+    work: impl AsyncFnOnce(&[HeldLease], Heartbeat) -> Result<T, CliError>,
 ) -> Result<T, CliError> {
     let duration = |kind: &WorkloadKind| match kind {
         WorkloadKind::Kubernetes(kind) => kind.lease.as_ref().map(|lease| lease.duration.0),
@@ -22,12 +22,16 @@ pub(crate) async fn with_leases<T>(
     let timeout = Duration::from_millis(2 * longest.unwrap_or_default());
 
     let heartbeat = Heartbeat::default();
-    let standby = Arc::new(Standby::default());
-    let leases =
-        match tokio::time::timeout(timeout, ostler_daemon::lead(configuration, &heartbeat, &standby)).await {
-            Ok(leases) => leases.map_err(CliError::daemon)?,
-            Err(_) => return Err(lease_timeout_error(&standby)),
-        };
+    let standby = Arc::new(ReplicaStatus::default());
+    let leases = match tokio::time::timeout(
+        timeout,
+        ostler_daemon::acquire_leases(configuration, &heartbeat, &standby),
+    )
+    .await
+    {
+        Ok(leases) => leases.map_err(CliError::daemon)?,
+        Err(_) => return Err(lease_timeout_error(&standby)),
+    };
     let result = work(&leases, heartbeat).await;
     for lease in leases {
         lease.release().await;
@@ -36,7 +40,7 @@ pub(crate) async fn with_leases<T>(
 }
 
 /// The error for Leases that were not acquired in time: either the request failed, or another Ostler holds them.
-fn lease_timeout_error(standby: &Standby) -> CliError {
+fn lease_timeout_error(standby: &ReplicaStatus) -> CliError {
     match standby.failure() {
         Some(failure) => CliError::NoLease { failure },
         None => CliError::StillRunning { holder: "it holds the Lease".to_owned() },
@@ -47,11 +51,11 @@ fn lease_timeout_error(standby: &Standby) -> CliError {
 pub(crate) async fn acquire_store(
     configuration: &Configuration,
     claimant: &Claimant,
-    leases: &[Held],
+    leases: &[HeldLease],
 ) -> Result<(Box<dyn Store>, Term), CliError> {
     let mut store = ostler_daemon::open_store(&configuration.store).await?;
-    let lease = ostler_daemon::lease(&configuration.store, leases);
-    let term = ostler_daemon::acquire(&mut *store, lease).await.map_err(|error| match error {
+    let lease = ostler_daemon::store_lease_duration(&configuration.store, leases);
+    let term = ostler_daemon::acquire_store(&mut *store, lease).await.map_err(|error| match error {
         LeaderError::HeldBy { holder, .. } => CliError::StillRunning { holder },
         error => CliError::daemon(error),
     })?;
@@ -71,7 +75,7 @@ pub(crate) fn validate_or_release(
         if let Some(claimant) = claimant {
             claimant.check_as_holder(store_config)?;
         }
-        ostler_daemon::check_sites(&*store, configuration).map_err(CliError::daemon)
+        ostler_daemon::check_provider_locations(&*store, configuration).map_err(CliError::daemon)
     };
     if let Err(error) = check() {
         store.release(term).map_err(CliError::daemon)?;

@@ -112,7 +112,7 @@ fn load_configuration(args: &OfferingsArgs) -> Result<Configuration, CliError> {
     }
 
     if args.live {
-        let (priced, problems) = build_runtime()?.block_on(ostler_daemon::at_live_prices(&config));
+        let (priced, problems) = build_runtime()?.block_on(ostler_daemon::with_live_prices(&config));
         for (provider, problem) in &problems {
             print_stderr(&format!("warning: provider {provider}: {problem}"));
         }
@@ -139,7 +139,7 @@ fn print_table(offerings: &[PricedOffering<'_>], out: &mut Output) -> std::io::R
     let sources: BTreeSet<Source> =
         offerings.iter().map(|offering| offering.priced_type.priced.source).collect();
     out.line("")?;
-    out.lines(sources.into_iter().map(|source| format!("{}: {}", source.name(), source.meaning())))
+    out.lines(sources.into_iter().map(|source| format!("{}: {}", source.name(), source.description())))
 }
 
 fn to_json(PricedOffering { offering, priced_type }: PricedOffering<'_>) -> JsonOffering<'_> {
@@ -160,7 +160,7 @@ fn to_json(PricedOffering { offering, priced_type }: PricedOffering<'_>) -> Json
         price: offering.price.0 as f64 / 1e6,
         discount: priced_type.priced.discount,
         source: priced_type.priced.source.name(),
-        priced_at: priced_type.priced.at,
+        priced_at: priced_type.priced.confirmed_at,
     }
 }
 
@@ -168,7 +168,7 @@ fn table_row(PricedOffering { offering, priced_type }: PricedOffering<'_>) -> Ve
     let priced = priced_type.priced;
     let zone = &priced_type.identity.zone;
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
-    let age = priced.at.map(|at| Millis::secs(now.saturating_sub(at.0 / 1000)).to_string());
+    let age = priced.confirmed_at.map(|at| Millis::secs(now.saturating_sub(at.0 / 1000)).to_string());
     let discount = if priced.discount > 0 { format!(", {}% off", priced.discount) } else { String::new() };
     vec![
         offering.pool.name.as_str().to_owned(),

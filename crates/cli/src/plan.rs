@@ -8,7 +8,7 @@ use crate::output::Output;
 use crate::plan_diff::{Difference, diff_plans, sections};
 use crate::table::table;
 use clap::Args;
-use ostler_console::utc;
+use ostler_console::format_utc;
 use ostler_model::WorkloadPolicy;
 use ostler_planner::{Plan, Reason, Snapshot, Vocabulary};
 use ostler_wire::Recording;
@@ -58,7 +58,7 @@ pub(crate) fn plan(args: &PlanArgs, out: &mut Output) -> Result<Exit, CliError> 
         (None, Some(recorded)) => recorded,
         (None, None) => return Err(CliError::NothingToCompare { path: args.snapshot.to_path_buf() }),
     };
-    let vocabulary = Vocabulary::of(&recording.snapshot.policy);
+    let vocabulary = Vocabulary::from_policy(&recording.snapshot.policy);
     let same = Recording::plan_text(&baseline) == Recording::plan_text(&planned);
     let comparison = Comparison { same, differences: diff_plans(&baseline, &planned, vocabulary) };
     match args.format.format {
@@ -80,8 +80,8 @@ pub(crate) fn run_planner(snapshot: &Snapshot, policy: Option<PolicyName>) -> Pl
 }
 
 fn print_plan(snapshot: &Snapshot, plan: &Plan, out: &mut Output) -> io::Result<()> {
-    let vocabulary = Vocabulary::of(&snapshot.policy);
-    out.line(&format!("Plan for {} at {}", snapshot.workload, utc(snapshot.now)))?;
+    let vocabulary = Vocabulary::from_policy(&snapshot.policy);
+    out.line(&format!("Plan for {} at {}", snapshot.workload, format_utc(snapshot.now)))?;
     if let Some(hold) = &plan.report.hold {
         let why = Reason::WorkloadHeld { why: hold.clone() };
         let text = why.text(vocabulary, snapshot.now);

@@ -91,7 +91,7 @@ fn step_rows(plan: &Plan, vocabulary: Vocabulary) -> Vec<Vec<String>> {
     for step in &plan.steps {
         let event = step.event.as_ref().map_or("created", ostler_lifecycle::Event::code);
         let reason = format_reason(&step.reason, plan, vocabulary);
-        rows.push(vec![step.instance.to_string(), step.pool.to_string(), event.to_owned(), reason]);
+        rows.push(vec![step.instance.to_string(), step.offering.to_string(), event.to_owned(), reason]);
     }
     rows
 }
@@ -128,7 +128,7 @@ fn instance_rows(plan: &Plan, vocabulary: Vocabulary) -> Vec<Vec<String>> {
         let reason = reason.map(|reason| format_reason(reason, plan, vocabulary)).unwrap_or_default();
         rows.push(vec![
             record.instance.to_string(),
-            record.pool.to_string(),
+            record.offering.to_string(),
             record.state.to_string(),
             reason,
         ]);

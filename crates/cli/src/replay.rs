@@ -123,7 +123,7 @@ pub(crate) fn replay(args: &ReplayArgs, out: &mut Output) -> Result<Exit, CliErr
 fn replay_recording(path: &Path, recording: &Recording, policy: Option<PolicyName>) -> Replayed {
     let new_plan = run_planner(&recording.snapshot, policy);
     let recorded = recording.plan.as_ref();
-    let vocabulary = Vocabulary::of(&recording.snapshot.policy);
+    let vocabulary = Vocabulary::from_policy(&recording.snapshot.policy);
     Replayed {
         file: path.file_name().map_or_else(String::new, |name| name.to_string_lossy().into_owned()),
         same: recorded.map(|recorded| Recording::plan_text(recorded) == Recording::plan_text(&new_plan)),

@@ -14,7 +14,8 @@ use ostler_config::{Configuration, Overrides};
 use ostler_console::ReadModel;
 use ostler_console::Tokens;
 use ostler_daemon::{
-    Claims, Connections, Heartbeat, Loss, Options, RealOutside, Reloads, Standby, StatusStore,
+    ClientFactory, Connections, Heartbeat, HeldLeases, LeaseLoss, Options, Reloads, ReplicaStatus,
+    StatusStore,
 };
 use ostler_http::Token;
 use std::io;
@@ -55,7 +56,7 @@ pub(crate) fn run(args: RunArgs) -> Result<Exit, CliError> {
             let file = configuration.api.admin_token_file.clone().ok_or_else(needs_file)?;
             secret.copy_to(file).await.map_err(CliError::daemon)?;
         }
-        let reloads = ostler_daemon::watch(files);
+        let reloads = ostler_daemon::watch_configuration(files);
         run_daemon(DaemonInputs {
             configuration,
             claimant: Some(claimant),
@@ -111,7 +112,7 @@ pub(crate) async fn run_daemon(inputs: DaemonInputs) -> Result<Exit, CliError> {
     // Serve the API first, so that a standby answers health checks while it waits for the Leases.
     let api = configuration.api.clone();
     let watch_token = |file: Option<PathBuf>| {
-        file.map(Token::follow)
+        file.map(Token::from_file)
             .transpose()
             .map_err(|error| CliError::daemon(format!("{error} [OSTLER-D011]")))
     };
@@ -131,7 +132,7 @@ pub(crate) async fn run_daemon(inputs: DaemonInputs) -> Result<Exit, CliError> {
     let store_config = configuration.store_to_run();
     let store_file = if store_config.kubernetes.is_none() { Some(store_config.path.clone()) } else { None };
     let configuration_file = claimant.as_ref().map(|claimant| claimant.file.to_string());
-    let standby = Arc::new(Standby::new(address, store_file, configuration_file));
+    let standby = Arc::new(ReplicaStatus::new(address, store_file, configuration_file));
     if let Some(metrics_listener) = crate::kuberay::metrics_listener(&configuration).await {
         tokio::spawn(ostler_console::serve_metrics(
             metrics_listener,
@@ -144,14 +145,14 @@ pub(crate) async fn run_daemon(inputs: DaemonInputs) -> Result<Exit, CliError> {
 
     // Wait until this process holds all Leases, and then until it is the store's only writer.
     let leases = tokio::select! {
-        leases = ostler_daemon::lead(&configuration, &heartbeat, &standby) => leases.map_err(CliError::daemon)?,
+        leases = ostler_daemon::acquire_leases(&configuration, &heartbeat, &standby) => leases.map_err(CliError::daemon)?,
         () = &mut shutdown => return Ok(Exit::Success),
     };
     let store_path = store_config.path.clone();
-    let lease = ostler_daemon::lease(&store_config, &leases);
+    let lease = ostler_daemon::store_lease_duration(&store_config, &leases);
     let acquire_store = async {
         let mut store = ostler_daemon::open_store(&store_config).await.map_err(CliError::daemon)?;
-        let acquired = ostler_daemon::acquire(&mut *store, lease).await;
+        let acquired = ostler_daemon::acquire_store(&mut *store, lease).await;
         // If an Ostler with another file has started at the same moment and won, the error should name that file.
         if acquired.is_err()
             && let Some(claimant) = &claimant
@@ -172,7 +173,7 @@ pub(crate) async fn run_daemon(inputs: DaemonInputs) -> Result<Exit, CliError> {
     };
 
     let connections = Arc::new(
-        Connections::new(Arc::new(RealOutside::default()), configuration).map_err(CliError::daemon)?,
+        Connections::new(Arc::new(ClientFactory::default()), configuration).map_err(CliError::daemon)?,
     );
     let takeover = ostler_daemon::Takeover::begin(connections.clone(), &*store, take_over)
         .await
@@ -187,11 +188,11 @@ pub(crate) async fn run_daemon(inputs: DaemonInputs) -> Result<Exit, CliError> {
         connections,
         store,
         term,
-        lease,
-        claims: Claims::of(&leases),
+        lease_duration: lease,
+        leases: HeldLeases::new(&leases),
         heartbeat,
-        record: record_dir,
-        rescue: store_path.with_extension("rescue"),
+        record_dir,
+        rescue_dir: store_path.with_extension("rescue"),
         reloads,
     };
     let mut last_status = None;
@@ -199,7 +200,7 @@ pub(crate) async fn run_daemon(inputs: DaemonInputs) -> Result<Exit, CliError> {
     let stop_condition = async {
         tokio::select! {
             () = shutdown => {}
-            lost = ostler_daemon::lost(&leases) => loss = Some(lost),
+            lost = ostler_daemon::wait_for_lease_loss(&leases) => loss = Some(lost),
         }
     };
     let loop_result = ostler_daemon::run(
@@ -208,8 +209,8 @@ pub(crate) async fn run_daemon(inputs: DaemonInputs) -> Result<Exit, CliError> {
             tracing::info!(api = %format!("http://{address}"), store = %store_path.display(), "Ostler is running");
             status.set_adopt_options(adopt_options);
             last_status = Some(status.clone());
-            tokio::spawn(takeover.follow(status.clone()));
-            standby.lead(status);
+            tokio::spawn(takeover.run(status.clone()));
+            standby.set_leader_status(status);
             notify_ready();
         },
         stop_condition,
@@ -225,13 +226,13 @@ pub(crate) async fn run_daemon(inputs: DaemonInputs) -> Result<Exit, CliError> {
     loop_result.map_err(CliError::daemon)?;
     match loss {
         // There may be no leader now. Exit with an error, so that the supervisor restarts this process.
-        Some(Loss::NotRenewed) => {
+        Some(LeaseLoss::NotRenewed) => {
             return Err(CliError::daemon(
                 "the Lease could not be renewed in time, so this Ostler stopped before another one takes over. Check the \
                  connection to the API server and start Ostler again [OSTLER-D014]",
             ));
         }
-        Some(Loss::Taken) => tracing::warn!("another Ostler is the leader now; stopping"),
+        Some(LeaseLoss::Taken) => tracing::warn!("another Ostler is the leader now; stopping"),
         // The machines that a shadow reports belong to another autoscaler.
         None if is_shadow => tracing::info!("stopped"),
         None => log_remaining_machines(last_status.as_deref(), down_command.as_deref()),

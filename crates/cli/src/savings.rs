@@ -18,12 +18,12 @@ use crate::progress;
 use crate::runtime::build_runtime;
 use crate::table::{columns, table};
 use clap::{ArgGroup, Args};
-use ostler_catalogue::{Live, Prices};
+use ostler_catalogue::{LiveSource, Prices};
 use ostler_config::{Configuration, Overrides, WorkloadConfig};
 use ostler_daemon::Pricing;
 use ostler_kube_client::Connection;
 use ostler_migrate::estimate::{self, Converted};
-use ostler_savings::{Question, Savings, Size};
+use ostler_savings::{NodeTotals, Savings, SavingsInput};
 use ostler_wire::changes::Autoscaler;
 use serde::Serialize;
 use std::collections::BTreeSet;
@@ -113,7 +113,7 @@ pub(crate) fn savings(args: SavingsArgs, out: &mut Output) -> Result<Exit, CliEr
     let mut currency = None;
     if let Some(source) = &args.prices {
         let (prices, detected_currency) =
-            read_prices(source, |text| Ok((Prices::read(text)?, ostler_catalogue::currency(text))))?;
+            read_prices(source, |text| Ok((Prices::parse(text)?, ostler_catalogue::currency(text))))?;
         print_price_warnings(source, &prices.warnings);
         currency = detected_currency;
         user_prices = Some(match &args.region {
@@ -139,7 +139,7 @@ pub(crate) fn savings(args: SavingsArgs, out: &mut Output) -> Result<Exit, CliEr
         _ => None,
     };
 
-    let pricing = Pricing::of(user_prices, &workload);
+    let pricing = Pricing::for_workload(user_prices, &workload);
     if pricing.needs_a_region(&input.cluster.nodes) {
         return Err(missing_region_error());
     }
@@ -157,7 +157,7 @@ pub(crate) fn savings(args: SavingsArgs, out: &mut Output) -> Result<Exit, CliEr
 /// which of the two it was. Returns `None`, and changes nothing, if there are no usable settings to convert.
 fn apply_converted_settings(
     connection: &Connection,
-    input: &mut Question,
+    input: &mut SavingsInput,
     has_user_prices: bool,
 ) -> Result<Option<Autoscaler>, CliError> {
     let warn = |text: &str| print_stderr(&format!("warning: {text}"));
@@ -166,14 +166,15 @@ fn apply_converted_settings(
     };
 
     let nodes = Vec::from_iter(&input.cluster.nodes);
-    let converted = match Converted::of(&conversion, &nodes, input.cluster.specs.iter(), has_user_prices) {
-        Ok(Some(converted)) => converted,
-        Ok(None) => return Ok(None),
-        Err(reason) => {
-            warn(&invalid_conversion_warning(&reason));
-            return Ok(None);
-        }
-    };
+    let converted =
+        match Converted::from_conversion(&conversion, &nodes, input.cluster.specs.iter(), has_user_prices) {
+            Ok(Some(converted)) => converted,
+            Ok(None) => return Ok(None),
+            Err(reason) => {
+                warn(&invalid_conversion_warning(&reason));
+                return Ok(None);
+            }
+        };
 
     input.policy = converted.policy;
     input.offerings = converted.offerings;
@@ -230,13 +231,13 @@ fn priced_workloads(
     user_prices: Option<&Prices>,
 ) -> Result<Vec<WorkloadConfig>, CliError> {
     let Some(prices) = user_prices else {
-        let (config, problems) = build_runtime()?.block_on(ostler_daemon::at_live_prices(config));
+        let (config, problems) = build_runtime()?.block_on(ostler_daemon::with_live_prices(config));
         for (provider, problem) in &problems {
             print_stderr(&format!("warning: provider {provider}: {problem}"));
         }
         return Ok(config.workloads);
     };
-    let live = Live { prices: prices.clone().into(), ..Live::default() };
+    let live = LiveSource { prices: prices.clone().into(), ..LiveSource::default() };
     let live = config.providers.keys().map(|id| (id.clone(), live.clone())).collect();
     Ok(config.workloads.iter().map(|workload| workload.expanded(&live, &BTreeSet::new())).collect())
 }
@@ -286,7 +287,7 @@ fn print_estimate(
 }
 
 /// A table row in which each cell shows the current value and that under Ostler, such as `12 → 9`.
-fn pool_row(name: &str, now: Size, ostler: Size) -> Vec<String> {
+fn pool_row(name: &str, now: NodeTotals, ostler: NodeTotals) -> Vec<String> {
     let format_change = |before: f64, after: f64| format!("{before:.0} → {after:.0}");
     let price = match (now.price, ostler.price) {
         (Some(now), Some(ostler)) => format!("{now:.2} → {ostler:.2}"),

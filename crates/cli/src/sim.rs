@@ -15,7 +15,7 @@ use crate::{files, progress};
 use clap::Args;
 use ostler_model::{Millis, OfferingId};
 use ostler_sim::recorded;
-use ostler_sim::{Broken, Line, Remaining, START, Score, Simulation, load_scenario};
+use ostler_sim::{LogEntry, RemainingMachines, START, Score, Simulation, Violation, load_scenario};
 use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -66,10 +66,10 @@ struct ScenarioResult {
     /// The number of machines of each offering at the end.
     machines: BTreeMap<OfferingId, u32>,
     #[serde(skip)]
-    timeline: Vec<Line>,
+    timeline: Vec<LogEntry>,
     /// The machines at the end, grouped by offering and by why they were kept.
     #[serde(skip)]
-    remaining: Vec<Remaining>,
+    remaining: Vec<RemainingMachines>,
 }
 
 /// Runs `ostler sim`. A scenario that fails does not stop the others, but makes the result negative.
@@ -79,7 +79,7 @@ pub(crate) fn sim(args: &SimArgs, out: &mut Output) -> Result<Exit, CliError> {
         for warning in &recorded.warnings {
             print_stderr(&format!("warning: {warning}"));
         }
-        out.verbatim(&recorded::scenario(&recorded.histories))?;
+        out.verbatim(&recorded::export_scenario(&recorded.histories))?;
         return Ok(Exit::Success);
     }
 
@@ -128,29 +128,29 @@ fn run_scenario(path: &Path) -> Result<ScenarioResult, CliError> {
 
     let end = scenario.end;
     let mut simulation = Simulation::new(scenario);
-    simulation.trace.story = Some(Vec::new());
-    simulation.world.measure_use = true;
+    simulation.trace.event_log = Some(Vec::new());
+    simulation.env.measures_utilization = true;
 
     let mut problems = Vec::new();
     if let Err(violation) = run_with_progress(&mut simulation, end) {
         problems.push(format!("Ostler broke a promise {violation}"));
     }
-    problems.extend(simulation.unmet());
-    let score = Some(Score::of(&simulation.world));
-    let timeline = simulation.trace.story.take().unwrap_or_default();
+    problems.extend(simulation.unmet_expectations());
+    let score = Some(Score::from_environment(&simulation.env));
+    let timeline = simulation.trace.event_log.take().unwrap_or_default();
     Ok(ScenarioResult {
         file,
         passed: problems.is_empty(),
         problems,
         score,
-        machines: simulation.world.fleet(),
+        machines: simulation.env.fleet(),
         timeline,
-        remaining: simulation.remaining(),
+        remaining: simulation.remaining_machines(),
     })
 }
 
 /// Simulates until `end` in steps of 1 %, to update the progress line. Stops at the first violated invariant.
-fn run_with_progress(simulation: &mut Simulation, end: Millis) -> Result<(), Broken> {
+fn run_with_progress(simulation: &mut Simulation, end: Millis) -> Result<(), Violation> {
     for percent in 1..=100 {
         progress::set_text(&format!("Simulating, {} %", percent - 1));
         simulation.run_until(START + Millis(end.0 * percent / 100))?;
@@ -186,7 +186,9 @@ fn print_details(
     }
     out.line(&format!("in use     {} %", score.utilization))?;
 
-    for (row, Remaining { pool, count, why }) in result.remaining.iter().take(REASONS_MAX).enumerate() {
+    for (row, RemainingMachines { offering: pool, count, reason: why }) in
+        result.remaining.iter().take(REASONS_MAX).enumerate()
+    {
         out.line(&format!("{:11}{count} × {pool}: {why}", if row == 0 { "remaining" } else { "" }))?;
     }
     let others: u32 = result.remaining.iter().skip(REASONS_MAX).map(|group| group.count).sum();
@@ -202,7 +204,7 @@ fn print_details(
 }
 
 /// Prints the first `lines_max` lines of a timeline. Events of the scenario get a bullet, unlike Ostler's decisions.
-fn print_timeline(timeline: &[Line], lines_max: usize, out: &mut Output) -> io::Result<()> {
+fn print_timeline(timeline: &[LogEntry], lines_max: usize, out: &mut Output) -> io::Result<()> {
     let workloads: BTreeSet<_> = timeline.iter().filter_map(|line| line.workload.as_ref()).collect();
     for line in timeline.iter().take(lines_max) {
         let workload = match &line.workload {

@@ -21,7 +21,7 @@ pub(crate) struct SnapshotArgs {
 
 /// Runs `ostler snapshot`, and writes the JSON to stdout.
 pub(crate) fn snapshot(args: SnapshotArgs, out: &mut Output) -> Result<Exit, CliError> {
-    let overrides = Overrides { address: args.address, look_only: true, ..Overrides::default() };
+    let overrides = Overrides { address: args.address, observe_only: true, ..Overrides::default() };
     let text = read_file(&args.ray).map_err(CliError::Configuration)?;
     let env = |name: &str| std::env::var(name).ok();
     let loaded = ostler_config::load_ray(&text, &args.ray, &env, &overrides)
@@ -37,7 +37,7 @@ pub(crate) fn snapshot(args: SnapshotArgs, out: &mut Output) -> Result<Exit, Cli
         .enable_all()
         .build()
         .map_err(|error| CliError::Daemon(format!("the runtime cannot start: {error} [OSTLER-D010]")))?;
-    let observed = runtime.block_on(ostler_daemon::look(&loaded.configuration));
+    let observed = runtime.block_on(ostler_daemon::take_snapshot(&loaded.configuration));
     let snapshot = observed.map_err(|error| CliError::Daemon(error.to_string()))?;
     out.verbatim(&Recording::new(snapshot, None).to_text())?;
     Ok(Exit::Success)

@@ -122,7 +122,7 @@ pub(crate) fn stop(args: &StopArgs, out: &mut Output) -> Result<Exit, CliError> 
     let configuration = read_configuration(&args.configuration, Overrides::default())?;
     let claimant = Claimant::new(&args.configuration, &configuration);
     if args.shadow {
-        claimant.check(&configuration.store.of_shadow())?;
+        claimant.check(&configuration.store.for_shadow_mode())?;
     }
     let shadow = find_shadow(&configuration, &claimant, out)?;
 
@@ -205,7 +205,7 @@ fn find_shadow(
     claimant: &Claimant,
     out: &mut Output,
 ) -> Result<Option<Process>, CliError> {
-    let store = configuration.store.of_shadow();
+    let store = configuration.store.for_shadow_mode();
     let Some(owner) = claimant.conflicting_owner(&store) else { return claimant.running_ostler(&store) };
     if lock_holder(&store.path).is_some() {
         out.line(&format!("the shadow of {owner} keeps running"))?;
@@ -214,7 +214,7 @@ fn find_shadow(
 }
 
 fn stop_shadow(shadow: Process, configuration: &Configuration, out: &mut Output) -> Result<(), CliError> {
-    owner::stop_ostler(shadow, &configuration.store.of_shadow())?;
+    owner::stop_ostler(shadow, &configuration.store.for_shadow_mode())?;
     Ok(out.line(&format!("stopped Ostler in shadow mode (process {})", shadow.0))?)
 }
 
@@ -249,7 +249,7 @@ fn running_monitor(args: &ConfigurationArgs, configuration: &Configuration) -> O
 /// monitor's workers. `None` if that file cannot be loaded.
 fn has_same_cluster_name(monitor: &Monitor, configuration: &Configuration) -> Option<bool> {
     let file = monitor.cluster_file()?;
-    let overrides = Overrides { look_only: true, ..Overrides::default() };
+    let overrides = Overrides { observe_only: true, ..Overrides::default() };
     let loaded =
         ostler_config::load_ray(&crate::files::read_config(&file).ok()?, &file, &|_| None, &overrides)
             .ok()?;

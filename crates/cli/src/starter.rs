@@ -5,7 +5,7 @@ use crate::exit::{CliError, Exit, print_stderr};
 use crate::init::{self, InitArgs};
 use crate::output::Output;
 use clap::{Args, Subcommand};
-use ostler_console::shell_word;
+use ostler_console::shell_quote;
 use std::fs::File;
 use std::io::Write;
 use std::path::PathBuf;
@@ -55,7 +55,7 @@ pub(crate) fn init(args: InitOrStarterArgs, out: &mut Output) -> Result<Exit, Cl
         return Ok(Exit::Success);
     };
 
-    let name = shell_word(&path.display().to_string());
+    let name = shell_quote(&path.display().to_string());
     let written = File::create_new(&path).and_then(|mut file| file.write_all(text.as_bytes()));
     written.map_err(|error| CliError::Unwritable { path, error })?;
     print_stderr(&format!(

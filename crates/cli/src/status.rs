@@ -12,10 +12,10 @@ use crate::table::table;
 use crate::terminal::ERROR;
 use clap::Args;
 use ostler_console::{
-    DemandView, MachineView, NodeView, PoolView, ProviderView, View, Why, WorkloadView, view,
+    DemandView, MachineView, NodeView, PoolView, ProviderView, ReasonText, View, WorkloadView, view,
 };
 use ostler_lifecycle::StateName;
-use ostler_model::counted;
+use ostler_model::pluralize;
 use std::io;
 use std::path::PathBuf;
 use std::thread::sleep;
@@ -175,11 +175,11 @@ fn workload_problems(workload: &WorkloadView) -> Vec<String> {
     let unplaced: u64 =
         demand.iter().filter(|demand| demand.kind != "pod").map(|demand| demand.unplaced).sum();
     if unplaced > 0 {
-        let requests = counted(unplaced, "pending request");
+        let requests = pluralize(unplaced, "pending request");
         problems.push(format!("no {pool_term} can take {requests} now"));
     }
     for pool in pools {
-        if let Some(problem) = &pool.trouble {
+        if let Some(problem) = &pool.problem {
             problems.push(format!("{pool_term} {}: {problem}", pool.name));
         }
     }
@@ -190,7 +190,7 @@ fn workload_problems(workload: &WorkloadView) -> Vec<String> {
 
 /// Prints a workload's heading and notes, and its tables of pools, machines, nodes and demand.
 fn print_workload(workload: &WorkloadView, verbose: bool, limit: usize, out: &mut Output) -> io::Result<()> {
-    let WorkloadView { name, kind, seen, planned, .. } = workload;
+    let WorkloadView { name, kind, observed: seen, planned, .. } = workload;
     out.heading(&format!("Workload {name} ({kind}), observed {seen}, planned {planned}"))?;
     if verbose && !workload.session.is_empty() {
         out.line(&format!("  Session {}", workload.session))?;
@@ -198,8 +198,8 @@ fn print_workload(workload: &WorkloadView, verbose: bool, limit: usize, out: &mu
     if let Some(hold) = workload.hold.as_ref().filter(|hold| hold.code == SHADOW_CODE) {
         out.line(&format!("  Nothing is launched or removed: {} [{}]", hold.text, hold.code))?;
     }
-    out.lines(workload.would.iter().take(limit).map(indented))?;
-    out.lines(omitted_note(workload.would.len(), limit))?;
+    out.lines(workload.shadow_actions.iter().take(limit).map(indented))?;
+    out.lines(omitted_note(workload.shadow_actions.len(), limit))?;
     out.lines(workload.target.iter().chain(&workload.last_launch).chain(&workload.headroom).map(indented))?;
     out.lines(workload.pinned.iter().map(indented))?;
 
@@ -267,7 +267,7 @@ fn omitted_note(count: usize, limit: usize) -> Option<String> {
 }
 
 /// The message of a reason, followed by its code in brackets.
-fn format_reason(reason: &Why) -> String {
+fn format_reason(reason: &ReasonText) -> String {
     format!("{} [{}]", reason.text, reason.code)
 }
 

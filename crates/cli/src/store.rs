@@ -2,7 +2,7 @@
 
 use crate::args::StoreArgs;
 use crate::exit::CliError;
-use ostler_config::shadow_store;
+use ostler_config::shadow_store_path;
 use ostler_kube_client::Connection;
 use ostler_store::{DEFAULT_JOURNAL_ENTRIES, SqliteStore, Store};
 use ostler_store_kubernetes::KubernetesStore;
@@ -27,14 +27,14 @@ pub(crate) fn open(args: &StoreArgs) -> Result<Box<dyn Store>, CliError> {
             if args.store.is_none() {
                 crate::local_config::warn_of_other_owner(&path);
             }
-            Box::new(SqliteStore::open_to_read(&path)?)
+            Box::new(SqliteStore::open_read_only(&path)?)
         }
     })
 }
 
 /// Returns the path of the shadow's store if only that exists, as after `ostler run --shadow --store PATH`.
 fn fall_back_to_shadow_store(path: PathBuf) -> PathBuf {
-    let shadow = shadow_store(&path);
+    let shadow = shadow_store_path(&path);
     if !path.exists() && shadow.exists() { shadow } else { path }
 }
 
@@ -52,7 +52,7 @@ fn find_only_store(directory: &Path) -> Result<PathBuf, CliError> {
         entries.filter(|path| path.extension().is_some_and(|extension| extension == "db")).collect();
     // Ignore the stores of shadows if there is a live one, so that trying shadow mode does not make the choice
     // ambiguous.
-    let is_live = |path: &PathBuf| shadow_store(path) != *path;
+    let is_live = |path: &PathBuf| shadow_store_path(path) != *path;
     if found.iter().any(is_live) {
         found.retain(is_live);
     }

@@ -9,12 +9,12 @@ use k8s_openapi::api::core::v1::{Node, Pod};
 use kube::api::{Api, ListParams, PostParams};
 use ostler_e2e::{Random, ostler_binary, seeded};
 use ostler_kube_client::{Connection, now};
-use ostler_model::{EndCause, Millis, Price, Timestamp};
+use ostler_model::{Millis, Price, RemovalCause, Timestamp};
 use ostler_store::Pages;
 use ostler_store_kubernetes::ClusterPages;
 use ostler_testkit::kube::{Lab, wait_until};
 use ostler_testkit::ports::free_address;
-use ostler_wire::archive::{Archive, KEPT, PAGE_BYTES_MAX, PAGES};
+use ostler_wire::archive::{Archive, PAGE_BYTES_MAX, PAGES, RETENTION};
 use ostler_wire::{DisruptedNode, DisruptedPod, Disruption, NodeOutcome, Replacement};
 use serde_json::json;
 use std::process::{Command, Stdio};
@@ -93,7 +93,7 @@ fn fill_archive(lab: &Lab, evictions_a_day: u64) -> [String; 2] {
     let connection = Connection::read_write(lab.kubeconfig());
     let mut pages = ClusterPages::open(&connection, "default", "ostler").expect("a connection");
     let (mut random, end) = (seeded(), now());
-    let (mut archive, mut sizes) = (Archive::new(end - KEPT), [0; PAGES]);
+    let (mut archive, mut sizes) = (Archive::new(end - RETENTION), [0; PAGES]);
     let mut write = |number: usize, content: &[u8]| {
         assert!(content.len() <= PAGE_BYTES_MAX);
         sizes[number] = content.len();
@@ -101,7 +101,7 @@ fn fill_archive(lab: &Lab, evictions_a_day: u64) -> [String; 2] {
     };
 
     let mut wanted = [Millis::secs(8 * 3600), Millis(29 * DAY_MS)].map(|age| (end - age, String::new()));
-    for at in ((end - KEPT).0..end.0).step_by((DAY_MS * PODS_PER_NODE / evictions_a_day) as usize) {
+    for at in ((end - RETENTION).0..end.0).step_by((DAY_MS * PODS_PER_NODE / evictions_a_day) as usize) {
         let one = disruption(Timestamp(at), &mut random);
         for (_, name) in wanted.iter_mut().filter(|(until, _)| at <= until.0) {
             name.clone_from(&one.nodes[0].pods[0].name);
@@ -111,7 +111,7 @@ fn fill_archive(lab: &Lab, evictions_a_day: u64) -> [String; 2] {
     }
     write(0, &archive.packed_head());
 
-    let (days, bytes) = (end.since(archive.reach(end)).0 / DAY_MS, sizes.iter().sum::<usize>());
+    let (days, bytes) = (end.since(archive.complete_since(end)).0 / DAY_MS, sizes.iter().sum::<usize>());
     let room = PAGES * PAGE_BYTES_MAX / 1024;
     println!(
         "{evictions_a_day} evictions a day: the archive has {days} days in {} of {room} KiB",
@@ -157,7 +157,7 @@ fn disruption(at: Timestamp, random: &mut Random) -> Disruption {
     Disruption {
         workload: "prod".into(),
         began_at: at,
-        reason: EndCause::Consolidated,
+        reason: RemovalCause::Consolidated,
         nodes: vec![node],
         replacements: vec![Replacement {
             instance: instance(random),

@@ -11,7 +11,7 @@ use k8s_openapi::api::core::v1::{Node, Pod};
 use k8s_openapi::api::policy::v1::PodDisruptionBudget;
 use kube::api::{Api, ListParams, Patch, PatchParams};
 use kube::{Client, ResourceExt};
-use ostler_provider_kwok::ENDED;
+use ostler_provider_kwok::TERMINATE_ANNOTATION;
 use ostler_testkit::kube::Lab;
 use ostler_testkit::last_lines;
 use ostler_testkit::ports::free_address;
@@ -154,8 +154,11 @@ impl Demo {
 
     async fn loses_a_node(&mut self, replicas: usize) -> bool {
         let Some((lost, _)) = self.last.nodes.first().cloned() else { return false };
-        say(self.begun, &format!("a machine is lost: kubectl annotate node {lost} {ENDED}=true"));
-        let patch = Patch::Merge(json!({"metadata": {"annotations": {(ENDED): "true"}}}));
+        say(
+            self.begun,
+            &format!("a machine is lost: kubectl annotate node {lost} {TERMINATE_ANNOTATION}=true"),
+        );
+        let patch = Patch::Merge(json!({"metadata": {"annotations": {(TERMINATE_ANNOTATION): "true"}}}));
         let nodes = Api::<Node>::all(self.client.clone());
         nodes.patch(&lost, &PatchParams::default(), &patch).await.expect("the node is annotated");
         self.is_served(replicas, |picture| picture.nodes.iter().all(|(name, _)| *name != lost)).await
@@ -206,7 +209,7 @@ impl Demo {
 
   What to try next:
     kubectl scale deployment web --replicas=12                  more work, more nodes
-    kubectl annotate node NODE {ENDED}=true      a machine is lost
+    kubectl annotate node NODE {TERMINATE_ANNOTATION}=true      a machine is lost
     {ostler} status --api {api}
     {ostler} explain NODE --api {api}
     edit {}                       other pools, prices and limits
@@ -310,7 +313,7 @@ fn state(node: &Node) -> &'static str {
     let taints = node.spec.as_ref().and_then(|spec| spec.taints.as_ref());
     let conditions = node.status.as_ref().and_then(|status| status.conditions.as_ref());
     let ready = conditions.into_iter().flatten().any(|one| one.type_ == "Ready" && one.status == "True");
-    if node.annotations().contains_key(ENDED) {
+    if node.annotations().contains_key(TERMINATE_ANNOTATION) {
         "ending"
     } else if taints.into_iter().flatten().any(|taint| taint.key.contains("ostler")) {
         "draining"

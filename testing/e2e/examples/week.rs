@@ -12,8 +12,8 @@
 use ostler_e2e::load_average;
 use ostler_kube_sim::random::Random;
 use ostler_model::kube::{
-    ARCH, Budget, Daemon, HOSTNAME, INSTANCE_TYPE, KubeNode, LabelSelector, OS, Owner, PODS, Pod, PodSpec,
-    Spread, ZONE,
+    ARCH, DaemonSetTemplate, DisruptionBudget, HOSTNAME, INSTANCE_TYPE, KubeNode, LabelSelector, OS, Owner,
+    PODS, Pod, PodSpec, TopologySpread, ZONE,
 };
 use ostler_model::{Millis, NodeId, Quantity, Resources, SpecIx, Timestamp};
 use ostler_testkit::goals::judge;
@@ -158,10 +158,10 @@ impl Generated {
         specs.extend(JOB_MILLICORES.into_iter().chain([100]).map(|millicores| spec(millicores, 2)));
 
         let mut first = Frame { is_whole: true, specs: specs.clone(), ..Frame::default() };
-        first.daemons = Some(vec![Daemon { name: "default/agent".into(), spec: DAEMON_SPEC }]);
+        first.daemons = Some(vec![DaemonSetTemplate { name: "default/agent".into(), spec: DAEMON_SPEC }]);
         for (service, spec) in specs[..SERVICES].iter().enumerate() {
             let name = format!("service-{service}");
-            let budget = Budget {
+            let budget = DisruptionBudget {
                 always_allows_unhealthy: false,
                 namespace: spec.namespace.clone(),
                 name: name.as_str().into(),
@@ -366,7 +366,7 @@ fn service_spec(service: usize, random: &mut Random) -> PodSpec {
     spec.labels.insert("app".into(), format!("service-{service}").into());
     if service.is_multiple_of(5) {
         let selector = selector(&spec);
-        spec.spread.push(Spread {
+        spec.spread.push(TopologySpread {
             topology: ZONE.into(),
             max_skew: 1,
             min_domains: 0,

@@ -4,7 +4,7 @@
 //! worker goes away has failed, and so has one that waits for five minutes.
 
 use crate::random::seeded;
-use ostler_polars_scheduler::{Answer, Call, Scheduler, Settings};
+use ostler_polars_scheduler::{Call, Response, Scheduler, Settings};
 use ostler_testkit::polars::Client;
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
@@ -23,7 +23,7 @@ const QUERY_WORKERS_MAX: u64 = 15;
 enum News {
     Registered(String),
     Gone(String),
-    Answered(Answer),
+    Answered(Response),
 }
 
 /// A stream of queries.
@@ -59,7 +59,7 @@ impl Stream {
     /// If the settings of the scheduler are refused.
     pub(crate) async fn run(self, service: SocketAddr, workers: TcpListener) -> Outcome {
         let (client, begun) = (Client::Rest(service), Instant::now());
-        let settings = Settings { idle: 60_000 / self.speed, ..Settings::default() };
+        let settings = Settings { scale_down_delay: 60_000 / self.speed, ..Settings::default() };
         let mut scheduler = Scheduler::start(settings).expect("the settings are good");
         let (sender, mut news) = mpsc::unbounded_channel();
         tokio::spawn(accept(workers, sender.clone()));
@@ -76,10 +76,10 @@ impl Stream {
                         registered += 1;
                         scheduler.register(&name);
                     }
-                    News::Gone(name) => scheduler.gone(now, &name),
+                    News::Gone(name) => scheduler.remove_worker(now, &name),
                     News::Answered(answer) => {
                         is_asking = false;
-                        scheduler.answered(now, answer);
+                        scheduler.handle_response(now, answer);
                     }
                 }
             }
@@ -87,7 +87,7 @@ impl Stream {
             if queries.peek().is_none() && scheduler.demand() == 0 {
                 break;
             }
-            if let Some(call) = scheduler.call(now).filter(|_| !is_asking) {
+            if let Some(call) = scheduler.next_call(now).filter(|_| !is_asking) {
                 is_asking = true;
                 tokio::spawn(ask(client.clone(), call, sender.clone()));
             }

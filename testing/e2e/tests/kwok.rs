@@ -7,7 +7,7 @@ use kube::api::{Api, DeleteParams, Patch, PatchParams, PostParams};
 use kube::{Client, ResourceExt};
 use ostler_model::{CloudId, CloudPhase, FailureClass, Labels, LaunchToken, Millis, Quantity, Resources};
 use ostler_provider::{LaunchSpec, Provider, conformance};
-use ostler_provider_kwok::{FAULT, KwokProvider, NodeSpec};
+use ostler_provider_kwok::{FAULT_ANNOTATION, KwokProvider, NodeSpec};
 use ostler_testkit::kube::{Component, Lab, wait_until};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
@@ -90,7 +90,7 @@ fn spec(site: &str, instance: &str) -> LaunchSpec {
     let amount = |name, n| (name, Quantity::units(n));
     LaunchSpec {
         workload: "w".into(),
-        pool: "general".into(),
+        offering: "general".into(),
         instance: format!("{site}-{instance}").as_str().into(),
         attempt: 1,
         kind: Default::default(),
@@ -105,7 +105,7 @@ fn spec(site: &str, instance: &str) -> LaunchSpec {
 }
 
 fn token(spec: &LaunchSpec) -> LaunchToken {
-    LaunchToken::of(&spec.instance, spec.attempt)
+    LaunchToken::from_attempt(&spec.instance, spec.attempt)
 }
 
 fn is_ready(node: &Node) -> bool {
@@ -135,24 +135,24 @@ struct Subject {
 }
 
 #[async_trait]
-impl conformance::Subject for Subject {
+impl conformance::ProviderFixture for Subject {
     async fn connect(&self) -> Arc<dyn Provider> {
         Arc::new(KwokProvider::with_client(self.ours, self.client.clone()).expect("a good site"))
     }
     fn spec(&self) -> LaunchSpec {
         spec(self.ours, "i")
     }
-    fn refused(&self) -> Option<LaunchSpec> {
+    fn refused_spec(&self) -> Option<LaunchSpec> {
         Some(LaunchSpec { template: json!({"refuse": "out_of_capacity"}), ..spec(self.ours, "i") })
     }
-    async fn foreign(&self) -> Vec<CloudId> {
+    async fn create_foreign_machines(&self) -> Vec<CloudId> {
         let (id, _) = self.other.launch("theirs", json!({"boot": "0s"})).await;
         vec![id, self.unmanaged.clone()]
     }
     async fn second_site(&self) -> Option<Arc<dyn Provider>> {
         Some(Arc::new(KwokProvider::with_client("second", self.client.clone()).expect("a good site")))
     }
-    async fn foreign_lives(&self) -> bool {
+    async fn foreign_machines_exist(&self) -> bool {
         let theirs = self.other.provider.list().await.expect("a listing").instances.len();
         let name = self.unmanaged.as_str().rsplit('/').next().expect("a name");
         theirs == 1 && self.other.node(name).await.is_some()
@@ -166,7 +166,7 @@ async fn keeps_the_contract() {
     let unmanaged = other.provider.add_node(unmanaged).await.expect("a node");
     let subject = Subject { ours: "contract", client: other.client.clone(), other, unmanaged };
     conformance::suite(&subject).await;
-    conformance::documented("kwok", &subject.other.provider.capabilities());
+    conformance::assert_documented("kwok", &subject.other.provider.capabilities());
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -262,7 +262,8 @@ async fn faults_come_as_ordered() {
     );
 
     // A dead kubelet starts nothing; when it is back it does.
-    let fault = |value: Value| Patch::Merge(json!({"metadata": {"annotations": {(FAULT): value}}}));
+    let fault =
+        |value: Value| Patch::Merge(json!({"metadata": {"annotations": {(FAULT_ANNOTATION): value}}}));
     let nodes: Api<Node> = Api::all(place.client.clone());
     nodes.patch(&dead, &PatchParams::default(), &fault(json!("dead"))).await.expect("it dies");
     place.pod("p", json!({})).await;

@@ -9,10 +9,10 @@ use ostler_model::{
 };
 use ostler_testkit::ports::free_port;
 use ostler_testkit::ray::{Cluster, Driver, NEWEST, OLDEST, Options, PATIENCE, wait_for};
-use ostler_workload::conformance::{self, Subject};
+use ostler_workload::conformance::{self, WorkloadFixture};
 use ostler_workload::{
-    DrainAnswer, DrainCause, DrainRequest, Event, FailedLaunch, PendingInstance, PendingLaunch, Published,
-    Severity, Workload, WorkloadError,
+    DrainCause, DrainRequest, DrainResponse, Event, FailedLaunch, PendingInstance, PendingLaunch, Severity,
+    StatusUpdate, Workload, WorkloadError,
 };
 use ostler_workload_ray::{Config, RayWorkload, Token, TokenSource};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
@@ -28,7 +28,7 @@ fn client(cluster: &Cluster) -> RayWorkload {
 }
 
 fn default_token(cluster: &Cluster) -> TokenSource {
-    TokenSource::FileIfThere(cluster.dir().join(".ray/auth_token"))
+    TokenSource::OptionalFile(cluster.dir().join(".ray/auth_token"))
 }
 
 fn with_token(cluster: &Cluster, token: TokenSource) -> RayWorkload {
@@ -193,10 +193,10 @@ async fn story(version: &str) {
 
 async fn nodes_are_seen(ray: &RayWorkload) {
     let head = node(ray, "head", NodeStatus::Idle).await;
-    assert_eq!((head.head, head.pool), (true, Some(OfferingId::from("head"))));
+    assert_eq!((head.head, head.offering), (true, Some(OfferingId::from("head"))));
     let worker = node(ray, "c-1", NodeStatus::Idle).await;
     assert_eq!(
-        (worker.head, worker.pool, &*worker.instance_type),
+        (worker.head, worker.offering, &*worker.instance_type),
         (false, Some(OfferingId::from("cpu2")), "local")
     );
     assert_eq!(worker.total.get("ssd").to_string(), "2");
@@ -303,27 +303,27 @@ async fn plans_are_shown(cluster: &Cluster, ray: &RayWorkload, mut driver: Drive
     assert_eq!(written.lines().count(), 2, "{written}");
 }
 
-fn plan(state: &WorkloadState, generation: u64) -> Published {
+fn plan(state: &WorkloadState, generation: u64) -> StatusUpdate {
     let (pool, instance_type) = (OfferingId::from("cpu2"), "local".to_owned());
     let event = |severity, text: &str| Event { at: now(), severity, text: text.into() };
-    Published {
+    StatusUpdate {
         workload_version: state.version,
         generation,
         pending_launches: vec![PendingLaunch {
-            pool: pool.clone(),
+            offering: pool.clone(),
             instance_type: instance_type.clone(),
             count: 1,
             since: now(),
         }],
         pending_instances: vec![PendingInstance {
             instance: InstanceId::from("i-77"),
-            pool,
+            offering: pool,
             instance_type,
             address: String::new(),
             details: "waiting for its node".into(),
         }],
         failed_launches: vec![FailedLaunch {
-            pool: OfferingId::from("a100"),
+            offering: OfferingId::from("a100"),
             instance_type: "p4d".into(),
             count: 1,
             reason: "no quota".into(),
@@ -335,7 +335,7 @@ fn plan(state: &WorkloadState, generation: u64) -> Published {
             event(Severity::Info, "Adding 1 node(s) of type cpu2."),
             event(Severity::Warning, "No node type can ever meet it."),
         ],
-        ..Published::default()
+        ..StatusUpdate::default()
     }
 }
 
@@ -344,7 +344,7 @@ struct Real<'a> {
 }
 
 #[async_trait]
-impl Subject for Real<'_> {
+impl WorkloadFixture for Real<'_> {
     fn workload(&self) -> &dyn Workload {
         self.ray
     }
@@ -355,10 +355,10 @@ impl Subject for Real<'_> {
         stateful(self.ray, "c-2").await;
         node(self.ray, "c-2", NodeStatus::Running).await.id
     }
-    async fn cut(&self) -> bool {
+    async fn disconnect(&self) -> bool {
         false // `a_head_that_was_replaced` does it, and no cluster survives it
     }
-    async fn restore(&self) {}
+    async fn reconnect(&self) {}
 }
 
 async fn work_on_a_drained_node_ends_well(cluster: &Cluster, ray: &RayWorkload) {
@@ -382,7 +382,7 @@ print(ray.get(work.remote()))
     let id = seen(ray, "a task, which is no actor", has_only_a_task).await;
     let deadline = Some(Timestamp(now().0 + 600_000));
     let request = DrainRequest { cause: DrainCause::Preemption, message: "too many".into(), deadline };
-    assert_eq!(ray.drain(&id, &request).await.expect("an answer"), DrainAnswer::Accepted);
+    assert_eq!(ray.drain(&id, &request).await.expect("an answer"), DrainResponse::Accepted);
     gate.open();
     let outcome = driver.wait();
     assert!(outcome.output.contains("well done"), "{}", outcome.output);
@@ -433,17 +433,18 @@ async fn a_node_with_a_new_actor_or_bundle_is_not_drained_by_choice() {
             let request = DrainRequest { cause, message: "too many".into(), deadline: None };
             ray.drain(id, &request).await.expect("an answer")
         };
-        let renewal = DrainCause::Renewal { goes_first: false };
+        let renewal = DrainCause::Renewal { drain_first: false };
         for id in &ids[..2] {
             for cause in [renewal, DrainCause::Saving] {
-                let rejected = DrainAnswer::Rejected("it has actors or bundles of a placement group".into());
+                let rejected =
+                    DrainResponse::Rejected("it has actors or bundles of a placement group".into());
                 assert_eq!(drain(id, cause).await, rejected, "{cause:?} on Ray {version}");
             }
         }
         stateful(&ray, "c-2").await;
 
-        assert_eq!(drain(&ids[2], renewal).await, DrainAnswer::Accepted);
-        assert_eq!(drain(&ids[1], DrainCause::Preemption).await, DrainAnswer::Accepted);
+        assert_eq!(drain(&ids[2], renewal).await, DrainResponse::Accepted);
+        assert_eq!(drain(&ids[1], DrainCause::Preemption).await, DrainResponse::Accepted);
     }
 }
 
@@ -476,7 +477,7 @@ async fn a_token_is_taken_and_a_wrong_one_is_told() {
     let token = "0123456789abcdef0123456789abcdef";
     let cluster = Cluster::start(Options { token: Some(token.into()), ..Options::of(NEWEST) });
     let given = |text| TokenSource::Given(Token::new(text).expect("a token"));
-    for source in [TokenSource::Nowhere, given("00000000000000000000000000000000")] {
+    for source in [TokenSource::Disabled, given("00000000000000000000000000000000")] {
         let error = with_token(&cluster, source).observe().await.expect_err("not the token");
         assert_eq!((error.code, error.class), ("ray.auth", FailureClass::Denied), "{error}");
     }

@@ -198,12 +198,12 @@ fn play(text: String) -> Result<Day, String> {
         simulation
             .run_until(START + Millis::secs(60 * minute))
             .map_err(|broken| format!("{broken}\n{text}"))?;
-        minutes.push(Minute::of(&simulation.world));
+        minutes.push(Minute::of(&simulation.env));
     }
 
     let last_price = minutes.last().map_or(Price::ZERO, |minute| minute.bill);
     let moves = moves::of(&minutes);
-    Ok(Day { text, score: Score::of(&simulation.world), last_price, moves })
+    Ok(Day { text, score: Score::from_environment(&simulation.env), last_price, moves })
 }
 
 fn price((cores, gib): (u64, u64)) -> Price {

@@ -167,5 +167,5 @@ fn run(text: &str) -> Result<Score, String> {
         load_scenario(text, Path::new("scenario")).map_err(|problems| format!("{problems}\n{text}"))?;
     let mut simulation = Simulation::new(scenario);
     simulation.run().map_err(|broken| format!("{broken}\n{text}"))?;
-    Ok(Score::of(&simulation.world))
+    Ok(Score::from_environment(&simulation.env))
 }

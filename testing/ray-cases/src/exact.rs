@@ -31,7 +31,7 @@ impl Decider for RayExact {
 fn answer(input: &ray::Input<'_>, scene: &Scene, decision: &ray::Decision) -> Answer {
     let mut answer = Answer::default();
     for launch in &decision.launches {
-        *answer.launch.entry(input.pools[launch.pool].name.into()).or_default() += launch.count;
+        *answer.launch.entry(input.node_types[launch.node_type].name.into()).or_default() += launch.count;
     }
     for end in &decision.terminations {
         let id = end.instance.map_or("", |index| scene.instances[index].instance_id.as_str());
@@ -45,18 +45,20 @@ fn answer(input: &ray::Input<'_>, scene: &Scene, decision: &ray::Decision) -> An
     answer
 }
 
-fn cause(cause: ray::Cause) -> &'static str {
+fn cause(cause: ray::TerminationCause) -> &'static str {
     match cause {
-        ray::Cause::Idle { .. } => "IDLE",
-        ray::Cause::MaxNodesPerPool { .. } => "MAX_NUM_NODE_PER_TYPE",
-        ray::Cause::MaxNodes { .. } => "MAX_NUM_NODES",
-        ray::Cause::Outdated => "OUTDATED",
+        ray::TerminationCause::Idle { .. } => "IDLE",
+        ray::TerminationCause::MaxNodesPerPool { .. } => "MAX_NUM_NODE_PER_TYPE",
+        ray::TerminationCause::MaxNodes { .. } => "MAX_NUM_NODES",
+        ray::TerminationCause::Outdated => "OUTDATED",
     }
 }
 
 fn blamed(input: &ray::Input<'_>, scene: &Scene, fault: ray::Fault) -> Blamed {
     let (part, name) = match fault.record {
-        ray::Record::Pool(index) => (Part::NodeType(input.pools[index].name.into()), input.pools[index].name),
+        ray::Record::NodeType(index) => {
+            (Part::NodeType(input.node_types[index].name.into()), input.node_types[index].name)
+        }
         ray::Record::Instance(index) => (Part::Instance(index), scene.instances[index].instance_id.as_str()),
         ray::Record::Demand(ray::Demand::Request(index)) => (Part::Request(index), ""),
         ray::Record::Demand(ray::Demand::Gang(index)) => {
@@ -72,8 +74,8 @@ pub fn to_input<'a>(config: &'a Config, scene: &'a Scene) -> ray::Input<'a> {
     let constraint = scene.cluster_constraints.first();
     let availabilities = |map: &'a Availabilities| map.iter().map(|(name, &a)| (name.as_str(), a)).collect();
     ray::Input {
-        pools: pools(config),
-        head_pool: &config.head_node_type,
+        node_types: pools(config),
+        head_node_type: &config.head_node_type,
         max_nodes: config.max_workers.map(|workers| workers + 1),
         idle_timeout_s: config.idle_timeout_s,
         pending_idle: config
@@ -115,9 +117,9 @@ fn pool<'a>(name: &'a str, of: &'a NodeType) -> ray::NodeType<'a> {
 
 fn instance(of: &Instance) -> ray::Instance<'_> {
     ray::Instance {
-        pool: &of.node_type,
-        state: state(&of.status),
-        kind: if of.node_kind == "HEAD" { ray::Kind::Head } else { ray::Kind::Worker },
+        node_type: &of.node_type,
+        status: state(&of.status),
+        kind: if of.node_kind == "HEAD" { ray::NodeKind::Head } else { ray::NodeKind::Worker },
         launch_config_hash: &of.launch_config_hash,
         has_ray_node_id: !of.ray_node_id.is_empty(),
         node: of.ray_node.as_ref().map(node),
@@ -125,15 +127,15 @@ fn instance(of: &Instance) -> ray::Instance<'_> {
 }
 
 /// A status that Ray does not have is none for the scheduler.
-fn state(status: &str) -> ray::State {
+fn state(status: &str) -> ray::InstanceStatus {
     match status {
-        "QUEUED" => ray::State::Queued,
-        "REQUESTED" => ray::State::Requested,
-        "ALLOCATED" => ray::State::Allocated,
-        "RAY_INSTALLING" => ray::State::Installing,
-        "RAY_RUNNING" => ray::State::Running,
-        "RAY_STOP_REQUESTED" => ray::State::StopRequested,
-        _ => ray::State::Other,
+        "QUEUED" => ray::InstanceStatus::Queued,
+        "REQUESTED" => ray::InstanceStatus::Requested,
+        "ALLOCATED" => ray::InstanceStatus::Allocated,
+        "RAY_INSTALLING" => ray::InstanceStatus::Installing,
+        "RAY_RUNNING" => ray::InstanceStatus::Running,
+        "RAY_STOP_REQUESTED" => ray::InstanceStatus::StopRequested,
+        _ => ray::InstanceStatus::Other,
     }
 }
 
@@ -156,20 +158,20 @@ fn request(of: &Request) -> ray::Request<'_> {
     }
 }
 
-fn placement(of: &PlacementConstraint) -> ray::Placement<'_> {
+fn placement(of: &PlacementConstraint) -> ray::PlacementConstraint<'_> {
     match of.kind.as_str() {
-        "anti_affinity" => ray::Placement::AntiAffinity(&of.label, &of.value),
-        _ => ray::Placement::Affinity(&of.label, &of.value),
+        "anti_affinity" => ray::PlacementConstraint::AntiAffinity(&of.label, &of.value),
+        _ => ray::PlacementConstraint::Affinity(&of.label, &of.value),
     }
 }
 
-fn rule(of: &Rule) -> ray::Rule<'_> {
+fn rule(of: &Rule) -> ray::LabelConstraint<'_> {
     let operator = match of.op.as_str() {
         "in" => ray::Operator::In,
         "not_in" => ray::Operator::NotIn,
         _ => ray::Operator::Unknown,
     };
-    ray::Rule { key: &of.key, operator, values: of.values.iter().map(String::as_str).collect() }
+    ray::LabelConstraint { key: &of.key, operator, values: of.values.iter().map(String::as_str).collect() }
 }
 
 fn gang(of: &Gang) -> ray::Gang<'_> {

@@ -6,16 +6,16 @@ use ostler_model::{
     Selector, Shape, Strategy, Task, Term,
 };
 use ostler_scaling::fleet::Stage;
-use ostler_scaling::ray::problem::{Decision, Machine, OfferingOption, Problem, Up};
+use ostler_scaling::ray::types::{Decision, Machine, OfferingState, RunningNode, ScalingInput};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 /// The question that the case asks. Amounts become ten-thousandths, the finest step that Ray itself knows.
-pub fn problem(case: &Case, scene: &Scene) -> Problem {
+pub fn problem(case: &Case, scene: &Scene) -> ScalingInput {
     let config = &case.config;
-    Problem {
+    ScalingInput {
         offerings: names(case).iter().filter_map(|name| pool(case, scene, name)).collect(),
-        head_pool: Some(config.head_node_type.as_str().into()),
+        head_offering: Some(config.head_node_type.as_str().into()),
         max_machines: config.max_workers.map(|max| max + 1),
         machines: scene.instances.iter().map(|instance| machine(case, instance)).collect(),
         tasks: scene.pending_resource_requests.iter().map(task).collect(),
@@ -25,7 +25,7 @@ pub fn problem(case: &Case, scene: &Scene) -> Problem {
         pending_idle_timeout: config.pending_idle_timeout_s.map(millis),
         replace_outdated: !config.disable_launch_config_check,
         conserve_gpu: true,
-        ..Problem::default()
+        ..ScalingInput::default()
     }
 }
 
@@ -43,24 +43,24 @@ fn node_type<'c>(case: &'c Case, name: &str) -> Option<&'c case::NodeType> {
     case.config.node_types.0.iter().find(|(other, _)| other == name).map(|(_, of)| of)
 }
 
-fn pool(case: &Case, scene: &Scene, name: &str) -> Option<OfferingOption> {
+fn pool(case: &Case, scene: &Scene, name: &str) -> Option<OfferingState> {
     let of = node_type(case, name)?;
     let score = |of: &case::Availabilities| of.get(name).map_or(Quantity::ONE, |&value| quantity(value));
-    Some(OfferingOption {
+    Some(OfferingState {
         offering: Offering {
             resources: resources(&of.resources),
             labels: labels(&of.labels),
             min: u32::try_from(of.min_workers).unwrap_or(u32::MAX),
             max: u32::try_from(of.max_workers).unwrap_or(u32::MAX),
             launch_hash: of.launch_config_hash.clone(),
-            ..Offering::only_one_of(Pool {
+            ..Offering::from_plain_pool(Pool {
                 priority: i32::try_from(of.priority).unwrap_or(i32::MAX),
                 idle_timeout: of.idle_timeout_s.map(millis),
                 ..Pool::new(name.into(), "ray".into(), "cases".into())
             })
         },
         availability: score(&scene.cloud_resource_availabilities),
-        recoverable: score(&scene.recoverable_resource_availabilities),
+        recoverable_availability: score(&scene.recoverable_resource_availabilities),
         backing_off: false,
         pending_unneeded: None,
     })
@@ -77,8 +77,8 @@ fn machine(case: &Case, instance: &case::Instance) -> Machine {
         kind: if instance.node_kind == "HEAD" { NodeKind::Head } else { NodeKind::Worker },
         stage: stage(&instance.status),
         outdated,
-        keep: false,
-        up: instance.ray_node.as_ref().map(|node| up(instance, node)),
+        protected: false,
+        node: instance.ray_node.as_ref().map(|node| up(instance, node)),
     }
 }
 
@@ -88,17 +88,17 @@ fn stage(status: &str) -> Stage {
         "REQUESTED" => Stage::Requested,
         "ALLOCATED" => Stage::Allocated,
         "RAY_INSTALLING" => Stage::Installing,
-        "RAY_RUNNING" => Stage::Up,
+        "RAY_RUNNING" => Stage::Running,
         "RAY_STOP_REQUESTED" => Stage::DrainRequested,
-        _ => Stage::Ending,
+        _ => Stage::Terminating,
     }
 }
 
-fn up(instance: &case::Instance, node: &case::RayNode) -> Up {
+fn up(instance: &case::Instance, node: &case::RayNode) -> RunningNode {
     let mut all = labels(&node.labels);
     all.extend(labels(&node.dynamic_labels));
-    Up {
-        node: NodeId::new(instance.ray_node_id.as_str()),
+    RunningNode {
+        id: NodeId::new(instance.ray_node_id.as_str()),
         total: resources(&node.total_resources),
         available: resources(&node.available_resources),
         labels: all,
@@ -174,7 +174,7 @@ fn millis(seconds: f64) -> Millis {
 }
 
 /// New machines by pool, whatever they are for.
-pub fn launches(problem: &Problem, decision: &Decision) -> BTreeMap<String, u64> {
+pub fn launches(problem: &ScalingInput, decision: &Decision) -> BTreeMap<String, u64> {
     let mut out = BTreeMap::new();
     for launch in &decision.launches {
         *out.entry(problem.offerings[launch.offering].offering.id.to_string()).or_default() += launch.count;
@@ -200,14 +200,19 @@ pub fn bill(case: &Case, launches: &BTreeMap<String, u64>) -> [f64; 4] {
 /// Where a decision breaks what is promised beside Ray's: it leaves nothing waiting that Ray places, and it does
 /// not launch all that Ray launches and more. Empty: it keeps both, or Ray's own decision is no measure. Where Ray
 /// decides now so, now so, one of its decisions must be met.
-pub fn breaches(scene: &Scene, problem: &Problem, decision: &Decision) -> Vec<String> {
+pub fn breaches(scene: &Scene, problem: &ScalingInput, decision: &Decision) -> Vec<String> {
     let all = scene.expected.iter().chain(&scene.expected_alternatives);
     let mut each = all.map(|rays| breaches_of(scene, problem, decision, rays));
     let Some(first) = each.next() else { return Vec::new() };
     if each.any(|other| other.is_empty()) { Vec::new() } else { first }
 }
 
-fn breaches_of(scene: &Scene, problem: &Problem, decision: &Decision, rays: &case::Expected) -> Vec<String> {
+fn breaches_of(
+    scene: &Scene,
+    problem: &ScalingInput,
+    decision: &Decision,
+    rays: &case::Expected,
+) -> Vec<String> {
     if rays.error.is_some() || used_a_leaving_machine(scene, rays) {
         return Vec::new();
     }

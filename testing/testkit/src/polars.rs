@@ -1,6 +1,6 @@
 //! The scheduler's side of the wire, over REST and over gRPC.
 
-use ostler_polars_scheduler::{Answer, Call};
+use ostler_polars_scheduler::{Call, Response};
 use ostler_workload_polars::proto;
 use proto::scaling_service_client::ScalingServiceClient;
 use serde_json::{Value, json};
@@ -33,18 +33,18 @@ impl Client {
     }
 
     /// Makes a call.
-    pub async fn call(&self, call: &Call) -> Answer {
+    pub async fn call(&self, call: &Call) -> Response {
         let answered = async {
             match self {
                 Self::Rest(address) => rest(*address, call).await,
                 Self::Grpc(channel) => grpc(channel.clone(), call).await,
             }
         };
-        tokio::time::timeout(WITHIN, answered).await.unwrap_or(Answer::TryAgain)
+        tokio::time::timeout(WITHIN, answered).await.unwrap_or(Response::TryAgain)
     }
 }
 
-async fn rest(address: SocketAddr, call: &Call) -> Answer {
+async fn rest(address: SocketAddr, call: &Call) -> Response {
     let answer = match call {
         Call::Config => http(address, "GET", "/scale_config", "", "").await,
         Call::ScaleTo { amount, keep, delete } => {
@@ -53,17 +53,17 @@ async fn rest(address: SocketAddr, call: &Call) -> Answer {
         }
     };
     match answer {
-        Ok((200, body)) => config(&body).unwrap_or(Answer::Failed),
-        Ok((204, _)) => Answer::Accepted,
-        Ok((429, _)) | Err(_) => Answer::TryAgain,
-        Ok(_) => Answer::Failed,
+        Ok((200, body)) => config(&body).unwrap_or(Response::Failed),
+        Ok((204, _)) => Response::Accepted,
+        Ok((429, _)) | Err(_) => Response::TryAgain,
+        Ok(_) => Response::Failed,
     }
 }
 
-fn config(body: &str) -> Option<Answer> {
+fn config(body: &str) -> Option<Response> {
     let value: Value = serde_json::from_str(body).ok()?;
     let number = |key: &str| u32::try_from(value.get(key)?.as_u64()?).ok();
-    Some(Answer::Config(number("desired")?, number("available")?, number("min")?, number("max")?))
+    Some(Response::Config(number("desired")?, number("available")?, number("min")?, number("max")?))
 }
 
 /// One request on a connection of its own: status and body. Further header fields may follow the content type in
@@ -96,13 +96,13 @@ pub async fn http(
     Ok((status, body.to_owned()))
 }
 
-async fn grpc(channel: Channel, call: &Call) -> Answer {
+async fn grpc(channel: Channel, call: &Call) -> Response {
     let mut client = ScalingServiceClient::new(channel);
     let ended = match call {
         Call::Config => match client.scale_config(proto::ScaleConfigRequest {}).await {
             Ok(stream) => match stream.into_inner().message().await {
-                Ok(Some(m)) => Ok(Answer::Config(m.desired, m.available, m.min, m.max)),
-                Ok(None) => Ok(Answer::Failed),
+                Ok(Some(m)) => Ok(Response::Config(m.desired, m.available, m.min, m.max)),
+                Ok(None) => Ok(Response::Failed),
                 Err(status) => Err(status),
             },
             Err(status) => Err(status),
@@ -114,11 +114,11 @@ async fn grpc(channel: Channel, call: &Call) -> Answer {
             };
             let (workers_to_keep, workers_to_delete) = (list(keep), list(delete));
             let request = proto::ScaleToRequest { amount: *amount, workers_to_keep, workers_to_delete };
-            client.scale_to(request).await.map(|_| Answer::Accepted)
+            client.scale_to(request).await.map(|_| Response::Accepted)
         }
     };
     ended.unwrap_or_else(|status| match status.code() {
-        tonic::Code::Unavailable => Answer::TryAgain,
-        _ => Answer::Failed,
+        tonic::Code::Unavailable => Response::TryAgain,
+        _ => Response::Failed,
     })
 }

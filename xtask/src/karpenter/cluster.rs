@@ -3,13 +3,13 @@
 use super::peer::Answer;
 use ostler_generators::manifests::{Case, NODES_MAX, Offering};
 use ostler_kube_sim::{ClosedNodes, nodes, schedule};
-use ostler_model::kube::{Cluster, Daemon, KubePolicy, Owner, Pod, PodSpec};
+use ostler_model::kube::{Cluster, DaemonSetTemplate, KubePolicy, Owner, Pod, PodSpec};
 use ostler_model::{Pool, PoolKind, Price, SpecIx, Timestamp};
 use ostler_scaling::fleet::Stage;
 use ostler_scaling::kubernetes::decide;
-use ostler_scaling::kubernetes::problem::{Machine, OfferingOption, Problem};
+use ostler_scaling::kubernetes::types::{Machine, OfferingOption, ScalingInput};
 use ostler_workload_kubernetes::map;
-use ostler_workload_kubernetes::map::manifests::{Manifests, Workload, pod_of};
+use ostler_workload_kubernetes::map::manifests::{Manifests, Workload, pod_manifest};
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -38,8 +38,10 @@ impl<'c> Seen<'c> {
             manifests.apply(object.clone())?;
         }
         let demand = manifests.demand()?;
-        for ((_, name), spec) in demand.daemons {
-            seen.cluster.daemons.push(Daemon { name, spec: SpecIx::from(seen.cluster.specs.len()) });
+        for ((_, name), spec) in demand.daemon_sets {
+            seen.cluster
+                .daemon_sets
+                .push(DaemonSetTemplate { name, spec: SpecIx::from(seen.cluster.specs.len()) });
             seen.cluster.specs.push(spec);
         }
         for workload in &demand.workloads {
@@ -48,11 +50,11 @@ impl<'c> Seen<'c> {
 
         for (n, &offering) in case.nodes.iter().enumerate() {
             let name = format!("node-{n}");
-            seen.cluster.nodes.push(nodes::named(seen.pools[offering].template.clone(), &name));
+            seen.cluster.nodes.push(nodes::with_name(seen.pools[offering].template.clone(), &name));
             seen.machines.push(Machine::new(
                 name.into(),
                 Some(offering.into()),
-                Stage::Up,
+                Stage::Running,
                 Some(n),
                 seen.pools[offering].price,
             ));
@@ -98,7 +100,7 @@ impl<'c> Seen<'c> {
                 continue;
             };
             for ordinal in 0..replicas as usize {
-                let mut pod = pod_of(object, ordinal)?;
+                let mut pod = pod_manifest(object, ordinal)?;
                 pod["spec"]["nodeName"] = json!(nodes[pod["metadata"]["name"].as_str().unwrap_or_default()]);
                 objects.push(pod);
             }
@@ -116,7 +118,7 @@ impl<'c> Seen<'c> {
             let spec = &self.cluster.specs[pod.spec];
             spec.affinity.iter().any(|term| spec.anti_affinity.contains(term))
         };
-        let further = self.cluster.pods.iter().filter(|pod| pod.waits() && !pod.name.ends_with("-0"));
+        let further = self.cluster.pods.iter().filter(|pod| pod.is_pending() && !pod.name.ends_with("-0"));
         further.filter(is_contradictory).map(|pod| pod.name.to_string())
     }
 
@@ -127,7 +129,7 @@ impl<'c> Seen<'c> {
     /// One plan, with the default settings.
     pub(super) fn ask_ostler(&self) -> Answer {
         let problem =
-            Problem::new(NOW, &self.cluster, &self.policy, self.pools.clone(), self.machines.clone());
+            ScalingInput::new(NOW, &self.cluster, &self.policy, self.pools.clone(), self.machines.clone());
         let began = Instant::now();
         let decision = decide(&problem);
         let seconds = began.elapsed().as_secs_f64();
@@ -138,7 +140,7 @@ impl<'c> Seen<'c> {
             .flat_map(|launch| std::iter::repeat_n(launch.offering, launch.count as usize));
         let placed: BTreeSet<usize> = decision.placed.iter().map(|&(pod, _)| pod).collect();
         let pending =
-            self.cluster.pods.iter().enumerate().filter(|(n, pod)| pod.waits() && !placed.contains(n));
+            self.cluster.pods.iter().enumerate().filter(|(n, pod)| pod.is_pending() && !placed.contains(n));
         Answer {
             bought: offerings.map(|offering| self.case.offerings[offering].name.clone()).collect(),
             pending: pending.map(|(_, pod)| pod.name.to_string()).collect(),
@@ -155,14 +157,14 @@ impl<'c> Seen<'c> {
 fn option(offering: &Offering) -> Result<OfferingOption, String> {
     Ok(OfferingOption {
         id: format!("{}/{}", offering.pool, offering.name).into(),
-        template: map::node(offering.node())?.node,
+        template: map::parse_node(offering.node())?.node,
         price: Price((offering.price * 1e6).round() as u64),
         min: 0,
         max: NODES_MAX,
-        pool: Pool { kind: PoolKind::Listed, max: Some(NODES_MAX), ..Pool::named(offering.pool) }.into(),
+        pool: Pool { kind: PoolKind::Listed, max: Some(NODES_MAX), ..Pool::from_name(offering.pool) }.into(),
         unavailable: false,
         recently_failed: false,
         is_too_small: false,
-        gone: false,
+        removed_from_config: false,
     })
 }

@@ -4,11 +4,11 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use ostler_model::kube::{
-    Cluster, HOSTNAME, KubeNode, LabelSelector, Owner, PODS, Pod, PodSpec, Spread, Taint, TaintEffect,
-    Toleration,
+    Cluster, HOSTNAME, KubeNode, LabelSelector, Owner, PODS, Pod, PodSpec, Taint, TaintEffect, Toleration,
+    TopologySpread,
 };
 use ostler_model::{Labels, Price, Quantity, Resources, SpecIx, Timestamp};
-use ostler_scaling::kubernetes::problem::OfferingOption;
+use ostler_scaling::kubernetes::types::OfferingOption;
 use serde::Deserialize;
 
 #[derive(Debug, Deserialize)]
@@ -177,14 +177,14 @@ fn template(kind: &Type) -> Result<KubeNode, String> {
 fn pool(kind: &Type, template: &KubeNode) -> OfferingOption {
     OfferingOption {
         id: (*kind.name).into(),
-        pool: ostler_model::Pool::named(&kind.name).into(),
+        pool: ostler_model::Pool::from_name(&kind.name).into(),
         template: template.clone(),
         price: Price((kind.price * 1e6).round() as u64),
         min: kind.min,
         max: kind.max,
 
         unavailable: false,
-        gone: false,
+        removed_from_config: false,
         recently_failed: false,
         is_too_small: false,
     }
@@ -220,7 +220,7 @@ fn spec(app: &App) -> PodSpec {
         compare: None,
     };
     let own = labels(&app.labels);
-    let spread = |one: &FileSpread| Spread {
+    let spread = |one: &FileSpread| TopologySpread {
         topology: (*one.key).into(),
         max_skew: one.max_skew,
         min_domains: 0,

@@ -11,7 +11,7 @@ use ostler_model::kube::{Cluster, KubePolicy, Pod};
 use ostler_model::{Millis, OfferingIx, Timestamp};
 use ostler_scaling::fleet::Stage;
 use ostler_scaling::kubernetes::decide;
-use ostler_scaling::kubernetes::problem::{Machine, Problem, Turn};
+use ostler_scaling::kubernetes::types::{Machine, ScalingInput, ScanCursor};
 
 use super::load::Scenario;
 use super::{Plan, cpu_time};
@@ -49,12 +49,12 @@ pub(super) fn run(scenario: &Scenario, search: Option<Millis>) -> Outcome {
     let mut numbers: BTreeMap<Arc<str>, usize> =
         machines.iter().map(|one| one.name.clone()).zip(0..).collect();
     let mut plan = Plan { scenario: scenario.name.clone(), ..Plan::default() };
-    let (mut took, mut decisions, mut turn) = (Duration::ZERO, 0, Turn::default());
+    let (mut took, mut decisions, mut turn) = (Duration::ZERO, 0, ScanCursor::default());
     loop {
         let pools = scenario.offerings.clone();
-        let problem = Problem {
-            turn,
-            ..Problem::new(Timestamp(1_000_000), &cluster, &policy, pools, machines.clone())
+        let problem = ScalingInput {
+            scan_cursor: turn,
+            ..ScalingInput::new(Timestamp(1_000_000), &cluster, &policy, pools, machines.clone())
         };
         let start = cpu_time();
         let decision = decide(&problem);
@@ -75,10 +75,10 @@ pub(super) fn run(scenario: &Scenario, search: Option<Millis>) -> Outcome {
             name
         };
         (cluster, machines) = ostler_kube_sim::apply(&problem, &decision, name);
-        turn = decision.turn;
+        turn = decision.scan_cursor;
         if !scenario.shrinks {
             plan.bound = decision.quote.map_or(0, |quote| quote.bound.0);
-            (plan.proof, plan.ceilings) = (decision.proof, decision.ceilings);
+            (plan.proof, plan.ceilings) = (decision.dual_prices, decision.ceilings);
             break;
         }
     }
@@ -97,7 +97,7 @@ pub(super) fn run(scenario: &Scenario, search: Option<Millis>) -> Outcome {
 fn machines(scenario: &Scenario) -> Vec<Machine> {
     let machine = |(n, &pool): (usize, &usize)| {
         let name = scenario.cluster.nodes[n].id.as_str().into();
-        Machine::new(name, Some(pool.into()), Stage::Up, Some(n), scenario.offerings[pool].price)
+        Machine::new(name, Some(pool.into()), Stage::Running, Some(n), scenario.offerings[pool].price)
     };
     scenario.pool_of.iter().enumerate().map(machine).collect()
 }

@@ -33,7 +33,7 @@ impl LargeCluster {
         Node {
             id: format!("node-{n}").as_str().into(),
             cloud: None,
-            pool: Some(pool(n).into()),
+            offering: Some(pool(n).into()),
             head: false,
             status: if used == 0 { NodeStatus::Idle } else { NodeStatus::Running },
             idle: Millis(0),
@@ -61,7 +61,7 @@ const fn is_booting(n: u64) -> bool {
 fn instance(n: u64) -> InstanceReport {
     InstanceReport {
         instance: format!("i-0000002a-{n}").as_str().into(),
-        pool: pool(n).into(),
+        offering: pool(n).into(),
         state: if is_booting(n) { StateName::Allocated } else { StateName::Running },
         since: Timestamp(1_790_000_000_000),
         cloud: None,
@@ -72,7 +72,7 @@ fn instance(n: u64) -> InstanceReport {
         closed: None,
         waste: None,
         overspend: None,
-        goes_at: None,
+        removal_at: None,
     }
 }
 
@@ -96,7 +96,7 @@ impl ReadModel for LargeCluster {
         let at = Timestamp(1_790_000_000_000 + self.0.elapsed().as_millis() as u64);
         let nodes = (0..MACHINES).filter(|&n| !is_booting(n)).map(|n| self.node(n));
         let report = Report {
-            emptying: Vec::new(),
+            emptying_order: Vec::new(),
             unneeded_launches: Vec::new(),
             unowned: Vec::new(),
             held: Vec::new(),

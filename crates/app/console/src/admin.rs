@@ -1,7 +1,7 @@
 //! The endpoints under `/api/v1/admin/`: operator actions, and the logs of machines.
 //! The middleware in `auth.rs` checks the admin token before these handlers run.
 
-use crate::explain::LogEnd;
+use crate::explain::LogTail;
 use crate::problem;
 use crate::routes::AppState;
 use async_trait::async_trait;
@@ -25,7 +25,7 @@ pub const WARNING_HEADER: &str = "ostler-warning";
 #[async_trait]
 pub trait Admin: Sync {
     /// Executes an action, and returns once it has been committed to the store and the journal.
-    async fn act(&self, workload: WorkloadId, action: Action) -> Result<(), ActionError>;
+    async fn execute(&self, workload: WorkloadId, action: Action) -> Result<(), ActionError>;
 
     /// A warning about an action that is nevertheless accepted. It must be ASCII, because it is sent in a header.
     fn warning(&self, _workload: &WorkloadId, _action: &Action) -> Option<String> {
@@ -33,7 +33,7 @@ pub trait Admin: Sync {
     }
 
     /// The last lines of a machine's log. `None` unless the log file is on this host.
-    fn log(&self, workload: &WorkloadId, instance: &InstanceId) -> Option<LogEnd>;
+    fn log(&self, workload: &WorkloadId, instance: &InstanceId) -> Option<LogTail>;
 }
 
 /// Why an action was not accepted.
@@ -67,7 +67,7 @@ pub(crate) async fn post_action(
     {
         headers.insert(HeaderName::from_static(WARNING_HEADER), value);
     }
-    match leader.act(workload, action).await {
+    match leader.execute(workload, action).await {
         Ok(()) => Ok((StatusCode::NO_CONTENT, headers)),
         Err(ActionError::Impossible(reason)) => Err(problem::bad_request(reason)),
         Err(ActionError::Unconfirmed) => Err(problem::unconfirmed()),
@@ -84,7 +84,7 @@ pub(crate) struct LogParams {
 pub(crate) async fn get_log(
     State(state): State<Arc<AppState>>,
     Query(params): Query<LogParams>,
-) -> Result<Json<Option<LogEnd>>, Problem> {
+) -> Result<Json<Option<LogTail>>, Problem> {
     let task = tokio::task::spawn_blocking(move || {
         Ok(Json(require_leader(&state)?.log(&params.workload, &params.instance)))
     });

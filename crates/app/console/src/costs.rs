@@ -1,10 +1,10 @@
 //! Cost and evictions by day and pool, as `ostler status` and the web console show them.
 
-use crate::humanize::utc;
+use crate::humanize::format_utc;
 use ostler_lifecycle::StateName;
 use ostler_model::{Millis, Price};
 use ostler_planner::PoolReport;
-use ostler_wire::{Day, Status};
+use ostler_wire::{DailyPoolCost, Status};
 use serde::Serialize;
 
 /// The cost and evictions of all pools on one UTC day.
@@ -47,7 +47,7 @@ pub fn day_views(status: &Status, count: u64) -> Vec<DayView> {
 }
 
 /// Sums up `rows`, which must be non-empty and all of the same day.
-fn day_view(rows: &[Day], show_workload: bool) -> DayView {
+fn day_view(rows: &[DailyPoolCost], show_workload: bool) -> DayView {
     let mut pools = Vec::with_capacity(rows.len());
     for row in rows {
         let name = if show_workload { format!("{}:{}", row.workload, row.pool) } else { row.pool.clone() };
@@ -56,7 +56,7 @@ fn day_view(rows: &[Day], show_workload: bool) -> DayView {
     pools.sort_by_key(|pool| std::cmp::Reverse((pool.cost, pool.evictions)));
 
     DayView {
-        date: utc(rows[0].day)[.."2026-11-01".len()].to_owned(),
+        date: format_utc(rows[0].day)[.."2026-11-01".len()].to_owned(),
         cost: pools.iter().fold(0, |sum, pool| pool.cost.saturating_add(sum)),
         evictions: pools.iter().map(|pool| pool.evictions).sum(),
         pools,

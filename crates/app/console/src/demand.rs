@@ -37,7 +37,7 @@ pub fn demand_views(workload: &WorkloadStatus) -> Vec<DemandView> {
 
 /// Like [`demand_views`], in the given language.
 pub(crate) fn demand_views_in(workload: &WorkloadStatus, language: Language) -> Vec<DemandView> {
-    let vocabulary = Vocabulary::of_kind(&workload.kind);
+    let vocabulary = Vocabulary::from_kind(&workload.kind);
     let Some(report) = &workload.report else {
         let state = language.pick(["not planned yet", "まだ判定していない"]);
         return observed_demand(&workload.demand, vocabulary, state);

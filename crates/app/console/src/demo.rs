@@ -7,26 +7,26 @@ use ostler_model::Millis;
 use serde::{Deserialize, Serialize};
 
 /// A simulated cluster that can be controlled from the web console.
-pub trait Stage {
+pub trait DemoControl {
     /// The current state of the demo's controls.
-    fn scene(&self) -> Scene;
+    fn state(&self) -> DemoState;
 
     /// Applies a user's action to the simulation.
     ///
     /// # Errors
     /// A message for the user, if the action is not possible.
-    fn act(&self, action: Act) -> Result<(), String>;
+    fn apply(&self, action: DemoAction) -> Result<(), String>;
 }
 
 /// The data from which the web console renders the demo's controls.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
-pub struct Scene {
+pub struct DemoState {
     /// The name of the running scenario.
     #[serde(rename = "world")]
-    pub world: String,
+    pub scenario: String,
     /// The names of all scenarios.
     #[serde(rename = "worlds")]
-    pub worlds: Vec<String>,
+    pub scenarios: Vec<String>,
     /// A number that changes with every action.
     pub version: u64,
     /// The number of steps simulated so far.
@@ -41,11 +41,11 @@ pub struct Scene {
     pub pods: Vec<PodKind>,
     /// The scenario's adjustable setting, if it has one.
     #[serde(rename = "dial")]
-    pub dial: Option<Dial>,
+    pub slider: Option<Slider>,
     /// The measurements that the scenario displays, as pairs of name and formatted value.
     pub figures: Vec<(String, String)>,
     /// The results of the same scenario at other positions of the slider.
-    pub trials: Vec<Trial>,
+    pub trials: Vec<SliderResult>,
 }
 
 /// A kind of pod that the user can add with a button.
@@ -59,7 +59,7 @@ pub struct PodKind {
 
 /// A numeric setting that the user can change with a slider.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
-pub struct Dial {
+pub struct Slider {
     /// The name of the setting.
     pub name: String,
     pub value: u32,
@@ -69,7 +69,7 @@ pub struct Dial {
 
 /// The result of running a scenario with one value of its slider.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
-pub struct Trial {
+pub struct SliderResult {
     /// The slider's value.
     pub value: u32,
     /// The mean time for which pods were pending.
@@ -81,7 +81,7 @@ pub struct Trial {
 /// A user's action in a demo. It is the body of `POST /api/v1/demo`.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "snake_case", tag = "do", deny_unknown_fields)]
-pub enum Act {
+pub enum DemoAction {
     /// Advances the simulation by one step.
     Step,
     /// Adds a pod.
@@ -98,5 +98,5 @@ pub enum Act {
     Set { value: u32 },
     /// Starts the named scenario from the beginning.
     #[serde(rename = "world")]
-    World { name: String },
+    StartScenario { name: String },
 }

@@ -5,7 +5,7 @@
 use crate::language::{Language, tr};
 use crate::read_model::{JournalLine, ReadModel};
 use crate::search::journal_line;
-use ostler_model::{EndCause, NodeId, OfferingId, Price, Timestamp, WorkloadId};
+use ostler_model::{NodeId, OfferingId, Price, RemovalCause, Timestamp, WorkloadId};
 use ostler_planner::{Reason, Vocabulary};
 use ostler_store::{JournalEntry, JournalQuery, JournalRecord, MAX_QUERY_LIMIT, Order, StoreError, Subject};
 use ostler_wire::{DisruptedNode, Disruption, Replacement};
@@ -17,12 +17,12 @@ const NAMED_MAX: usize = 5;
 /// A drain or an eviction. Its JSON form is the `data` of its journal entry.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(tag = "moment", rename_all = "snake_case")]
-pub enum Moment {
+pub enum DisruptionEvent {
     /// The drain of a node has begun.
     Drain {
         node: NodeId,
         offering: OfferingId,
-        cause: EndCause,
+        cause: RemovalCause,
         /// The machines that were launched for the pods, each as `NAME (OFFERING)`.
         replacements: Vec<String>,
         /// The expected hourly saving of the whole disruption, if it is known.
@@ -31,7 +31,7 @@ pub enum Moment {
     /// The API server has accepted the eviction of a pod.
     Eviction {
         node: NodeId,
-        cause: EndCause,
+        cause: RemovalCause,
         /// `NAMESPACE/NAME`.
         pod: String,
         /// The pod's controller, as `KIND/NAME`.
@@ -39,7 +39,7 @@ pub enum Moment {
     },
 }
 
-impl Moment {
+impl DisruptionEvent {
     /// The event for the start of the drain of `node`, which is one of the nodes of `disruption`.
     pub fn drain(disruption: &Disruption, node: &DisruptedNode) -> Self {
         let mut replacements: Vec<String> = disruption.replacements.iter().map(replacement_label).collect();
@@ -137,7 +137,7 @@ pub(crate) fn query_with_archive(
     // To avoid duplicates, take only what is older than the journal's oldest entry.
     let oldest = journal(&JournalQuery { order: Order::OldestFirst, limit: 1, ..JournalQuery::default() })?;
     let archived = archive
-        .containing(name, now)
+        .search(name, now)
         .flat_map(|disruption| rebuild_entries(&disruption))
         .filter(|record| oldest.first().is_none_or(|oldest| record.entry.at < oldest.entry.at))
         .filter(|record| query.selects(&record.workload, &record.entry));
@@ -150,11 +150,11 @@ fn rebuild_entries(disruption: &Disruption) -> Vec<JournalRecord> {
     let mut events = Vec::new();
     for node in &disruption.nodes {
         if let Some(at) = node.drained_at {
-            events.push(Moment::drain(disruption, node).entry(at));
+            events.push(DisruptionEvent::drain(disruption, node).entry(at));
         }
         for pod in &node.pods {
             let Some(at) = pod.evicted_at else { continue };
-            let eviction = Moment::Eviction {
+            let eviction = DisruptionEvent::Eviction {
                 node: node.name.clone(),
                 cause: disruption.reason,
                 pod: pod.name.clone(),

@@ -9,7 +9,7 @@ use crate::stream::paginate;
 use flate2::Compression;
 use flate2::write::GzEncoder;
 use ostler_model::{Millis, Timestamp};
-use ostler_store::{HISTORY_KEPT, History, StoreError};
+use ostler_store::{HISTORY_RETENTION, History, StoreError};
 use parking_lot::Mutex;
 use serde::Serialize;
 use serde_json::Value;
@@ -60,7 +60,7 @@ impl HistoryRecorder {
     pub(crate) fn record_demo_step(&self, model: &dyn ReadModel) -> Result<(), StoreError> {
         // Build the dashboard under the lock, so that concurrent requests record their steps in order.
         let mut samples = self.samples.lock();
-        if model.stage().is_none() {
+        if model.demo().is_none() {
             return Ok(());
         }
         samples.add(&Dashboard::build(model, None, false))
@@ -70,10 +70,10 @@ impl HistoryRecorder {
     pub(crate) fn chart_points(&self, span: Millis) -> Result<Vec<ChartPoint>, StoreError> {
         let samples = self.samples.lock();
         let Some(history) = &samples.history else { return Ok(Vec::new()) };
-        let span = span.min(HISTORY_KEPT);
+        let span = span.min(HISTORY_RETENTION);
 
         let mut points = Vec::new();
-        for (at, json) in history.numbers(span, Millis(span.0 / CHART_POINTS))? {
+        for (at, json) in history.metrics(span, Millis(span.0 / CHART_POINTS))? {
             if let Ok(metrics) = serde_json::from_str(&json) {
                 points.push(ChartPoint { at, metrics });
             }
@@ -84,7 +84,7 @@ impl HistoryRecorder {
     /// The newest stored dashboard from `at` or earlier, as gzipped JSON.
     pub(crate) fn dashboard_at(&self, at: Timestamp) -> Result<Option<Vec<u8>>, StoreError> {
         match &self.samples.lock().history {
-            Some(history) => history.picture(at),
+            Some(history) => history.snapshot_at(at),
             None => Ok(None),
         }
     }
@@ -108,7 +108,7 @@ impl Samples {
 
 /// Records a sample of a live cluster every [`SAMPLE_INTERVAL`]. Returns at once for a demo.
 pub(crate) async fn record_periodically(state: Arc<AppState>) {
-    while state.model.stage().is_none() {
+    while state.model.demo().is_none() {
         let state = state.clone();
         let task = tokio::task::spawn_blocking(move || {
             let dashboard = state.dashboards.latest(&*state.model);

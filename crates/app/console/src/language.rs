@@ -3,7 +3,7 @@
 //! Each sentence is built in each language from the same values. Finished text is never translated, so names that users
 //! have chosen stay unchanged.
 
-use crate::humanize::{Why, ago, span};
+use crate::humanize::{ReasonText, format_ago, format_duration};
 use crate::japanese;
 use ostler_lifecycle::StateName;
 use ostler_model::{Failure, LaunchCause, Millis, OfferingId, Timestamp};
@@ -86,8 +86,13 @@ impl Language {
     }
 
     /// The sentence for a reason, together with its code.
-    pub(crate) fn reason_with_code(self, reason: &Reason, vocabulary: Vocabulary, now: Timestamp) -> Why {
-        Why { code: reason.code().to_owned(), text: self.reason(reason, vocabulary, now) }
+    pub(crate) fn reason_with_code(
+        self,
+        reason: &Reason,
+        vocabulary: Vocabulary,
+        now: Timestamp,
+    ) -> ReasonText {
+        ReasonText { code: reason.code().to_owned(), text: self.reason(reason, vocabulary, now) }
     }
 
     /// The name of a machine's lifecycle state.
@@ -104,17 +109,17 @@ impl Language {
 
     /// Describes why some demand does not fit one offering.
     pub(crate) fn unfit(self, unfit: &Unfit, vocabulary: Vocabulary) -> String {
-        self.localize(|| japanese::variant("unfit", unfit, vocabulary), || vocabulary.unfit(unfit))
+        self.localize(|| japanese::variant("unfit", unfit, vocabulary), || vocabulary.describe_unfit(unfit))
     }
 
     /// Describes why some demand fits no offering, with one line for each distinct reason.
     pub(crate) fn unfits(self, reasons: &[(OfferingId, Unfit)], vocabulary: Vocabulary) -> Vec<String> {
-        self.localize(|| japanese::unfits(reasons, vocabulary), || vocabulary.unfits(reasons))
+        self.localize(|| japanese::unfits(reasons, vocabulary), || vocabulary.describe_unfits(reasons))
     }
 
     /// Summarizes whether demand that fits no offering is only waiting for capacity, or can never run.
     pub(crate) fn verdict(self, reasons: &[(OfferingId, Unfit)], vocabulary: Vocabulary) -> String {
-        self.localize(|| japanese::verdict(reasons, vocabulary), || vocabulary.verdict(reasons))
+        self.localize(|| japanese::verdict(reasons, vocabulary), || vocabulary.unplaced_status(reasons))
     }
 
     pub(crate) fn failure(self, failure: &Failure) -> String {
@@ -138,13 +143,13 @@ impl Language {
 
     /// A duration, such as `3 min 20 s`.
     pub(crate) fn duration(self, length: Millis) -> String {
-        self.localize(|| Some(japanese::duration(length)), || span(length))
+        self.localize(|| Some(japanese::duration(length)), || format_duration(length))
     }
 
     /// A relative time, such as `3 min ago`, or `never` for `None`.
     pub(crate) fn ago(self, now: Timestamp, then: Option<Timestamp>) -> String {
         match (self, then) {
-            (Self::English, _) => ago(now, then),
+            (Self::English, _) => format_ago(now, then),
             (Self::Japanese, Some(then)) => format!("{}前", japanese::duration(now.since(then))),
             (Self::Japanese, None) => "まだ一度もない".to_owned(),
         }

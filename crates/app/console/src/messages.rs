@@ -11,16 +11,16 @@ use std::collections::BTreeMap;
 
 /// Formats the plans of one workload.
 #[derive(Debug)]
-pub struct Wording {
+pub struct PlanFormatter {
     /// The workload's terms for nodes and pools.
-    pub terms: Vocabulary,
+    pub vocabulary: Vocabulary,
     /// The provider's details about failed machines, such as their exit status and the location of their logs.
     pub failures: BTreeMap<InstanceId, String>,
 }
 
 /// The message for one step or note of a plan.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Line {
+pub struct PlanMessage {
     /// The kind of object that the message is about, such as `instance` or `pool`.
     pub kind: &'static str,
     /// The object's name or id.
@@ -33,29 +33,31 @@ pub struct Line {
     pub ja: String,
 }
 
-impl Wording {
+impl PlanFormatter {
     /// The English message for a step, prefixed with the instance's offering.
-    pub fn step(&self, step: &Step, plan: &Plan) -> String {
-        format!("{}: {}", step.pool, self.step_text(step, plan, Language::English))
+    pub fn step_message(&self, step: &Step, plan: &Plan) -> String {
+        format!("{}: {}", step.offering, self.step_text(step, plan, Language::English))
     }
 
     /// The reason for a step, followed by the provider's details if the machine has failed.
     fn step_text(&self, step: &Step, plan: &Plan, language: Language) -> String {
         let failure = self.failures.get(&step.instance).map_or_else(String::new, |text| format!(" ({text})"));
-        reason_sentence(&step.reason, step.event.as_ref(), self.terms, plan.report.at, language) + &failure
+        reason_sentence(&step.reason, step.event.as_ref(), self.vocabulary, plan.report.at, language)
+            + &failure
     }
 
     /// The messages for all steps of a plan, followed by those for its notes.
-    pub fn lines(&self, plan: &Plan) -> impl Iterator<Item = Line> {
-        let steps = plan.steps.iter().map(move |step| Line {
+    pub fn messages(&self, plan: &Plan) -> impl Iterator<Item = PlanMessage> {
+        let steps = plan.steps.iter().map(move |step| PlanMessage {
             kind: "instance",
             id: step.instance.to_string(),
             code: step.reason.code(),
-            message: self.step(step, plan),
+            message: self.step_message(step, plan),
             ja: self.step_text(step, plan, Language::Japanese),
         });
-        let notes = plan.notes.iter().map(move |note| Line::note(note, self.terms, plan.report.at));
-        steps.chain(notes).map(Line::without_control_characters)
+        let notes =
+            plan.notes.iter().map(move |note| PlanMessage::from_note(note, self.vocabulary, plan.report.at));
+        steps.chain(notes).map(PlanMessage::without_control_characters)
     }
 }
 
@@ -79,9 +81,9 @@ pub(crate) fn reason_sentence(
     language.reason(reason, terms, at) + language.pick(progress)
 }
 
-impl Line {
+impl PlanMessage {
     /// The message for a note.
-    pub fn note(note: &Note, terms: Vocabulary, at: Timestamp) -> Self {
+    pub fn from_note(note: &Note, terms: Vocabulary, at: Timestamp) -> Self {
         let (kind, id) = subject_kind_and_id(&note.subject);
         let CodedText { code, text: BilingualText { text, ja } } = CodedText::new(&note.reason, terms, at);
         Self { kind, id, code, message: text, ja }
@@ -94,7 +96,7 @@ impl Line {
     }
 
     /// Converts the message to the form that the API serves. It has no sequence number, as it is not stored yet.
-    pub fn of(self, workload: &WorkloadId, at: Timestamp) -> JournalLine {
+    pub fn into_journal_line(self, workload: &WorkloadId, at: Timestamp) -> JournalLine {
         JournalLine {
             seq: 0,
             at,

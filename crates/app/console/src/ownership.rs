@@ -1,7 +1,7 @@
 //! The notices of `ostler status` and `ostler down` about machines that Ostler does not touch, because it cannot tell
 //! which cluster they belong to or whether they are in use.
 
-use ostler_model::{CloudId, Price, WorkloadId, counted};
+use ostler_model::{CloudId, Price, WorkloadId, pluralize};
 use ostler_planner::{HeldMachine, Report};
 
 /// The maximum number of machine ids in one notice.
@@ -11,7 +11,12 @@ const NAMED_MAX: usize = 10;
 ///
 /// `options` are the flags with which the suggested `ostler adopt` finds the configuration. Set `stop_first` if Ostler
 /// is running without an admin token, because it must then be stopped before that command.
-pub fn left_alone(workload: &WorkloadId, report: &Report, options: &str, stop_first: bool) -> Vec<String> {
+pub fn ownership_notices(
+    workload: &WorkloadId,
+    report: &Report,
+    options: &str,
+    stop_first: bool,
+) -> Vec<String> {
     let mut notices = Vec::from_iter(unowned_notice(workload, report, options, stop_first));
 
     let (adoptable, occupied): (Vec<_>, Vec<_>) =
@@ -47,7 +52,7 @@ pub fn unowned_notice(
     stop_first: bool,
 ) -> Option<String> {
     let machines = MachineSummary::new(
-        report.unowned.iter().map(|machine| (&machine.cloud, report.price_of(&machine.pool))),
+        report.unowned.iter().map(|machine| (&machine.cloud, report.price_of(&machine.offering))),
     )?;
     Some(format!(
         "{} {} the tags of workload {workload} but no proof of ownership{}. Ostler leaves such machines alone: they may \
@@ -76,7 +81,7 @@ impl MachineSummary {
             return None;
         }
         let ids: Vec<String> =
-            machines.clone().take(NAMED_MAX).map(|(id, _)| shell_word(id.as_str())).collect();
+            machines.clone().take(NAMED_MAX).map(|(id, _)| shell_quote(id.as_str())).collect();
         Some(Self { count, ids: ids.join(" "), price: machines.map(|(_, price)| price).sum() })
     }
 
@@ -87,7 +92,7 @@ impl MachineSummary {
     /// "3 machines". A large group also gets its first ids, because the suggested command says only `--all`.
     fn count_phrase(&self) -> String {
         match self.count {
-            count @ ..=NAMED_MAX => counted(count, "machine"),
+            count @ ..=NAMED_MAX => pluralize(count, "machine"),
             count => format!("{count} machines ({} …)", self.ids),
         }
     }
@@ -106,7 +111,7 @@ impl MachineSummary {
 }
 
 /// Quotes `word` for a POSIX shell, unless it has only safe characters.
-pub fn shell_word(word: &str) -> String {
+pub fn shell_quote(word: &str) -> String {
     let is_plain = |c: char| c.is_alphanumeric() || "/._-:@%+=,".contains(c);
     if word.chars().all(is_plain) { word.to_owned() } else { format!("'{}'", word.replace('\'', r"'\''")) }
 }

@@ -4,7 +4,7 @@
 use ostler_model::Price;
 use ostler_model::kube::EvictionBlocker;
 use ostler_planner::{Reason, Report, Vocabulary};
-use ostler_scaling::kubernetes::problem::Keep;
+use ostler_scaling::kubernetes::types::KeepReason;
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
@@ -20,9 +20,9 @@ struct PinnedNodes {
 pub(crate) fn summary_lines(report: &Report) -> Vec<String> {
     let mut by_reason: BTreeMap<EvictionBlocker, PinnedNodes> = BTreeMap::new();
     for machine in &report.instances {
-        if let Some(Reason::NodeKept { why: Keep::Blocked { by, .. } }) = machine.reason {
+        if let Some(Reason::NodeKept { why: KeepReason::Blocked { by, .. } }) = machine.reason {
             let nodes = by_reason.entry(by).or_default();
-            nodes.price += report.price_of(&machine.pool);
+            nodes.price += report.price_of(&machine.offering);
             nodes.count += 1;
         }
     }

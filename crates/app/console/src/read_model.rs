@@ -2,7 +2,7 @@
 //! The daemon and the demo each implement it.
 
 use crate::admin::Admin;
-use crate::demo::Stage;
+use crate::demo::DemoControl;
 use ostler_model::Timestamp;
 use ostler_model::kube::PodCounts;
 use ostler_store::{JournalQuery, JournalRecord, SqliteStore, Store, StoreError};
@@ -34,7 +34,7 @@ pub trait ReadModel: Send + Sync + Debug {
     }
 
     /// The latest journal entries, newest first. There are at most a few hundred.
-    fn recent(&self) -> Vec<JournalLine> {
+    fn recent_entries(&self) -> Vec<JournalLine> {
         Vec::new()
     }
 
@@ -45,13 +45,13 @@ pub trait ReadModel: Send + Sync + Debug {
     }
 
     /// The path of the store, if it is an SQLite file. The history for the charts is kept next to it.
-    fn store(&self) -> Option<PathBuf> {
+    fn store_path(&self) -> Option<PathBuf> {
         None
     }
 
     /// A reader for the stored journal. `None` if there is no store.
     fn journal(&self) -> Option<Journal> {
-        self.store().map(journal_in_file)
+        self.store_path().map(journal_in_file)
     }
 
     /// The archive of past disruptions, if there is one, together with the current time.
@@ -76,12 +76,12 @@ pub trait ReadModel: Send + Sync + Debug {
 
     /// The latest response to `ostler handover`. In shadow mode, Ostler cannot write it to the cluster, and serves it
     /// here instead.
-    fn handover_answer(&self) -> serde_json::Value {
+    fn handover_response(&self) -> serde_json::Value {
         serde_json::Value::Null
     }
 
     /// The controls of the simulated cluster. `None` unless this is `ostler demo`.
-    fn stage(&self) -> Option<&dyn Stage> {
+    fn demo(&self) -> Option<&dyn DemoControl> {
         None
     }
 }
@@ -91,7 +91,7 @@ pub type Journal = Box<dyn Fn(&JournalQuery) -> Result<Vec<JournalRecord>, Store
 
 /// A reader for the journal of the SQLite store at `path`. Each query opens the file again.
 pub fn journal_in_file(path: PathBuf) -> Journal {
-    Box::new(move |query| SqliteStore::open_to_read(&path)?.journal(query))
+    Box::new(move |query| SqliteStore::open_read_only(&path)?.journal(query))
 }
 
 /// A replica's role in leader election. Names are the holder identities in the Kubernetes Lease.
@@ -142,7 +142,7 @@ pub struct Counters {
     /// The total time spent planning.
     pub plan_seconds: f64,
     /// Failed observations of workloads and providers.
-    pub looks_failed: u64,
+    pub observations_failed: u64,
     /// Launches, by workload and pool.
     pub launches: BTreeMap<(String, String), LaunchCount>,
     /// Removed nodes, by workload, pool, and the code of the cause.
@@ -158,7 +158,7 @@ pub struct Counters {
     /// Evictions and the pending times of pods, by Kubernetes workload.
     pub pods: BTreeMap<String, PodCounts>,
     /// The time since the watch cache of each kind of Kubernetes object was last known to be current, by workload.
-    pub ages: BTreeMap<String, Vec<(&'static str, Duration)>>,
+    pub cache_ages: BTreeMap<String, Vec<(&'static str, Duration)>>,
     /// How long each workload has been waiting for a plan to take effect.
     pub plan_delays: BTreeMap<String, Duration>,
     /// The actions that shadow mode has suppressed, by workload and pool.

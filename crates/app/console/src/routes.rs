@@ -2,7 +2,7 @@
 
 use crate::assets;
 use crate::auth::authorize;
-use crate::explain::{Past, Wanted, explain_all};
+use crate::explain::{ExplainQuery, PastDisruptions, explain_all};
 use crate::history::{self, HistoryRecorder};
 use crate::language::Language;
 use crate::read_model::{ReadModel, Role};
@@ -18,7 +18,7 @@ use axum::middleware::from_fn_with_state;
 use axum::response::{IntoResponse, Response};
 use axum::routing::{get, post};
 use axum::{Json, Router};
-use ostler_http::{Access, Problem, Secured};
+use ostler_http::{Access, Problem, SecurityLevel};
 use ostler_model::{Millis, Timestamp};
 use ostler_store::StoreError;
 use serde::Deserialize;
@@ -54,12 +54,16 @@ type SharedState = State<Arc<AppState>>;
 
 /// Builds the router, and spawns the task that records the history until `stopped` becomes `true`.
 pub(crate) fn router(model: Arc<dyn ReadModel>, tokens: Tokens, stopped: watch::Receiver<bool>) -> Router {
-    let access_with =
-        |token| Access { token, networks: Vec::new(), secured: Secured::Plain, host_names: Some(Vec::new()) };
+    let access_with = |token| Access {
+        token,
+        networks: Vec::new(),
+        min_security: SecurityLevel::Plain,
+        host_names: Some(Vec::new()),
+    };
     let access = access_with(tokens.read);
     let admin = tokens.admin.map(|token| access_with(Some(token)));
     let history =
-        HistoryRecorder::open(model.store().map(|store| store.with_extension("history")).as_deref());
+        HistoryRecorder::open(model.store_path().map(|store| store.with_extension("history")).as_deref());
     let dashboards = DashboardCache::new(admin.is_some());
     let state = Arc::new(AppState { model, access, admin, dashboards, history, stopped });
 
@@ -172,7 +176,7 @@ async fn search_journal(
                 dashboard.vocabulary(workload)
             })
         }
-        None => Ok(search::search_recent(state.model.recent(), &params.text)),
+        None => Ok(search::search_recent(state.model.recent_entries(), &params.text)),
     });
     Ok(Json(found.await?.map_err(store_problem)?).into_response())
 }
@@ -217,16 +221,20 @@ async fn search_disruptions(
 ) -> Result<Response, Problem> {
     let found = run_blocking(move || {
         let (archive, now) = state.model.archive()?;
-        Some(Past::search(&archive, &Wanted::new(&params.what, params.workload.as_deref()), now))
+        Some(PastDisruptions::search(
+            &archive,
+            &ExplainQuery::new(&params.what, params.workload.as_deref()),
+            now,
+        ))
     });
     Ok(Json(found.await?.ok_or_else(problem::not_found)?).into_response())
 }
 
 /// Applies a user's action to a demo. Responds with 404 for a live cluster.
 async fn post_demo_action(State(state): SharedState, body: Bytes) -> Result<StatusCode, Problem> {
-    let demo = state.model.stage().ok_or_else(problem::not_found)?;
+    let demo = state.model.demo().ok_or_else(problem::not_found)?;
     let action = serde_json::from_slice(&body).map_err(|error| problem::bad_request(error.to_string()))?;
-    demo.act(action).map_err(problem::bad_request)?;
+    demo.apply(action).map_err(problem::bad_request)?;
     // Record the step before responding, so that the history has every step even if actions arrive quickly.
     state.history.record_demo_step(&*state.model).map_err(store_problem)?;
     Ok(StatusCode::NO_CONTENT)
@@ -234,7 +242,7 @@ async fn post_demo_action(State(state): SharedState, body: Bytes) -> Result<Stat
 
 /// The latest response to `ostler handover` from an Ostler in shadow mode, or `null`.
 async fn get_handover(State(state): SharedState) -> Response {
-    Json(state.model.handover_answer()).into_response()
+    Json(state.model.handover_response()).into_response()
 }
 
 async fn get_status(State(state): SharedState) -> Response {
@@ -244,7 +252,7 @@ async fn get_status(State(state): SharedState) -> Response {
 /// The status formatted for people, with the latest journal entries.
 async fn get_view(State(state): SharedState) -> Response {
     let mut view = view(&state.model.status());
-    view.events = state.model.recent();
+    view.events = state.model.recent_entries();
     Json(view).into_response()
 }
 

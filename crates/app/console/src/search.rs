@@ -1,6 +1,6 @@
 //! Full-text search in the journal for the web console, and the URL form of journal queries for the command line.
 
-use crate::disruptions::{Moment, query_with_archive};
+use crate::disruptions::{DisruptionEvent, query_with_archive};
 use crate::language::Language;
 use crate::messages::reason_sentence;
 use crate::read_model::{JournalLine, ReadModel};
@@ -133,7 +133,7 @@ fn japanese_message(record: &JournalRecord, vocabulary: Vocabulary) -> Option<St
         event: Option<Event>,
     }
 
-    if let Ok(event) = serde_json::from_str::<Moment>(&record.entry.data) {
+    if let Ok(event) = serde_json::from_str::<DisruptionEvent>(&record.entry.data) {
         return Some(event.text(Language::Japanese));
     }
     let Data { reason, event } = serde_json::from_str(&record.entry.data).ok()?;

@@ -3,7 +3,7 @@
 //! `ostler status` prints a [`View`], and `/api/v1/view` serves it as JSON. This module does no IO.
 
 use crate::demand::{DemandView, demand_views_in};
-use crate::humanize::{Why, ago, span};
+use crate::humanize::{ReasonText, format_ago, format_duration};
 use crate::language::{Language, tr};
 use crate::read_model::JournalLine;
 use ostler_lifecycle::StateName;
@@ -45,15 +45,15 @@ pub struct WorkloadView {
     pub session: String,
     /// The time of the last observation, such as `3 s ago`.
     #[serde(rename = "seen")]
-    pub seen: String,
+    pub observed: String,
     /// The time of the last plan, such as `3 s ago`.
     pub planned: String,
     /// Why the last observation failed, if it did.
     pub failure: Option<String>,
     /// Why scaling is suspended, if it is.
-    pub hold: Option<Why>,
+    pub hold: Option<ReasonText>,
     /// Ongoing problems that need an operator's attention.
-    pub warnings: Vec<Why>,
+    pub warnings: Vec<ReasonText>,
     /// For Polars, the scheduler's last request and the progress towards it.
     pub target: Option<String>,
     /// The cost of the last scale-up, and how far that can be above the optimum.
@@ -74,7 +74,7 @@ pub struct WorkloadView {
     pub faults: Vec<String>,
     /// The actions that Ostler would take if it were not in shadow mode.
     #[serde(rename = "would")]
-    pub would: Vec<String>,
+    pub shadow_actions: Vec<String>,
 }
 
 /// A row of the table of pools. It describes a pool or one of its offerings.
@@ -95,7 +95,7 @@ pub struct PoolView {
     pub states: Vec<(StateName, u32)>,
     /// The current backoff, or the last failure to launch or terminate a machine.
     #[serde(rename = "trouble")]
-    pub trouble: Option<String>,
+    pub problem: Option<String>,
 }
 
 /// A machine that has an instance record.
@@ -116,7 +116,7 @@ pub struct MachineView {
     /// The workload's id of the machine's node.
     pub node: Option<String>,
     /// Why the machine is waiting, kept, or being removed.
-    pub why: Option<Why>,
+    pub why: Option<ReasonText>,
 }
 
 /// A node as its workload reports it.
@@ -162,7 +162,7 @@ pub fn view(status: &Status) -> View {
     View {
         ostler: status.ostler.clone(),
         at: status.at,
-        up: span(status.at.since(status.started_at)),
+        up: format_duration(status.at.since(status.started_at)),
         notices: status.notices.clone(),
         workloads: status
             .workloads
@@ -176,14 +176,14 @@ pub fn view(status: &Status) -> View {
 
 /// Formats the status of one workload. Before the first plan, the parts that come from its report are empty.
 pub(crate) fn workload_view(workload: &WorkloadStatus, now: Timestamp, language: Language) -> WorkloadView {
-    let vocabulary = Vocabulary::of_kind(&workload.kind);
+    let vocabulary = Vocabulary::from_kind(&workload.kind);
     let mut view = WorkloadView {
         name: workload.workload.to_string(),
         kind: workload.kind.clone(),
         pool_term: vocabulary.pool(),
         node_term: vocabulary.node(),
         session: workload.session.clone(),
-        seen: language.ago(now, workload.observed_at),
+        observed: language.ago(now, workload.observed_at),
         planned: language.ago(now, workload.report.as_ref().map(|report| report.at)),
         failure: workload.failure.as_ref().map(|failure| language.failure(failure)),
         hold: None,
@@ -197,7 +197,7 @@ pub(crate) fn workload_view(workload: &WorkloadStatus, now: Timestamp, language:
         nodes: workload.nodes.iter().map(|line| node_view(line, vocabulary, language)).collect(),
         demand: demand_views_in(workload, language),
         faults: Vec::new(),
-        would: Vec::new(),
+        shadow_actions: Vec::new(),
     };
     let Some(report) = &workload.report else { return view };
 
@@ -206,7 +206,7 @@ pub(crate) fn workload_view(workload: &WorkloadStatus, now: Timestamp, language:
             Some(language.reason_with_code(&Reason::WorkloadHeld { why: hold.clone() }, vocabulary, now));
     }
     for note in &report.warnings {
-        view.warnings.push(Why {
+        view.warnings.push(ReasonText {
             code: note.reason.code().to_owned(),
             text: warning_text(note, vocabulary, now, language),
         });
@@ -219,7 +219,7 @@ pub(crate) fn workload_view(workload: &WorkloadStatus, now: Timestamp, language:
     view.last_launch = report.last_launch.map(|launch| launch.text(vocabulary));
     view.headroom = report.headroom.as_ref().map(|headroom| headroom.text(vocabulary));
     view.pinned = crate::pinned::summary_lines(report);
-    view.would.clone_from(&report.would);
+    view.shadow_actions.clone_from(&report.would);
     view.pools = report.pools.iter().map(|pool| pool_view(pool, report, vocabulary, now, language)).collect();
 
     let is_shadow = report.hold == Some(HoldReason::Shadow);
@@ -248,7 +248,7 @@ fn pool_view(
         max: pool.max,
         capped: report.overrides.caps.get(pool.pool.as_str()).is_some_and(|cap| *cap <= pool.max),
         states: report.states_of(pool).into_iter().collect(),
-        trouble: pool_problem(pool, vocabulary, now, language),
+        problem: pool_problem(pool, vocabulary, now, language),
     }
 }
 
@@ -345,7 +345,7 @@ fn machine_view(
 
     MachineView {
         instance: instance.instance.to_string(),
-        pool: instance.pool.to_string(),
+        pool: instance.offering.to_string(),
         state: instance.state,
         since: language.duration(now.since(instance.since)),
         launched_for: instance.launched_for,
@@ -360,7 +360,7 @@ fn node_view(line: &NodeStatusLine, vocabulary: Vocabulary, language: Language) 
     NodeView {
         node: node.id.to_string(),
         cloud: node.cloud.as_ref().map(ToString::to_string),
-        pool: node.pool.as_ref().map(ToString::to_string).unwrap_or_default(),
+        pool: node.offering.as_ref().map(ToString::to_string).unwrap_or_default(),
         head: node.head,
         status: status_text(node.status, language),
         idle: if node.status == NodeStatus::Idle { Some(language.duration(node.idle)) } else { None },
@@ -410,7 +410,7 @@ fn provider_view(provider: &ProviderStatus, now: Timestamp) -> ProviderView {
     ProviderView {
         name: provider.provider.to_string(),
         machines: provider.machines,
-        listed: ago(now, last_listed(provider)),
+        listed: format_ago(now, last_listed(provider)),
         failure: provider.failure.as_ref().map(ToString::to_string),
     }
 }

@@ -4,9 +4,9 @@ mod fixture;
 
 use expect_test::{Expect, expect};
 use fixture::{Fixture, STATUS};
-use ostler_console::explain::{Wanted, explanation, find};
+use ostler_console::explain::{ExplainQuery, explanation, find};
 use ostler_console::{Tokens, serve};
-use ostler_http::{Followed, Token};
+use ostler_http::{Reloadable, Token};
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
@@ -19,7 +19,7 @@ const PATIENCE: Duration = Duration::from_secs(20);
 async fn served(token: Option<&str>, model: Fixture) -> SocketAddr {
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
     let address = listener.local_addr().expect("an address");
-    let secret = token.and_then(Token::new).map(Followed::fixed);
+    let secret = token.and_then(Token::new).map(Reloadable::fixed);
     tokio::spawn(serve(
         listener,
         Arc::new(model),
@@ -226,7 +226,7 @@ fn a_node_that_is_not_ready_yet_is_explained_with_its_machine() {
     let node = record["node"].take();
     record["state"] = "allocated".into();
     let status = serde_json::from_value(status).expect("it is a status");
-    let found = find(&status, &Wanted::new(node.as_str().expect("it had a node"), None));
+    let found = find(&status, &ExplainQuery::new(node.as_str().expect("it had a node"), None));
     let names: Vec<_> = found.iter().map(|one| explanation(one, &status).name).collect();
     assert_eq!(names, ["i-0000002a-1"]);
 }
@@ -239,7 +239,7 @@ fn a_node_shows_what_it_has_overspent() {
     report["instances"][0]["overspend"] = serde_json::json!({"since": since, "at": since, "total": 0, "per_hour": 80_000, "move_cost": 120_000});
 
     let status = serde_json::from_value(status).expect("it is a status");
-    let found = find(&status, &Wanted::new("i-0000002a-1", None));
+    let found = find(&status, &ExplainQuery::new("i-0000002a-1", None));
     let facts = format!("{:?}", explanation(&found[0], &status).facts);
     assert!(facts.contains("0.080 so far, +0.080 per hour; moving its pods costs 0.120"), "{facts}");
 }

@@ -5,8 +5,8 @@ use async_trait::async_trait;
 use ostler_config::{Configuration, Overrides, load};
 use ostler_console::ReadModel;
 use ostler_daemon::{
-    Claims, Connect, Connected, Connections, DaemonError, Heartbeat, Options, Providers, RealOutside,
-    StatusStore,
+    ClientFactory, Connect, ConnectedWorkload, Connections, DaemonError, Heartbeat, HeldLeases, Options,
+    Providers, StatusStore,
 };
 use ostler_model::{
     CloudId, CloudInstance, CloudPhase, FailureClass, LaunchToken, Millis, ProviderId, WorkloadId,
@@ -71,7 +71,7 @@ impl Provider for HangingProvider {
         Capabilities {
             joins_by_itself: true,
             chooses_victims: self.chooses,
-            answers_within: Millis::secs(5),
+            responds_within: Millis::secs(5),
             appears_within: Millis(0),
             gone_within: Millis(0),
             ..Capabilities::default()
@@ -94,7 +94,7 @@ impl Provider for HangingProvider {
         let machine = CloudInstance {
             id: id.clone(),
             workload: spec.workload.clone(),
-            pool: spec.pool.clone(),
+            offering: spec.offering.clone(),
             launched_for: Some((spec.instance.clone(), spec.attempt)),
             kind: spec.kind,
             phase: CloudPhase::Running,
@@ -103,7 +103,7 @@ impl Provider for HangingProvider {
             in_named_group: false,
             joined_as: None,
             outdated: None,
-            cannot_end: None,
+            termination_blocker: None,
             created_at: None,
             address: String::new(),
         };
@@ -125,7 +125,7 @@ impl Provider for HangingProvider {
 
 /// Creates the real scaling service, but the test's fake provider.
 #[derive(Debug)]
-struct TestFactory(RealOutside, Arc<HangingProvider>);
+struct TestFactory(ClientFactory, Arc<HangingProvider>);
 
 impl Connect for TestFactory {
     fn provider(
@@ -137,7 +137,7 @@ impl Connect for TestFactory {
         Ok(self.1.clone())
     }
 
-    fn workload(&self, config: &Configuration, id: &WorkloadId) -> Result<Connected, DaemonError> {
+    fn workload(&self, config: &Configuration, id: &WorkloadId) -> Result<ConnectedWorkload, DaemonError> {
         self.0.workload(config, id)
     }
 }
@@ -172,7 +172,7 @@ providers: {{here: {{type: process, command: 'true'}}}}
         let read = |_: &Path| Err("no files here".to_owned());
         let loaded = load(&text, &dir.join("ostler.yaml"), &|_| None, &read, &Overrides::default());
         let config = loaded.expect("no mistakes").configuration;
-        let factory = TestFactory(RealOutside::default(), provider.clone());
+        let factory = TestFactory(ClientFactory::default(), provider.clone());
         let (path, rescue) = (dir.join("s.db"), dir.join("rescue"));
         let (stop, stopped) = oneshot::channel::<()>();
         let status = Arc::new(OnceLock::new());
@@ -182,14 +182,24 @@ providers: {{here: {{type: process, command: 'true'}}}}
             runtime.expect("a runtime").block_on(async {
                 let lease = config.store.lease;
                 let mut store = SqliteStore::open(&path, 1000).expect("a store");
-                let term = ostler_daemon::acquire(&mut store, lease).await.expect("it is ours");
+                let term = ostler_daemon::acquire_store(&mut store, lease).await.expect("it is ours");
                 let connections =
                     Arc::new(Connections::new(Arc::new(factory), config).expect("it can be used"));
                 let reloads = tokio::sync::mpsc::channel(1).1; // it does not change
-                let (store, claims, heartbeat) = (Box::new(store), Claims::default(), Heartbeat::default());
+                let (store, claims, heartbeat) =
+                    (Box::new(store), HeldLeases::default(), Heartbeat::default());
                 let record = None;
-                let options =
-                    Options { connections, store, term, lease, claims, heartbeat, reloads, record, rescue };
+                let options = Options {
+                    connections,
+                    store,
+                    term,
+                    lease_duration: lease,
+                    leases: claims,
+                    heartbeat,
+                    reloads,
+                    record_dir: record,
+                    rescue_dir: rescue,
+                };
                 let shutdown = async { drop(stopped.await) };
                 let ready = |status| drop(shared.set(status));
                 ostler_daemon::run(options, ready, shutdown).await.expect("it runs to its end");
@@ -364,12 +374,15 @@ providers: {here: {type: process, command: 'true'}}
 ";
     let read = |_: &Path| Err("no files here".to_owned());
     let loaded = load(text, Path::new("/x/ostler.yaml"), &|_| None, &read, &Overrides::default());
-    let open =
-        |workload: &str| OpenLaunch { workload: workload.into(), pool: "worker".into(), token: "i.1".into() };
+    let open = |workload: &str| OpenLaunch {
+        workload: workload.into(),
+        offering: "worker".into(),
+        token: "i.1".into(),
+    };
     let provider = HangingProvider::new(false, false);
     provider.open_launches.lock().expect("nobody panics").extend([open("ours"), open("theirs")]);
 
-    let factory = Arc::new(TestFactory(RealOutside::default(), provider));
+    let factory = Arc::new(TestFactory(ClientFactory::default(), provider));
     let connections = Connections::new(factory, loaded.expect("no mistakes").configuration).expect("usable");
     let listed = async || connections.list_all().await.expect("a listing")["here"].open_launches.clone();
     assert_eq!(listed().await, [open("ours"), open("theirs")]);

@@ -4,13 +4,13 @@
 use crate::hpa::HorizontalPodAutoscaler;
 use crate::lessons::{LESSONS, Lesson, PodSize, Script};
 use crate::trials::{APP, Trials};
-use ostler_console::{Counters, Dial, JournalLine, LaunchCount, PodKind, Scene, Wording};
+use ostler_console::{Counters, DemoState, JournalLine, LaunchCount, PlanFormatter, PodKind, Slider};
 use ostler_lifecycle::StateName;
 use ostler_model::{Millis, Node, OfferingId, Quantity, Timestamp, WorkloadId};
 use ostler_planner::{Report, Vocabulary};
 use ostler_sim::cluster::{AnyCluster, Cluster};
-use ostler_sim::kube::{App, VirtualKube};
-use ostler_sim::{Simulation, Site, load_scenario};
+use ostler_sim::kube::{App, SimKube};
+use ostler_sim::{Simulation, WorkloadEnv, load_scenario};
 use ostler_wire::{NodeStatusLine, Status, WorkloadStatus};
 use std::collections::{BTreeMap, VecDeque};
 use std::path::Path;
@@ -63,7 +63,7 @@ impl Session {
         let scenario = load_scenario(lesson.settings, Path::new(lesson.name));
         let mut simulation = Simulation::new(scenario.expect("a test reads all worlds"));
         simulation.published = Some(Vec::new());
-        let started_at = simulation.world.now;
+        let started_at = simulation.env.now;
         let mut session = Self {
             lesson,
             simulation,
@@ -90,7 +90,7 @@ impl Session {
 
         // Hide the warm-up from the user.
         session.log.clear();
-        session.started_at = session.simulation.world.now;
+        session.started_at = session.simulation.env.now;
         session.begin_trial();
         session
     }
@@ -102,7 +102,7 @@ impl Session {
         self.advance_time();
         if self.lesson.script == Script::Bursts {
             let mut trials = std::mem::take(&mut self.trials);
-            trials.measure(self.slider, &self.simulation.world, self.kube());
+            trials.measure(self.slider, &self.simulation.env, self.kube());
             self.trials = trials;
         }
     }
@@ -115,7 +115,7 @@ impl Session {
             return Err(format!("there are {PODS_MAX} pods already"));
         }
         self.create_pod(size);
-        self.simulation.world.turn();
+        self.simulation.env.step_clusters();
         Ok(())
     }
 
@@ -131,7 +131,7 @@ impl Session {
         };
         let app = self.removable_apps.remove(index);
         self.kube_mut().apps.remove(app.as_str());
-        self.simulation.world.turn();
+        self.simulation.env.step_clusters();
         Ok(())
     }
 
@@ -158,7 +158,7 @@ impl Session {
         match self.lesson.script {
             Script::Nothing => {}
             Script::Load => {
-                let running = self.kube().placed(APP);
+                let running = self.kube().scheduled_count(APP);
                 let desired = self.desired_replicas(APP);
                 let replicas = self.pod_autoscaler.next(slider, running, desired);
                 self.scale_app(APP, replicas, 0);
@@ -170,7 +170,7 @@ impl Session {
                 self.scale_app(PLACEHOLDER_APP, slider as usize, PLACEHOLDER_PRIORITY);
             }
             Script::Stock => {
-                if let Some(behaviour) = self.site_mut().habits.get_mut(&OfferingId::from("spot")) {
+                if let Some(behaviour) = self.site_mut().behaviours.get_mut(&OfferingId::from("spot")) {
                     behaviour.stock = Some(slider as usize);
                 }
             }
@@ -190,24 +190,24 @@ impl Session {
 
     fn begin_trial(&mut self) {
         let mut trials = std::mem::take(&mut self.trials);
-        trials.begin(&self.simulation.world, self.kube());
+        trials.begin(&self.simulation.env, self.kube());
         self.trials = trials;
     }
 
     /// Simulates one [`STEP`], and adds Ostler's decisions in that time to the journal.
     fn advance_time(&mut self) {
         // A violated invariant does not end the demo. It is logged, and the simulation continues.
-        let end = self.simulation.world.now + STEP;
+        let end = self.simulation.env.now + STEP;
         while self.simulation.run_until(end).is_err() {
-            if let Some(violation) = self.simulation.forgive() {
+            if let Some(violation) = self.simulation.take_violation() {
                 self.log_message("illegal", format!("This is a bug in Ostler: {violation}"));
             }
         }
 
-        let formatter = Wording { terms: Vocabulary::Kubernetes, failures: BTreeMap::new() };
+        let formatter = PlanFormatter { vocabulary: Vocabulary::Kubernetes, failures: BTreeMap::new() };
         for (workload, plan) in self.simulation.published.replace(Vec::new()).into_iter().flatten() {
-            for line in formatter.lines(&plan) {
-                self.log.push_front(line.of(&workload, plan.report.at));
+            for line in formatter.messages(&plan) {
+                self.log.push_front(line.into_journal_line(&workload, plan.report.at));
             }
         }
         self.log.truncate(LOG_MAX);
@@ -217,7 +217,7 @@ impl Session {
     fn log_message(&mut self, code: &str, message: String) {
         let line = JournalLine {
             seq: 0,
-            at: self.simulation.world.now,
+            at: self.simulation.env.now,
             workload: self.workload().to_string(),
             subject: "workload:".to_owned(),
             code: code.to_owned(),
@@ -232,7 +232,7 @@ impl Session {
     /// Whether no pod is pending, a machine has been launched, and no machine is starting or being removed.
     fn is_settled(&self) -> bool {
         let records = &self.site().records;
-        self.kube().waiting() == 0
+        self.kube().pending_count() == 0
             && !records.is_empty()
             && records
                 .values()
@@ -240,19 +240,19 @@ impl Session {
     }
 
     fn workload(&self) -> &WorkloadId {
-        self.simulation.world.sites.keys().next().expect("each world has a workload")
+        self.simulation.env.workloads.keys().next().expect("each world has a workload")
     }
 
     /// The simulator's state of the only workload: its cluster, machines and records.
-    fn site(&self) -> &Site {
-        self.simulation.world.sites.values().next().expect("each world has a workload")
+    fn site(&self) -> &WorkloadEnv {
+        self.simulation.env.workloads.values().next().expect("each world has a workload")
     }
 
-    fn site_mut(&mut self) -> &mut Site {
-        self.simulation.world.sites.values_mut().next().expect("each world has a workload")
+    fn site_mut(&mut self) -> &mut WorkloadEnv {
+        self.simulation.env.workloads.values_mut().next().expect("each world has a workload")
     }
 
-    fn kube(&self) -> &VirtualKube {
+    fn kube(&self) -> &SimKube {
         match &self.site().cluster {
             AnyCluster::Kube(kube) => kube,
             other => unreachable!("each world is a Kubernetes cluster: {other:?}"),
@@ -260,10 +260,10 @@ impl Session {
     }
 
     /// The simulated cluster, marked as changed so that its controllers and scheduler run again.
-    fn kube_mut(&mut self) -> &mut VirtualKube {
+    fn kube_mut(&mut self) -> &mut SimKube {
         match &mut self.site_mut().cluster {
             AnyCluster::Kube(kube) => {
-                kube.touch();
+                kube.mark_changed();
                 kube
             }
             other => unreachable!("each world is a Kubernetes cluster: {other:?}"),
@@ -279,21 +279,27 @@ impl Session {
     }
 
     /// The state of the demo's controls, and the lesson's measurements.
-    pub(crate) fn scene(&self, version: u64) -> Scene {
+    pub(crate) fn scene(&self, version: u64) -> DemoState {
         let pod_kinds = self.lesson.pod_sizes.iter().map(|size| PodKind {
             name: size.name.to_owned(),
             requests: format!("{}m / {} MiB", size.cpu, size.memory),
         });
-        Scene {
-            world: self.lesson.name.to_owned(),
-            worlds: LESSONS.iter().map(|lesson| lesson.name.to_owned()).collect(),
+        DemoState {
+            scenario: self.lesson.name.to_owned(),
+            scenarios: LESSONS.iter().map(|lesson| lesson.name.to_owned()).collect(),
             version,
             step: self.steps,
             step_ms: STEP,
-            boot_ms: self.site().habits.values().map(|behaviour| behaviour.boot).max().unwrap_or_default(),
+            boot_ms: self
+                .site()
+                .behaviours
+                .values()
+                .map(|behaviour| behaviour.boot)
+                .max()
+                .unwrap_or_default(),
             threshold: self.lesson.threshold,
             pods: pod_kinds.collect(),
-            dial: self.lesson.slider.map(|slider| Dial {
+            slider: self.lesson.slider.map(|slider| Slider {
                 name: slider.name.to_owned(),
                 value: self.slider,
                 max: slider.max,
@@ -310,7 +316,7 @@ impl Session {
             Script::Load => vec![
                 figure("load", self.slider as usize),
                 figure("replicas", self.desired_replicas(APP)),
-                figure("running", self.kube().placed(APP)),
+                figure("running", self.kube().scheduled_count(APP)),
                 figure("nodes", self.site().machines.len()),
             ],
             _ => Vec::new(),
@@ -321,7 +327,7 @@ impl Session {
     /// estimates when a starting node will be ready.
     pub(crate) fn counters(&self) -> Counters {
         let mut counters = Counters::default();
-        for (offering, behaviour) in &self.site().habits {
+        for (offering, behaviour) in &self.site().behaviours {
             let prefix = format!("{offering}:");
             let refusals = self
                 .log
@@ -340,7 +346,7 @@ impl Session {
 
     /// Builds the status document that the daemon would serve for the simulated cluster.
     pub(crate) fn status(&mut self) -> Status {
-        let now = self.simulation.world.now;
+        let now = self.simulation.env.now;
         let workload = self.workload().clone();
         let report = self.simulation.plans.get(&workload).map(|plan| plan.report.clone());
         // One step includes several plans, so the last launch alone would not match the nodes that are starting.
@@ -362,7 +368,7 @@ impl Session {
             report,
         };
         if let Some(cluster) = observation.cluster {
-            status.take_over(&cluster);
+            status.fill_from_cluster(&cluster);
             subtract_requests(&mut status);
         }
         Status {

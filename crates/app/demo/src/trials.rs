@@ -1,10 +1,10 @@
 //! Measures the trade-off of the demo's placeholder lesson: for each number of placeholder pods that the user tries,
 //! how long the app's pods wait for a node, and what the cluster costs.
 
-use ostler_console::Trial;
+use ostler_console::SliderResult;
 use ostler_model::{Millis, Timestamp};
-use ostler_sim::World;
-use ostler_sim::kube::VirtualKube;
+use ostler_sim::Environment;
+use ostler_sim::kube::SimKube;
 use std::collections::BTreeMap;
 
 /// The name of the app that the lessons' scripts scale, and whose waiting times are measured.
@@ -14,7 +14,7 @@ pub(crate) const APP: &str = "web";
 #[derive(Debug, Default)]
 pub(crate) struct Trials {
     /// The latest result for each value of the slider.
-    results: BTreeMap<u32, Trial>,
+    results: BTreeMap<u32, SliderResult>,
     /// When the current trial began.
     started_at: Timestamp,
     /// The simulator's accumulated cost when the current trial began, in millionths per hour times milliseconds.
@@ -25,15 +25,15 @@ pub(crate) struct Trials {
 
 impl Trials {
     /// Begins a new trial, from whose results all earlier cost and waiting is excluded.
-    pub(crate) fn begin(&mut self, world: &World, kube: &VirtualKube) {
+    pub(crate) fn begin(&mut self, world: &Environment, kube: &SimKube) {
         self.started_at = world.now;
-        self.cost_before = world.tally.cost_ms;
+        self.cost_before = world.totals.cost_ms;
         self.waits_before = kube.waits.len();
     }
 
     /// Updates the result of the current trial, whose slider value is `value`, with the mean wait and the mean hourly
     /// price so far. Does nothing until a wait of the app has been recorded.
-    pub(crate) fn measure(&mut self, value: u32, world: &World, kube: &VirtualKube) {
+    pub(crate) fn measure(&mut self, value: u32, world: &Environment, kube: &SimKube) {
         let waits = kube.waits[self.waits_before..].iter().filter(|(app, _)| **app == *APP);
         let waits: Vec<u64> = waits.map(|(_, waited)| waited.0).collect();
         if waits.is_empty() {
@@ -41,12 +41,12 @@ impl Trials {
         }
         let wait = Millis(waits.iter().sum::<u64>() / waits.len() as u64);
         let elapsed_ms = u128::from(world.now.since(self.started_at).0.max(1));
-        let price = u64::try_from((world.tally.cost_ms - self.cost_before) / elapsed_ms).unwrap_or(u64::MAX);
-        self.results.insert(value, Trial { value, wait, price });
+        let price = u64::try_from((world.totals.cost_ms - self.cost_before) / elapsed_ms).unwrap_or(u64::MAX);
+        self.results.insert(value, SliderResult { value, wait, price });
     }
 
     /// The results, ordered by the slider's value.
-    pub(crate) fn results(&self) -> Vec<Trial> {
+    pub(crate) fn results(&self) -> Vec<SliderResult> {
         self.results.values().cloned().collect()
     }
 }

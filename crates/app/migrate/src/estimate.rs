@@ -2,13 +2,13 @@
 //! estimates use the configuration that a migration would install.
 
 use crate::cluster_autoscaler::convert as cluster_autoscaler;
-use crate::common::survey::Survey;
+use crate::common::survey::PodSurvey;
 use crate::karpenter::convert as karpenter;
-use ostler_catalogue::{Live, NodeClass};
+use ostler_catalogue::{LiveSource, NodeClass};
 use ostler_config::{
     Configuration, NodePoolSettings, Overrides, WorkloadConfig, load_manifests, write_settings,
 };
-use ostler_kube_client::{Cause, Connection};
+use ostler_kube_client::{Connection, ErrorCause};
 use ostler_model::kube::{DeviceClasses, KubeNode, NODE_POOL, PodSpec, ZONE};
 use ostler_model::{Offering, Policy, Price};
 use ostler_wire::changes::{Autoscaler, Conversion};
@@ -62,12 +62,12 @@ async fn from_any_autoscaler(
 async fn from_karpenter(connection: &Connection) -> Result<Option<Conversion>, String> {
     let objects = match karpenter::objects(connection).await {
         Ok(objects) => objects,
-        Err(error) if error.cause == Cause::UnknownKind => return Ok(None),
+        Err(error) if error.cause == ErrorCause::UnknownKind => return Ok(None),
         Err(error) => return Err(error.message),
     };
 
     let converted =
-        karpenter::configuration(&objects, None, &Survey::default()).map_err(|invalid| invalid.message)?;
+        karpenter::configuration(&objects, None, &PodSurvey::default()).map_err(|invalid| invalid.message)?;
     Ok(converted.map(|converted| Conversion { from: Autoscaler::Karpenter, configuration: converted.text }))
 }
 
@@ -81,7 +81,7 @@ async fn from_cluster_autoscaler(
     let Some(settings) = cluster_autoscaler::workload_settings(&objects)? else { return Ok(None) };
 
     let converted =
-        timeout(AWS_TIMEOUT, cluster_autoscaler::configuration(&objects, &Survey::default())).await;
+        timeout(AWS_TIMEOUT, cluster_autoscaler::configuration(&objects, &PodSurvey::default())).await;
     let configuration = match converted.unwrap_or_else(|_| Err("AWS does not answer".to_owned())) {
         Ok(converted) => converted.text,
         Err(why) => {
@@ -115,7 +115,7 @@ pub fn with_node_pools(file: Configuration, recorded: Option<&Conversion>) -> Re
     let workload = documents.first().map(|converted| converted.object["workloads"]["cluster"].clone());
     let settings = NodePoolSettings { workload: workload.unwrap_or_default(), ..NodePoolSettings::default() };
     following
-        .with(&settings)
+        .load_with(&settings)
         .map(|loaded| loaded.configuration)
         .map_err(|diagnostics| diagnostics.to_string())
 }
@@ -135,7 +135,7 @@ impl Converted {
     ///
     /// The conversion may come from a recording, so it cannot read files or environment variables, and no prices are
     /// fetched.
-    pub fn of<'c>(
+    pub fn from_conversion<'c>(
         conversion: &Conversion,
         nodes: &[&KubeNode],
         specs: impl Iterator<Item = &'c PodSpec> + Clone,
@@ -147,7 +147,7 @@ impl Converted {
         }
 
         let no_file = |path: &Path| Err(format!("{} is not part of the conversion", path.display()));
-        let overrides = Overrides { check_only: true, look_only: true, ..Overrides::default() };
+        let overrides = Overrides { check_only: true, observe_only: true, ..Overrides::default() };
         let loaded = ostler_config::load(
             &conversion.configuration,
             Path::new("converted"),
@@ -189,7 +189,7 @@ fn expand_in_zones(workload: &WorkloadConfig, zones: BTreeSet<String>) -> Worklo
         let provider = &offering.pool.provider;
         let classes =
             workload.expansion.node_classes(provider).map(|named| (named.to_string(), class.clone()));
-        (provider.clone(), Live { node_classes: classes.collect(), ..Live::default() })
+        (provider.clone(), LiveSource { node_classes: classes.collect(), ..LiveSource::default() })
     });
     workload.expanded(&live.collect(), &BTreeSet::new())
 }

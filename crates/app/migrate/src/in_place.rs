@@ -4,9 +4,9 @@
 //! to the code for Karpenter or Cluster Autoscaler, in either direction.
 
 use crate::cluster_autoscaler::handover as cluster_autoscaler;
-use crate::common::handover::{Halt, Ostler, Outcome, failed};
-use crate::karpenter::handover::Names;
-use crate::karpenter::handover::in_place::{GiveBack, Released, TakeOver};
+use crate::common::handover::{HandoverError, OstlerClient, Outcome, failed};
+use crate::karpenter::handover::NodePoolNames;
+use crate::karpenter::handover::in_place::{GiveBack, ReleasedNodes, TakeOver};
 use ostler_kube_client::Connection;
 use std::time::Duration;
 
@@ -24,7 +24,7 @@ pub enum Direction {
 pub struct Request {
     pub direction: Direction,
     /// The NodePools to hand over. If empty, all eligible NodePools are handed over.
-    pub node_pools: Names,
+    pub node_pools: NodePoolNames,
     pub is_dry_run: bool,
     /// The command's `--timeout`.
     pub timeout: Duration,
@@ -32,20 +32,24 @@ pub struct Request {
 
 /// A handover that has passed its checks, and has not changed the cluster yet.
 #[expect(missing_debug_implementations, reason = "a client has none")]
-pub enum Prepared {
+pub enum PreparedHandover {
     FromKarpenter(TakeOver),
     ToKarpenter(GiveBack),
     FromClusterAutoscaler(cluster_autoscaler::Handover),
     ToClusterAutoscaler(cluster_autoscaler::Handover),
 }
 
-impl Prepared {
+impl PreparedHandover {
     /// Reads the cluster, and waits until Ostler responds or, for a handover away from Ostler, has stopped.
     /// Progress messages are passed to `report`.
     ///
     /// # Errors
     /// The new autoscaler would not take over, or the API server failed.
-    pub async fn new(request: &Request, ostler: Ostler, report: &dyn Fn(&str)) -> Result<Self, Halt> {
+    pub async fn new(
+        request: &Request,
+        ostler: OstlerClient,
+        report: &dyn Fn(&str),
+    ) -> Result<Self, HandoverError> {
         if matches!(request.direction, Direction::FromKarpenter | Direction::FromClusterAutoscaler) {
             report("waiting for Ostler to answer");
             return Self::read(request, ostler).await;
@@ -61,12 +65,12 @@ impl Prepared {
 
         // Ostler may still change the cluster while it stops, so read the cluster again afterwards.
         report("waiting for Ostler to stop");
-        ostler.until_stopped().await?;
+        ostler.wait_until_stopped().await?;
         Self::read(request, ostler).await
     }
 
     /// Reads the cluster, and runs the checks of the requested direction.
-    async fn read(request: &Request, ostler: Ostler) -> Result<Self, Halt> {
+    async fn read(request: &Request, ostler: OstlerClient) -> Result<Self, HandoverError> {
         Ok(match request.direction {
             Direction::FromKarpenter => {
                 Self::FromKarpenter(TakeOver::prepare(ostler, &request.node_pools, request.timeout).await?)
@@ -98,13 +102,13 @@ impl Prepared {
     ///
     /// # Errors
     /// The handover has stopped halfway. It can be repeated or reversed.
-    pub async fn carry_out(self, timeout: Duration) -> Result<(Outcome, Option<Released>), Halt> {
+    pub async fn execute(self, timeout: Duration) -> Result<(Outcome, Option<ReleasedNodes>), HandoverError> {
         Ok(match self {
-            Self::FromKarpenter(handover) => (handover.carry_out().await?, None),
+            Self::FromKarpenter(handover) => (handover.execute().await?, None),
             Self::FromClusterAutoscaler(handover) => (handover.take_over(timeout).await?, None),
-            Self::ToClusterAutoscaler(handover) => (handover.give_back().await?, Some(Released::All)),
+            Self::ToClusterAutoscaler(handover) => (handover.give_back().await?, Some(ReleasedNodes::All)),
             Self::ToKarpenter(handover) => {
-                let (outcome, released) = handover.carry_out().await?;
+                let (outcome, released) = handover.execute().await?;
                 (outcome, Some(released))
             }
         })
@@ -113,10 +117,10 @@ impl Prepared {
 
 /// Removes Ostler's taints and pod deletion costs after a handover away from Ostler. The other autoscaler works without
 /// this cleanup, so a failure is only passed to `report` as a warning.
-pub async fn remove_leftovers(connection: &Connection, released: &Released, report: &dyn Fn(&str)) {
+pub async fn remove_leftovers(connection: &Connection, released: &ReleasedNodes, report: &dyn Fn(&str)) {
     let is_released = |node: &str| match released {
-        Released::All => true,
-        Released::Only(nodes) => nodes.contains(node),
+        ReleasedNodes::All => true,
+        ReleasedNodes::Only(nodes) => nodes.contains(node),
     };
     let removed = async {
         let removed = ostler_workload_kubernetes::remove_leftovers(&connection.client()?, is_released).await;

@@ -11,7 +11,7 @@ use http::{HeaderValue, Method, Request, StatusCode};
 use k8s_openapi::api::core::v1::Secret;
 use kube::{Api, Client};
 use ostler_http::{TOKEN_HEADER, Token};
-use ostler_kube_client::{Connection, address, reason, status};
+use ostler_kube_client::{Connection, address, error_message, status_code};
 use ostler_model::Access;
 use serde_json::Value;
 use std::cell::RefCell;
@@ -117,8 +117,8 @@ impl Cluster {
         let failed =
             |why: String| CliError::NoLeader(format!("cannot {permission} of cluster {}: {why}", self.name));
         match self.runtime.block_on(async { tokio::time::timeout(READ_TIMEOUT, call).await }) {
-            Ok(Err(error)) if status(&error) == Some(403) => Err(self.forbidden(permission)),
-            Ok(result) => result.map_err(|error| failed(reason(&error))),
+            Ok(Err(error)) if status_code(&error) == Some(403) => Err(self.forbidden(permission)),
+            Ok(result) => result.map_err(|error| failed(error_message(&error))),
             Err(_) => Err(failed(format!("no answer within {} s", READ_TIMEOUT.as_secs()))),
         }
     }
@@ -326,7 +326,7 @@ impl ClusterClient {
         async move {
             match tokio::time::timeout(timeout, exchange).await {
                 Ok(Ok(response)) => check_proxy_response(response),
-                Ok(Err(error)) => Err(ProxyError::Unreachable(reason(&error))),
+                Ok(Err(error)) => Err(ProxyError::Unreachable(error_message(&error))),
                 Err(_) => Err(ProxyError::Unreachable(format!("no answer within {} s", timeout.as_secs()))),
             }
         }

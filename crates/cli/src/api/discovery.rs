@@ -3,7 +3,7 @@
 use k8s_openapi::api::core::v1::Pod;
 use kube::api::{Api, ListParams};
 use kube::{Client, ResourceExt};
-use ostler_kube_client::status;
+use ostler_kube_client::status_code;
 use std::collections::BTreeMap;
 use std::fmt;
 
@@ -49,7 +49,7 @@ pub(super) async fn releases(client: &Client, namespace: Option<&str>) -> Result
         return list_by_release(Api::namespaced(client.clone(), namespace)).await;
     }
     let forbidden = match list_by_release(Api::all(client.clone())).await {
-        Err(error) if status(&error) == Some(403) => error,
+        Err(error) if status_code(&error) == Some(403) => error,
         listed => return listed,
     };
 

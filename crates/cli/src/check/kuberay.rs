@@ -14,10 +14,8 @@ pub(super) fn report(args: &CheckArgs, clusters: &[Loaded], out: &mut Output) ->
                 .to_owned(),
         ));
     }
-    let warnings = Diagnostics {
-        all: clusters.iter().flat_map(|loaded| loaded.warnings.clone()).collect(),
-        left_off: 0,
-    };
+    let warnings =
+        Diagnostics { all: clusters.iter().flat_map(|loaded| loaded.warnings.clone()).collect(), omitted: 0 };
     let clusters = clusters.iter().flat_map(|loaded| &loaded.configuration.workloads);
 
     if matches!(args.format.format, Format::Json) {

@@ -2,8 +2,8 @@
 
 use crate::exit::CliError;
 use crate::journal::JournalSource;
-use ostler_console::explain::{Because, Explanation, SHOWN_MAX, Wanted};
-use ostler_console::{Why, ago, journal_line};
+use ostler_console::explain::{ExplainQuery, ExplainedReason, Explanation, SHOWN_MAX};
+use ostler_console::{ReasonText, format_ago, journal_line};
 use ostler_model::{Timestamp, WorkloadId};
 use ostler_store::{JournalQuery, JournalRecord, MAX_QUERY_LIMIT, Subject};
 use ostler_wire::Status;
@@ -15,16 +15,17 @@ const JOURNAL_LINES: u32 = 20;
 /// provider's machine id, or a node name.
 pub(super) fn explain_from_journal(
     source: &JournalSource<'_>,
-    wanted: &Wanted<'_>,
+    wanted: &ExplainQuery<'_>,
     status: &Status,
 ) -> Result<Vec<Explanation>, CliError> {
-    if !wanted.kind("node") && !wanted.kind("instance") {
+    if !wanted.includes_kind("node") && !wanted.includes_kind("instance") {
         return Ok(Vec::new());
     }
 
     // A machine that is missing from the status is known to be gone only if Ostler can observe its workload.
-    let is_unobserved =
-        |workload: &WorkloadId| Wanted::new("", Some(workload.as_str())).blind_spot(status).is_some();
+    let is_unobserved = |workload: &WorkloadId| {
+        ExplainQuery::new("", Some(workload.as_str())).why_incomplete(status).is_some()
+    };
     let workload = wanted.workload().map(WorkloadId::from);
     let query = JournalQuery { workload, limit: MAX_QUERY_LIMIT, ..JournalQuery::default() };
 
@@ -69,15 +70,18 @@ fn explain_instance(
     // Prefer a failure that names a log file to the newest entry, which is usually only a consequence of that failure.
     let failure = journal.iter().find(|line| super::read_log_tail(&line.message).is_some());
     let reason = failure.or(journal.first());
-    let why = reason.map(|line| Why { code: line.code.clone(), text: line.message.clone() });
+    let why = reason.map(|line| ReasonText { code: line.code.clone(), text: line.message.clone() });
     Ok(Explanation {
         kind: "instance",
         term: "node",
         name: subject.id,
         workload: Some(workload.to_string()),
-        summary: format!("no longer exists, last change {}", ago(now, journal.first().map(|line| line.at))),
+        summary: format!(
+            "no longer exists, last change {}",
+            format_ago(now, journal.first().map(|line| line.at))
+        ),
         log: reason.and_then(|line| super::read_log_tail(&line.message)),
-        reasons: why.into_iter().map(Because::from).collect(),
+        reasons: why.into_iter().map(ExplainedReason::from).collect(),
         facts: Vec::new(),
         details: None,
         journal,

@@ -6,7 +6,7 @@
 use super::simulations;
 use ostler_model::{Millis, Timestamp, WorkloadId};
 use ostler_savings::Restriction;
-use ostler_sim::recorded::{Gap, History, Outcome, Sources, Trial};
+use ostler_sim::recorded::{Gap, History, Outcome, ReplayCase, SavingsSources};
 use ostler_wire::changes::{Autoscaler, Kind};
 use serde::Serialize;
 
@@ -45,7 +45,7 @@ pub(super) struct Comparison {
     #[serde(rename = "additions")]
     pub(super) relaxations: Vec<Relaxation>,
     /// The breakdown of the headline's saving. `None` for Polars, or if the headline has a caveat.
-    pub(super) sources: Option<Sources>,
+    pub(super) sources: Option<SavingsSources>,
     /// One sentence for each thing that the figures omit or assume.
     pub(super) left_out: Vec<String>,
     /// Descriptions of the price sources.
@@ -115,7 +115,7 @@ impl Comparison {
     }
 
     /// Simulates one configuration, and adds its rows. The first call also fills in `relaxations` and `sources`.
-    pub(super) fn simulate(&mut self, name: &str, trial: &Trial<'_>) {
+    pub(super) fn simulate(&mut self, name: &str, trial: &ReplayCase<'_>) {
         let restrictions = trial.restrictions();
         let mut outcomes = self.run_simulations(name, trial, &restrictions);
 
@@ -124,7 +124,7 @@ impl Comparison {
         let minimums = restrictions.iter().position(|&restriction| restriction == Restriction::Minimums);
         if let Some(without_minimums) = minimums.and_then(|index| outcomes.get(index + 1)) {
             let saved = outcomes[0].amount() - without_minimums.amount();
-            outcomes[0].limit_tie_of_minimums(saved);
+            outcomes[0].limit_cost_of_minimums(saved);
         }
 
         // Keep a relaxation only if its cost differs noticeably from that of the last one that was kept.
@@ -140,7 +140,7 @@ impl Comparison {
 
         if self.rows.is_empty() {
             if caveat(headline).is_none() && self.kind != Kind::Polars {
-                self.sources = Some(Sources::of(&self.actual, headline));
+                self.sources = Some(SavingsSources::from_outcomes(&self.actual, headline));
             }
             self.relaxations.clone_from(&relaxations);
         }
@@ -154,7 +154,7 @@ impl Comparison {
         };
         self.rows.push(new_row(headline, true));
         if let Some(relaxed) =
-            relaxations.iter().rfind(|relaxation| Restriction::OF_CLASS.contains(&relaxation.lifted))
+            relaxations.iter().rfind(|relaxation| Restriction::MACHINE_CLASS.contains(&relaxation.lifted))
         {
             self.rows.push(new_row(&relaxed.outcome, false));
         }
@@ -164,15 +164,16 @@ impl Comparison {
     fn run_simulations(
         &mut self,
         name: &str,
-        trial: &Trial<'_>,
+        trial: &ReplayCase<'_>,
         restrictions: &[Restriction],
     ) -> Vec<Outcome> {
         // Configurations after the first show only their two rows, so they need no simulations beyond the last
         // restriction on machine classes.
-        let is_shown =
-            |restriction: &Restriction| self.rows.is_empty() || Restriction::OF_CLASS.contains(restriction);
+        let is_shown = |restriction: &Restriction| {
+            self.rows.is_empty() || Restriction::MACHINE_CLASS.contains(restriction)
+        };
         let lifted_max = restrictions.iter().rposition(is_shown).map_or(0, |last| last + 1);
-        let trials = Vec::from_iter((0..=lifted_max).map(|lifted| trial.keeping(&restrictions[lifted..])));
+        let trials = Vec::from_iter((0..=lifted_max).map(|lifted| trial.restricted(&restrictions[lifted..])));
         let results = simulations::run(&trials, self.actual.node_hours);
 
         self.step = results[0].step;

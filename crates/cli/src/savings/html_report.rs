@@ -4,7 +4,7 @@
 use super::comparison::Comparison;
 use super::messages::{Table, format_amount, format_date};
 use ostler_model::Millis;
-use ostler_sim::recorded::{Outcome, time_after};
+use ostler_sim::recorded::{Outcome, wall_clock_time};
 use std::collections::BTreeSet;
 use std::fmt::Write as _;
 
@@ -178,7 +178,7 @@ fn render_axes(comparison: &Comparison, tick: f64) -> String {
     let x = |after: Millis| LEFT + WIDTH * after.0 as f64 / comparison.recorded.0.max(1) as f64;
     for (quarters, anchor) in (0..).zip(["start", "middle", "middle", "middle", "end"]) {
         let after = Millis(comparison.recorded.0 * quarters / 4);
-        let time = format_date(time_after(comparison.from, &comparison.gaps, after), "%a %-d %b, %H:%M");
+        let time = format_date(wall_clock_time(comparison.from, &comparison.gaps, after), "%a %-d %b, %H:%M");
         let _ = writeln!(
             svg,
             "<text x=\"{:.1}\" y=\"{}\" text-anchor=\"{anchor}\">{time}</text>",

@@ -4,7 +4,7 @@ use super::comparison::{Comparison, Relaxation, Row};
 use crate::output::Output;
 use crate::table::table;
 use ostler_model::{Millis, Timestamp};
-use ostler_savings::{GUESSED_SPOT_PRICES, difference};
+use ostler_savings::{GUESSED_SPOT_PRICES, describe_difference};
 use ostler_sim::recorded::Outcome;
 use ostler_wire::changes::Autoscaler;
 use ostler_wire::changes::Kind;
@@ -59,7 +59,7 @@ impl Comparison {
             result = format!("{result}, with {}", conditions.join(" and "));
         }
 
-        if row.caveat.is_none() && difference(actual, ostler).ends_with("more") {
+        if row.caveat.is_none() && describe_difference(actual, ostler).ends_with("more") {
             return format!("{start}. Ostler would have cost more: {result}");
         }
         format!("{start}; with Ostler {result}")
@@ -83,7 +83,7 @@ impl Comparison {
         let bill = format_amount(outcome.amount());
         match caveat {
             Some(caveat) => format!("{bill}, but {caveat}"),
-            None => format!("{bill} ({})", difference(self.actual.amount(), outcome.amount())),
+            None => format!("{bill} ({})", describe_difference(self.actual.amount(), outcome.amount())),
         }
     }
 
@@ -185,8 +185,11 @@ impl Comparison {
         let row = self.rows.iter().find(|row| std::ptr::eq(outcome, &row.outcome));
         let is_comparable = row.is_some_and(|row| row.caveat.is_none())
             && outcome.cost.is_some() == self.actual.cost.is_some();
-        let change =
-            if is_comparable { Some(difference(self.actual.amount(), outcome.amount())) } else { None };
+        let change = if is_comparable {
+            Some(describe_difference(self.actual.amount(), outcome.amount()))
+        } else {
+            None
+        };
         let core_hours = if outcome.cost.is_none() { Some(format_amount(outcome.core_hours)) } else { None };
         [
             Cell { header: "Settings", text: Some(label) },

@@ -15,8 +15,8 @@ use ostler_daemon::Pricing;
 use ostler_migrate::estimate::{self, Converted};
 use ostler_model::kube::KubeNode;
 use ostler_model::{Offering, Policy};
-use ostler_sim::recorded::{History, PriceList, Trial, default_policy};
-use ostler_wire::changes::{Autoscaler, Identity, Kind};
+use ostler_sim::recorded::{History, PriceList, ReplayCase, default_policy};
+use ostler_wire::changes::{Autoscaler, ClusterIdentity, Kind};
 use std::fs::File;
 use std::os::unix::fs::FileTypeExt;
 use std::path::Path;
@@ -60,8 +60,8 @@ pub(super) fn savings(
         others.push((path, Settings::load(Some(Source::File(path)), history, user_prices)?));
     }
 
-    let mut trial =
-        headline.with_prices(|prices| Trial::new(history, &headline.policy, &headline.offerings, prices));
+    let mut trial = headline
+        .with_prices(|prices| ReplayCase::new(history, &headline.policy, &headline.offerings, prices));
     if headline.converted_from.is_some() {
         trial.fleet.mark_converted();
     }
@@ -70,7 +70,7 @@ pub(super) fn savings(
         return Err(super::missing_region_error());
     }
 
-    let mut comparison = Comparison::new(history, trial.actual());
+    let mut comparison = Comparison::new(history, trial.actual_outcome());
     comparison.cluster = args
         .name
         .clone()
@@ -84,13 +84,14 @@ pub(super) fn savings(
     }
     comparison.left_out.extend(recorded.warnings);
     comparison.left_out.extend(conversion_warning);
-    comparison.left_out.extend(trial.keeping(&trial.restrictions()).omissions());
+    comparison.left_out.extend(trial.restricted(&trial.restrictions()).omissions());
 
     let has_nodes = comparison.actual.node_hours > 0.0;
     if has_nodes {
         comparison.simulate("Ostler", &trial);
         for (path, other) in &others {
-            let trial = other.with_prices(|prices| trial.with(&other.policy, &other.offerings, prices));
+            let trial =
+                other.with_prices(|prices| trial.with_configuration(&other.policy, &other.offerings, prices));
             comparison.simulate(&path.display().to_string(), &trial);
         }
     }
@@ -126,7 +127,7 @@ fn check_writable(path: &Path) -> Result<(), CliError> {
 
 /// The cluster's name for the report: the recorded kubeconfig context, or else a node label, or else the workload's
 /// name. A recorder in a pod has no context, but eksctl and AKS label their nodes with the cluster's name.
-fn cluster_name(history: &History, cluster: Option<&Identity>, nodes: &[KubeNode]) -> String {
+fn cluster_name(history: &History, cluster: Option<&ClusterIdentity>, nodes: &[KubeNode]) -> String {
     const LABELS: [&str; 2] = ["alpha.eksctl.io/cluster-name", "kubernetes.azure.com/cluster"];
     let recorded = cluster.map(|cluster| cluster.name.as_str()).filter(|name| !name.is_empty());
     let label = nodes.iter().find_map(|node| LABELS.into_iter().find_map(|key| node.labels.get(key)));
@@ -136,8 +137,8 @@ fn cluster_name(history: &History, cluster: Option<&Identity>, nodes: &[KubeNode
 
 /// Returns `USD` if the built-in prices, which are in dollars, are the only source of prices.
 fn built_in_currency(sources: &[String]) -> Option<String> {
-    let built_in = PriceSource::BuiltIn.meaning();
-    let on_demand = PriceSource::OnDemand.meaning();
+    let built_in = PriceSource::BuiltIn.description();
+    let on_demand = PriceSource::OnDemand.description();
     let is_only_built_in = sources.contains(&built_in)
         && sources.iter().all(|source| *source == built_in || *source == on_demand);
     is_only_built_in.then(|| "USD".to_owned())
@@ -170,14 +171,14 @@ impl Settings {
                 None => (default_policy(history.kind), Vec::new()),
             };
             return Ok(Self {
-                pricing: Pricing::of_pools(user_prices.cloned(), &offerings),
+                pricing: Pricing::for_offerings(user_prices.cloned(), &offerings),
                 policy,
                 offerings,
                 converted_from: None,
             });
         };
 
-        let overrides = Overrides { check_only: true, look_only: true, ..Overrides::default() };
+        let overrides = Overrides { check_only: true, observe_only: true, ..Overrides::default() };
         let file = configuration::load(source, &overrides)?;
         let mut configuration =
             estimate::with_node_pools(file, history.conversion.as_ref()).map_err(|reason| {
@@ -189,7 +190,7 @@ impl Settings {
             })?;
 
         // Use the file's workload of the recorded kind. If there are several, the name must match too.
-        configuration.workloads.retain(|workload| Kind::of(&workload.policy) == history.kind);
+        configuration.workloads.retain(|workload| Kind::from_policy(&workload.policy) == history.kind);
         if configuration.workloads.len() > 1 {
             configuration.workloads.retain(|workload| workload.id == history.workload);
         }
@@ -203,7 +204,7 @@ impl Settings {
             )));
         };
         Ok(Self {
-            pricing: Pricing::of(user_prices.cloned(), &workload),
+            pricing: Pricing::for_workload(user_prices.cloned(), &workload),
             offerings: workload.offerings.iter().map(|configured| configured.offering.clone()).collect(),
             policy: workload.policy,
             converted_from: None,
@@ -215,7 +216,7 @@ impl Settings {
     fn apply_conversion(&mut self, history: &History, has_user_prices: bool) -> Result<(), String> {
         let Some(conversion) = &history.conversion else { return Ok(()) };
         let nodes = Vec::from_iter(history.kube_nodes());
-        let converted = Converted::of(conversion, &nodes, history.pod_specs(), has_user_prices);
+        let converted = Converted::from_conversion(conversion, &nodes, history.pod_specs(), has_user_prices);
 
         if let Some(Converted { from, policy, offerings }) =
             converted.map_err(|reason| super::invalid_conversion_warning(&reason))?

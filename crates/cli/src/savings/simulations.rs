@@ -2,7 +2,7 @@
 
 use crate::exit::print_stderr;
 use crate::{progress, terminal};
-use ostler_sim::recorded::{Detail, Played, Trial, play};
+use ostler_sim::recorded::{Detail, ReplayCase, ReplayResult, replay};
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::num::NonZero;
@@ -15,7 +15,7 @@ const THREADS_MAX: usize = 3;
 const LONG_NODE_HOURS: f64 = 1000.0;
 
 /// Simulates each trial, and returns the results in the order of `trials`. `node_hours` is the size of the recording.
-pub(super) fn run(trials: &[Trial<'_>], node_hours: f64) -> Vec<Played> {
+pub(super) fn run(trials: &[ReplayCase<'_>], node_hours: f64) -> Vec<ReplayResult> {
     let progress = CombinedProgress {
         percents: Mutex::new(vec![0; trials.len()]),
         prints_lines: node_hours >= LONG_NODE_HOURS && !terminal::is_interactive(&io::stderr()),
@@ -28,7 +28,7 @@ pub(super) fn run(trials: &[Trial<'_>], node_hours: f64) -> Vec<Played> {
         loop {
             let Some((index, trial)) = queue.lock().next_back() else { break };
             let result =
-                play(std::slice::from_ref(trial), Detail::Bill, &|percent| progress.update(index, percent));
+                replay(std::slice::from_ref(trial), Detail::Bill, &|percent| progress.update(index, percent));
             results.lock().insert(index, result);
         }
     };

@@ -10,10 +10,10 @@ use crate::histories::{self, ReadSnapshots};
 use crate::output::Output;
 use crate::table::table;
 use crate::{files, progress};
-use ostler_config::scenario::Habits;
+use ostler_config::scenario::MachineBehaviour;
 use ostler_config::{Configuration, Overrides, WorkloadKind};
 use ostler_model::Millis;
-use ostler_sim::recorded::{Detail, PriceList, Trial, play};
+use ostler_sim::recorded::{Detail, PriceList, ReplayCase, replay};
 use ostler_sim::{Scenario, Score, Simulation, load_changed_scenario};
 use ostler_wire::changes::Kind;
 use serde::Serialize;
@@ -67,13 +67,13 @@ pub(crate) fn compare_recording(
 ) -> Result<Exit, CliError> {
     let recorded = histories::read(path, ReadSnapshots::Always)?;
     let configuration = load_configuration(other)?;
-    let as_recorded: Vec<Trial<'_>> =
-        recorded.histories.iter().map(|history| Trial::as_recorded(history, PriceList::NONE)).collect();
-    let changed: Vec<Trial<'_>> = as_recorded
+    let as_recorded: Vec<ReplayCase<'_>> =
+        recorded.histories.iter().map(|history| ReplayCase::as_recorded(history, PriceList::NONE)).collect();
+    let changed: Vec<ReplayCase<'_>> = as_recorded
         .iter()
         .map(|trial| with_settings(trial, &configuration, as_recorded.len() == 1))
         .collect();
-    for note in recorded.warnings.into_iter().chain(as_recorded.iter().flat_map(Trial::omissions)) {
+    for note in recorded.warnings.into_iter().chain(as_recorded.iter().flat_map(ReplayCase::omissions)) {
         print_stderr(&format!("note: {note}"));
     }
 
@@ -85,17 +85,22 @@ pub(crate) fn compare_recording(
 }
 
 /// Simulates all recorded workloads together. `settings` labels the row.
-fn simulate_trials(settings: String, trials: &[Trial<'_>]) -> Row {
-    let result = play(trials, Detail::Score, &|percent| progress::set_bar("Replaying", percent));
+fn simulate_trials(settings: String, trials: &[ReplayCase<'_>]) -> Row {
+    let result = replay(trials, Detail::Score, &|percent| progress::set_bar("Replaying", percent));
     Row { settings, score: result.score, removed: result.removed }
 }
 
 /// Gives a recorded workload the settings of the workload in `other` that has the same kind and name. If both sides
 /// have only one workload, the names need not match.
-fn with_settings<'h>(trial: &Trial<'h>, other: &Configuration, is_only_recorded: bool) -> Trial<'h> {
+fn with_settings<'h>(
+    trial: &ReplayCase<'h>,
+    other: &Configuration,
+    is_only_recorded: bool,
+) -> ReplayCase<'h> {
     let history = trial.history;
     let is_only = is_only_recorded && other.workloads.len() == 1;
-    let mut same_kind = other.workloads.iter().filter(|workload| Kind::of(&workload.policy) == history.kind);
+    let mut same_kind =
+        other.workloads.iter().filter(|workload| Kind::from_policy(&workload.policy) == history.kind);
     let Some(workload) = same_kind.find(|workload| is_only || workload.id == history.workload) else {
         print_stderr(&format!(
             "warning: the file has no settings for workload {}, so it keeps its own",
@@ -105,17 +110,17 @@ fn with_settings<'h>(trial: &Trial<'h>, other: &Configuration, is_only_recorded:
     };
 
     let offerings: Vec<_> = workload.offerings.iter().map(|configured| configured.offering.clone()).collect();
-    trial.with(&workload.policy, &offerings, PriceList::NONE)
+    trial.with_configuration(&workload.policy, &offerings, PriceList::NONE)
 }
 
 /// Simulates the scenario with the YAML `text` under one variant.
 fn simulate_variant(path: &Path, text: &str, variant: &Variant) -> Result<Row, CliError> {
     let mut simulation = Simulation::unchecked(load_variant(path, text, variant)?);
-    simulation.world.measure_use = true;
+    simulation.env.measures_utilization = true;
     // Invariants are not checked here, so the only error is a panic of the planner. Its workload then stays unchanged.
     let _ = simulation.run();
-    let score = Score::of(&simulation.world);
-    let removed = score.machines - simulation.world.machines().count() as u64;
+    let score = Score::from_environment(&simulation.env);
+    let removed = score.machines - simulation.env.machines().count() as u64;
     Ok(Row { settings: variant.name.clone(), score, removed })
 }
 
@@ -164,7 +169,7 @@ fn apply_configuration(scenario: &mut Scenario, other: &Configuration) {
     let is_only = scenario.workloads.len() == 1 && other.workloads.len() == 1;
     let first_provider = scenario.providers.values().next().cloned();
     let slowest_boot =
-        scenario.habits.values().map(|behaviour| behaviour.boot).max().unwrap_or(Millis::secs(1));
+        scenario.machine_behaviours.values().map(|behaviour| behaviour.boot).max().unwrap_or(Millis::secs(1));
 
     for workload in &mut scenario.workloads {
         let Some(new) = other.workloads.iter().find(|new| is_only || new.id == workload.id) else { continue };
@@ -185,7 +190,10 @@ fn apply_configuration(scenario: &mut Scenario, other: &Configuration) {
                 scenario.providers.entry(offering.pool.provider.clone()).or_insert_with(|| provider.clone());
             }
             let key = (workload.id.clone(), offering.id.clone());
-            scenario.habits.entry(key).or_insert_with(|| Habits { boot: slowest_boot, ..Habits::default() });
+            scenario
+                .machine_behaviours
+                .entry(key)
+                .or_insert_with(|| MachineBehaviour { boot: slowest_boot, ..MachineBehaviour::default() });
         }
         workload.policy = new.policy.clone();
         workload.offerings = offerings;

@@ -4,9 +4,9 @@ use crate::fixture::STATUS;
 use crate::harness::TestEnv;
 use crate::running_ostler::{Cloud, Site};
 use expect_test::expect;
-use ostler_console::explain::LogEnd;
+use ostler_console::explain::LogTail;
 use ostler_console::{ActionError, Admin, Counters, ReadModel, Tokens};
-use ostler_http::{Followed, Token};
+use ostler_http::{Reloadable, Token};
 use ostler_model::{InstanceId, Millis, WorkloadId};
 use ostler_planner::Action;
 use ostler_wire::Status;
@@ -44,7 +44,7 @@ impl ReadModel for Clusters {
 
 #[async_trait::async_trait]
 impl Admin for Clusters {
-    async fn act(&self, _: WorkloadId, action: Action) -> Result<(), ActionError> {
+    async fn execute(&self, _: WorkloadId, action: Action) -> Result<(), ActionError> {
         if let Action::Drain(id) = &action {
             for report in self.status.lock().unwrap().workloads.iter_mut().flat_map(|one| &mut one.report) {
                 report.instances.retain(|one| one.instance != *id || id.as_str() == "i-0000002a-2");
@@ -54,7 +54,7 @@ impl Admin for Clusters {
         Ok(())
     }
 
-    fn log(&self, _: &WorkloadId, _: &InstanceId) -> Option<LogEnd> {
+    fn log(&self, _: &WorkloadId, _: &InstanceId) -> Option<LogTail> {
         None
     }
 }
@@ -62,7 +62,7 @@ impl Admin for Clusters {
 fn test_env() -> (TestEnv, Arc<Clusters>) {
     let status = Mutex::new(serde_json::from_str(STATUS).unwrap());
     let clusters = Arc::new(Clusters { status, actions: Mutex::default() });
-    let tokens = Tokens { read: None, admin: Token::new("s3cret").map(Followed::fixed) };
+    let tokens = Tokens { read: None, admin: Token::new("s3cret").map(Reloadable::fixed) };
     let test_env = TestEnv::serving_with(clusters.clone(), tokens);
     std::fs::write(test_env.path().join("admin"), "s3cret").unwrap();
     (test_env, clusters)

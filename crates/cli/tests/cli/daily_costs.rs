@@ -4,7 +4,7 @@ use crate::harness::TestEnv;
 use expect_test::expect;
 use ostler_console::{Counters, ReadModel};
 use ostler_model::Timestamp;
-use ostler_wire::{Day, Status};
+use ostler_wire::{DailyPoolCost, Status};
 use std::sync::Arc;
 
 const DAY_MS: u64 = 86_400_000;
@@ -15,7 +15,7 @@ struct Month;
 
 impl ReadModel for Month {
     fn status(&self) -> Status {
-        let row = |(age, pool, cost, evictions): (u64, &str, u64, u64)| Day {
+        let row = |(age, pool, cost, evictions): (u64, &str, u64, u64)| DailyPoolCost {
             day: Timestamp((TODAY - age) * DAY_MS),
             workload: "prod".into(),
             pool: pool.to_owned(),

@@ -4,7 +4,7 @@
 use crate::fixture::Fixture;
 use expect_test::Expect;
 use ostler_console::{ReadModel, Tokens, serve};
-use ostler_http::{Followed, Token};
+use ostler_http::{Reloadable, Token};
 use std::fmt::Write;
 use std::net::SocketAddr;
 use std::path::Path;
@@ -33,7 +33,7 @@ impl TestEnv {
     pub(crate) fn serving_model(model: Arc<dyn ReadModel>, token: Option<&str>) -> Self {
         Self::serving_with(
             model,
-            Tokens { read: token.and_then(Token::new).map(Followed::fixed), admin: None },
+            Tokens { read: token.and_then(Token::new).map(Reloadable::fixed), admin: None },
         )
     }
 

@@ -21,7 +21,7 @@ fn pool(id: &str, max: u32, amounts: &[(&str, i64)]) -> Offering {
         resources: resources(amounts),
         max,
         launch_hash: "h".to_owned(),
-        ..Offering::only_one_of(Pool::new(id.into(), "demo".into(), "local".into()))
+        ..Offering::from_plain_pool(Pool::new(id.into(), "demo".into(), "local".into()))
     }
 }
 
@@ -29,7 +29,7 @@ fn head() -> Node {
     Node {
         id: "0101".into(),
         cloud: None,
-        pool: Some("head".into()),
+        offering: Some("head".into()),
         head: true,
         status: NodeStatus::Running,
         idle: ostler_model::Millis(0),

@@ -8,7 +8,7 @@ use ostler_model::kube::{
 use ostler_model::{Millis, Observed, Quantity, SpecIx, Timestamp, WorkloadState};
 use ostler_planner::{Memory, Snapshot};
 use ostler_sim::kube::App;
-use ostler_wire::changes::{Conversion, Differ, Frame, Header, Identity, Kind, Writer};
+use ostler_wire::changes::{ClusterIdentity, Conversion, Differ, Frame, Header, Kind, Writer};
 use std::fs::File;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -115,7 +115,7 @@ impl Recorder {
         let path = test_env.path().join(format!("recorded/prod-{number:013}.changes"));
         std::fs::create_dir_all(test_env.path().join("recorded")).expect("a directory");
         let mut header = Header::new("prod".into(), kind, None);
-        header.cluster = Identity { id: format!("uid-of-{name}"), name: name.to_owned() };
+        header.cluster = ClusterIdentity { id: format!("uid-of-{name}"), name: name.to_owned() };
         let writer = Writer::new(File::create(&path).expect("a file"), &header).expect("written");
         Self { path, differ: Differ::default(), writer, shadow: None, conversion: None }
     }
@@ -126,9 +126,9 @@ impl Recorder {
         let text = format!("workloads: {{prod: {workload}}}\nproviders: {{cloud: {{}}}}");
         let mut config =
             load_scenario(&text, Path::new("shadow.yaml")).expect("a workload").workloads.remove(0);
-        config.policy.make_shadow();
+        config.policy.enable_shadow_mode();
 
-        let kind = Kind::of(&config.policy);
+        let kind = Kind::from_policy(&config.policy);
         let shadow = Snapshot {
             now: START,
             workload: config.id,
@@ -149,9 +149,9 @@ impl Recorder {
             Some(shadow) => {
                 shadow.now = at;
                 shadow.state = Some(Observed { at, result: Ok(state) });
-                self.differ.planned(shadow).expect("it was observed")
+                self.differ.diff_snapshot(shadow).expect("it was observed")
             }
-            None => self.differ.observed_with(at, &state, self.conversion.clone()),
+            None => self.differ.diff_with_conversion(at, &state, self.conversion.clone()),
         };
         self.writer.write(&frame).expect("written");
         self

@@ -4,8 +4,8 @@
 use crate::harness::TestEnv;
 use crate::recorded_clusters::{Kube, Recorder, configure, json, owned_by, scenario, spec};
 use ostler_model::kube::{
-    AffinityTerm, Budget, Daemon, Field, HOSTNAME, HostPort, LabelSelector, NodeOperator, NodeRequirement,
-    NodeSelector, NodeSelectorTerm, PodSpec, Protocol, VolumeNeed,
+    AffinityTerm, DaemonSetTemplate, DisruptionBudget, Field, HOSTNAME, HostPort, LabelSelector,
+    NodeOperator, NodeRequirement, NodeSelector, NodeSelectorTerm, PodSpec, Protocol, VolumeConstraint,
 };
 use ostler_model::{Millis, Node, NodeStatus, Quantity, Resources, Shape, Task, WorkloadState};
 use serde_json::Value;
@@ -74,7 +74,7 @@ fn pods_without_constraints_are_packed() {
 fn daemon_sets_keep_their_room() {
     let mut cluster = one_pod_on_each("plain", 6, &spec("web", 2000));
     let agent = cluster.spec(spec("agent", 300));
-    cluster.0.daemons.push(Daemon { name: "default/agent".into(), spec: agent });
+    cluster.0.daemon_sets.push(DaemonSetTemplate { name: "default/agent".into(), spec: agent });
     scenario_buys(&costs_the_same(&cluster, 1.2), 6, 1.2);
 }
 
@@ -101,7 +101,7 @@ fn node_affinity_keeps_pods_on_dear_nodes() {
 fn each_pod_of_a_stateful_set_with_disks_counts() {
     let mut cluster = Kube::default();
     for node in cluster.nodes(6, "plain") {
-        let disk = VolumeNeed::Bound {
+        let disk = VolumeConstraint::Bound {
             volume: node.as_str().into(),
             driver: "".into(),
             nodes: None,
@@ -151,7 +151,7 @@ fn pods_that_may_not_move_keep_their_nodes() {
 #[test]
 fn a_budget_that_allows_nothing_keeps_the_nodes() {
     let mut cluster = one_pod_on_each("plain", 6, &spec("web", 500));
-    cluster.0.budgets.push(Budget {
+    cluster.0.budgets.push(DisruptionBudget {
         always_allows_unhealthy: false,
         namespace: "default".into(),
         name: "web".into(),
@@ -206,7 +206,7 @@ fn ray(used: i64, waiting: u64) -> WorkloadState {
     let worker = Node {
         id: "worker".into(),
         cloud: None,
-        pool: Some("cpu".into()),
+        offering: Some("cpu".into()),
         head: false,
         status: if used > 0 { NodeStatus::Running } else { NodeStatus::Idle },
         idle: Millis(0),

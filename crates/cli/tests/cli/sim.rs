@@ -215,7 +215,7 @@ fn record(test_env: &TestEnv) {
     let mut simulation = Simulation::new(scenario);
     simulation.snapshots = Some(Vec::new());
     simulation.run_until(START + Millis::secs(598)).expect("promises are kept");
-    simulation.keeps_quiet_snapshots = true;
+    simulation.keeps_empty_plan_snapshots = true;
     simulation.run().expect("promises are kept");
     std::fs::create_dir(test_env.path().join("recorded")).expect("a directory");
     for snapshot in simulation.snapshots.iter().flatten() {

@@ -9,7 +9,7 @@ use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 use ostler_lifecycle::{Event, Instance, State, StateName};
 use ostler_model::{
-    CloudId, CloudInstance, EndNotice, InstanceId, Node, NodeId, Offering, OfferingId, WorkloadState,
+    CloudId, CloudInstance, InstanceId, Node, NodeId, Offering, OfferingId, TerminationNotice, WorkloadState,
 };
 use ostler_planner::{Memory, Plan, Snapshot, Step};
 
@@ -33,7 +33,7 @@ pub(crate) struct ReplayedPlan<'a> {
     /// The machines of all successful listings.
     pub(crate) machines: BTreeMap<MachineKey<'a>, &'a CloudInstance>,
     /// The termination notices of the listed machines.
-    notices: BTreeMap<MachineKey<'a>, &'a EndNotice>,
+    notices: BTreeMap<MachineKey<'a>, &'a TerminationNotice>,
     /// The machine ids that the observed nodes report.
     pub(crate) node_machine_ids: BTreeSet<&'a CloudId>,
 }
@@ -81,10 +81,10 @@ impl<'a> ReplayedPlan<'a> {
             state,
             nodes: nodes.clone().map(|node| (&node.id, node)).collect(),
             machines: listed_machines(snapshot)
-                .map(|machine| ((&machine.id, &machine.pool), machine))
+                .map(|machine| ((&machine.id, &machine.offering), machine))
                 .collect(),
             notices: listed_machines(snapshot)
-                .filter_map(|machine| Some(((&machine.id, &machine.pool), machine.notice.as_ref()?)))
+                .filter_map(|machine| Some(((&machine.id, &machine.offering), machine.notice.as_ref()?)))
                 .collect(),
             node_machine_ids: nodes.filter_map(|node| node.cloud.as_ref()).collect(),
         })
@@ -120,7 +120,7 @@ impl<'a> ReplayedPlan<'a> {
     }
 
     /// The termination notice of a record's machine, if it has one.
-    pub(crate) fn notice(&self, record: &Instance) -> Option<&'a EndNotice> {
+    pub(crate) fn notice(&self, record: &Instance) -> Option<&'a TerminationNotice> {
         self.notices.get(&(record.state().cloud()?, record.offering())).copied()
     }
 
@@ -203,11 +203,11 @@ fn replay_step(
     let record = records.get_mut(id).ok_or_else(|| format!("{id} has no record for {event}"))?;
     // The provider may have launched another offering of the same pool, which its listing must confirm.
     if let Event::Allocated { cloud } = event
-        && step.pool != *record.offering()
-        && step.pool.presumed_pool() == record.offering().presumed_pool()
-        && listed_machines(snapshot).any(|machine| machine.id == *cloud && machine.pool == step.pool)
+        && step.offering != *record.offering()
+        && step.offering.presumed_pool() == record.offering().presumed_pool()
+        && listed_machines(snapshot).any(|machine| machine.id == *cloud && machine.offering == step.offering)
     {
-        record.correct_offering(step.pool.clone());
+        record.correct_offering(step.offering.clone());
     }
     record.transition(event, snapshot.now).map_err(|error| error.to_string())
 }
@@ -218,14 +218,14 @@ fn initial_record(committed: &Instance, snapshot: &Snapshot) -> Result<Instance,
     let serial = committed.serial();
     let offering = committed.offering().clone();
     let first_state = committed.history().first().map(|entry| entry.state);
-    match (first_state, committed.launched_for(), committed.state().cloud()) {
+    match (first_state, committed.launch_cause(), committed.state().cloud()) {
         (Some(StateName::Queued), Some(cause), _) => {
             Ok(Instance::queued(id, serial, offering, cause, snapshot.now))
         }
         (Some(StateName::Allocated), None, Some(cloud)) => {
             Ok(Instance::adopted(id, serial, offering, committed.kind(), cloud.clone(), snapshot.now)
-                .named(Some(committed.name()))
-                .launched_with(committed.launch_hash()))
+                .with_name(Some(committed.name()))
+                .with_launch_hash(committed.launch_hash()))
         }
         _ => Err(format!("{} begins neither queued nor allocated", committed.id())),
     }

@@ -12,28 +12,28 @@ use ostler_model::{Backoff, Millis, Timestamp};
 pub const CACHE_AGE_MAX: Millis = Millis::secs(3);
 /// Evictions are retried quickly, because a PodDisruptionBudget may allow one at any moment and the drain has a
 /// deadline.
-pub(crate) const EVICTION_BACKOFF: Backoff = Backoff { first: Millis::secs(1), most: Millis::secs(10) };
+pub(crate) const EVICTION_BACKOFF: Backoff = Backoff { initial: Millis::secs(1), max: Millis::secs(10) };
 /// Writes to a node are retried slowly, because a missing permission or an admission rule stays until somebody fixes
 /// it.
-pub(crate) const WRITE_BACKOFF: Backoff = Backoff { first: Millis::secs(5), most: Millis::secs(120) };
+pub(crate) const WRITE_BACKOFF: Backoff = Backoff { initial: Millis::secs(5), max: Millis::secs(120) };
 /// An accepted request is sent again if its result is still not visible after this time.
 const RESEND_ACCEPTED_AFTER: Millis = Millis::secs(10);
 
 /// The API server's response to a request.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Answer {
+pub enum ApiResponse {
     Accepted,
     /// The pod no longer exists, although it is still in the cache.
     Gone,
     /// The request was rejected, for example by a PodDisruptionBudget.
     Refused {
-        why: String,
+        message: String,
         /// The delay that the API server has requested, if any.
         retry_after: Option<Millis>,
     },
     /// It is unknown whether the request took effect, for example after a timeout.
     Lost {
-        why: String,
+        message: String,
     },
 }
 
@@ -42,7 +42,7 @@ pub enum Answer {
 pub(crate) struct Attempt {
     /// Whether the request has been sent and its response is outstanding.
     pub(crate) is_in_flight: bool,
-    last_response: Option<Answer>,
+    last_response: Option<ApiResponse>,
     responded_at: Timestamp,
     /// How long after `responded_at` the request may be sent again.
     retry_delay: Millis,
@@ -61,34 +61,34 @@ impl Attempt {
     }
 
     pub(crate) fn was_accepted(&self) -> bool {
-        self.last_response == Some(Answer::Accepted)
+        self.last_response == Some(ApiResponse::Accepted)
     }
 
     /// Whether the request may have taken effect, even if the cache does not show that yet.
     pub(crate) fn may_be_accepted(&self, now: Timestamp) -> bool {
         let is_outcome_unknown =
-            matches!(self.last_response, Some(Answer::Lost { .. })) && self.is_backing_off(now);
+            matches!(self.last_response, Some(ApiResponse::Lost { .. })) && self.is_backing_off(now);
         self.is_in_flight || self.was_accepted() || is_outcome_unknown
     }
 
     /// The error message of the last response, if the request was refused or lost.
     pub(crate) fn last_error(&self) -> Option<&str> {
         match self.last_response.as_ref()? {
-            Answer::Refused { why, .. } | Answer::Lost { why } => Some(why),
-            Answer::Accepted | Answer::Gone => None,
+            ApiResponse::Refused { message: why, .. } | ApiResponse::Lost { message: why } => Some(why),
+            ApiResponse::Accepted | ApiResponse::Gone => None,
         }
     }
 
     /// Records a response, and starts the delay until the request may be sent again.
-    pub(crate) fn record_response(&mut self, response: Answer, backoff: Backoff, now: Timestamp) {
+    pub(crate) fn record_response(&mut self, response: ApiResponse, backoff: Backoff, now: Timestamp) {
         let consecutive_failures =
-            if response == Answer::Accepted { 0 } else { self.consecutive_failures.saturating_add(1) };
+            if response == ApiResponse::Accepted { 0 } else { self.consecutive_failures.saturating_add(1) };
         let retry_delay = match &response {
-            Answer::Accepted => RESEND_ACCEPTED_AFTER,
-            Answer::Refused { retry_after: Some(requested), .. } => backoff.most.min(*requested),
-            Answer::Refused { .. } | Answer::Gone => backoff.after(consecutive_failures),
+            ApiResponse::Accepted => RESEND_ACCEPTED_AFTER,
+            ApiResponse::Refused { retry_after: Some(requested), .. } => backoff.max.min(*requested),
+            ApiResponse::Refused { .. } | ApiResponse::Gone => backoff.delay_after(consecutive_failures),
             // Wait at least until the cache would show the result, in case the request did take effect.
-            Answer::Lost { .. } => backoff.after(consecutive_failures).max(CACHE_AGE_MAX),
+            ApiResponse::Lost { .. } => backoff.delay_after(consecutive_failures).max(CACHE_AGE_MAX),
         };
         *self = Self {
             is_in_flight: false,

@@ -11,19 +11,19 @@
 //! An interrupted machine, which its provider will reclaim, may have time for only one grace period. So its pods are
 //! all evicted together, except that pods that may not be evicted keep running until the end.
 
-use crate::attempt::{Answer, EVICTION_BACKOFF, WRITE_BACKOFF};
+use crate::attempt::{ApiResponse, EVICTION_BACKOFF, WRITE_BACKOFF};
 use crate::progress::Progress;
 use crate::replicas::ReplicaCounts;
 use crate::settings::Settings;
-use crate::state::{Cluster, Drain, DrainPod, Marks};
-use crate::status::{Survey, survey};
+use crate::state::{ClusterView, Drain, DrainAnnotations, DrainPod};
+use crate::status::{DrainStatus, drain_statuses};
 use alloc::boxed::Box;
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 use ostler_model::kube::moves::Surge;
-use ostler_model::{EndCause, Millis, Motive, NodeId, Timestamp};
+use ostler_model::{DrainMotive, Millis, NodeId, RemovalCause, Timestamp};
 
 /// The maximum number of nodes whose pods are evicted at the same time. Interrupted machines are exempt.
 const CONCURRENT_NODES_MAX: usize = 20;
@@ -41,7 +41,7 @@ const WORKER_MOVE_TIMEOUT: Millis = Millis::secs(30);
 const INTERRUPTION_MARGIN: Millis = Millis::secs(5);
 
 /// The nodes whose drains the engine allows to proceed, each with the removal cause from its instance record.
-pub type Permits = BTreeMap<NodeId, EndCause>;
+pub type PermittedDrains = BTreeMap<NodeId, RemovalCause>;
 
 /// A request for the caller to send to the API server. The caller passes the response to [`Evictor::record_response`],
 /// except for [`Step::RequestMove`].
@@ -51,11 +51,11 @@ pub enum Step {
     Evict { node: NodeId, pod: Box<DrainPod> },
     /// Move the pod without evicting it: start the replacement of a single-replica Deployment's pod, or notify a Ray
     /// worker of the drain. This step is repeated for as long as it applies.
-    AskToLeave { node: NodeId, pod: Box<DrainPod> },
+    RequestMove { node: NodeId, pod: Box<DrainPod> },
     /// Write the roster to the node, and exclude the node from load balancers if `excluded_at` is set.
-    Mark { node: NodeId, marks: Marks },
+    Annotate { node: NodeId, annotations: DrainAnnotations },
     /// Cancel the drain, and return the node to service.
-    Cancel { node: NodeId, why: String },
+    Cancel { node: NodeId, reason: String },
 }
 
 /// Runs the drains of one cluster. Its state only saves requests and time, so a new evictor can continue any drain.
@@ -70,7 +70,7 @@ pub struct Evictor {
 /// A pod that may be evicted now, with the status of its node.
 #[derive(Clone, Copy)]
 struct Candidate<'s, 'd> {
-    status: &'s Survey<'d>,
+    status: &'s DrainStatus<'d>,
     pod: &'d DrainPod,
 }
 
@@ -83,8 +83,8 @@ impl Evictor {
         &mut self,
         settings: &Settings,
         mut drains: Vec<Drain>,
-        cluster: &dyn Cluster,
-        permitted: &Permits,
+        cluster: &dyn ClusterView,
+        permitted: &PermittedDrains,
         is_cache_fresh: bool,
         now: Timestamp,
     ) -> Vec<Step> {
@@ -92,12 +92,13 @@ impl Evictor {
         let observed_annotations = self.sync_progress(&mut drains);
 
         // Select the drains that may proceed: interruptions first, and then by deadline.
-        let mut statuses = survey(&drains, cluster, settings, now);
+        let mut statuses = drain_statuses(&drains, cluster, settings, now);
         statuses.retain(|status| {
             is_permitted(status.drain, permitted) && (is_cache_fresh || status.is_interrupted())
         });
-        statuses
-            .sort_by_key(|status| (!status.is_interrupted(), status.drain.marks.until, &status.drain.node));
+        statuses.sort_by_key(|status| {
+            (!status.is_interrupted(), status.drain.annotations.deadline, &status.drain.node)
+        });
         let statuses = self.limit_concurrent_drains(statuses, now);
         self.count_replicas(&statuses, &drains, cluster, now);
 
@@ -112,10 +113,10 @@ impl Evictor {
     }
 
     /// Records the API server's response to a step.
-    pub fn note(&mut self, step: &Step, response: Answer, now: Timestamp) {
+    pub fn record_response(&mut self, step: &Step, response: ApiResponse, now: Timestamp) {
         let (Step::Evict { node, .. }
-        | Step::AskToLeave { node, .. }
-        | Step::Mark { node, .. }
+        | Step::RequestMove { node, .. }
+        | Step::Annotate { node, .. }
         | Step::Cancel { node, .. }) = step;
         let Some(progress) = self.drains.get_mut(node) else { return };
 
@@ -123,8 +124,8 @@ impl Evictor {
             Step::Evict { pod, .. } => {
                 // Evicting one of the node's original pods is progress, which gives a discretionary drain more time.
                 let annotations = &progress.desired;
-                if response == Answer::Accepted
-                    && annotations.motive.is_choice()
+                if response == ApiResponse::Accepted
+                    && annotations.motive.is_discretionary()
                     && annotations.roster.is_original(pod)
                 {
                     progress.timeout_reset_at = Some(now);
@@ -132,38 +133,44 @@ impl Evictor {
                 let attempt = progress.evictions.entry(pod.pod.uid.clone()).or_default();
                 attempt.record_response(response, EVICTION_BACKOFF, now);
             }
-            Step::Mark { .. } => progress.annotation_write.record_response(response, WRITE_BACKOFF, now),
+            Step::Annotate { .. } => progress.annotation_write.record_response(response, WRITE_BACKOFF, now),
             Step::Cancel { .. } => progress.cancellation.record_response(response, WRITE_BACKOFF, now),
-            Step::AskToLeave { .. } => {}
+            Step::RequestMove { .. } => {}
         }
     }
 
     /// Updates the remembered state of each drain, and replaces the drain's roster with the newer one from memory.
     /// Returns the annotations as they were observed on the nodes.
-    fn sync_progress(&mut self, drains: &mut [Drain]) -> BTreeMap<NodeId, Marks> {
+    fn sync_progress(&mut self, drains: &mut [Drain]) -> BTreeMap<NodeId, DrainAnnotations> {
         let observed: BTreeMap<_, _> =
-            drains.iter().map(|drain| (drain.node.clone(), drain.marks.clone())).collect();
+            drains.iter().map(|drain| (drain.node.clone(), drain.annotations.clone())).collect();
 
         // Forget the drains that have ended. A different start time means a new drain of the same node.
         self.drains.retain(|node, progress| {
-            observed.get(node).is_some_and(|annotations| annotations.began == progress.desired.began)
+            observed
+                .get(node)
+                .is_some_and(|annotations| annotations.started_at == progress.desired.started_at)
         });
 
         for drain in drains {
             let progress =
-                self.drains.entry(drain.node.clone()).or_insert_with(|| Progress::new(&drain.marks));
-            progress.sync(&drain.marks, &drain.pods);
-            drain.marks.roster.clone_from(&progress.desired.roster);
+                self.drains.entry(drain.node.clone()).or_insert_with(|| Progress::new(&drain.annotations));
+            progress.sync(&drain.annotations, &drain.pods);
+            drain.annotations.roster.clone_from(&progress.desired.roster);
         }
         observed
     }
 
-    fn progress_mut(&mut self, status: &Survey<'_>) -> &mut Progress {
+    fn progress_mut(&mut self, status: &DrainStatus<'_>) -> &mut Progress {
         self.drains.entry(status.drain.node.clone()).or_default()
     }
 
     /// Returns the drains that proceed in this step. Drains beyond [`CONCURRENT_NODES_MAX`] stay queued.
-    fn limit_concurrent_drains<'d>(&mut self, statuses: Vec<Survey<'d>>, now: Timestamp) -> Vec<Survey<'d>> {
+    fn limit_concurrent_drains<'d>(
+        &mut self,
+        statuses: Vec<DrainStatus<'d>>,
+        now: Timestamp,
+    ) -> Vec<DrainStatus<'d>> {
         let mut active = Vec::with_capacity(statuses.len());
         let mut evicting_nodes = 0;
         for status in statuses {
@@ -189,26 +196,27 @@ impl Evictor {
     /// not count as ready.
     fn count_replicas(
         &mut self,
-        statuses: &[Survey<'_>],
+        statuses: &[DrainStatus<'_>],
         drains: &[Drain],
-        cluster: &dyn Cluster,
+        cluster: &dyn ClusterView,
         now: Timestamp,
     ) {
         let attempts = self.drains.values().flat_map(|progress| &progress.evictions);
         let evicted_uids: BTreeSet<&str> =
             attempts.filter(|(_, attempt)| attempt.may_be_accepted(now)).map(|(uid, _)| &**uid).collect();
 
-        let pods = statuses.iter().filter(|status| !status.is_interrupted()).flat_map(Survey::running_pods);
+        let pods =
+            statuses.iter().filter(|status| !status.is_interrupted()).flat_map(DrainStatus::running_pods);
         self.replicas.update(cluster, pods, drains, |uid| evicted_uids.contains(uid), now);
     }
 
     /// Adds a [`Step::Cancel`] for each drain that has failed, and returns the drains that continue.
     fn cancel_failed_drains<'d>(
         &mut self,
-        statuses: Vec<Survey<'d>>,
+        statuses: Vec<DrainStatus<'d>>,
         steps: &mut Vec<Step>,
         now: Timestamp,
-    ) -> Vec<Survey<'d>> {
+    ) -> Vec<DrainStatus<'d>> {
         let mut continuing = Vec::with_capacity(statuses.len());
         for status in statuses {
             // Nothing is evicted while an earlier cancellation is in flight or backing off.
@@ -218,7 +226,7 @@ impl Evictor {
             match self.failure_reason(&status, now) {
                 Some(reason) => {
                     self.progress_mut(&status).cancellation.is_in_flight = true;
-                    steps.push(Step::Cancel { node: status.drain.node.clone(), why: reason });
+                    steps.push(Step::Cancel { node: status.drain.node.clone(), reason });
                 }
                 None => continuing.push(status),
             }
@@ -227,14 +235,16 @@ impl Evictor {
     }
 
     /// Returns why the drain has failed, or `None` if it can continue.
-    fn failure_reason(&self, status: &Survey<'_>, now: Timestamp) -> Option<String> {
+    fn failure_reason(&self, status: &DrainStatus<'_>, now: Timestamp) -> Option<String> {
         // Cancelling would not save the pods of an interrupted machine, so its drain can fail only by timing out.
         if !status.is_interrupted() {
             if status.blocking_reason.is_some() {
                 return status.blocking_reason.clone();
             }
             // A remaining pod is unlisted only if the roster is full.
-            if let Some(pod) = status.remaining.iter().find(|pod| !status.drain.marks.roster.contains(pod)) {
+            if let Some(pod) =
+                status.remaining.iter().find(|pod| !status.drain.annotations.roster.contains(pod))
+            {
                 return Some(format!("new pods keep starting on it, such as {pod}"));
             }
         }
@@ -255,7 +265,7 @@ impl Evictor {
     }
 
     /// Returns why the pod is still on its node after the timeout, if that is known.
-    fn timeout_reason(&self, status: &Survey<'_>, pod: &DrainPod) -> Option<String> {
+    fn timeout_reason(&self, status: &DrainStatus<'_>, pod: &DrainPod) -> Option<String> {
         if self.must_wait_for_replica(status, pod) {
             return Some(format!("{pod} is the last ready replica, and no other became ready in time"));
         }
@@ -272,8 +282,8 @@ impl Evictor {
     /// Adds a [`Step::Annotate`] if the annotations that are `observed` on the node are out of date.
     fn update_annotations(
         &mut self,
-        status: &Survey<'_>,
-        observed: &Marks,
+        status: &DrainStatus<'_>,
+        observed: &DrainAnnotations,
         steps: &mut Vec<Step>,
         now: Timestamp,
     ) {
@@ -284,19 +294,19 @@ impl Evictor {
 
         // Exclude the node from load balancers as soon as no app depends on it for traffic.
         let progress = self.progress_mut(status);
-        if !needs_traffic && observed.began.is_some() {
+        if !needs_traffic && observed.started_at.is_some() {
             progress.desired.excluded_at.get_or_insert(now);
         }
 
         if writes_in_flight < CONCURRENT_WRITES_MAX
             && let Some(annotations) = progress.start_annotation_write(observed, now)
         {
-            steps.push(Step::Mark { node: status.drain.node.clone(), marks: annotations });
+            steps.push(Step::Annotate { node: status.drain.node.clone(), annotations });
         }
     }
 
     /// Adds a [`Step::Evict`] for each pod of the next batch, as far as the limit on requests in flight allows.
-    fn evict_next_batch(&mut self, statuses: &[Survey<'_>], steps: &mut Vec<Step>, now: Timestamp) {
+    fn evict_next_batch(&mut self, statuses: &[DrainStatus<'_>], steps: &mut Vec<Step>, now: Timestamp) {
         let batch = self.next_batch(statuses, now);
 
         let attempts = self.drains.values().flat_map(|progress| progress.evictions.values());
@@ -322,7 +332,7 @@ impl Evictor {
 
     /// Selects the pods to evict in this step: all evictable pods of interrupted machines, followed by the first few of
     /// the other nodes in eviction order.
-    fn next_batch<'s, 'd>(&self, statuses: &'s [Survey<'d>], now: Timestamp) -> Vec<Candidate<'s, 'd>> {
+    fn next_batch<'s, 'd>(&self, statuses: &'s [DrainStatus<'d>], now: Timestamp) -> Vec<Candidate<'s, 'd>> {
         let mut batch = Vec::new();
         let mut regular = Vec::new();
         for status in statuses {
@@ -345,8 +355,8 @@ impl Evictor {
 
     /// The pods of a node that may be evicted now. Pods whose eviction is in flight are included, so that pods later in
     /// the eviction order wait for them.
-    fn evictable_pods<'d>(&self, status: &Survey<'d>, now: Timestamp) -> Vec<&'d DrainPod> {
-        let annotations = &status.drain.marks;
+    fn evictable_pods<'d>(&self, status: &DrainStatus<'d>, now: Timestamp) -> Vec<&'d DrainPod> {
+        let annotations = &status.drain.annotations;
 
         // A wave lasts until its last pod has terminated. An interrupted machine has no time for waves.
         let current_wave =
@@ -366,7 +376,7 @@ impl Evictor {
             } else {
                 status.is_empty() && Some(pod.spec.priority) == lowest_priority
             };
-            if is_next && pod.gone_by.is_none() {
+            if is_next && pod.deletion_timestamp.is_none() {
                 pods.push(pod);
             }
         }
@@ -383,24 +393,24 @@ impl Evictor {
     }
 
     /// Whether the pod must stay until another replica of its app is ready.
-    fn must_wait_for_replica(&self, status: &Survey<'_>, pod: &DrainPod) -> bool {
-        let annotations = &status.drain.marks;
+    fn must_wait_for_replica(&self, status: &DrainStatus<'_>, pod: &DrainPod) -> bool {
+        let annotations = &status.drain.annotations;
         // With `drain_first`, the replacement node is launched only after this drain, so waiting for it would deadlock.
-        let would_deadlock = annotations.goes_first && self.replicas.are_others_unschedulable(pod);
+        let would_deadlock = annotations.drain_first && self.replicas.are_others_unschedulable(pod);
         self.settings.must_keep_ready_replica(pod, annotations.motive)
             && self.replicas.is_last_ready(pod)
             && !would_deadlock
     }
 
     /// Whether the pod is still expected to leave through [`Step::RequestMove`], and must therefore not be evicted yet.
-    fn moves_without_eviction(&self, annotations: &Marks, pod: &DrainPod, now: Timestamp) -> bool {
+    fn moves_without_eviction(&self, annotations: &DrainAnnotations, pod: &DrainPod, now: Timestamp) -> bool {
         if pod.pod.eviction.worker.is_some() {
             // Wait for a Ray worker that has work. An idle one gets some time to leave, but at most half of the drain's
             // timeout.
             let move_timeout = WORKER_MOVE_TIMEOUT.min(Millis(self.settings.timeout.0 / 2));
-            let has_work = self.settings.eviction_blocker(pod, Motive::Saving, now).is_some();
+            let has_work = self.settings.eviction_blocker(pod, DrainMotive::Saving, now).is_some();
             return has_work
-                || annotations.began.is_some_and(|started_at| now.since(started_at) < move_timeout);
+                || annotations.started_at.is_some_and(|started_at| now.since(started_at) < move_timeout);
         }
         matches!(pod.pod.eviction.surge, Some(Surge::Possible | Surge::Begun))
             && !must_evict_now(annotations, pod, now)
@@ -411,39 +421,39 @@ impl Evictor {
 ///
 /// The annotation is checked here too, because the engine learns of it only with its next observation, which may be
 /// delayed by a burst of changes.
-fn is_permitted(drain: &Drain, permitted: &Permits) -> bool {
+fn is_permitted(drain: &Drain, permitted: &PermittedDrains) -> bool {
     permitted.get(&drain.node).is_some_and(|cause| !(drain.is_held && cause.is_voluntary()))
 }
 
 /// Whether the drain can do nothing until some of the node's original pods have finished terminating.
-fn only_waits_for_terminations(status: &Survey<'_>) -> bool {
+fn only_waits_for_terminations(status: &DrainStatus<'_>) -> bool {
     !status.is_interrupted()
-        && status.terminating.iter().any(|pod| status.drain.marks.roster.is_original(pod))
+        && status.terminating.iter().any(|pod| status.drain.annotations.roster.is_original(pod))
         && status.remaining.iter().all(|pod| status.waits_for_terminating_pod(pod))
 }
 
 /// Whether the machine will be reclaimed so soon that the pod must be evicted now to get its full grace period.
-fn must_evict_now(annotations: &Marks, pod: &DrainPod, now: Timestamp) -> bool {
+fn must_evict_now(annotations: &DrainAnnotations, pod: &DrainPod, now: Timestamp) -> bool {
     annotations
-        .machine_ends_at()
+        .interruption_at()
         .is_some_and(|interruption_at| interruption_at <= now + pod.pod.eviction.grace + INTERRUPTION_MARGIN)
 }
 
 /// Adds a [`Step::RequestMove`] for each pod that can move without an eviction. A discretionary drain skips the Ray
 /// workers whose work would be harmed by the move.
 fn request_moves(drain: &Drain, steps: &mut Vec<Step>) {
-    for pod in drain.pods.iter().filter(|pod| pod.gone_by.is_none()) {
-        let should_request = match (pod.pod.eviction.worker, drain.marks.motive) {
+    for pod in drain.pods.iter().filter(|pod| pod.deletion_timestamp.is_none()) {
+        let should_request = match (pod.pod.eviction.worker, drain.annotations.motive) {
             (None, _) => pod.pod.eviction.surge == Some(Surge::Possible),
-            (Some(worker), Motive::Saving) => !worker.is_leaving && !worker.is_busy,
-            (Some(worker), Motive::Renewal) => !worker.is_leaving && !worker.is_stateful,
-            (Some(worker), Motive::Order) => !worker.is_leaving,
+            (Some(worker), DrainMotive::Saving) => !worker.is_draining && !worker.is_busy,
+            (Some(worker), DrainMotive::Renewal) => !worker.is_draining && !worker.is_stateful,
+            (Some(worker), DrainMotive::Mandatory) => !worker.is_draining,
             // Repeat the request for an interruption, because an earlier one had no deadline and may have been
             // deferred.
-            (Some(_), Motive::Notice) => true,
+            (Some(_), DrainMotive::Interruption) => true,
         };
         if should_request {
-            steps.push(Step::AskToLeave { node: drain.node.clone(), pod: Box::new(pod.clone()) });
+            steps.push(Step::RequestMove { node: drain.node.clone(), pod: Box::new(pod.clone()) });
         }
     }
 }

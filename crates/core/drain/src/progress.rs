@@ -4,7 +4,7 @@
 //! drain times out once its deadline has passed and it has made no progress for a whole timeout.
 
 use crate::attempt::Attempt;
-use crate::state::{DrainPod, Marks};
+use crate::state::{DrainAnnotations, DrainPod};
 use alloc::collections::BTreeMap;
 use alloc::sync::Arc;
 use ostler_model::{Millis, Timestamp};
@@ -13,9 +13,9 @@ use ostler_model::{Millis, Timestamp};
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Progress {
     /// The annotations that the node should have.
-    pub(crate) desired: Marks,
+    pub(crate) desired: DrainAnnotations,
     /// The annotations in the latest write request.
-    last_sent: Option<Marks>,
+    last_sent: Option<DrainAnnotations>,
     /// The request that writes the annotations.
     pub(crate) annotation_write: Attempt,
     /// The request that cancels the drain.
@@ -28,16 +28,16 @@ pub(crate) struct Progress {
 
 impl Progress {
     /// Starts tracking a drain whose node has these annotations.
-    pub(crate) fn new(annotations: &Marks) -> Self {
+    pub(crate) fn new(annotations: &DrainAnnotations) -> Self {
         Self { desired: annotations.clone(), ..Self::default() }
     }
 
     /// Updates the state from the node's observed annotations and its current pods.
-    pub(crate) fn sync(&mut self, observed: &Marks, pods: &[DrainPod]) {
+    pub(crate) fn sync(&mut self, observed: &DrainAnnotations, pods: &[DrainPod]) {
         // The roster and `excluded_at` are decided in memory first, so the node may not show them yet.
         let roster = core::mem::take(&mut self.desired.roster);
         let excluded_at = observed.excluded_at.or(self.desired.excluded_at);
-        self.desired = Marks { roster, excluded_at, ..observed.clone() };
+        self.desired = DrainAnnotations { roster, excluded_at, ..observed.clone() };
 
         self.desired.roster.add_arrivals(pods);
         self.evictions.retain(|uid, _| pods.iter().any(|pod| pod.pod.uid == *uid));
@@ -45,7 +45,7 @@ impl Progress {
 
     /// Whether the deadline has passed, and the timeout was not reset within the last `timeout`.
     pub(crate) fn has_timed_out(&self, timeout: Millis, now: Timestamp) -> bool {
-        now >= self.desired.until
+        now >= self.desired.deadline
             && self.timeout_reset_at.is_none_or(|reset_at| now.since(reset_at) >= timeout)
     }
 
@@ -56,7 +56,11 @@ impl Progress {
 
     /// Returns the annotations to write, and marks that write as in flight. Returns `None` if the node is up to date,
     /// or if the write has to wait.
-    pub(crate) fn start_annotation_write(&mut self, observed: &Marks, now: Timestamp) -> Option<Marks> {
+    pub(crate) fn start_annotation_write(
+        &mut self,
+        observed: &DrainAnnotations,
+        now: Timestamp,
+    ) -> Option<DrainAnnotations> {
         if *observed == self.desired || self.annotation_write.is_in_flight {
             return None;
         }

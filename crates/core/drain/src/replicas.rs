@@ -8,10 +8,10 @@
 //!   several replicas, and to single-replica Deployments whose replacement starts first.
 
 use crate::settings::Settings;
-use crate::state::{App, Cluster, Drain, DrainPod, Replica};
+use crate::state::{App, ClusterView, Drain, DrainPod, Replica};
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
-use ostler_model::{Millis, Motive, NodeId, Timestamp};
+use ostler_model::{DrainMotive, Millis, NodeId, Timestamp};
 
 /// A replica that is still unscheduled at this age counts as unschedulable.
 const UNSCHEDULABLE_AFTER: Millis = Millis::secs(10);
@@ -19,9 +19,9 @@ const UNSCHEDULABLE_AFTER: Millis = Millis::secs(10);
 /// Returns the first of `pods` that a drain would have to wait for, because no other replica of its app is ready.
 pub fn last_ready_replica<'p>(
     pods: &'p [DrainPod],
-    cluster: &dyn Cluster,
+    cluster: &dyn ClusterView,
     settings: &Settings,
-    motive: Motive,
+    motive: DrainMotive,
     now: Timestamp,
 ) -> Option<&'p DrainPod> {
     let mut replicas = ReplicaCounts::default();
@@ -54,7 +54,7 @@ impl ReplicaCounts {
     /// not show that yet.
     pub(crate) fn update<'p>(
         &mut self,
-        cluster: &dyn Cluster,
+        cluster: &dyn ClusterView,
         pods: impl Iterator<Item = &'p DrainPod>,
         drains: &[Drain],
         is_evicted: impl Fn(&str) -> bool,

@@ -47,7 +47,7 @@ impl Roster {
         let mut batch = BTreeMap::new();
         for pod in pods {
             // The first batch also includes pods that are already terminating, because the drain waits for them too.
-            let is_relevant = pod.pod.is_movable() || self.0.is_empty() && !pod.pod.is_of_node();
+            let is_relevant = pod.pod.is_movable() || self.0.is_empty() && !pod.pod.is_daemon_or_mirror();
             if is_relevant && !self.contains(pod) && !replacements.contains(&pod) {
                 batch.insert(pod_hash(pod), controller_hash(pod));
             }

@@ -2,11 +2,11 @@
 //! drain may begin, and how long the machine of an empty node must keep running.
 
 use crate::state::DrainPod;
-use crate::status::Survey;
+use crate::status::DrainStatus;
 use alloc::format;
 use alloc::string::String;
 use ostler_model::kube::{CLOSED_TAINTS, DrainRules, EvictionBlocker};
-use ostler_model::{Millis, Motive, Policy, Timestamp};
+use ostler_model::{DrainMotive, Millis, Policy, Timestamp};
 
 /// The upper limit of [`Settings::settle`] for an interrupted machine, which has little time left.
 const INTERRUPTION_SETTLE_MAX: Millis = Millis::secs(2);
@@ -24,12 +24,12 @@ pub struct Settings {
     pub settle: Millis,
     /// How long a drain may make no progress before it is cancelled.
     pub timeout: Millis,
-    pub farewell: Farewell,
+    pub termination_delays: TerminationDelays,
 }
 
 /// How long the machine of an empty node keeps running, so that load balancers and volumes can be released cleanly.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub struct Farewell {
+pub struct TerminationDelays {
     /// The delay after the node was excluded from load balancers, in which they stop sending traffic.
     pub load_balancers: Millis,
     /// The delay after the last pod has left, if volumes are still attached or DaemonSet pods have to terminate.
@@ -46,15 +46,16 @@ impl Default for Settings {
             // longer.
             settle: Millis::secs(2),
             timeout: Millis::secs(600),
-            farewell: Farewell::default(),
+            termination_delays: TerminationDelays::default(),
         }
     }
 }
 
 impl Settings {
     /// Takes the eviction rules and the timeout from a workload's policy.
-    pub fn of(policy: &Policy, settle: Millis, delays: Farewell) -> Self {
-        let general = Self { settle, farewell: delays, timeout: policy.drain_grace, ..Self::default() };
+    pub fn from_policy(policy: &Policy, settle: Millis, delays: TerminationDelays) -> Self {
+        let general =
+            Self { settle, termination_delays: delays, timeout: policy.drain_grace, ..Self::default() };
         let Some(kube) = policy.kubernetes() else { return general };
         Self { rules: kube.drain, expendable_below: kube.expendable_below, close: kube.close, ..general }
     }
@@ -66,21 +67,25 @@ impl Settings {
     }
 
     /// The delay between tainting a node and the last check of its pods before the drain begins.
-    pub fn settle_for(&self, motive: Motive) -> Millis {
-        if motive == Motive::Notice { self.settle.min(INTERRUPTION_SETTLE_MAX) } else { self.settle }
+    pub fn settle_for(&self, motive: DrainMotive) -> Millis {
+        if motive == DrainMotive::Interruption {
+            self.settle.min(INTERRUPTION_SETTLE_MAX)
+        } else {
+            self.settle
+        }
     }
 
     /// Returns why a drain must not begin on a node that runs this pod, or `None` if the pod is no obstacle.
     /// `must_be_empty` is set if the node is being removed because it was empty.
-    pub fn objection(
+    pub fn reason_not_to_drain(
         &self,
         pod: &DrainPod,
-        motive: Motive,
+        motive: DrainMotive,
         must_be_empty: bool,
         now: Timestamp,
     ) -> Option<String> {
         // An interrupted machine is lost anyway, so its drain always begins.
-        if motive == Motive::Notice {
+        if motive == DrainMotive::Interruption {
             return None;
         }
         if must_be_empty && pod.pod.is_movable() {
@@ -93,7 +98,7 @@ impl Settings {
     pub(crate) fn eviction_blocker(
         &self,
         pod: &DrainPod,
-        motive: Motive,
+        motive: DrainMotive,
         now: Timestamp,
     ) -> Option<EvictionBlocker> {
         let rules = self.rules.for_motive(motive).for_priority(pod.spec.priority, self.expendable_below);
@@ -101,21 +106,27 @@ impl Settings {
     }
 
     /// Whether a drain with this motive must leave the pod's app at least one ready replica.
-    pub(crate) fn must_keep_ready_replica(&self, pod: &DrainPod, motive: Motive) -> bool {
-        motive.is_choice() && pod.spec.priority >= self.expendable_below
+    pub(crate) fn must_keep_ready_replica(&self, pod: &DrainPod, motive: DrainMotive) -> bool {
+        motive.is_discretionary() && pod.spec.priority >= self.expendable_below
     }
 }
 
-impl Farewell {
+impl TerminationDelays {
     /// The earliest time at which the machine of an empty node may be terminated. `Timestamp(0)` means immediately.
-    pub fn ends_at(&self, status: &Survey<'_>, has_volumes: bool, empty_since: Timestamp) -> Timestamp {
+    pub fn terminate_at(
+        &self,
+        status: &DrainStatus<'_>,
+        has_volumes: bool,
+        empty_since: Timestamp,
+    ) -> Timestamp {
         // Waiting does not help an unreachable node, whose volumes are detached only when its machine is terminated. A
         // drain from Ostler's first release, which has no start time, does not wait either.
-        if status.drain.is_silent || status.drain.marks.began.is_none() {
+        if status.drain.is_unreachable || status.drain.annotations.started_at.is_none() {
             return Timestamp(0);
         }
 
-        let traffic_stops_at = status.drain.marks.excluded_at.unwrap_or(empty_since) + self.load_balancers;
+        let traffic_stops_at =
+            status.drain.annotations.excluded_at.unwrap_or(empty_since) + self.load_balancers;
         if has_volumes || !status.daemon_pods.is_empty() {
             return traffic_stops_at.max(empty_since + self.detach);
         }

@@ -7,31 +7,31 @@ use alloc::string::String;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::fmt;
-use ostler_model::kube::{Budget, Pod, PodSpec};
-use ostler_model::{Motive, NodeId, Timestamp};
+use ostler_model::kube::{DisruptionBudget, Pod, PodSpec};
+use ostler_model::{DrainMotive, NodeId, Timestamp};
 
 /// The state of a drain that is stored on its node, so that the drain can continue after Ostler restarts.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct Marks {
-    pub motive: Motive,
+pub struct DrainAnnotations {
+    pub motive: DrainMotive,
     /// Whether the last ready replica of an app may be evicted if the other replicas are unschedulable. This comes from
     /// the pool's setting `drain_first`.
-    pub goes_first: bool,
+    pub drain_first: bool,
     /// When the drain began. `None` for a drain from Ostler's first release, which did not store the time.
-    pub began: Option<Timestamp>,
+    pub started_at: Option<Timestamp>,
     /// When the drain times out, unless it has made progress. For an interruption, this is when the machine is
     /// reclaimed.
-    pub until: Timestamp,
+    pub deadline: Timestamp,
     /// When the node was excluded from external load balancers. `None` while it is still included.
     pub excluded_at: Option<Timestamp>,
     /// The pods that the drain evicts.
     pub roster: Roster,
 }
 
-impl Marks {
+impl DrainAnnotations {
     /// When the provider will reclaim the machine. `None` if the drain is not for an interruption.
-    pub fn machine_ends_at(&self) -> Option<Timestamp> {
-        (self.motive == Motive::Notice).then_some(self.until)
+    pub fn interruption_at(&self) -> Option<Timestamp> {
+        (self.motive == DrainMotive::Interruption).then_some(self.deadline)
     }
 }
 
@@ -39,15 +39,15 @@ impl Marks {
 #[derive(Debug, Clone)]
 pub struct Drain {
     pub node: NodeId,
-    pub marks: Marks,
+    pub annotations: DrainAnnotations,
     /// Whether the node's kubelet has stopped reporting its status.
-    pub is_silent: bool,
+    pub is_unreachable: bool,
     /// Whether an annotation or another autoscaler forbids removing the node.
     pub is_held: bool,
     /// The pods on the node.
     pub pods: Vec<DrainPod>,
     /// The name of a pod on the node that could not be parsed. Such a pod blocks the drain.
-    pub unreadable: Option<String>,
+    pub unreadable_pod: Option<String>,
 }
 
 /// A pod on a draining node.
@@ -59,9 +59,9 @@ pub struct DrainPod {
     pub app: Option<App>,
     pub is_ready: bool,
     /// The end of the pod's grace period. `None` if the pod is not being deleted.
-    pub gone_by: Option<Timestamp>,
+    pub deletion_timestamp: Option<Timestamp>,
     /// Whether this is a DaemonSet pod that requests to be evicted before its machine is terminated.
-    pub evict_daemon: bool,
+    pub wants_daemon_eviction: bool,
 }
 
 impl fmt::Display for DrainPod {
@@ -84,10 +84,10 @@ pub struct Replica {
 }
 
 /// Queries about the rest of the cluster. They are made only when a decision needs them, because they scan all pods.
-pub trait Cluster {
+pub trait ClusterView {
     /// The replicas of each of these apps.
     fn replicas(&self, apps: &BTreeSet<&App>) -> BTreeMap<App, Vec<Replica>>;
 
     /// All PodDisruptionBudgets.
-    fn budgets(&self) -> Vec<Budget>;
+    fn budgets(&self) -> Vec<DisruptionBudget>;
 }

@@ -8,12 +8,12 @@
 
 use crate::replicas::ReplicaCounts;
 use crate::settings::Settings;
-use crate::state::{Cluster, Drain, DrainPod};
+use crate::state::{ClusterView, Drain, DrainPod};
 use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
-use ostler_model::kube::Budget;
-use ostler_model::{Millis, Motive, Timestamp};
+use ostler_model::kube::DisruptionBudget;
+use ostler_model::{DrainMotive, Millis, Timestamp};
 
 /// A pod that still exists this long after its grace period is stuck. The margin allows for the kubelet's cleanup and
 /// for clock skew.
@@ -22,7 +22,7 @@ const TERMINATION_MARGIN: Millis = Millis::secs(60);
 /// The pods of one draining node, by category. Pods that are stuck terminating, mirror pods, and DaemonSet pods that
 /// need no eviction are left out.
 #[derive(Debug)]
-pub struct Survey<'d> {
+pub struct DrainStatus<'d> {
     pub drain: &'d Drain,
     /// Pods that have yet to be evicted, or to move without an eviction.
     pub(crate) remaining: Vec<&'d DrainPod>,
@@ -40,14 +40,14 @@ pub struct Survey<'d> {
 
 /// Returns the status of each drain, in the same order. All drains are evaluated together, because replacement pods on
 /// different nodes may share a PodDisruptionBudget or an app.
-pub fn survey<'d>(
+pub fn drain_statuses<'d>(
     drains: &'d [Drain],
-    cluster: &dyn Cluster,
+    cluster: &dyn ClusterView,
     settings: &Settings,
     now: Timestamp,
-) -> Vec<Survey<'d>> {
-    let mut statuses: Vec<Survey<'d>> =
-        drains.iter().map(|drain| Survey::new(drain, settings, now)).collect();
+) -> Vec<DrainStatus<'d>> {
+    let mut statuses: Vec<DrainStatus<'d>> =
+        drains.iter().map(|drain| DrainStatus::new(drain, settings, now)).collect();
     let replacements: Vec<&DrainPod> =
         statuses.iter().flat_map(|status| status.replacements.clone()).collect();
     if replacements.is_empty() {
@@ -69,15 +69,18 @@ pub fn survey<'d>(
     statuses
 }
 
-impl<'d> Survey<'d> {
+impl<'d> DrainStatus<'d> {
     fn new(drain: &'d Drain, settings: &Settings, now: Timestamp) -> Self {
         let mut status = Self {
             drain,
             remaining: Vec::new(),
             terminating: Vec::new(),
-            replacements: drain.marks.roster.replacements(&drain.pods),
+            replacements: drain.annotations.roster.replacements(&drain.pods),
             daemon_pods: Vec::new(),
-            blocking_reason: drain.unreadable.as_ref().map(|name| format!("pod {name} on it cannot be read")),
+            blocking_reason: drain
+                .unreadable_pod
+                .as_ref()
+                .map(|name| format!("pod {name} on it cannot be read")),
             replacement_needed_reason: None,
         };
         for pod in &drain.pods {
@@ -91,24 +94,25 @@ impl<'d> Survey<'d> {
 
     /// Adds a pod to its category.
     fn classify(&mut self, pod: &'d DrainPod, settings: &Settings, now: Timestamp) {
-        let annotations = &self.drain.marks;
-        if pod.pod.is_of_node() {
+        let annotations = &self.drain.annotations;
+        if pod.pod.is_daemon_or_mirror() {
             // A DaemonSet that tolerates the drain taint recreates its pod, so evict only pods from before the drain.
-            if pod.evict_daemon && annotations.began.is_some_and(|started_at| pod.pod.created_at < started_at)
+            if pod.wants_daemon_eviction
+                && annotations.started_at.is_some_and(|started_at| pod.pod.created_at < started_at)
             {
                 self.daemon_pods.push(pod);
             }
             return;
         }
-        if pod.gone_by.is_some() {
+        if pod.deletion_timestamp.is_some() {
             self.terminating.push(pod);
             return;
         }
 
         // A Ray worker that was idle when its move was requested may have accepted one last task. Apply the rules of a
         // renewal to it, which wait for the task instead of cancelling the drain.
-        let is_already_moving = annotations.motive == Motive::Saving && pod.pod.has_successor();
-        let motive = if is_already_moving { Motive::Renewal } else { annotations.motive };
+        let is_already_moving = annotations.motive == DrainMotive::Saving && pod.pod.has_replacement();
+        let motive = if is_already_moving { DrainMotive::Renewal } else { annotations.motive };
 
         if let Some(blocker) = settings.eviction_blocker(pod, motive, now) {
             self.blocking_reason.get_or_insert_with(|| format!("{pod} cannot be evicted: {blocker}"));
@@ -125,7 +129,7 @@ impl<'d> Survey<'d> {
     /// Describes the first replacement pod on this node that a PodDisruptionBudget or its app cannot do without.
     fn find_needed_replacement(
         &self,
-        exceeded_budgets: &[Budget],
+        exceeded_budgets: &[DisruptionBudget],
         replicas: &ReplicaCounts,
         settings: &Settings,
     ) -> Option<String> {
@@ -134,7 +138,9 @@ impl<'d> Survey<'d> {
             if let Some(budget) = exceeded_budgets.iter().find(|budget| counts_against_budget(pod, budget)) {
                 return Some(format!("{prefix}, and the disruption budget {} needs it", budget.name));
             }
-            if settings.must_keep_ready_replica(pod, self.drain.marks.motive) && replicas.needs_traffic(pod) {
+            if settings.must_keep_ready_replica(pod, self.drain.annotations.motive)
+                && replicas.needs_traffic(pod)
+            {
                 return Some(format!("{prefix}, and no replica is ready on another node"));
             }
         }
@@ -156,14 +162,14 @@ impl<'d> Survey<'d> {
 
     /// Whether the provider will reclaim the machine, however the drain goes.
     pub(crate) fn is_interrupted(&self) -> bool {
-        self.drain.marks.machine_ends_at().is_some()
+        self.drain.annotations.interruption_at().is_some()
     }
 
     /// Whether the pod's eviction has to wait until one of the node's original pods has finished terminating.
     pub(crate) fn waits_for_terminating_pod(&self, pod: &DrainPod) -> bool {
         self.terminating.iter().any(|other| {
-            self.drain.marks.roster.is_original(other)
-                && pod.pod.waits_for_the_end_of(&pod.spec, &other.pod, &other.spec)
+            self.drain.annotations.roster.is_original(other)
+                && pod.pod.may_wait_for_termination_of(&pod.spec, &other.pod, &other.spec)
         })
     }
 
@@ -174,13 +180,13 @@ impl<'d> Survey<'d> {
 }
 
 /// Whether losing the pod would use up one of the disruptions that a PodDisruptionBudget allows.
-fn counts_against_budget(pod: &DrainPod, budget: &Budget) -> bool {
+fn counts_against_budget(pod: &DrainPod, budget: &DisruptionBudget) -> bool {
     budget.covers(&pod.spec) && (pod.is_ready || !budget.always_allows_unhealthy)
 }
 
 /// The time after which a terminating pod counts as stuck. `None` if the pod is not terminating.
 fn termination_deadline(drain: &Drain, pod: &DrainPod) -> Option<Timestamp> {
     // An unreachable kubelet will never confirm the deletion, so a margin would be pointless.
-    let margin = if drain.is_silent { Millis(0) } else { TERMINATION_MARGIN };
-    Some(pod.gone_by? + margin)
+    let margin = if drain.is_unreachable { Millis(0) } else { TERMINATION_MARGIN };
+    Some(pod.deletion_timestamp? + margin)
 }

@@ -1,10 +1,11 @@
 //! Tests of the evictor on a single node, for cases that whole simulated scenarios rarely reach.
 
 use ostler_drain::{
-    Answer, App, Cluster, Drain, DrainPod, Evictor, Marks, Replica, Roster, Settings, Step, survey,
+    ApiResponse, App, ClusterView, Drain, DrainAnnotations, DrainPod, Evictor, Replica, Roster, Settings,
+    Step, drain_statuses,
 };
-use ostler_model::kube::{Budget, Eviction, LabelSelector, Owner, Pod, PodSpec, Toleration};
-use ostler_model::{EndCause, Millis, Motive, SpecIx, Timestamp};
+use ostler_model::kube::{DisruptionBudget, Eviction, LabelSelector, Owner, Pod, PodSpec, Toleration};
+use ostler_model::{DrainMotive, Millis, RemovalCause, SpecIx, Timestamp};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -16,18 +17,18 @@ struct Node {
     evictor: Evictor,
     /// What a budget for all pods allows, if there is one.
     allowed: Option<u32>,
-    cause: EndCause,
+    cause: RemovalCause,
     now: Timestamp,
 }
 
-impl Cluster for Node {
+impl ClusterView for Node {
     fn replicas(&self, _: &BTreeSet<&App>) -> BTreeMap<App, Vec<Replica>> {
         BTreeMap::new()
     }
 
-    fn budgets(&self) -> Vec<Budget> {
+    fn budgets(&self) -> Vec<DisruptionBudget> {
         let selector = Some(LabelSelector::default());
-        let budget = |allowed| Budget {
+        let budget = |allowed| DisruptionBudget {
             namespace: "shop".into(),
             name: "all".into(),
             selector,
@@ -56,25 +57,35 @@ fn pod(name: &str) -> DrainPod {
         eviction: Eviction::default(),
     };
     let spec = Arc::new(PodSpec { namespace: "shop".into(), tolerations, ..PodSpec::default() });
-    DrainPod { pod, spec, app: None, is_ready: true, gone_by: None, evict_daemon: false }
+    DrainPod { pod, spec, app: None, is_ready: true, deletion_timestamp: None, wants_daemon_eviction: false }
 }
 
 fn stopping(name: &str, seconds: u64) -> DrainPod {
-    let mut pod = DrainPod { gone_by: Some(Timestamp(seconds * 1000)), ..pod(name) };
+    let mut pod = DrainPod { deletion_timestamp: Some(Timestamp(seconds * 1000)), ..pod(name) };
     pod.pod.terminating = true;
     pod
 }
 
 impl Node {
     fn with(pods: Vec<DrainPod>) -> Self {
-        let marks = Marks { began: Some(Timestamp(0)), until: Timestamp(600_000), ..Marks::default() };
-        let drain =
-            Drain { node: "n".into(), marks, is_silent: false, is_held: false, pods, unreadable: None };
+        let marks = DrainAnnotations {
+            started_at: Some(Timestamp(0)),
+            deadline: Timestamp(600_000),
+            ..DrainAnnotations::default()
+        };
+        let drain = Drain {
+            node: "n".into(),
+            annotations: marks,
+            is_unreachable: false,
+            is_held: false,
+            pods,
+            unreadable_pod: None,
+        };
         Self {
             drain,
             evictor: Evictor::default(),
             allowed: None,
-            cause: EndCause::Underused,
+            cause: RemovalCause::Underused,
             now: Timestamp(0),
         }
     }
@@ -90,29 +101,30 @@ impl Node {
         for step in
             evictor.step(&Settings::default(), vec![self.drain.clone()], self, &permits, true, self.now)
         {
-            let mut answer = Answer::Accepted;
+            let mut answer = ApiResponse::Accepted;
             match step.clone() {
                 Step::Evict { .. } if self.allowed == Some(0) => {
-                    answer = Answer::Refused { why: "no".into(), retry_after: None }
+                    answer = ApiResponse::Refused { message: "no".into(), retry_after: None }
                 }
                 Step::Evict { pod, .. } => {
                     self.drain.pods.retain(|other| *other != *pod);
                     said.push(pod.pod.name.to_string());
                 }
-                Step::Mark { marks, .. } => {
-                    self.drain.marks = Marks { roster: Roster::parse(&marks.roster.to_string()), ..marks }
+                Step::Annotate { annotations: marks, .. } => {
+                    self.drain.annotations =
+                        DrainAnnotations { roster: Roster::parse(&marks.roster.to_string()), ..marks }
                 }
-                Step::Cancel { why, .. } => said.push(why),
-                Step::AskToLeave { .. } => {}
+                Step::Cancel { reason: why, .. } => said.push(why),
+                Step::RequestMove { .. } => {}
             }
-            evictor.note(&step, answer, self.now);
+            evictor.record_response(&step, answer, self.now);
         }
         self.evictor = evictor;
         said
     }
 
     fn is_empty(&self) -> bool {
-        survey(std::slice::from_ref(&self.drain), self, &Settings::default(), self.now)[0].is_empty()
+        drain_statuses(std::slice::from_ref(&self.drain), self, &Settings::default(), self.now)[0].is_empty()
     }
 }
 
@@ -163,9 +175,9 @@ fn pods_that_keep_arriving_cancel_the_drain() {
 
 #[test]
 fn a_terminating_pod_is_awaited_until_its_deadline_whatever_the_motive() {
-    for motive in [Motive::Saving, Motive::Order] {
+    for motive in [DrainMotive::Saving, DrainMotive::Mandatory] {
         let mut node = Node::with(vec![stopping("worker-1", 6000), pod("operator-1")]);
-        node.drain.marks.motive = motive;
+        node.drain.annotations.motive = motive;
         assert_eq!(node.after(6060), NOTHING);
         assert_eq!(node.after(1), ["operator-1"]);
         assert!(node.is_empty());
@@ -186,7 +198,7 @@ fn an_annotation_on_the_node_stops_only_a_voluntary_drain() {
     node.drain.is_held = true;
     assert_eq!(node.after(0), NOTHING);
 
-    node.cause = EndCause::Asked;
+    node.cause = RemovalCause::Asked;
     assert_eq!(node.after(0), ["web-1"]);
 }
 

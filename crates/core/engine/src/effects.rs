@@ -102,7 +102,7 @@ impl WorkloadSession {
                 }
             }
             for provider in providers {
-                outputs.push(Output::Look(Source::Provider(provider.clone())));
+                outputs.push(Output::Observe(Source::Provider(provider.clone())));
             }
         }
 

@@ -8,18 +8,18 @@
 //! Each workload has at most one load, plan or commit in progress. Inputs that arrive meanwhile are stored for the next
 //! cycle. Before each input, the engine checks for clock jumps, so that a suspended host does not make timeouts expire.
 
-use crate::input::{Input, Setup};
+use crate::input::{Input, WorkloadSetup};
 use crate::listings::ListingValidator;
-use crate::output::{Alarm, Declined, Output, Source};
+use crate::output::{Alarm, DeclineReason, Output, Source};
 use crate::workload_session::{Stage, WorkloadSession};
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::string::String;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
-use ostler_lifecycle::{Act, Instance, due_effect};
+use ostler_lifecycle::{EffectKind, Instance, due_effect};
 use ostler_model::{
-    CloudInstance, CloudPhase, EffectOutcome, EffectReport, EndCause, InstanceId, Millis, NodeId, Observed,
-    Offering, ProviderId, Scale, Timestamp, WorkloadId, WorkloadState,
+    CloudInstance, CloudPhase, EffectOutcome, EffectReport, InstanceId, Millis, NodeId, Observed, Offering,
+    ProviderId, RemovalCause, Scale, Timestamp, WorkloadId, WorkloadState,
 };
 use ostler_planner::{Listings, Plan};
 
@@ -61,7 +61,9 @@ impl Engine {
     }
 
     /// The listings that have been validated since the previous call.
-    pub fn take_vetted(&mut self) -> impl Iterator<Item = (&ProviderId, &Observed<Vec<CloudInstance>>)> {
+    pub fn take_validated_listings(
+        &mut self,
+    ) -> impl Iterator<Item = (&ProviderId, &Observed<Vec<CloudInstance>>)> {
         let providers = self.validator.take_updated_providers();
         self.listings.iter().filter(move |(provider, _)| providers.contains(*provider))
     }
@@ -70,7 +72,7 @@ impl Engine {
     ///
     /// The result reflects the latest input, so a veto stops evictions without waiting for a plan or a write to the
     /// node.
-    pub fn permitted_drains(&self, workload: &WorkloadId) -> BTreeMap<NodeId, EndCause> {
+    pub fn permitted_drains(&self, workload: &WorkloadId) -> BTreeMap<NodeId, RemovalCause> {
         let session = self.sessions.get(workload);
         session.map(|session| session.permitted_drains(self.last_input_at)).unwrap_or_default()
     }
@@ -102,10 +104,10 @@ impl Engine {
         // The store is new, so only the providers know how many workers exist. A scheduler keeps the first number that
         // it reads, so count the listed workers instead of reporting too few.
         let unowned: BTreeSet<_> =
-            status.unowned().into_iter().map(|machine| (machine.cloud, machine.pool)).collect();
+            status.unowned_machines().into_iter().map(|machine| (machine.cloud, machine.offering)).collect();
         let machines = self.listings.values().flat_map(|listing| listing.result.iter().flatten());
         let listed_workers = machines
-            .filter(|machine| !unowned.contains(&(machine.id.clone(), machine.pool.clone())))
+            .filter(|machine| !unowned.contains(&(machine.id.clone(), machine.offering.clone())))
             .filter(|machine| {
                 machine.workload == *workload
                     && machine.phase != CloudPhase::Stopping
@@ -136,14 +138,14 @@ impl Engine {
                     session.load(now, version, instances, memory);
                 }
             }
-            Input::Observed { workload, look: observation } => {
+            Input::Observed { workload, observation } => {
                 if self.is_current_poll(observation.at, now)
                     && let Some(session) = self.sessions.get_mut(&workload)
                 {
                     session.record_observation(now, observation);
                 }
             }
-            Input::Listed { provider, look: listing, caveats } => {
+            Input::Listed { provider, listing, caveats } => {
                 if self.is_current_poll(listing.at, now) {
                     self.validator.enqueue(provider, listing, caveats);
                 }
@@ -161,11 +163,11 @@ impl Engine {
                     outputs.push(Output::Load { workload });
                 }
             }
-            Input::Asked { workload, request } => match self.sessions.get_mut(&workload) {
-                Some(session) if session.accepts_request(&request.ask) => {
+            Input::RequestReceived { workload, request } => match self.sessions.get_mut(&workload) {
+                Some(session) if session.accepts_request(&request.kind) => {
                     session.enqueue_request(now, request, &mut outputs);
                 }
-                _ => outputs.push(Output::Reply { id: request.id, answer: Err(Declined::Unavailable) }),
+                _ => outputs.push(Output::Reply { id: request.id, result: Err(DeclineReason::Unavailable) }),
             },
             Input::EffectEnded { workload, report } => {
                 self.handle_effect_report(&workload, report, &mut outputs)
@@ -227,7 +229,7 @@ impl Engine {
     }
 
     /// Removes, updates and adds sessions to match the configured workloads.
-    fn apply_configuration(&mut self, setups: Vec<Setup>, outputs: &mut Vec<Output>) {
+    fn apply_configuration(&mut self, setups: Vec<WorkloadSetup>, outputs: &mut Vec<Output>) {
         let is_configured = |workload: &WorkloadId| setups.iter().any(|setup| setup.workload == *workload);
         for (_, mut session) in self.sessions.extract_if(.., |workload, _| !is_configured(workload)) {
             session.decline_all_requests(outputs);
@@ -331,17 +333,19 @@ impl Engine {
             return;
         }
 
-        if matches!(effect.act, Act::Drain { .. } | Act::Undrain { .. }) {
-            outputs.push(Output::Look(Source::Workload(workload.clone())));
+        if matches!(effect.kind, EffectKind::Drain { .. } | EffectKind::Undrain { .. }) {
+            outputs.push(Output::Observe(Source::Workload(workload.clone())));
         } else if let Some(offering) =
-            session.setup.offerings.iter().find(|offering| offering.id == effect.pool)
+            session.setup.offerings.iter().find(|offering| offering.id == effect.offering)
         {
-            outputs.push(Output::Look(Source::Provider(offering.pool.provider.clone())));
+            outputs.push(Output::Observe(Source::Provider(offering.pool.provider.clone())));
         }
 
         match report.outcome {
             // An accepted drain or launch matters only together with the next poll, which will trigger the plan.
-            EffectOutcome::Done if matches!(effect.act, Act::Drain { .. }) => session.push_report(report),
+            EffectOutcome::Done if matches!(effect.kind, EffectKind::Drain { .. }) => {
+                session.push_report(report)
+            }
             EffectOutcome::Launched { .. } => session.push_report(report),
             EffectOutcome::Done => {}
             EffectOutcome::LaunchCancelled | EffectOutcome::DrainRejected(_) | EffectOutcome::Failed(_) => {

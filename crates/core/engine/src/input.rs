@@ -16,7 +16,7 @@ use ostler_planner::{Action, Memory, Plan};
 pub enum Input {
     /// The configuration was loaded or reloaded. The engine stops managing the workloads that are no longer in it, and
     /// leaves their machines running.
-    Configured(Vec<Setup>),
+    Configured(Vec<WorkloadSetup>),
     /// The result of an [`Output::Load`](crate::Output::Load).
     Loaded {
         workload: WorkloadId,
@@ -27,9 +27,9 @@ pub enum Input {
         memory: Memory,
     },
     /// A poll of a workload has finished.
-    Observed { workload: WorkloadId, look: Observed<WorkloadState> },
+    Observed { workload: WorkloadId, observation: Observed<WorkloadState> },
     /// A poll of a provider's machines has finished.
-    Listed { provider: ProviderId, look: Observed<Vec<CloudInstance>>, caveats: Caveats },
+    Listed { provider: ProviderId, listing: Observed<Vec<CloudInstance>>, caveats: ListingCaveats },
     /// The result of an [`Output::Plan`](crate::Output::Plan).
     Planned { workload: WorkloadId, plan: Plan },
     /// The planner failed with an internal error. The engine plans again only after another observation or tick.
@@ -47,14 +47,14 @@ pub enum Input {
     EffectEnded { workload: WorkloadId, report: EffectReport },
     /// A scheduler or an operator has sent a request. The engine [replies](crate::Output::Reply) once the resulting
     /// change is committed.
-    Asked { workload: WorkloadId, request: Request },
+    RequestReceived { workload: WorkloadId, request: Request },
     /// A timer has fired, such as one from [`Output::WakeAt`](crate::Output::WakeAt).
     Tick,
 }
 
 /// The ways in which a provider's listing may be incomplete. The engine resolves them with the instance records.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct Caveats {
+pub struct ListingCaveats {
     /// Machines that have the workload's tags, but are outside of the configured groups or locations.
     pub strays: Vec<CloudInstance>,
     /// Whether the provider can omit machines without reporting an error.
@@ -63,7 +63,7 @@ pub struct Caveats {
 
 /// The content of a [`Request`].
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Ask {
+pub enum RequestKind {
     /// A Polars scheduler requests a number of workers.
     ScaleTo(ScaleRequest),
     /// An operator requests a manual action, such as pausing scaling or draining a node.
@@ -75,14 +75,14 @@ pub enum Ask {
 pub struct Request {
     /// A number that the daemon assigns to match the reply, and never reuses.
     pub id: u64,
-    pub ask: Ask,
+    pub kind: RequestKind,
     /// When the client stops waiting. A request that is still queued at that time is declined.
-    pub give_up_at: Timestamp,
+    pub deadline: Timestamp,
 }
 
 /// The configuration of one workload.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Setup {
+pub struct WorkloadSetup {
     pub workload: WorkloadId,
     pub policy: Policy,
     /// The offerings of all pools, in the order of the configuration.

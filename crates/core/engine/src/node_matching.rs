@@ -40,7 +40,7 @@ pub(crate) fn match_nodes_to_machines(snapshot: &mut Snapshot) {
 
 /// Whether the node has the label of one of Ostler's pools, but no machine id other than its `providerID`.
 fn is_unmatched(node: &Node) -> bool {
-    node.pool.is_some() && node.cloud.as_ref().is_none_or(is_provider_id)
+    node.offering.is_some() && node.cloud.as_ref().is_none_or(is_provider_id)
 }
 
 /// Whether the id has the form of a Kubernetes `spec.providerID`, such as `aws:///eu-west-1a/i-0abc`.

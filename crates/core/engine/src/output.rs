@@ -36,10 +36,10 @@ pub enum Output {
     Reply {
         /// The id of the request.
         id: u64,
-        answer: Result<(), Declined>,
+        result: Result<(), DeclineReason>,
     },
     /// Poll the source now instead of at its next interval, because it has probably just changed.
-    Look(Source),
+    Observe(Source),
     /// Send an [`Input::Tick`](crate::Input::Tick) at this time.
     WakeAt(Timestamp),
     /// Report an internal error. No input follows.
@@ -48,7 +48,7 @@ pub enum Output {
 
 /// Why a [`Request`](crate::Request) was not accepted.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Declined {
+pub enum DeclineReason {
     /// The planner refused a scheduler's scale request.
     Refused(ScaleRefusal),
     /// An operator's action is not possible, for this reason.

@@ -4,8 +4,8 @@
 //! resulting changes are written in one commit. Replies are sent after that commit, without waiting for any machine to
 //! start or stop. If the commit fails, the requests return to the queue.
 
-use crate::input::{Ask, Request};
-use crate::output::{Declined, Output};
+use crate::input::{Request, RequestKind};
+use crate::output::{DeclineReason, Output};
 use crate::workload_session::{Stage, WorkloadSession};
 use alloc::collections::VecDeque;
 use alloc::sync::Arc;
@@ -22,12 +22,12 @@ const REQUESTS_MAX: usize = 256;
 #[derive(Debug)]
 pub(crate) struct PendingReply {
     request: Request,
-    result: Result<(), Declined>,
+    result: Result<(), DeclineReason>,
 }
 
 /// The result of evaluating one request.
 struct Evaluation {
-    result: Result<(), Declined>,
+    result: Result<(), DeclineReason>,
     /// The change to commit before replying. `None` if the request changes nothing.
     plan: Option<Plan>,
 }
@@ -35,9 +35,9 @@ struct Evaluation {
 impl WorkloadSession {
     /// Whether the workload accepts this kind of request. Only Polars clusters accept scale requests, and no request is
     /// accepted during `ostler down`.
-    pub(crate) fn accepts_request(&self, kind: &Ask) -> bool {
+    pub(crate) fn accepts_request(&self, kind: &RequestKind) -> bool {
         let policy = &self.setup.policy;
-        policy.shutdown.is_none() && (matches!(kind, Ask::Action(_)) || policy.polars().is_some())
+        policy.shutdown.is_none() && (matches!(kind, RequestKind::Action(_)) || policy.polars().is_some())
     }
 
     /// Adds a request to the queue, or declines it if the queue is full.
@@ -46,7 +46,7 @@ impl WorkloadSession {
         if self.requests.len() < REQUESTS_MAX {
             self.requests.push_back(request);
         } else {
-            decline(&request, Declined::Overloaded, outputs);
+            decline(&request, DeclineReason::Overloaded, outputs);
         }
     }
 
@@ -64,7 +64,7 @@ impl WorkloadSession {
         while let Some(request) = self.requests.pop_front() {
             // Each request is evaluated on top of the changes of the earlier ones.
             let memory = combined.as_ref().and_then(|plan| plan.memory.as_ref()).unwrap_or(&self.memory);
-            let evaluation = evaluate(&self.target_status(now, memory, listings), &request.ask);
+            let evaluation = evaluate(&self.target_status(now, memory, listings), &request.kind);
             combined = merge_plans(combined, evaluation.plan);
             replies.push(PendingReply { request, result: evaluation.result });
         }
@@ -116,11 +116,11 @@ impl WorkloadSession {
     /// did not.
     fn may_terminate_kept_worker(&self, plan: &Plan) -> bool {
         let already_kept = self.memory.polars.target.as_ref().map(|target| &target.request.keep);
-        let keeps_new_worker = |request: &Request| match &request.ask {
-            Ask::ScaleTo(scale) => {
+        let keeps_new_worker = |request: &Request| match &request.kind {
+            RequestKind::ScaleTo(scale) => {
                 scale.keep.iter().any(|name| already_kept.is_none_or(|kept| !kept.contains(name)))
             }
-            Ask::Action(_) => false,
+            RequestKind::Action(_) => false,
         };
         plan.changed.iter().any(|record| record.state().name() == StateName::Terminating)
             && self.requests.iter().any(keeps_new_worker)
@@ -154,13 +154,13 @@ impl WorkloadSession {
     pub(crate) fn decline_all_requests(&mut self, outputs: &mut Vec<Output>) {
         self.abort_commit();
         for request in self.requests.drain(..) {
-            decline(&request, Declined::Unavailable, outputs);
+            decline(&request, DeclineReason::Unavailable, outputs);
         }
     }
 
     /// Declines the queued requests whose clients have stopped waiting.
     fn decline_expired_requests(&mut self, now: Timestamp, outputs: &mut Vec<Output>) {
-        let is_expired = |request: &Request| request.give_up_at <= now;
+        let is_expired = |request: &Request| request.deadline <= now;
         if !self.requests.iter().any(is_expired) {
             return;
         }
@@ -169,7 +169,7 @@ impl WorkloadSession {
         let mut unexpired = VecDeque::new();
         for request in self.requests.drain(..) {
             if is_expired(&request) {
-                decline(&request, Declined::Unavailable, outputs);
+                decline(&request, DeclineReason::Unavailable, outputs);
             } else {
                 unexpired.push_back(request);
             }
@@ -178,15 +178,15 @@ impl WorkloadSession {
     }
 }
 
-fn evaluate(status: &TargetStatus<'_>, kind: &Ask) -> Evaluation {
+fn evaluate(status: &TargetStatus<'_>, kind: &RequestKind) -> Evaluation {
     match kind {
-        Ask::ScaleTo(request) => {
-            let verdict = status.accept(request);
-            Evaluation { result: verdict.answer.map_err(Declined::Refused), plan: verdict.plan }
+        RequestKind::ScaleTo(request) => {
+            let verdict = status.handle_scale_request(request);
+            Evaluation { result: verdict.response.map_err(DeclineReason::Refused), plan: verdict.plan }
         }
-        Ask::Action(action) => match status.act(action) {
+        RequestKind::Action(action) => match status.plan_action(action) {
             Ok(plan) => Evaluation { result: Ok(()), plan: Some(plan) },
-            Err(reason) => Evaluation { result: Err(Declined::Impossible(reason)), plan: None },
+            Err(reason) => Evaluation { result: Err(DeclineReason::Impossible(reason)), plan: None },
         },
     }
 }
@@ -206,10 +206,10 @@ fn merge_plans(earlier: Option<Plan>, later: Option<Plan>) -> Option<Plan> {
 
 fn send_replies(replies: Vec<PendingReply>, outputs: &mut Vec<Output>) {
     for reply in replies {
-        outputs.push(Output::Reply { id: reply.request.id, answer: reply.result });
+        outputs.push(Output::Reply { id: reply.request.id, result: reply.result });
     }
 }
 
-fn decline(request: &Request, reason: Declined, outputs: &mut Vec<Output>) {
-    outputs.push(Output::Reply { id: request.id, answer: Err(reason) });
+fn decline(request: &Request, reason: DeclineReason, outputs: &mut Vec<Output>) {
+    outputs.push(Output::Reply { id: request.id, result: Err(reason) });
 }

@@ -8,7 +8,7 @@
 
 use crate::effects::EffectTracker;
 use crate::engine::CLOCK_TOLERANCE;
-use crate::input::{Request, Setup};
+use crate::input::{Request, WorkloadSetup};
 use crate::node_matching::match_nodes_to_machines;
 use crate::output::Output;
 use crate::requests::PendingReply;
@@ -19,10 +19,12 @@ use alloc::vec::Vec;
 use core::cell::LazyCell;
 use ostler_lifecycle::{Instance, StateName};
 use ostler_model::{
-    CloudInstance, EffectOutcome, EffectReport, EndCause, InstanceId, Millis, NodeId, Observed, Offering,
-    ProviderId, Timestamp, WorkloadId, WorkloadState,
+    CloudInstance, EffectOutcome, EffectReport, InstanceId, Millis, NodeId, Observed, Offering, ProviderId,
+    RemovalCause, Timestamp, WorkloadId, WorkloadState,
 };
-use ostler_planner::{ActiveDrain, Listings, Memory, OpenClaims, Plan, Shortlist, Snapshot, TargetStatus};
+use ostler_planner::{
+    ActiveDrain, Listings, Memory, Plan, Shortlist, Snapshot, SpotAlternatives, TargetStatus,
+};
 
 /// The maximum number of effect reports that wait for a plan. Beyond it the oldest is dropped, which at worst makes its
 /// record wait for a timeout.
@@ -41,13 +43,13 @@ const SERIALS_TO_SKIP: u64 = 100_000;
 #[derive(Debug)]
 pub(crate) struct WorkloadSession {
     /// The configuration, with the offerings narrowed to the shortlist and limited by the operators' caps.
-    pub(crate) setup: Setup,
+    pub(crate) setup: WorkloadSetup,
     /// All offerings as they are configured.
     pub(crate) configured_offerings: Vec<Offering>,
     /// The demand for which the offerings in `setup` were last narrowed.
     shortlist: Shortlist,
     /// The spot alternatives of the launches that have no machine yet.
-    open_claims: OpenClaims,
+    open_claims: SpotAlternatives,
 
     /// The store version of `records` and `memory`.
     pub(crate) version: u64,
@@ -117,12 +119,12 @@ pub(crate) enum Stage {
 
 impl WorkloadSession {
     /// Creates a session that waits for its records to be loaded.
-    pub(crate) fn new(setup: Setup) -> Self {
+    pub(crate) fn new(setup: WorkloadSetup) -> Self {
         Self {
             configured_offerings: setup.offerings.clone(),
             setup,
             shortlist: Shortlist::default(),
-            open_claims: OpenClaims::default(),
+            open_claims: SpotAlternatives::default(),
             version: 0,
             records: BTreeMap::new(),
             memory: Memory::default(),
@@ -147,7 +149,7 @@ impl WorkloadSession {
     }
 
     /// Replaces the workload's configuration after a reload.
-    pub(crate) fn configure(&mut self, setup: Setup) {
+    pub(crate) fn configure(&mut self, setup: WorkloadSetup) {
         self.configured_offerings.clone_from(&setup.offerings);
         self.setup = setup;
         self.reset_offerings();
@@ -189,9 +191,9 @@ impl WorkloadSession {
     /// Replaces the planner's state, and applies the stalls and missed requests that the new state may not include yet.
     fn set_memory(&mut self, memory: Memory) {
         let previous = core::mem::replace(&mut self.memory, memory);
-        self.memory.missed_requests(self.missed_requests_until);
+        self.memory.record_missed_requests(self.missed_requests_until);
         if let Some(stalled_at) = self.stalled_at {
-            self.memory.stalled(stalled_at);
+            self.memory.record_stall(stalled_at);
         }
         if previous.overrides.caps != self.memory.overrides.caps {
             self.reset_offerings();
@@ -209,16 +211,16 @@ impl WorkloadSession {
     pub(crate) fn correct_timestamps(&mut self, now: Timestamp) {
         // After the clock was set back, no timestamp may stay in the future.
         for record in self.records.values_mut() {
-            record.not_after(now);
+            record.clamp_times_to(now);
         }
-        self.memory.not_after(now);
+        self.memory.clamp_times_to(now);
 
         // Time in which Ostler was not running counts toward no timeout.
         if let Some(unobserved_time) = self.unobserved_time.take() {
             for record in self.records.values_mut() {
-                record.skip(unobserved_time, now);
+                record.skip_unobserved_time(unobserved_time, now);
             }
-            self.memory.skip(unobserved_time, now);
+            self.memory.skip_unobserved_time(unobserved_time, now);
         }
     }
 
@@ -231,7 +233,7 @@ impl WorkloadSession {
             if record.state().name() == StateName::Allocated
                 && waited > policy.start_timeout(record.offering())
             {
-                record.skip(waited, now);
+                record.skip_unobserved_time(waited, now);
             }
         }
         self.memory.restart_timeouts(policy, now);
@@ -241,13 +243,13 @@ impl WorkloadSession {
     pub(crate) fn record_stall(&mut self, since: Timestamp) {
         // A request may be in the middle of its commit, so `set_memory` applies the stall to the next state too.
         self.stalled_at.get_or_insert(since);
-        self.memory.stalled(since);
+        self.memory.record_stall(since);
     }
 
     /// Records that a scheduler's requests may have been missed until `now`.
     pub(crate) fn record_missed_requests(&mut self, now: Timestamp) {
         self.missed_requests_until = now;
-        self.memory.missed_requests(now);
+        self.memory.record_missed_requests(now);
 
         // Abandon a plan in progress, because it may be based on an outdated request.
         if self.memory.polars.target.is_some() && matches!(self.stage, Stage::Planning(_)) {
@@ -315,10 +317,10 @@ impl WorkloadSession {
 
         // Measuring the skew reads every pod, so skip that for an unchanged cluster, which is polled every second.
         if !is_unchanged {
-            self.cluster_clock_skew = self.cluster_clock_skew.max(cluster.latest().since(now));
+            self.cluster_clock_skew = self.cluster_clock_skew.max(cluster.latest_timestamp().since(now));
         }
         if self.cluster_clock_skew > CLOCK_TOLERANCE {
-            Arc::make_mut(cluster).set_back(self.cluster_clock_skew);
+            Arc::make_mut(cluster).shift_times_back(self.cluster_clock_skew);
         }
     }
 
@@ -407,7 +409,7 @@ impl WorkloadSession {
     }
 
     /// See [`Engine::permitted_drains`](crate::Engine::permitted_drains).
-    pub(crate) fn permitted_drains(&self, now: Timestamp) -> BTreeMap<NodeId, EndCause> {
+    pub(crate) fn permitted_drains(&self, now: Timestamp) -> BTreeMap<NodeId, RemovalCause> {
         let mut permitted = BTreeMap::new();
         let Some(policy) = self.setup.policy.kubernetes() else { return permitted };
         if policy.shadow {
@@ -421,8 +423,8 @@ impl WorkloadSession {
             cluster.iter().flat_map(|cluster| &cluster.nodes).map(|node| (&node.id, node)).collect()
         });
 
-        for drain in self.records.values().filter_map(ActiveDrain::of) {
-            if !self.may_act_on(drain.record) {
+        for drain in self.records.values().filter_map(ActiveDrain::from_instance) {
+            if !self.may_act_on(drain.instance) {
                 continue;
             }
             let is_permitted = match nodes.get(drain.node) {
@@ -491,11 +493,11 @@ impl WorkloadSession {
         let requested = self.records.get(instance).map(Instance::offering);
         let is_spot =
             self.setup.offerings.iter().any(|offering| Some(&offering.id) == requested && offering.is_spot());
-        if is_spot && self.open_claims.of(instance).is_none() {
+        if is_spot && self.open_claims.get(instance).is_none() {
             let snapshot = self.take_snapshot(now, listings);
             self.open_claims.update(&self.configured_offerings, &snapshot);
         }
-        self.open_claims.of(instance).unwrap_or_default().to_vec()
+        self.open_claims.get(instance).unwrap_or_default().to_vec()
     }
 
     /// Copies everything that the planner needs. If the demand has changed, the offerings are narrowed again.
@@ -530,7 +532,7 @@ impl WorkloadSession {
         if let Some(target) = &self.memory.polars.target
             && target.accepted_at <= self.missed_requests_until
         {
-            snapshot.memory.missed_requests(now);
+            snapshot.memory.record_missed_requests(now);
         }
 
         match_nodes_to_machines(&mut snapshot);

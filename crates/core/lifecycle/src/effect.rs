@@ -4,7 +4,7 @@
 use crate::instance::Instance;
 use crate::state::{State, StateName};
 use ostler_model::{
-    Backoff, CloudId, EndCause, InstanceId, LaunchToken, Millis, NodeId, OfferingId, Timestamp,
+    Backoff, CloudId, InstanceId, LaunchToken, Millis, NodeId, OfferingId, RemovalCause, Timestamp,
 };
 use serde::{Deserialize, Serialize};
 
@@ -14,19 +14,19 @@ use serde::{Deserialize, Serialize};
 pub struct Effect {
     pub instance: InstanceId,
     #[serde(rename = "pool")]
-    pub pool: OfferingId,
+    pub offering: OfferingId,
     /// The record's [epoch](Instance::epoch) in the state that requires the effect.
     pub epoch: u32,
     /// The earliest time to run the effect, which includes the backoff after earlier failures.
     pub not_before: Timestamp,
     #[serde(rename = "act")]
-    pub act: Act,
+    pub kind: EffectKind,
 }
 
 /// The call that an [`Effect`] makes.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case", tag = "act")]
-pub enum Act {
+pub enum EffectKind {
     /// Request a machine from the provider.
     Launch {
         /// Makes the launch idempotent.
@@ -43,19 +43,19 @@ pub enum Act {
     /// Request the workload to drain the node.
     Drain {
         node: NodeId,
-        cause: EndCause,
+        cause: RemovalCause,
         /// When the node's work must have finished or moved. `None` leaves the timing to the workload.
         deadline: Option<Timestamp>,
     },
     /// Request the workload to cancel the drain of the node.
     Undrain { node: NodeId },
     /// Request the provider to terminate the machine.
-    Terminate { cloud: CloudId, cause: EndCause },
+    Terminate { cloud: CloudId, cause: RemovalCause },
 }
 
 /// The backoff after a failed termination or drain. A machine costs money while it exists, so retries are at most a
 /// minute apart.
-const BACKOFF: Backoff = Backoff { first: Millis::secs(1), most: Millis::secs(60) };
+const BACKOFF: Backoff = Backoff { initial: Millis::secs(1), max: Millis::secs(60) };
 
 /// An earlier drain request within this time counts as a failed attempt of the current one.
 const DRAIN_RETRY_WINDOW: Millis = Millis::secs(600);
@@ -63,13 +63,15 @@ const DRAIN_RETRY_WINDOW: Millis = Millis::secs(600);
 /// The effect that this record requires, if any.
 pub fn due_effect(instance: &Instance) -> Option<Effect> {
     let act = match instance.state() {
-        State::Requested => Act::Launch { token: instance.token(), attempt: instance.attempt() },
-        State::Installing { cloud } => Act::Install { cloud: cloud.clone(), attempt: instance.attempt() },
-        State::DrainRequested { node, cause, deadline, .. } => {
-            Act::Drain { node: node.clone(), cause: *cause, deadline: *deadline }
+        State::Requested => EffectKind::Launch { token: instance.token(), attempt: instance.attempt() },
+        State::Installing { cloud } => {
+            EffectKind::Install { cloud: cloud.clone(), attempt: instance.attempt() }
         }
-        State::UndrainRequested { node, .. } => Act::Undrain { node: node.clone() },
-        State::Terminating { cloud, cause } => Act::Terminate { cloud: cloud.clone(), cause: *cause },
+        State::DrainRequested { node, cause, deadline, .. } => {
+            EffectKind::Drain { node: node.clone(), cause: *cause, deadline: *deadline }
+        }
+        State::UndrainRequested { node, .. } => EffectKind::Undrain { node: node.clone() },
+        State::Terminating { cloud, cause } => EffectKind::Terminate { cloud: cloud.clone(), cause: *cause },
         State::Queued
         | State::Allocated { .. }
         | State::Running { .. }
@@ -83,10 +85,10 @@ pub fn due_effect(instance: &Instance) -> Option<Effect> {
     };
     Some(Effect {
         instance: instance.id().clone(),
-        pool: instance.offering().clone(),
+        offering: instance.offering().clone(),
         epoch: instance.epoch(),
         not_before: instance.since() + backoff(instance),
-        act,
+        kind: act,
     })
 }
 
@@ -104,5 +106,5 @@ fn backoff(instance: &Instance) -> Millis {
             .count(),
         _ => 0,
     };
-    BACKOFF.after(u32::try_from(failures).unwrap_or(u32::MAX))
+    BACKOFF.delay_after(u32::try_from(failures).unwrap_or(u32::MAX))
 }

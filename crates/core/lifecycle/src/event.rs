@@ -2,7 +2,7 @@
 
 use alloc::string::String;
 use core::fmt;
-use ostler_model::{CloudId, EndCause, Failure, NodeId, Timestamp};
+use ostler_model::{CloudId, Failure, NodeId, RemovalCause, Timestamp};
 use serde::{Deserialize, Serialize};
 
 /// Something that has happened to an instance, or that the planner has decided for it.
@@ -17,7 +17,7 @@ pub enum Event {
     /// The launch request timed out, so the instance returns to the queue.
     LaunchRequeued,
     /// The launch was cancelled before a machine was created.
-    Withdrawn { cause: EndCause },
+    Withdrawn { cause: RemovalCause },
     /// The provider lists a machine for the instance.
     Allocated { cloud: CloudId },
     /// The machine's id has changed, which happens with some providers once the machine has started.
@@ -37,7 +37,7 @@ pub enum Event {
     NodeUp { node: NodeId },
     /// The planner has decided to drain the node.
     DrainRequested {
-        cause: EndCause,
+        cause: RemovalCause,
         /// When the node's work must have finished or moved. `None` leaves the timing to the workload.
         deadline: Option<Timestamp>,
         /// Set to the node if it has registered but has never been up, so that the record does not name it yet.
@@ -53,19 +53,19 @@ pub enum Event {
     /// The node is drained, dead or lost.
     NodeGone {
         /// Used only if the record has no removal cause yet.
-        cause: EndCause,
+        cause: RemovalCause,
     },
     /// The planner has decided to terminate the machine.
     TerminationRequested {
         /// Used only if the record has no removal cause yet.
-        cause: EndCause,
+        cause: RemovalCause,
     },
     /// The provider failed to terminate the machine.
     TerminationFailed { failure: Failure },
     /// The provider no longer lists the machine, or another record now owns it.
     MachineGone {
         /// Used only if the record has no removal cause yet.
-        cause: EndCause,
+        cause: RemovalCause,
     },
 }
 

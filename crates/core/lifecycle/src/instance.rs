@@ -36,7 +36,7 @@ pub(crate) struct Fields {
     pub(crate) epoch: u32,
     pub(crate) state: State,
     pub(crate) since: Timestamp,
-    pub(crate) history: Vec<Entered>,
+    pub(crate) history: Vec<HistoryEntry>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) failed_termination: Option<FailedTermination>,
 }
@@ -52,7 +52,7 @@ pub struct FailedTermination {
 
 /// A state that a record has entered, and when.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Entered {
+pub struct HistoryEntry {
     pub state: StateName,
     pub at: Timestamp,
 }
@@ -84,7 +84,7 @@ impl Instance {
 
     /// Sets the [name](Self::name) of an adopted machine that was originally launched for another record.
     #[must_use]
-    pub fn named(mut self, name: Option<&InstanceId>) -> Self {
+    pub fn with_name(mut self, name: Option<&InstanceId>) -> Self {
         Arc::make_mut(&mut self.0).name = name.filter(|name| *name != self.id()).cloned();
         self
     }
@@ -96,14 +96,14 @@ impl Instance {
 
     /// Copies the launch hash from a machine's previous record, so that the machine can still become outdated.
     #[must_use]
-    pub fn launched_with(mut self, launch_hash: &str) -> Self {
+    pub fn with_launch_hash(mut self, launch_hash: &str) -> Self {
         Arc::make_mut(&mut self.0).launch_hash = launch_hash.into();
         self
     }
 
     /// Replaces timestamps in the future with `now`. Such timestamps remain after the clock was set back, and would
     /// make timeouts last too long. A drain deadline is moved back by the same amount.
-    pub fn not_after(&mut self, now: Timestamp) {
+    pub fn clamp_times_to(&mut self, now: Timestamp) {
         let ahead = self.0.since.since(now);
         if ahead.0 == 0 {
             return;
@@ -119,7 +119,7 @@ impl Instance {
     }
 
     /// Excludes a period in which Ostler was not running from the timeout of the current state.
-    pub fn skip(&mut self, span: Millis, now: Timestamp) {
+    pub fn skip_unobserved_time(&mut self, span: Millis, now: Timestamp) {
         Arc::make_mut(&mut self.0).since = now.min(self.0.since + span);
     }
 
@@ -132,7 +132,7 @@ impl Instance {
         state: State,
         now: Timestamp,
     ) -> Self {
-        let history = alloc::vec![Entered { state: state.name(), at: now }];
+        let history = alloc::vec![HistoryEntry { state: state.name(), at: now }];
         Self(Arc::new(Fields {
             id,
             name: None,
@@ -186,7 +186,7 @@ impl Instance {
 
     /// Why the machine was launched. `None` for an adopted machine.
     #[inline]
-    pub fn launched_for(&self) -> Option<LaunchCause> {
+    pub fn launch_cause(&self) -> Option<LaunchCause> {
         self.0.launch_cause
     }
 
@@ -214,7 +214,7 @@ impl Instance {
     }
 
     /// The last [`HISTORY_MAX`] states, ending with the current one.
-    pub fn history(&self) -> &[Entered] {
+    pub fn history(&self) -> &[HistoryEntry] {
         &self.0.history
     }
 
@@ -225,6 +225,6 @@ impl Instance {
 
     /// The idempotency token of the current launch attempt.
     pub fn token(&self) -> LaunchToken {
-        LaunchToken::of(&self.0.id, self.0.attempt)
+        LaunchToken::from_attempt(&self.0.id, self.0.attempt)
     }
 }

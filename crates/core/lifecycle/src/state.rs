@@ -1,7 +1,7 @@
 //! The states of an instance record. Each state holds the data that is valid only in that state.
 
 use core::fmt;
-use ostler_model::{CloudId, EndCause, Failure, NodeId, Timestamp};
+use ostler_model::{CloudId, Failure, NodeId, RemovalCause, Timestamp};
 use serde::{Deserialize, Serialize};
 
 /// The lifecycle state of an instance.
@@ -25,7 +25,7 @@ pub enum State {
     DrainRequested {
         cloud: CloudId,
         node: NodeId,
-        cause: EndCause,
+        cause: RemovalCause,
         /// When the node's work must have finished or moved. `None` leaves the timing to the workload.
         deadline: Option<Timestamp>,
     },
@@ -34,19 +34,19 @@ pub enum State {
         cloud: CloudId,
         /// `None` if the node never came up.
         node: Option<NodeId>,
-        cause: EndCause,
+        cause: RemovalCause,
     },
     /// Ostler has requested the workload to cancel the drain, because the node should stay.
     UndrainRequested { cloud: CloudId, node: NodeId },
     /// The node is drained or gone, but the machine still exists.
-    Drained { cloud: CloudId, cause: EndCause },
+    Drained { cloud: CloudId, cause: RemovalCause },
     /// Ostler has requested the provider to terminate the machine.
-    Terminating { cloud: CloudId, cause: EndCause },
+    Terminating { cloud: CloudId, cause: RemovalCause },
     /// The machine no longer exists. This state is final.
     Terminated {
         /// `None` if the launch was cancelled before a machine was created.
         cloud: Option<CloudId>,
-        cause: EndCause,
+        cause: RemovalCause,
     },
     /// The provider refused the launch. This state is final.
     AllocationFailed { failure: Failure },
@@ -55,7 +55,7 @@ pub enum State {
     /// Setting up the machine failed.
     InstallFailed { cloud: CloudId, failure: Failure },
     /// The provider failed to terminate the machine. The termination will be retried.
-    TerminationFailed { cloud: CloudId, cause: EndCause, failure: Failure },
+    TerminationFailed { cloud: CloudId, cause: RemovalCause, failure: Failure },
 }
 
 /// A [`State`] without its data.
@@ -127,7 +127,7 @@ impl StateName {
 
     /// The name of the state in Ray's autoscaler. Ray never cancels a drain, so `UndrainRequested` maps to the closest
     /// one.
-    pub const fn ray(self) -> &'static str {
+    pub const fn ray_name(self) -> &'static str {
         match self {
             Self::Queued => "QUEUED",
             Self::Requested => "REQUESTED",
@@ -225,7 +225,7 @@ impl State {
     }
 
     /// Why the machine is being removed, or `None` if no removal has been decided.
-    pub const fn end_cause(&self) -> Option<EndCause> {
+    pub const fn removal_cause(&self) -> Option<RemovalCause> {
         match self {
             Self::DrainRequested { cause, .. }
             | Self::Draining { cause, .. }
@@ -233,8 +233,8 @@ impl State {
             | Self::Terminating { cause, .. }
             | Self::Terminated { cause, .. }
             | Self::TerminationFailed { cause, .. } => Some(*cause),
-            Self::AllocationTimedOut { .. } => Some(EndCause::NeverJoined),
-            Self::InstallFailed { .. } => Some(EndCause::InstallFailed),
+            Self::AllocationTimedOut { .. } => Some(RemovalCause::NeverJoined),
+            Self::InstallFailed { .. } => Some(RemovalCause::InstallFailed),
             _ => None,
         }
     }

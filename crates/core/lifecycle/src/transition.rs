@@ -2,11 +2,11 @@
 //! an error.
 
 use crate::event::Event;
-use crate::instance::{Entered, FailedTermination, HISTORY_MAX, Instance};
+use crate::instance::{FailedTermination, HISTORY_MAX, HistoryEntry, Instance};
 use crate::state::{State, StateName};
 use alloc::sync::Arc;
 use core::fmt;
-use ostler_model::{EndCause, InstanceId, Timestamp};
+use ostler_model::{InstanceId, RemovalCause, Timestamp};
 
 /// The error for an event that is not legal in the record's current state.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -60,7 +60,7 @@ impl Instance {
         if fields.history.len() == HISTORY_MAX {
             fields.history.remove(0);
         }
-        fields.history.push(Entered { state: fields.state.name(), at: fields.since });
+        fields.history.push(HistoryEntry { state: fields.state.name(), at: fields.since });
         Ok(())
     }
 
@@ -86,7 +86,7 @@ fn next_state(state: &State, event: &Event, was_starting: bool) -> Option<State>
         // The instance is no longer needed, and its launch has not been requested yet.
         (E::Withdrawn { cause }, S::Queued)
         // The provider has cancelled a launch that was no longer needed. Ray has no such transition.
-        | (E::Withdrawn { cause: cause @ EndCause::PendingIdle }, S::Requested) => {
+        | (E::Withdrawn { cause: cause @ RemovalCause::PendingIdle }, S::Requested) => {
             S::Terminated { cloud: None, cause: *cause }
         }
         // The provider lists the requested machine.
@@ -142,7 +142,7 @@ fn next_state(state: &State, event: &Event, was_starting: bool) -> Option<State>
         ) => S::Draining {
             cloud: cloud.clone(),
             node: state.node().cloned(),
-            cause: state.end_cause().unwrap_or(EndCause::NodeDraining),
+            cause: state.removal_cause().unwrap_or(RemovalCause::NodeDraining),
         },
         // The node is drained, dead or lost, but the machine still exists.
         (
@@ -153,7 +153,7 @@ fn next_state(state: &State, event: &Event, was_starting: bool) -> Option<State>
             | S::DrainRequested { cloud, .. }
             | S::Draining { cloud, .. }
             | S::UndrainRequested { cloud, .. },
-        ) => S::Drained { cloud: cloud.clone(), cause: state.end_cause().unwrap_or(*cause) },
+        ) => S::Drained { cloud: cloud.clone(), cause: state.removal_cause().unwrap_or(*cause) },
         // The machine is no longer needed, and no work on it has to finish first.
         (
             E::TerminationRequested { cause },
@@ -165,7 +165,7 @@ fn next_state(state: &State, event: &Event, was_starting: bool) -> Option<State>
             | S::AllocationTimedOut { cloud }
             | S::InstallFailed { cloud, .. }
             | S::TerminationFailed { cloud, .. },
-        ) => S::Terminating { cloud: cloud.clone(), cause: state.end_cause().unwrap_or(*cause) },
+        ) => S::Terminating { cloud: cloud.clone(), cause: state.removal_cause().unwrap_or(*cause) },
         // The termination failed and will be repeated.
         (E::TerminationFailed { failure }, S::Terminating { cloud, cause }) => {
             S::TerminationFailed { cloud: cloud.clone(), cause: *cause, failure: failure.clone() }
@@ -184,7 +184,7 @@ fn next_state(state: &State, event: &Event, was_starting: bool) -> Option<State>
             | S::AllocationTimedOut { cloud }
             | S::InstallFailed { cloud, .. }
             | S::TerminationFailed { cloud, .. },
-        ) => S::Terminated { cloud: Some(cloud.clone()), cause: state.end_cause().unwrap_or(*cause) },
+        ) => S::Terminated { cloud: Some(cloud.clone()), cause: state.removal_cause().unwrap_or(*cause) },
         _ => return None,
     })
 }

@@ -2,7 +2,7 @@
 
 use expect_test::expect;
 use ostler_lifecycle::{Event, Instance, StateName, due_effect};
-use ostler_model::{EndCause, Failure, FailureClass, LaunchCause, NodeKind, Timestamp};
+use ostler_model::{Failure, FailureClass, LaunchCause, NodeKind, RemovalCause, Timestamp};
 use std::collections::{BTreeMap, BTreeSet};
 
 fn failure() -> Failure {
@@ -13,20 +13,20 @@ fn events() -> Vec<Event> {
     vec![
         Event::LaunchRequested { launch_hash: "hash".into() },
         Event::LaunchRequeued,
-        Event::Withdrawn { cause: EndCause::MaxTotal },
+        Event::Withdrawn { cause: RemovalCause::MaxTotal },
         Event::Allocated { cloud: "c".into() },
         Event::LaunchFailed { failure: failure() },
         Event::AllocationTimedOut,
         Event::InstallStarted,
         Event::InstallFailed { failure: failure() },
         Event::NodeUp { node: "n".into() },
-        Event::DrainRequested { cause: EndCause::Idle, deadline: None, starting: None },
+        Event::DrainRequested { cause: RemovalCause::Idle, deadline: None, starting: None },
         Event::DrainCancelled,
         Event::NodeDraining,
-        Event::NodeGone { cause: EndCause::NodeDead },
-        Event::TerminationRequested { cause: EndCause::Idle },
+        Event::NodeGone { cause: RemovalCause::NodeDead },
+        Event::TerminationRequested { cause: RemovalCause::Idle },
         Event::TerminationFailed { failure: failure() },
-        Event::MachineGone { cause: EndCause::Vanished },
+        Event::MachineGone { cause: RemovalCause::Vanished },
     ]
 }
 
@@ -60,11 +60,11 @@ fn the_transitions_are_rays() {
             .iter()
             .filter_map(|event| {
                 let mut next = instance.clone();
-                next.transition(event, Timestamp(1)).ok().map(|()| next.state().name().ray())
+                next.transition(event, Timestamp(1)).ok().map(|()| next.state().name().ray_name())
             })
             .collect();
         let next: Vec<&str> = next.into_iter().collect();
-        table += &format!("{} -> {}\n", name.ray(), next.join(" "));
+        table += &format!("{} -> {}\n", name.ray_name(), next.join(" "));
     }
     // The list of valid transitions of Ray 2.60.0, state by state.
     expect![[r#"
@@ -109,7 +109,7 @@ fn an_effect_follows_from_the_state_alone() {
         assert_eq!(effect, due_effect(&instance.clone()));
         table += &match effect {
             Some(effect) => {
-                format!("{name}: {}\n", format!("{:?}", effect.act).split(' ').next().unwrap_or(""))
+                format!("{name}: {}\n", format!("{:?}", effect.kind).split(' ').next().unwrap_or(""))
             }
             None => format!("{name}: nothing\n"),
         };
@@ -150,7 +150,7 @@ fn a_refused_termination_is_repeated_with_growing_delays_and_a_bounded_history()
     let mut i = Instance::adopted("i".into(), 1, "p".into(), NodeKind::Worker, "c".into(), Timestamp(0));
     let mut waits = Vec::new();
     for round in 0..200 {
-        i.transition(&Event::TerminationRequested { cause: EndCause::Idle }, Timestamp(round))
+        i.transition(&Event::TerminationRequested { cause: RemovalCause::Idle }, Timestamp(round))
             .expect("legal");
         let effect = due_effect(&i).expect("terminate");
         waits.push(effect.not_before.since(i.since()).0 / 1000);
@@ -168,8 +168,11 @@ fn a_refused_drain_is_repeated_with_growing_delays() {
     let mut waits = Vec::new();
     for second in [1, 2, 3, 4, 5, 6, 7, 8, 9, 5_000] {
         let at = Timestamp(second * 1000);
-        i.transition(&Event::DrainRequested { cause: EndCause::Idle, deadline: None, starting: None }, at)
-            .expect("legal");
+        i.transition(
+            &Event::DrainRequested { cause: RemovalCause::Idle, deadline: None, starting: None },
+            at,
+        )
+        .expect("legal");
         waits.push(due_effect(&i).expect("drain").not_before.since(i.since()).0 / 1000);
         i.transition(&Event::DrainCancelled, at).expect("legal");
     }
@@ -178,7 +181,8 @@ fn a_refused_drain_is_repeated_with_growing_delays() {
 
 #[test]
 fn a_node_that_never_came_up_does_not_run_after_its_drain() {
-    let drain = |starting| Event::DrainRequested { cause: EndCause::NeverJoined, deadline: None, starting };
+    let drain =
+        |starting| Event::DrainRequested { cause: RemovalCause::NeverJoined, deadline: None, starting };
     let mut i = Instance::adopted("i".into(), 1, "p".into(), NodeKind::Worker, "c".into(), Timestamp(0));
     assert!(i.transition(&drain(None), Timestamp(1)).is_err(), "there is no node to drain");
 
@@ -193,7 +197,7 @@ fn a_node_that_never_came_up_does_not_run_after_its_drain() {
 /// Ray never takes a drain back; a Kubernetes cluster does (`docs/internals/adr/0007-kubernetes-nodes.md`).
 #[test]
 fn a_drain_can_be_taken_back() {
-    let drain = Event::DrainRequested { cause: EndCause::Underused, deadline: None, starting: None };
+    let drain = Event::DrainRequested { cause: RemovalCause::Underused, deadline: None, starting: None };
     let back = Event::UndrainRequested;
     let paths: [(&str, &[Event]); 6] = [
         ("left over", std::slice::from_ref(&back)),
@@ -211,7 +215,8 @@ fn a_drain_can_be_taken_back() {
         for (n, event) in events.iter().enumerate() {
             instance.transition(event, Timestamp(2 + n as u64)).expect("an edge");
         }
-        let act = due_effect(&instance).map(|effect| (effect.act, effect.not_before.since(instance.since())));
+        let act =
+            due_effect(&instance).map(|effect| (effect.kind, effect.not_before.since(instance.since())));
         text += &format!("{name}: {} {act:?}\n", instance.state().name());
     }
     expect![[r#"

@@ -27,7 +27,7 @@ pub struct Window {
     pub from: Millis,
     /// The length of the window in local time, so a daylight saving change within it alters the real length.
     #[serde(rename = "lasts")]
-    pub lasts: Millis,
+    pub duration: Millis,
     /// `None` means UTC.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub zone: Option<TimeZone>,
@@ -37,17 +37,17 @@ impl Window {
     /// Parses `22:00-04:00`, `sat,sun 22:00-04:00` or `22:00-04:00 Europe/Berlin`. Equal times mean 24 hours.
     pub fn parse(text: &str) -> Option<Self> {
         let (text, zone) = match text.trim().rsplit_once(' ') {
-            Some((text, zone)) if !zone.contains(':') => (text, Some(TimeZone::named(zone)?)),
+            Some((text, zone)) if !zone.contains(':') => (text, Some(TimeZone::from_name(zone)?)),
             _ => (text, None),
         };
         let (days, hours) = text.trim().rsplit_once(' ').unwrap_or(("", text.trim()));
         let days = days.split_terminator(',').map(parse_weekday).collect::<Option<_>>()?;
 
         let (from, to) = hours.split_once('-')?;
-        let from = time_of_day(from)?;
-        let to = time_of_day(to)?;
+        let from = parse_time_of_day(from)?;
+        let to = parse_time_of_day(to)?;
         let end = if to > from { to } else { Millis(to.0 + DAY) };
-        Some(Self { days, from, lasts: Millis(end.0 - from.0), zone })
+        Some(Self { days, from, duration: Millis(end.0 - from.0), zone })
     }
 
     /// Whether the window is open at `now`. A window may extend past midnight, and into the next week.
@@ -56,7 +56,7 @@ impl Window {
     /// local time occurs twice, its first occurrence counts.
     pub fn contains(&self, now: Timestamp) -> bool {
         let zone = self.zone.clone().unwrap_or_default();
-        let duration = i128::from(self.lasts.0);
+        let duration = i128::from(self.duration.0);
         self.openings_near(zone.local_time(now)).any(|opening| {
             let start = zone.resolve(opening);
             let end = if start.change == Some(ClockChange::Skips) {
@@ -78,7 +78,7 @@ impl Window {
         Self {
             days: self.days.iter().map(|&day| (i128::from(day) + days_later).rem_euclid(7) as u8).collect(),
             from: Millis(opening.rem_euclid(DAY.into()) as u64),
-            lasts: self.lasts,
+            duration: self.duration,
             zone: None,
         }
     }
@@ -95,7 +95,7 @@ impl Window {
     /// saving changes.
     fn openings_near(&self, time: LocalTime) -> impl Iterator<Item = LocalTime> {
         let day_length = i128::from(DAY);
-        let earliest = time - i128::from(self.lasts.0.min(WEEK)) - i128::from(self.from.0);
+        let earliest = time - i128::from(self.duration.0.min(WEEK)) - i128::from(self.from.0);
         let days = earliest.div_euclid(day_length) - 1..=time.div_euclid(day_length) + 1;
         days.filter(|&day| self.opens_on(day)).map(move |day| day * day_length + i128::from(self.from.0))
     }
@@ -112,7 +112,7 @@ fn parse_weekday(name: &str) -> Option<u8> {
 }
 
 /// Parses `22:30` as the time since midnight.
-pub fn time_of_day(text: &str) -> Option<Millis> {
+pub fn parse_time_of_day(text: &str) -> Option<Millis> {
     let (hours, minutes) = text.split_once(':')?;
     let hours: u64 = hours.parse().ok()?;
     let minutes: u64 = minutes.parse().ok()?;
@@ -162,13 +162,14 @@ mod tests {
         let at = |days: u64, hours: u64| Timestamp(days * DAY + hours * hour);
         // Sundays from 22:00 for four hours; the first Sunday of 1970 was the fourth day.
         let window =
-            Window { days: [6].into(), from: Millis(22 * hour), lasts: Millis(4 * hour), zone: None };
+            Window { days: [6].into(), from: Millis(22 * hour), duration: Millis(4 * hour), zone: None };
         let seen: Vec<bool> = [at(3, 21), at(3, 22), at(4, 1), at(4, 2), at(10, 23)]
             .iter()
             .map(|&now| window.contains(now))
             .collect();
         assert_eq!(seen, [false, true, true, false, true]);
-        let daily = Window { days: [].into(), from: Millis(23 * hour), lasts: Millis(2 * hour), zone: None };
+        let daily =
+            Window { days: [].into(), from: Millis(23 * hour), duration: Millis(2 * hour), zone: None };
         assert!(daily.contains(at(1, 0)) && daily.contains(at(1, 23)) && !daily.contains(at(1, 1)));
     }
 
@@ -177,9 +178,9 @@ mod tests {
         let hours = |n: u64| Millis::secs(n * 3600);
         assert_eq!(
             Window::parse("Sat, sun 22:00-04:00"),
-            Some(Window { days: [5, 6].into(), from: hours(22), lasts: hours(6), zone: None })
+            Some(Window { days: [5, 6].into(), from: hours(22), duration: hours(6), zone: None })
         );
-        assert_eq!(Window::parse("00:00-00:00"), Some(Window { lasts: hours(24), ..Window::default() }));
+        assert_eq!(Window::parse("00:00-00:00"), Some(Window { duration: hours(24), ..Window::default() }));
         for text in ["", "sat", "22:00", "24:00-01:00", "someday 01:00-02:00", "01:00-02:00 Europe/Nowhere"] {
             assert_eq!(Window::parse(text), None, "{text}");
         }

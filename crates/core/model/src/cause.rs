@@ -27,7 +27,7 @@ pub enum LaunchCause {
 /// Why a machine is removed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum EndCause {
+pub enum RemovalCause {
     /// The machine was launched with an older configuration.
     Outdated,
     /// The machine has reached its pool's maximum age.
@@ -101,7 +101,7 @@ impl LaunchCause {
     }
 }
 
-impl EndCause {
+impl RemovalCause {
     /// Whether the node is removed only if nothing runs on it.
     pub const fn is_idle(self) -> bool {
         matches!(
@@ -113,7 +113,8 @@ impl EndCause {
     /// Whether an operator can stop a drain with this cause. That includes [`Self::NodeDraining`], a drain that Ostler
     /// found in progress without a record of it.
     pub const fn is_voluntary(self) -> bool {
-        crate::Motive::of(self).is_choice() || matches!(self, Self::Broken | Self::NodeDraining)
+        crate::DrainMotive::from_cause(self).is_discretionary()
+            || matches!(self, Self::Broken | Self::NodeDraining)
     }
 
     /// The name that users see. It is stable across releases, and related causes share one.
@@ -152,7 +153,7 @@ impl fmt::Display for LaunchCause {
         f.write_str(self.code())
     }
 }
-impl fmt::Display for EndCause {
+impl fmt::Display for RemovalCause {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(self.code())
     }

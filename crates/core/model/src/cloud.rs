@@ -17,7 +17,7 @@ pub struct CloudInstance {
     pub workload: WorkloadId,
     /// The offering that the machine is tagged with.
     #[serde(rename = "pool")]
-    pub pool: OfferingId,
+    pub offering: OfferingId,
     /// The instance id and launch attempt that the machine is tagged with. `None` if Ostler did not launch the machine,
     /// such as a head node that a person started.
     pub launched_for: Option<(InstanceId, u32)>,
@@ -29,7 +29,7 @@ pub struct CloudInstance {
     pub address: String,
     /// Set once the provider has announced that it will reclaim the machine.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub notice: Option<EndNotice>,
+    pub notice: Option<TerminationNotice>,
     /// Machines with the same slice can only be terminated together, such as the hosts of a TPU slice.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub slice: Option<String>,
@@ -42,7 +42,7 @@ pub struct CloudInstance {
     pub joined_as: Option<String>,
     /// Why the provider would refuse to terminate the machine at present, such as a rollout of its group.
     #[serde(rename = "cannot_end", default, skip_serializing_if = "Option::is_none")]
-    pub cannot_end: Option<String>,
+    pub termination_blocker: Option<String>,
     /// Why the provider considers the machine's Kubernetes node outdated, such as a new image.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub outdated: Option<String>,
@@ -50,7 +50,7 @@ pub struct CloudInstance {
 
 /// A provider's notice that it will terminate a machine, for a spot interruption, maintenance or a job's time limit.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct EndNotice {
+pub struct TerminationNotice {
     /// When the machine will be terminated, if the provider reports that.
     pub at: Option<Timestamp>,
     /// The reason for display, such as `spot interruption`.

@@ -14,18 +14,18 @@ pub const ACCELERATORS: [&str; 5] = ["GPU", "HPU", "NPU", "TPU", "neuron_cores"]
 
 /// The middle part of the name of a synthetic resource that Ostler adds to count fractional accelerator requests, as
 /// in `GPU shares above 1/2`.
-pub const SHARES: &str = " shares above 1/";
+pub const ACCELERATOR_SHARES: &str = " shares above 1/";
 
 /// Whether a resource is user-defined. Ray itself sets resources such as `accelerator_type:A100` and `node:10.0.0.1`.
 pub fn is_custom(name: &str) -> bool {
     let by_ray = ["accelerator_type:", "node:"].iter().any(|prefix| name.starts_with(prefix));
     let is_standard =
         ["CPU", "memory", "object_store_memory"].contains(&name) || ACCELERATORS.contains(&name);
-    !by_ray && !is_standard && !name.contains(SHARES)
+    !by_ray && !is_standard && !name.contains(ACCELERATOR_SHARES)
 }
 
 /// Whether a pool can be reserved for work that requests this resource: an accelerator or a custom resource.
-pub fn is_special(name: &str) -> bool {
+pub fn is_reservable(name: &str) -> bool {
     is_custom(name) || ACCELERATORS.contains(&name)
 }
 
@@ -105,7 +105,7 @@ pub struct Floor {
 
 /// A common view of a [`Task`], a [`Gang`] or a [`Floor`].
 #[derive(Debug, Clone, Copy)]
-pub struct Want<'a> {
+pub struct DemandRequest<'a> {
     /// The kind of request: [`LaunchCause::Demand`], [`LaunchCause::Gang`] or [`LaunchCause::Floor`].
     pub cause: LaunchCause,
     /// The index of the request in the list of its kind.
@@ -115,7 +115,7 @@ pub struct Want<'a> {
     pub gang: Option<&'a Gang>,
 }
 
-impl<'a> Want<'a> {
+impl<'a> DemandRequest<'a> {
     /// Iterates over all requests: first the tasks, then the placement groups, then the floors.
     pub fn all(tasks: &'a [Task], gangs: &'a [Gang], floors: &'a [Floor]) -> impl Iterator<Item = Self> {
         let tasks = tasks.iter().enumerate().map(|(index, task)| Self {
@@ -140,7 +140,7 @@ impl<'a> Want<'a> {
     }
 
     /// The request's bundles, followed by its fallback bundles in order of preference.
-    pub fn versions(self) -> impl Iterator<Item = &'a [Bundle]> {
+    pub fn alternatives(self) -> impl Iterator<Item = &'a [Bundle]> {
         let fallbacks = self.gang.into_iter().flat_map(|gang| &gang.fallbacks);
         core::iter::once(self.bundles).chain(fallbacks.map(Vec::as_slice))
     }
@@ -154,9 +154,9 @@ impl<'a> Want<'a> {
 impl Demand {
     /// The bundles of all pending tasks, and of the placement groups that `include_gang` accepts, with their fallbacks.
     pub fn pending(&self, include_gang: impl Fn(&Gang) -> bool) -> Vec<&Bundle> {
-        let requests =
-            Want::all(&self.tasks, &self.gangs, &[]).filter(|request| request.gang.is_none_or(&include_gang));
-        requests.flat_map(Want::versions).flatten().collect()
+        let requests = DemandRequest::all(&self.tasks, &self.gangs, &[])
+            .filter(|request| request.gang.is_none_or(&include_gang));
+        requests.flat_map(DemandRequest::alternatives).flatten().collect()
     }
 }
 

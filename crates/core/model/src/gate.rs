@@ -4,63 +4,63 @@
 //! The planner runs these checks before it starts a drain, and the workload runs them again before each step. They do
 //! not cover terminations without a drain, for which the planner needs evidence instead (ADR 16).
 
-use crate::cause::EndCause;
-use crate::kube::moves::{Surge, Worker};
+use crate::cause::RemovalCause;
+use crate::kube::moves::{RayWorker, Surge};
 use crate::kube::{DrainRules, EvictionBlocker, Pod};
 use crate::node::Node;
 use crate::time::{Millis, Timestamp};
 
 /// Removal causes, grouped by how much their drain may disrupt.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub enum Motive {
+pub enum DrainMotive {
     /// Ostler chooses to remove the machine to save money.
     #[default]
     Saving,
     /// Ostler chooses to remove the machine because of its age, a changed pool or a maximum. There is no deadline.
     Renewal,
     /// An operator has requested the removal, or the node is broken.
-    Order,
+    Mandatory,
     /// The provider will reclaim the machine, whatever runs on it.
-    Notice,
+    Interruption,
 }
 
-impl Motive {
-    pub const fn of(cause: EndCause) -> Self {
+impl DrainMotive {
+    pub const fn from_cause(cause: RemovalCause) -> Self {
         match cause {
-            EndCause::Idle
-            | EndCause::RoomInPool
-            | EndCause::RoomInCluster
-            | EndCause::RoomInLimits
-            | EndCause::PendingIdle
-            | EndCause::NeverNeeded
-            | EndCause::Underused
-            | EndCause::Consolidated
-            | EndCause::Surplus => Self::Saving,
-            EndCause::Outdated
-            | EndCause::Expired
-            | EndCause::PoolGone
-            | EndCause::PoolRefused
-            | EndCause::MaxPerPool
-            | EndCause::MaxTotal => Self::Renewal,
-            EndCause::Asked
-            | EndCause::Shutdown
-            | EndCause::Broken
-            | EndCause::Unready
-            | EndCause::NodeDead
-            | EndCause::NodeLost
-            | EndCause::NodeDraining
-            | EndCause::NeverJoined
-            | EndCause::InstallFailed
-            | EndCause::Vanished
-            | EndCause::HandedBack
-            | EndCause::Replaced => Self::Order,
-            EndCause::Reclaimed => Self::Notice,
+            RemovalCause::Idle
+            | RemovalCause::RoomInPool
+            | RemovalCause::RoomInCluster
+            | RemovalCause::RoomInLimits
+            | RemovalCause::PendingIdle
+            | RemovalCause::NeverNeeded
+            | RemovalCause::Underused
+            | RemovalCause::Consolidated
+            | RemovalCause::Surplus => Self::Saving,
+            RemovalCause::Outdated
+            | RemovalCause::Expired
+            | RemovalCause::PoolGone
+            | RemovalCause::PoolRefused
+            | RemovalCause::MaxPerPool
+            | RemovalCause::MaxTotal => Self::Renewal,
+            RemovalCause::Asked
+            | RemovalCause::Shutdown
+            | RemovalCause::Broken
+            | RemovalCause::Unready
+            | RemovalCause::NodeDead
+            | RemovalCause::NodeLost
+            | RemovalCause::NodeDraining
+            | RemovalCause::NeverJoined
+            | RemovalCause::InstallFailed
+            | RemovalCause::Vanished
+            | RemovalCause::HandedBack
+            | RemovalCause::Replaced => Self::Mandatory,
+            RemovalCause::Reclaimed => Self::Interruption,
         }
     }
 
     /// Whether Ostler itself chose to drain. A discretionary drain may disrupt only work that is known to survive it,
     /// and must leave each app a ready replica.
-    pub const fn is_choice(self) -> bool {
+    pub const fn is_discretionary(self) -> bool {
         matches!(self, Self::Saving | Self::Renewal)
     }
 
@@ -68,7 +68,7 @@ impl Motive {
     /// cannot undo a drain: a placement group stays on the drained node without running further tasks, and Ray's
     /// libraries stop their actors there.
     pub const fn may_drain(self, node: &Node) -> bool {
-        !(self.is_choice() && node.is_stateful)
+        !(self.is_discretionary() && node.is_stateful)
     }
 }
 
@@ -90,7 +90,7 @@ impl Pod {
         }
 
         // If the machine is reclaimed anyway, neither downtime nor the loss of local storage can be avoided.
-        let is_lost_anyway = rules.motive == Motive::Notice;
+        let is_lost_anyway = rules.motive == DrainMotive::Interruption;
         if self.eviction.surge == Some(Surge::Impossible) && !is_lost_anyway {
             return Some(EvictionBlocker::NoSurge);
         }
@@ -101,13 +101,13 @@ impl Pod {
 
         if let Some(worker) = self.eviction.worker {
             match rules.motive {
-                Motive::Renewal if worker.is_stateful => return Some(EvictionBlocker::Stateful),
+                DrainMotive::Renewal if worker.is_stateful => return Some(EvictionBlocker::Stateful),
                 // The drain requests the Ray worker to leave, and does not evict it while it has work.
-                Motive::Renewal | Motive::Order => return None,
-                Motive::Saving | Motive::Notice if worker.is_busy => {
+                DrainMotive::Renewal | DrainMotive::Mandatory => return None,
+                DrainMotive::Saving | DrainMotive::Interruption if worker.is_busy => {
                     return Some(busy_worker_blocker(worker));
                 }
-                Motive::Saving | Motive::Notice => {}
+                DrainMotive::Saving | DrainMotive::Interruption => {}
             }
         }
 
@@ -134,21 +134,21 @@ impl Pod {
 
         match &eviction.window {
             // A window annotation that cannot be parsed is represented by a window of length zero.
-            Some(window) if window.lasts == Millis(0) => Some(EvictionBlocker::BadWindow),
+            Some(window) if window.duration == Millis(0) => Some(EvictionBlocker::BadWindow),
             Some(window) if !window.contains(now) => Some(EvictionBlocker::OutsideWindow),
             _ => eviction.on_completion.then_some(EvictionBlocker::MustComplete),
         }
     }
 
     /// Whether the `let_jobs_finish` rule protects this pod from eviction.
-    fn is_protected_job(&self, motive: Motive) -> bool {
+    fn is_protected_job(&self, motive: DrainMotive) -> bool {
         // A Ray worker that gets here is idle, so it has nothing to finish.
         if self.eviction.worker.is_some() {
             return false;
         }
         // Before an interruption, only pods of a plain Job are left running. A training run or a Spark executor must be
         // evicted, because it needs its grace period to save its state.
-        if motive == Motive::Notice {
+        if motive == DrainMotive::Interruption {
             return self.owner_kind() == Some("Job");
         }
         self.runs_to_completion()
@@ -159,6 +159,6 @@ impl Pod {
     }
 }
 
-const fn busy_worker_blocker(worker: Worker) -> EvictionBlocker {
-    if worker.is_leaving { EvictionBlocker::Finishing } else { EvictionBlocker::Busy }
+const fn busy_worker_blocker(worker: RayWorker) -> EvictionBlocker {
+    if worker.is_draining { EvictionBlocker::Finishing } else { EvictionBlocker::Busy }
 }

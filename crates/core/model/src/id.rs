@@ -104,7 +104,7 @@ impl From<&PoolName> for PoolRef {
 impl LaunchToken {
     /// Creates the token for one attempt to launch an instance. The token is deterministic, so a launch that is
     /// repeated after a crash finds the machine that the first call created.
-    pub fn of(instance: &InstanceId, attempt: u32) -> Self {
+    pub fn from_attempt(instance: &InstanceId, attempt: u32) -> Self {
         Self::new(alloc::format!("{instance}.{attempt}"))
     }
 }

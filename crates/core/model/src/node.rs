@@ -16,7 +16,7 @@ pub struct Node {
     pub cloud: Option<CloudId>,
     /// The offering that the node reports that it belongs to.
     #[serde(rename = "pool")]
-    pub pool: Option<OfferingId>,
+    pub offering: Option<OfferingId>,
     /// Whether the node runs the workload's control plane. A head is never removed.
     pub head: bool,
     pub status: NodeStatus,

@@ -5,11 +5,11 @@ use crate::demand::Demand;
 use crate::id::InstanceId;
 use crate::kube::{CAPACITY_TYPE, Cluster, INSTANCE_TYPE};
 use crate::label::Labels;
+use crate::location::{FormerHead, Head};
 use crate::node::Node;
 use crate::offering::Offering;
 use crate::quantity::Quantity;
 use crate::time::Timestamp;
-use crate::whereabouts::{FormerHead, Head};
 use alloc::boxed::Box;
 use alloc::string::String;
 use alloc::sync::Arc;
@@ -74,13 +74,13 @@ pub struct Failure {
     pub message: String,
     /// The other offerings that a refused launch applies to. `None` if it applies only to the requested offering.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub scope: Option<Box<Scope>>,
+    pub scope: Option<Box<FailureScope>>,
 }
 
 /// The offerings that a provider's refusal applies to. For example, a zone that has no capacity for one pool has none
 /// for other pools either.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
-pub struct Scope {
+pub struct FailureScope {
     /// Restricts the scope to offerings with all of these labels, such as a zone, a capacity type or an
     /// [instance type](crate::kube::INSTANCE_TYPE).
     pub labels: Labels,
@@ -96,7 +96,7 @@ pub struct Scope {
     pub until: Option<Timestamp>,
 }
 
-impl Scope {
+impl FailureScope {
     /// Whether the refusal applies to an offering, which must belong to the same provider.
     pub fn covers(&self, offering: &Offering) -> bool {
         if self.labels.is_empty() && self.quota.is_none() {
@@ -185,11 +185,17 @@ pub enum EffectOutcome {
 
 impl fmt::Display for Failure {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} ({}{})", self.message, self.class, self.scope.as_deref().unwrap_or(&Scope::default()))
+        write!(
+            f,
+            "{} ({}{})",
+            self.message,
+            self.class,
+            self.scope.as_deref().unwrap_or(&FailureScope::default())
+        )
     }
 }
 
-impl fmt::Display for Scope {
+impl fmt::Display for FailureScope {
     /// Formats with a leading space, as in ` L-1216C47A for zone=a, market=spot`.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         if let Some(quota) = &self.quota {

@@ -3,7 +3,7 @@
 
 use crate::cloud::CloudInstance;
 use crate::id::{PoolRef, ProviderId};
-use crate::whereabouts::Vantage;
+use crate::location::ObserverLocation;
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::string::String;
 use core::fmt;
@@ -22,7 +22,7 @@ pub struct Ownership {
     /// Where Ostler runs and how it reaches the cluster. `None` for Kubernetes, whose API reports the cluster's
     /// identity.
     #[serde(rename = "vantage", skip_serializing_if = "Option::is_none")]
-    pub vantage: Option<Vantage>,
+    pub observer: Option<ObserverLocation>,
     /// The cluster's mark, for a workload that reports no session name from which to derive it.
     pub mark: Option<ClusterMark>,
     /// For each pool, a description of where its provider looks for machines.
@@ -50,7 +50,7 @@ pub struct ClusterMark(u32);
 impl ClusterMark {
     /// Hashes an identity with 32-bit FNV-1a. Running machines have the result in their names, so the algorithm must
     /// never change.
-    pub fn of(identity: &str) -> Self {
+    pub fn from_identity(identity: &str) -> Self {
         let mut hash: u32 = 0x811c_9dc5;
         for byte in identity.bytes() {
             hash = (hash ^ u32::from(byte)).wrapping_mul(0x0100_0193);
@@ -72,6 +72,6 @@ mod tests {
 
     #[test]
     fn marks_are_the_same_in_every_release() {
-        assert_eq!(ClusterMark::of("foobar").to_string(), "bf9cf968");
+        assert_eq!(ClusterMark::from_identity("foobar").to_string(), "bf9cf968");
     }
 }

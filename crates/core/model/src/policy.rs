@@ -10,7 +10,7 @@ use crate::kube::KubePolicy;
 use crate::offering::Offering;
 use crate::ownership::Ownership;
 use crate::time::{Millis, Timestamp};
-use crate::totals::Totals;
+use crate::totals::WorkloadLimits;
 use alloc::boxed::Box;
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::string::String;
@@ -27,7 +27,7 @@ pub struct Policy {
     pub max_workers: Option<u32>,
     /// Limits on the total resources and cost of all workers.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub limits: Option<Totals>,
+    pub limits: Option<WorkloadLimits>,
     /// The largest percentage of a pool's cores that may be in one spot market. `None` means a third.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub max_spot_share: Option<u32>,
@@ -62,7 +62,7 @@ pub struct Policy {
     pub install: bool,
     /// Offerings whose machines join by themselves even if `install` is set.
     #[serde(rename = "joining_pools", default, skip_serializing_if = "BTreeSet::is_empty")]
-    pub joining_pools: BTreeSet<OfferingId>,
+    pub self_joining_offerings: BTreeSet<OfferingId>,
     /// Which machines need proof that they belong to this workload.
     #[serde(default, skip_serializing_if = "Ownership::is_empty")]
     pub ownership: Ownership,
@@ -123,7 +123,7 @@ pub struct RayPolicy {
     /// Whether a machine that was not needed for most of its boot time is removed as soon as it joins. This is set
     /// unless the user has configured `pending_idle_timeout`.
     #[serde(rename = "gives_up_unneeded", default, skip_serializing_if = "core::ops::Not::not")]
-    pub gives_up_unneeded: bool,
+    pub removes_unneeded_on_join: bool,
     /// Whether to drain busy nodes whose tasks fit elsewhere.
     #[serde(default, skip_serializing_if = "core::ops::Not::not")]
     pub consolidate: bool,
@@ -159,7 +159,7 @@ pub struct PolarsPolicy {
     /// Offerings whose provider cannot terminate a particular machine, but picks one itself. They are not scaled down
     /// while any worker is protected.
     #[serde(rename = "blind_pools", default, skip_serializing_if = "BTreeSet::is_empty")]
-    pub blind_pools: BTreeSet<OfferingId>,
+    pub untargetable_offerings: BTreeSet<OfferingId>,
     /// Shadow mode: report decisions without acting on them.
     #[serde(default, skip_serializing_if = "core::ops::Not::not")]
     pub shadow: bool,
@@ -257,7 +257,7 @@ impl Policy {
     }
 
     /// The highest minimum that is scheduled now for the offering or its pool.
-    pub fn scheduled(&self, offering: &Offering, now: Timestamp) -> Option<&ScheduledMin> {
+    pub fn scheduled_min(&self, offering: &Offering, now: Timestamp) -> Option<&ScheduledMin> {
         self.schedule
             .iter()
             .filter(|entry| entry.pool.selects(offering) && entry.window.contains(now))
@@ -270,7 +270,7 @@ impl Policy {
             Some(pool_max) if offering.is_from_catalogue() => pool_max,
             _ => offering.max,
         };
-        let scheduled = self.scheduled(offering, now).map_or(0, |entry| entry.min.min(max));
+        let scheduled = self.scheduled_min(offering, now).map_or(0, |entry| entry.min.min(max));
         scheduled.max(offering.min).max(offering.pool.min)
     }
 
@@ -289,13 +289,13 @@ impl Policy {
     }
 
     /// The backoff of a pool after failed launches.
-    pub const fn launch_retries(&self) -> Backoff {
-        Backoff { first: self.launch_backoff, most: self.launch_backoff_max }
+    pub const fn launch_retry_backoff(&self) -> Backoff {
+        Backoff { initial: self.launch_backoff, max: self.launch_backoff_max }
     }
 
     /// Whether Ostler has to set up the machines of an offering, because they do not join by themselves.
-    pub fn sets_up(&self, offering: &OfferingId) -> bool {
-        self.install && !self.joining_pools.contains(offering)
+    pub fn installs_machines(&self, offering: &OfferingId) -> bool {
+        self.install && !self.self_joining_offerings.contains(offering)
     }
 
     /// Whether every decision must match that of Ray's own autoscaler.
@@ -317,7 +317,7 @@ impl Policy {
         }
     }
 
-    pub fn make_shadow(&mut self) {
+    pub fn enable_shadow_mode(&mut self) {
         match &mut self.workload {
             WorkloadPolicy::Ray(ray) => ray.shadow = true,
             WorkloadPolicy::Polars(polars) => polars.shadow = true,
@@ -338,7 +338,7 @@ impl Default for RayPolicy {
             head_pool: None,
             idle_timeout: Some(Millis::secs(300)),
             pending_idle_timeout: None,
-            gives_up_unneeded: true,
+            removes_unneeded_on_join: true,
             consolidate: false,
             conserve_gpu: true,
             reserved: BTreeSet::new(),
@@ -376,7 +376,7 @@ impl From<RayPolicy> for Policy {
             probes_shortages: true,
             drain_grace: Millis::secs(600),
             install: false,
-            joining_pools: BTreeSet::new(),
+            self_joining_offerings: BTreeSet::new(),
             ownership: Ownership::default(),
             timeouts: Timeouts::default(),
             start_timeouts: BTreeMap::new(),

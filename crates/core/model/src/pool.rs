@@ -57,7 +57,7 @@ impl Pool {
     }
 
     /// Creates a plain pool with empty workload and provider ids, for when only the name is known.
-    pub fn named(name: &str) -> Self {
+    pub fn from_name(name: &str) -> Self {
         Self::new(name.into(), "".into(), "".into())
     }
 
@@ -90,7 +90,7 @@ pub struct Pools {
 impl Pools {
     /// Builds the grouping from the pool of each offering. If two offerings have different settings for the same pool,
     /// those of the first are used.
-    pub fn of<'p>(offering_pools: impl IntoIterator<Item = &'p Arc<Pool>>) -> Self {
+    pub fn from_offerings<'p>(offering_pools: impl IntoIterator<Item = &'p Arc<Pool>>) -> Self {
         let mut grouped = Self::default();
         let mut indices = BTreeMap::new();
         for (offering, pool) in OfferingIx::enumerate(offering_pools) {

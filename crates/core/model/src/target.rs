@@ -28,10 +28,10 @@ pub struct Target {
     pub accepted_at: Timestamp,
     /// Whether there were more workers than requested at that time. Only then are workers removed that are not in
     /// `keep`.
-    pub fewer: bool,
+    pub is_scale_down: bool,
     /// Whether Ostler stalled just after accepting the request. The scheduler may then have timed out waiting for the
     /// reply, and kept its previous size.
-    pub is_in_doubt: bool,
+    pub reply_may_be_lost: bool,
 }
 
 /// The serialized form of a [`Target`]. Releases have stored the request under two names, so both are written and
@@ -56,8 +56,8 @@ impl From<Target> for TargetFields {
             request: Some(target.request),
             seq: target.seq,
             accepted_at: target.accepted_at,
-            is_scale_down: target.fewer,
-            reply_may_be_lost: target.is_in_doubt,
+            is_scale_down: target.is_scale_down,
+            reply_may_be_lost: target.reply_may_be_lost,
         }
     }
 }
@@ -70,8 +70,8 @@ impl TryFrom<TargetFields> for Target {
             request: fields.request.or(fields.legacy_request).ok_or("missing field `request`")?,
             seq: fields.seq,
             accepted_at: fields.accepted_at,
-            fewer: fields.is_scale_down,
-            is_in_doubt: fields.reply_may_be_lost,
+            is_scale_down: fields.is_scale_down,
+            reply_may_be_lost: fields.reply_may_be_lost,
         })
     }
 }

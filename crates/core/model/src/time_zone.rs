@@ -34,7 +34,7 @@ pub(crate) struct ResolvedTime {
 
 impl TimeZone {
     /// Looks up a zone by its name, in any letter case.
-    pub fn named(name: &str) -> Option<Self> {
+    pub fn from_name(name: &str) -> Option<Self> {
         TimeZoneDatabase::bundled().get(name).ok().filter(|zone| !zone.is_unknown()).map(Self)
     }
 
@@ -86,7 +86,7 @@ impl Serialize for TimeZone {
 impl<'de> Deserialize<'de> for TimeZone {
     fn deserialize<D: serde::Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         let name = String::deserialize(deserializer)?;
-        Self::named(&name).ok_or_else(|| Error::custom(format_args!("unknown time zone `{name}`")))
+        Self::from_name(&name).ok_or_else(|| Error::custom(format_args!("unknown time zone `{name}`")))
     }
 }
 

@@ -13,7 +13,7 @@ const HOUR: u128 = 3_600_000;
 
 /// The `limits` section of a workload's configuration. Limits block launches, but never cause a removal.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
-pub struct Totals {
+pub struct WorkloadLimits {
     /// The maximum total of each resource. Resources that are not listed are unlimited.
     pub resources: Resources,
     /// The maximum sum of the hourly prices of all machines.
@@ -31,7 +31,7 @@ pub const MACHINES: &str = "machines";
 /// Identifies one of the [`WorkloadLimits`], or a resource limit of one pool.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum Total {
+pub enum LimitKind {
     /// An entry of [`WorkloadLimits::resources`].
     Resource(Arc<str>),
     /// [`WorkloadLimits::per_hour`].
@@ -49,7 +49,7 @@ pub enum Total {
 /// The spend of a calendar month. It is updated only when the hourly rate changes, so that the mere passing of time
 /// needs no commit to the store.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
-pub struct Spending {
+pub struct MonthlySpend {
     /// When the rate last changed.
     pub since: Timestamp,
     /// The amount spent from the start of the month that contains `since` until `since`.
@@ -58,9 +58,9 @@ pub struct Spending {
     pub rate: Price,
 }
 
-impl Spending {
+impl MonthlySpend {
     /// The amount spent from the start of the current month until `now`.
-    pub fn at(&self, now: Timestamp) -> Price {
+    pub fn total_at(&self, now: Timestamp) -> Price {
         let start = month(now).start;
         let before = if self.since < start { Price::ZERO } else { self.before };
         let span = now.since(self.since.max(start));
@@ -68,13 +68,13 @@ impl Spending {
     }
 }
 
-impl Totals {
+impl WorkloadLimits {
     /// The highest hourly price of all machines that `per_month` allows at `now`. `None` without a monthly budget.
     ///
     /// For example, with 300 left and a reserve of 10 hours, the machines may cost 30 per hour.
-    pub fn monthly_rate(&self, spending: Option<Spending>, now: Timestamp) -> Option<Price> {
+    pub fn max_hourly_price(&self, spending: Option<MonthlySpend>, now: Timestamp) -> Option<Price> {
         let budget = self.per_month?;
-        let remaining = budget - spending.unwrap_or_default().at(now);
+        let remaining = budget - spending.unwrap_or_default().total_at(now);
         let this_month = hourly_rate(remaining, self.reserve.min(month(now).end.since(now)));
         // Near the end of a month, the next month's full budget must be able to pay for the reserve too.
         let next_month = hourly_rate(budget, self.reserve);
@@ -91,7 +91,7 @@ fn saturating_price(millionths: u128) -> Price {
     Price(u64::try_from(millionths).unwrap_or(u64::MAX))
 }
 
-impl fmt::Display for Total {
+impl fmt::Display for LimitKind {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Resource(name) => write!(f, "`limits.resources.{name}`"),
@@ -111,12 +111,13 @@ mod tests {
     fn each_month_has_its_own_budget() {
         let hours = |n: u64| Millis::secs(n * 3600);
         let february = month(Timestamp(0)).end;
-        let spending = Spending { since: february - hours(30), before: Price(700), rate: Price(10) };
-        let totals = Totals { per_month: Some(Price(1100)), reserve: hours(10), ..Totals::default() };
-        let rate = |now| totals.monthly_rate(Some(spending), now);
+        let spending = MonthlySpend { since: february - hours(30), before: Price(700), rate: Price(10) };
+        let totals =
+            WorkloadLimits { per_month: Some(Price(1100)), reserve: hours(10), ..WorkloadLimits::default() };
+        let rate = |now| totals.max_hourly_price(Some(spending), now);
         assert_eq!(rate(february - hours(20)), Some(Price(30)), "300 are left for 10 hours");
         assert_eq!(rate(february - hours(2)), Some(Price(60)), "120 are left for 2 hours");
         assert_eq!(rate(february - Millis(1)), Some(Price(110)), "February must pay the reserve");
-        assert_eq!(spending.at(february + hours(3)), Price(30));
+        assert_eq!(spending.total_at(february + hours(3)), Price(30));
     }
 }

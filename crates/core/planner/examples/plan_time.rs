@@ -194,7 +194,7 @@ fn pool(n: usize, resources: &Resources) -> Offering {
         min: 10,
         max: 100_000,
         launch_hash: "h".into(),
-        ..Offering::only_one_of(Pool::new(pool_of(n).into(), "w".into(), "p".into()))
+        ..Offering::from_plain_pool(Pool::new(pool_of(n).into(), "w".into(), "p".into()))
     }
 }
 
@@ -216,7 +216,7 @@ fn machine(n: usize) -> CloudInstance {
     CloudInstance {
         id: format!("c-{n}").into(),
         workload: "w".into(),
-        pool: pool_of(n).into(),
+        offering: pool_of(n).into(),
         launched_for: Some((format!("i-00000001-{}", n + 1).into(), 1)),
         kind: NodeKind::Worker,
         phase: CloudPhase::Running,
@@ -225,7 +225,7 @@ fn machine(n: usize) -> CloudInstance {
         in_named_group: false,
         joined_as: None,
         outdated: None,
-        cannot_end: None,
+        termination_blocker: None,
         created_at: None,
         address: String::new(),
     }
@@ -235,7 +235,7 @@ fn node(n: usize, dead: bool, resources: &Resources) -> Node {
     Node {
         id: format!("n-{n}").into(),
         cloud: Some(format!("c-{n}").into()),
-        pool: Some(pool_of(n).into()),
+        offering: Some(pool_of(n).into()),
         head: false,
         status: if dead { NodeStatus::Dead } else { NodeStatus::Running },
         idle: Default::default(),

@@ -12,7 +12,7 @@ use alloc::format;
 use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 use ostler_lifecycle::{Instance, StateName};
-use ostler_model::{CloudId, EndCause, InstanceId, NodeKind, Offering, OfferingId, PoolRef, Timestamp};
+use ostler_model::{CloudId, InstanceId, NodeKind, Offering, OfferingId, PoolRef, RemovalCause, Timestamp};
 use serde::{Deserialize, Serialize};
 
 /// An operator's command for one workload.
@@ -70,7 +70,7 @@ impl Overrides {
 
     /// Whether an override forbids the scaling policies to remove the machine. A pause of disruption does not cover
     /// queued launches, because withdrawing one disrupts nothing.
-    pub(crate) fn keeps(&self, record: &Instance) -> bool {
+    pub(crate) fn forbids_removal(&self, record: &Instance) -> bool {
         self.protected.contains(record.id())
             || (self.disruption_paused && record.state().name() != StateName::Queued)
     }
@@ -103,7 +103,7 @@ impl Action {
     }
 
     /// The text of the action's journal entry, which is shown after the name of the node or pool.
-    pub(crate) fn text(&self) -> String {
+    pub(crate) fn message(&self) -> String {
         match self {
             Self::Pause => "an operator paused scaling",
             Self::PauseDisruption => "an operator paused disruption",
@@ -124,7 +124,7 @@ impl TargetStatus<'_> {
     ///
     /// # Errors
     /// Returns a message for the operator if the action is not possible.
-    pub fn act(&self, action: &Action) -> Result<Plan, &'static str> {
+    pub fn plan_action(&self, action: &Action) -> Result<Plan, &'static str> {
         let mut overrides = self.memory.overrides.clone();
         match action {
             Action::Pause | Action::PauseDisruption | Action::Resume => {
@@ -154,7 +154,7 @@ impl TargetStatus<'_> {
             }
             Action::Adopt(id) => {
                 let is_known = self.machines().any(|(_, machine)| machine.id == *id)
-                    || self.held().any(|(held, _)| held == id);
+                    || self.held_machines().any(|(held, _)| held == id);
                 if !is_known {
                     return Err("no provider lists such a machine for this workload");
                 }
@@ -166,7 +166,7 @@ impl TargetStatus<'_> {
                 overrides.caps.remove(pool);
             }
         }
-        Ok(self.plan(Memory { overrides, ..self.memory.clone() }, [action.note()].into()))
+        Ok(self.memory_only_plan(Memory { overrides, ..self.memory.clone() }, [action.note()].into()))
     }
 
     /// The minimum number of machines of a pool or offering. Fails if the name matches none.
@@ -212,7 +212,8 @@ impl TargetStatus<'_> {
         let state = record.state();
 
         // Kubernetes can cancel a voluntary drain, so even a draining node can be protected there.
-        let can_be_kept = state.node().is_some() && state.end_cause().is_none_or(EndCause::is_voluntary);
+        let can_be_kept =
+            state.node().is_some() && state.removal_cause().is_none_or(RemovalCause::is_voluntary);
         if can_be_kept && self.policy.kubernetes().is_some() {
             return Ok(self.slice_members(record));
         }
@@ -229,7 +230,7 @@ impl TargetStatus<'_> {
             return Err("Ostler never removes the head node");
         }
         // Only the provider's listing shows which machines form a slice.
-        if !self.is_seen(record) {
+        if !self.is_provider_reachable(record) {
             return Err("the node's provider cannot be reached");
         }
         match record.state().name() {
@@ -244,7 +245,7 @@ impl TargetStatus<'_> {
     fn slice_members(&self, record: &Instance) -> Vec<InstanceId> {
         let mut slice_by_machine = BTreeMap::new();
         for (_, machine) in self.machines() {
-            if machine.pool == *record.offering()
+            if machine.offering == *record.offering()
                 && let Some(slice) = &machine.slice
             {
                 slice_by_machine.insert(&machine.id, slice);

@@ -6,18 +6,18 @@
 //! safety check for terminations is enforced.
 
 use crate::attempts::recheck::ExpensiveFallback;
-use crate::evidence::departed;
-use crate::evidence::members::Members;
+use crate::evidence::members::ClusterMembers;
+use crate::evidence::orphaned_nodes;
 use crate::evidence::{Evidence, Hold, Intent, find_evidence};
 use crate::memory::Memory;
 use crate::plan::{Note, Plan, Severity, Step, Subject};
 use crate::reason::{HoldReason, Reason};
 use crate::report::Report;
-use crate::report::goes_at::GoesAt;
+use crate::report::removal_times::RemovalTimes;
 use crate::snapshot::Snapshot;
-use crate::snapshot::looks::Looks;
+use crate::snapshot::listing_times::ListingTimes;
 use crate::snapshot::notices::Notices;
-use crate::supply::health::Unavailable;
+use crate::supply::health::ActiveBackoff;
 use alloc::boxed::Box;
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::string::{String, ToString};
@@ -27,8 +27,8 @@ use ostler_lifecycle::{Event, Instance};
 use ostler_model::{CloudId, InstanceId, Node, NodeId, Offering, OfferingId, Pools, ProviderId, Timestamp};
 use ostler_scaling::fleet::Stage;
 use ostler_scaling::kubernetes::overspend::Overspend;
-use ostler_scaling::kubernetes::problem::{Closed, Waste};
-use ostler_scaling::ray::problem::Keep;
+use ostler_scaling::kubernetes::types::{CloseReason, Waste};
+use ostler_scaling::ray::types::KeepReason;
 
 /// The serial number of an instance record. Loops over records run in this order, oldest first, whatever the order of
 /// the snapshot.
@@ -44,13 +44,13 @@ pub(crate) struct Draft<'a> {
     pub(crate) memory: Memory,
     pub(crate) report: Report,
     /// When each offering's machines were last listed by their provider.
-    pub(crate) looks: Looks<'a>,
+    pub(crate) listing_times: ListingTimes<'a>,
     /// The snapshot's offerings, grouped by pool.
     pub(crate) pools: Pools,
     /// The nodes that the workload lists. Empty if the workload could not be observed.
     pub(crate) nodes: BTreeMap<&'a NodeId, &'a Node>,
     /// An index of the machines and their nodes. It is built on first use, because few plans need it.
-    members: OnceCell<Members<'a>>,
+    members: OnceCell<ClusterMembers<'a>>,
     /// The machines that are left alone until an operator intervenes, each with the reason.
     pub(crate) held: BTreeMap<Serial, Reason>,
     /// Records that do not count as upcoming capacity, such as those of held or overdue machines.
@@ -58,13 +58,13 @@ pub(crate) struct Draft<'a> {
     /// The providers' notices about machines, such as spot interruptions.
     pub(crate) notices: Notices<'a>,
     /// Whether some work on machines that are being removed fits nowhere else.
-    pub(crate) displaced: bool,
+    pub(crate) has_displaced_work: bool,
     /// Queued launches that are useless until a probe launch of a refused offering has succeeded.
-    pub(crate) behind_a_probe: BTreeSet<Serial>,
+    pub(crate) blocked_by_probe: BTreeSet<Serial>,
     /// Set if this plan has found the machine of a far more expensive fallback launch.
     pub(crate) expensive_fallback: Option<ExpensiveFallback>,
     /// Nodes with a status that this version of Ostler does not know.
-    pub(crate) odd: BTreeSet<NodeId>,
+    pub(crate) unknown_status_nodes: BTreeSet<NodeId>,
     /// The records that this plan has created or changed.
     changed: BTreeSet<Serial>,
     /// The records that this plan deletes.
@@ -73,18 +73,18 @@ pub(crate) struct Draft<'a> {
     notes: Vec<Note>,
     /// The keys of all notes that apply in this plan, whether or not they are new.
     reported: BTreeSet<String>,
-    explained: BTreeMap<Serial, Explained>,
+    explanations: BTreeMap<Serial, Explanation>,
 }
 
 /// What the report shows about one record, apart from its state.
 #[derive(Default, Clone)]
-pub(crate) struct Explained {
+pub(crate) struct Explanation {
     /// Why the scaling policy does not remove the machine.
-    pub(crate) kept: Option<Keep>,
+    pub(crate) kept: Option<KeepReason>,
     /// What the record is waiting for, or what else an operator should know about it.
     pub(crate) reason: Option<Box<Reason>>,
     /// Why new pods should avoid the node.
-    pub(crate) closed: Option<Closed>,
+    pub(crate) closed: Option<CloseReason>,
     /// What the machine costs while it is unneeded.
     pub(crate) waste: Option<Waste>,
     /// How much more the node has cost than its pods need.
@@ -100,22 +100,23 @@ impl<'a> Draft<'a> {
             instances: records_by_serial(snapshot),
             memory: snapshot.memory.clone(),
             report: Report::new(snapshot),
-            looks: Looks::new(snapshot),
-            pools: Pools::of(snapshot.offerings.iter().map(|offering| &offering.pool)),
+            listing_times: ListingTimes::new(snapshot),
+            pools: Pools::from_offerings(snapshot.offerings.iter().map(|offering| &offering.pool)),
             members: OnceCell::new(),
             held: BTreeMap::new(),
             written_off: BTreeSet::new(),
-            notices: Notices::of(&snapshot.listings, &snapshot.policy).without_refused_requests(nodes),
-            displaced: false,
-            behind_a_probe: BTreeSet::new(),
+            notices: Notices::from_listings(&snapshot.listings, &snapshot.policy)
+                .without_refused_requests(nodes),
+            has_displaced_work: false,
+            blocked_by_probe: BTreeSet::new(),
             expensive_fallback: None,
-            odd: BTreeSet::new(),
+            unknown_status_nodes: BTreeSet::new(),
             changed: BTreeSet::new(),
             forgotten: Vec::new(),
             steps: Vec::new(),
             notes: Vec::new(),
             reported: BTreeSet::new(),
-            explained: BTreeMap::new(),
+            explanations: BTreeMap::new(),
         }
     }
 
@@ -143,10 +144,10 @@ impl<'a> Draft<'a> {
         if let Some(node) = previous_node
             && instance.state().node().is_none()
         {
-            departed::remember_released_node(self, &node);
+            orphaned_nodes::remember_released_node(self, &node);
         }
         self.changed.insert(serial);
-        self.steps.push(Step { instance: id, pool: offering, event: Some(event), reason });
+        self.steps.push(Step { instance: id, offering, event: Some(event), reason });
     }
 
     /// Checks whether the machine may be terminated, set up or drained. A refusal is also recorded for the report.
@@ -166,15 +167,15 @@ impl<'a> Draft<'a> {
     }
 
     /// The index of the listed machines and the nodes that run on them.
-    pub(crate) fn members(&self) -> &Members<'a> {
-        self.members.get_or_init(|| Members::new(self.snapshot))
+    pub(crate) fn members(&self) -> &ClusterMembers<'a> {
+        self.members.get_or_init(|| ClusterMembers::new(self.snapshot))
     }
 
     /// The stage in which the scaling policies should see the machine. A machine that is written off or has a
     /// termination notice does not count as capacity.
     pub(crate) fn stage(&self, instance: &Instance) -> Stage {
         if self.written_off.contains(&instance.serial()) {
-            Stage::Ending
+            Stage::Terminating
         } else {
             self.notices.stage(instance)
         }
@@ -189,7 +190,7 @@ impl<'a> Draft<'a> {
         let serial = instance.serial();
         self.steps.push(Step {
             instance: instance.id().clone(),
-            pool: instance.offering().clone(),
+            offering: instance.offering().clone(),
             event: None,
             reason,
         });
@@ -230,7 +231,7 @@ impl<'a> Draft<'a> {
 
     /// Reports an action that shadow mode suppresses: once in the log, and in each report while it applies. `name` is
     /// how the report refers to the subject.
-    pub(crate) fn would(&mut self, subject: Subject, name: &str, what: String) {
+    pub(crate) fn report_shadow_action(&mut self, subject: Subject, name: &str, what: String) {
         self.report.would.push(alloc::format!("{name}: {what}"));
         self.note(subject, Severity::Info, Reason::Would { what });
     }
@@ -242,14 +243,14 @@ impl<'a> Draft<'a> {
     }
 
     /// Logs a one-off event. Unlike [`note`](Self::note), this does not suppress repetitions.
-    pub(crate) fn announce(&mut self, subject: Subject, severity: Severity, reason: Reason) {
+    pub(crate) fn log_event(&mut self, subject: Subject, severity: Severity, reason: Reason) {
         self.notes.push(Note { subject, severity, reason });
     }
 
     /// Records for the report why a machine is kept, or what its record is waiting for. An argument that is `None`
     /// leaves the earlier explanation in place.
-    pub(crate) fn explain(&mut self, serial: Serial, kept: Option<Keep>, reason: Option<Reason>) {
-        let explanation = self.explained.entry(serial).or_default();
+    pub(crate) fn explain(&mut self, serial: Serial, kept: Option<KeepReason>, reason: Option<Reason>) {
+        let explanation = self.explanations.entry(serial).or_default();
         if kept.is_some() {
             explanation.kept = kept;
         }
@@ -259,30 +260,30 @@ impl<'a> Draft<'a> {
     }
 
     /// Records why new pods should avoid the node. A reason that also signals Kubernetes operators is not overwritten.
-    pub(crate) fn close(&mut self, serial: Serial, why: Closed) {
-        let closed = &mut self.explained.entry(serial).or_default().closed;
-        if !matches!(closed, Some(Closed::Due { signals_operators: true, .. })) {
+    pub(crate) fn explain_closed_node(&mut self, serial: Serial, why: CloseReason) {
+        let closed = &mut self.explanations.entry(serial).or_default().closed;
+        if !matches!(closed, Some(CloseReason::Due { signals_operators: true, .. })) {
             *closed = Some(why);
         }
     }
 
-    pub(crate) fn wastes(&mut self, serial: Serial, waste: Waste) {
-        self.explained.entry(serial).or_default().waste = Some(waste);
+    pub(crate) fn report_waste(&mut self, serial: Serial, waste: Waste) {
+        self.explanations.entry(serial).or_default().waste = Some(waste);
     }
 
-    pub(crate) fn overspends(&mut self, serial: Serial, overspend: Overspend) {
-        self.explained.entry(serial).or_default().overspend = Some(overspend);
+    pub(crate) fn report_overspend(&mut self, serial: Serial, overspend: Overspend) {
+        self.explanations.entry(serial).or_default().overspend = Some(overspend);
     }
 
     /// Whether the record is a queued launch that would exceed a limit until other machines have been terminated.
     pub(crate) fn waits_for_room(&self, serial: Serial) -> bool {
-        let reason = self.explained.get(&serial).and_then(|explanation| explanation.reason.as_deref());
+        let reason = self.explanations.get(&serial).and_then(|explanation| explanation.reason.as_deref());
         matches!(reason, Some(Reason::LaunchHeld { why: HoldReason::RoomTaken }))
     }
 
     /// The serial numbers of the records that match, oldest first. The caller can change the draft while it iterates
     /// over them.
-    pub(crate) fn serials(&self, matches: impl Fn(&Instance) -> bool) -> Vec<Serial> {
+    pub(crate) fn serials_where(&self, matches: impl Fn(&Instance) -> bool) -> Vec<Serial> {
         self.instances.values().filter(|instance| matches(instance)).map(Instance::serial).collect()
     }
 
@@ -305,7 +306,7 @@ impl<'a> Draft<'a> {
     }
 
     /// The observed nodes that no record refers to, sorted by id.
-    pub(crate) fn unknown_nodes(&self) -> Vec<&'a Node> {
+    pub(crate) fn unrecorded_nodes(&self) -> Vec<&'a Node> {
         let mut recorded: Vec<&NodeId> =
             self.instances.values().filter_map(|instance| instance.state().node()).collect();
         recorded.sort();
@@ -323,18 +324,18 @@ impl<'a> Draft<'a> {
     }
 
     /// Whether the workload was observed after the record's last transition. Until then, its node cannot be drained.
-    pub(crate) fn is_observed(&self, instance: &Instance) -> bool {
-        self.snapshot.seen().is_some_and(|(_, observed_at)| observed_at > instance.since())
+    pub(crate) fn is_observed_since_transition(&self, instance: &Instance) -> bool {
+        self.snapshot.observed_state().is_some_and(|(_, observed_at)| observed_at > instance.since())
     }
 
     /// Whether the node has a status that this version of Ostler does not know.
-    pub(crate) fn is_odd(&self, node: &NodeId) -> bool {
-        self.odd.contains(node)
+    pub(crate) fn has_unknown_status(&self, node: &NodeId) -> bool {
+        self.unknown_status_nodes.contains(node)
     }
 
     /// Looks up an offering. `None` if it has been removed from the configuration.
     pub(crate) fn offering(&self, id: &OfferingId) -> Option<&'a Offering> {
-        self.looks.offerings.get(id).copied()
+        self.listing_times.offerings.get(id).copied()
     }
 
     /// The name of an offering's pool, even if the offering has been removed from the configuration.
@@ -346,8 +347,8 @@ impl<'a> Draft<'a> {
     }
 
     /// When the newest listing of the offering's machines began. `None` if it failed, or if there has been none.
-    pub(crate) fn looked_at(&self, offering: &OfferingId) -> Option<Timestamp> {
-        self.looks.listed_at(offering)
+    pub(crate) fn listed_at(&self, offering: &OfferingId) -> Option<Timestamp> {
+        self.listing_times.listed_at(offering)
     }
 
     /// Finishes the plan for a workload that cannot be observed. The plan changes no record, and reports the failure.
@@ -375,8 +376,8 @@ impl<'a> Draft<'a> {
     pub(crate) fn finish(mut self) -> Plan {
         self.report_backoffs();
         self.memory.reported = core::mem::take(&mut self.reported);
-        let removal_times = GoesAt::new(self.snapshot, &self.memory);
-        self.report.fill(&self.instances, self.explained, &removal_times);
+        let removal_times = RemovalTimes::new(self.snapshot, &self.memory);
+        self.report.add_instances(&self.instances, self.explanations, &removal_times);
 
         let changed = self.changed.iter().filter_map(|serial| self.instances.get(serial).cloned()).collect();
         let memory = if self.memory == self.snapshot.memory { None } else { Some(self.memory) };
@@ -394,8 +395,8 @@ impl<'a> Draft<'a> {
     fn report_backoffs(&mut self) {
         for index in 0..self.report.pools.len() {
             let offering = self.report.pools[index].pool.clone();
-            let (until, refusal) = match self.unavailable(&offering) {
-                Some(Unavailable { until, refusal }) => (Some(until), refusal.cloned()),
+            let (until, refusal) = match self.active_backoff(&offering) {
+                Some(ActiveBackoff { until, refusal }) => (Some(until), refusal.cloned()),
                 None => (None, self.memory.attempts.last_refusal(&offering).cloned()),
             };
 
@@ -414,8 +415,8 @@ impl<'a> Draft<'a> {
     }
 
     /// The offering's current back-off, which follows refused launches or machines that failed during startup.
-    pub(crate) fn unavailable(&self, offering: &OfferingId) -> Option<Unavailable<'_>> {
-        self.health(self.offering(offering)?).closed()
+    pub(crate) fn active_backoff(&self, offering: &OfferingId) -> Option<ActiveBackoff<'_>> {
+        self.health(self.offering(offering)?).active_backoff()
     }
 
     /// Whether another autoscaler runs the offering's pool, so that nothing may be launched in it.
@@ -425,14 +426,15 @@ impl<'a> Draft<'a> {
     }
 
     /// Whether the newest listing of the offering's machines succeeded, which is required to act on the offering.
-    pub(crate) fn is_seen(&self, offering: &OfferingId) -> bool {
-        self.looked_at(offering).is_some()
+    pub(crate) fn has_listing(&self, offering: &OfferingId) -> bool {
+        self.listed_at(offering).is_some()
     }
 
     /// Whether the offering is configured, or a configured provider still lists machines of it. Otherwise, the
     /// provider has been removed from the configuration together with the offering.
     pub(crate) fn has_provider(&self, offering: &OfferingId) -> bool {
-        self.looks.offerings.contains_key(offering) || self.looks.removed.contains_key(offering)
+        self.listing_times.offerings.contains_key(offering)
+            || self.listing_times.removed.contains_key(offering)
     }
 
     /// The providers of the workload's offerings.
@@ -458,7 +460,7 @@ struct Owner {
 
 impl Owners {
     /// The newest record that owns the machine.
-    pub(crate) fn of(&self, cloud: &CloudId, offering: &OfferingId) -> Option<Serial> {
+    pub(crate) fn owner_of_machine(&self, cloud: &CloudId, offering: &OfferingId) -> Option<Serial> {
         self.with_machine_id(cloud)
             .iter()
             .rfind(|owner| owner.offering == *offering)
@@ -467,11 +469,11 @@ impl Owners {
 
     /// The record that owns the machine on which a node runs. A node may report no offering, or the wrong one, so its
     /// offering is used only if the machine id is ambiguous.
-    pub(crate) fn under(&self, node: &Node) -> Option<Serial> {
+    pub(crate) fn owner_of_node(&self, node: &Node) -> Option<Serial> {
         let cloud = node.cloud.as_ref()?;
         match self.with_machine_id(cloud) {
             [only] => Some(only.serial),
-            _ => self.of(cloud, node.pool.as_ref()?),
+            _ => self.owner_of_machine(cloud, node.offering.as_ref()?),
         }
     }
 

@@ -6,7 +6,7 @@ use ostler_model::{CloudId, Offering, OfferingId};
 use ostler_scaling::fleet::Stage;
 
 /// Whether the record's machine counts toward the limits, which it does from the launch request until it is gone.
-pub(crate) fn exists(instance: &Instance) -> bool {
+pub(crate) fn is_launched(instance: &Instance) -> bool {
     !instance.state().name().is_final() && instance.state().name() != StateName::Queued
 }
 
@@ -16,8 +16,8 @@ pub(crate) fn is_booting(instance: &Instance) -> bool {
 }
 
 /// Whether a machine in this state is starting or running, as opposed to being drained or terminated.
-pub(crate) const fn stays(state: StateName) -> bool {
-    matches!(state, StateName::Running) || stage(state).is_coming()
+pub(crate) const fn is_starting_or_running(state: StateName) -> bool {
+    matches!(state, StateName::Running) || stage(state).is_starting()
 }
 
 /// Whether the machine was launched with an older configuration of the offering (drift, in Karpenter's terms).
@@ -41,9 +41,9 @@ pub(crate) const fn stage(state: StateName) -> Stage {
         StateName::Requested => Stage::Requested,
         StateName::Allocated => Stage::Allocated,
         StateName::Installing => Stage::Installing,
-        StateName::Running | StateName::UndrainRequested => Stage::Up,
+        StateName::Running | StateName::UndrainRequested => Stage::Running,
         StateName::DrainRequested => Stage::DrainRequested,
         StateName::Draining => Stage::Draining,
-        _ => Stage::Ending,
+        _ => Stage::Terminating,
     }
 }

@@ -13,11 +13,11 @@
 
 use crate::attempts::recheck;
 use crate::draft::Draft;
-use crate::evidence::cluster::{self, View};
+use crate::evidence::cluster::{self, ClusterMatch};
 use crate::evidence::ownership;
 use crate::memory::former_offerings;
 use crate::memory::{KubeMemory, Memory};
-use crate::ray::sizes::Sizes;
+use crate::ray::sizes::MeasuredSizes;
 use crate::reason::Reason;
 use crate::report::Report;
 use crate::report::pool_rows;
@@ -64,7 +64,7 @@ impl Plan {
         }
         let Some(after) = &self.memory else { return true };
 
-        let kube = KubeMemory { turn: before.kube.turn.clone(), ..after.kube.clone() };
+        let kube = KubeMemory { last_scan: before.kube.last_scan.clone(), ..after.kube.clone() };
         Memory { kube, ..after.clone() } == *before
     }
 }
@@ -74,7 +74,7 @@ impl Plan {
 pub struct Step {
     pub instance: InstanceId,
     #[serde(rename = "pool")]
-    pub pool: OfferingId,
+    pub offering: OfferingId,
     /// The lifecycle event that was applied. `None` if the step creates the record.
     pub event: Option<Event>,
     pub reason: Reason,
@@ -157,7 +157,7 @@ pub fn plan(snapshot: &Snapshot) -> Plan {
         shortlist::restore_report_rows(&mut plan.report, &snapshot.offerings);
     }
     let memory = plan.memory.as_ref().unwrap_or(&snapshot.memory);
-    pool_rows::gather(&mut plan.report, &snapshot.offerings, memory);
+    pool_rows::group_rows_by_pool(&mut plan.report, &snapshot.offerings, memory);
     plan
 }
 
@@ -170,25 +170,25 @@ fn run_steps(snapshot: &Snapshot) -> Plan {
 
     // In shadow mode, another autoscaler has launched the Ray or Polars workers, so they have no records.
     if snapshot.policy.is_shadow() && snapshot.policy.kubernetes().is_none() {
-        snapshot = Cow::Owned(snapshot.into_owned().with_all_workers_as_ours());
+        snapshot = Cow::Owned(snapshot.into_owned().with_assumed_workers());
     }
 
     // Ray node types that declare no resources get the resources that were measured on their nodes.
-    let sizes = Sizes::of(&snapshot);
-    let snapshot = &*sizes.fill(snapshot);
+    let sizes = MeasuredSizes::from_snapshot(&snapshot);
+    let snapshot = &*sizes.apply_to_snapshot(snapshot);
 
     let mut draft = Draft::new(snapshot);
     draft.report.unowned = unowned;
     if snapshot.policy.shutdown.is_some() {
         return plan_shutdown(draft, &cluster_match);
     }
-    let Some((state, observed_at)) = snapshot.seen() else {
+    let Some((state, observed_at)) = snapshot.observed_state() else {
         return draft.finish_unobserved();
     };
 
     steps::sync_session(&mut draft, state, &cluster_match);
     steps::sync_machines(&mut draft, state);
-    if let View::Disputed(dispute) = &cluster_match {
+    if let ClusterMatch::Disputed(dispute) = &cluster_match {
         // The nodes of a different cluster are no evidence about the recorded machines.
         steps::hold_disputed_workload(&mut draft, dispute);
     } else {
@@ -199,7 +199,7 @@ fn run_steps(snapshot: &Snapshot) -> Plan {
 }
 
 /// Runs the steps that rely on the observed cluster being the one that the records belong to.
-fn reconcile(draft: &mut Draft<'_>, state: &WorkloadState, observed_at: Timestamp, sizes: Sizes) {
+fn reconcile(draft: &mut Draft<'_>, state: &WorkloadState, observed_at: Timestamp, sizes: MeasuredSizes) {
     // Bring the records up to date, so that the scaling policy sees the real capacity.
     steps::sync_nodes(draft, state, observed_at);
     steps::apply_effect_outcomes(draft);
@@ -214,7 +214,7 @@ fn reconcile(draft: &mut Draft<'_>, state: &WorkloadState, observed_at: Timestam
     steps::start_requested_drains(draft, observed_at);
     recheck::conclude(draft, observed_at);
     steps::scale(draft, state, observed_at);
-    sizes.review(draft);
+    sizes.store_and_report(draft);
 
     // Move records into the states that trigger calls to the providers and the workload.
     steps::terminate_machines(draft);
@@ -232,22 +232,23 @@ fn reconcile(draft: &mut Draft<'_>, state: &WorkloadState, observed_at: Timestam
 
 /// Plans `ostler down`, which removes all machines. If the cluster cannot be observed, its nodes cannot be drained, so
 /// the machines are left running until the deadline of the shutdown.
-fn plan_shutdown(mut draft: Draft<'_>, cluster_match: &View) -> Plan {
+fn plan_shutdown(mut draft: Draft<'_>, cluster_match: &ClusterMatch) -> Plan {
     let snapshot = draft.snapshot;
     let is_past_deadline = snapshot.policy.shutdown_is_due(snapshot.now);
-    if let Some((state, _)) = snapshot.seen() {
+    if let Some((state, _)) = snapshot.observed_state() {
         steps::sync_session(&mut draft, state, cluster_match);
     }
 
     // An observation of what may be a different cluster is treated like no observation.
-    let trusted_state = if matches!(cluster_match, View::Disputed(_)) { None } else { snapshot.seen() };
+    let trusted_state =
+        if matches!(cluster_match, ClusterMatch::Disputed(_)) { None } else { snapshot.observed_state() };
     if let Some((state, observed_at)) = trusted_state {
         steps::sync_machines(&mut draft, state);
         steps::confirm_membership(&mut draft, cluster_match);
         steps::sync_nodes(&mut draft, state, observed_at);
     } else {
         steps::sync_machines(&mut draft, &WorkloadState::default());
-        if let View::Disputed(dispute) = cluster_match {
+        if let ClusterMatch::Disputed(dispute) = cluster_match {
             draft.report.hold = Some(dispute.why.clone());
         }
     }
@@ -268,7 +269,7 @@ fn clean_up_and_finish(mut draft: Draft<'_>) -> Plan {
     steps::report_holds(&mut draft);
     steps::update_monthly_spend(&mut draft);
     steps::prune_records(&mut draft);
-    former_offerings::remember(&mut draft);
+    former_offerings::store_offerings_in_use(&mut draft);
     draft.finish()
 }
 

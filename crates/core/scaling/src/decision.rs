@@ -4,7 +4,7 @@
 use crate::fleet::MachineIx;
 use alloc::boxed::Box;
 use alloc::string::String;
-use ostler_model::{EndCause, LaunchCause, OfferingIx, Quantity, Total};
+use ostler_model::{LaunchCause, LimitKind, OfferingIx, Quantity, RemovalCause};
 use serde::{Deserialize, Serialize};
 
 /// `count` new machines of one offering.
@@ -20,7 +20,7 @@ pub struct Launch {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Removal {
     pub machine: MachineIx,
-    pub cause: EndCause,
+    pub cause: RemovalCause,
 }
 
 /// Why a pod or a Ray request cannot run on a node, or why an offering cannot launch a machine for it.
@@ -65,7 +65,7 @@ pub enum Unfit {
         max: u64,
     },
     /// Another machine would exceed one of the workload's `limits`.
-    AtLimit { limit: Total },
+    AtLimit { limit: LimitKind },
     /// Launches of the offering are paused, because the provider refused one recently.
     BackingOff,
     /// Each bundle of a placement group fits on its own, but not all of them as the group's strategy requires.

@@ -34,23 +34,23 @@ pub enum Stage {
     /// The Kubernetes node is ready, but may still gain labels or lose taints before it matches its offering.
     Settling,
     /// The node is running. A Kubernetes node that is no longer ready stays in this stage, but receives no pods.
-    Up,
+    Running,
     /// The workload has been asked to drain the node.
     DrainRequested,
     /// The node accepts no new work, and its current work is finishing or being evicted.
     Draining,
     /// The machine is being terminated. Nothing is placed on it, but it still counts toward the limits.
-    Ending,
+    Terminating,
 }
 
 impl Stage {
     /// Whether the machine is still starting, and is expected to become an ordinary node of its offering.
-    pub const fn is_coming(self) -> bool {
+    pub const fn is_starting(self) -> bool {
         matches!(self, Self::Queued | Self::Requested | Self::Allocated | Self::Installing | Self::Settling)
     }
 
     /// Whether a drain has been requested or is in progress, so that the node still exists.
-    pub const fn is_leaving(self) -> bool {
+    pub const fn is_draining(self) -> bool {
         matches!(self, Self::DrainRequested | Self::Draining)
     }
 }

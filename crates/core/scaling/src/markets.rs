@@ -25,7 +25,7 @@ pub type Cores = u128;
 
 /// Counts the cores in each spot market and in each pool.
 #[derive(Debug, Clone, Default)]
-pub struct Markets {
+pub struct SpotMarkets {
     /// The percentage of a pool's cores that one market may have. `None` means a third.
     share_percent: Option<u32>,
     /// One entry for each offering, or none at all if there are no spot offerings or the share is unlimited.
@@ -46,18 +46,18 @@ struct OfferingInfo {
 }
 
 /// The highest price that a spot launch with this planned price may have.
-pub fn ceiling(planned: Price) -> Price {
+pub fn price_ceiling(planned: Price) -> Price {
     Price(planned.times(CEILING_PERCENT).0 / 100)
 }
 
-impl Markets {
+impl SpotMarkets {
     /// Groups the offerings by market. No machine is counted yet.
-    pub fn of(offerings: &[Offering], share_percent: Option<u32>) -> Self {
+    pub fn new(offerings: &[Offering], share_percent: Option<u32>) -> Self {
         if share_percent >= Some(100) || offerings.iter().all(|offering| offering.spot_market().is_none()) {
             return Self::default();
         }
 
-        let pools = Pools::of(offerings.iter().map(|offering| &offering.pool));
+        let pools = Pools::from_offerings(offerings.iter().map(|offering| &offering.pool));
         let mut markets_by_pool: BTreeMap<PoolIx, BTreeMap<&str, OfferingIx>> = BTreeMap::new();
         let mut infos = Vec::new();
         for (index, offering) in OfferingIx::enumerate(offerings) {
@@ -134,12 +134,12 @@ impl Markets {
     }
 
     /// The cores of one machine of the offering, or 0 if nothing is tracked.
-    pub fn size(&self, offering: OfferingIx) -> Cores {
+    pub fn machine_cores(&self, offering: OfferingIx) -> Cores {
         self.offerings.get(offering.0).map_or(0, |info| info.cores)
     }
 
     /// The cores of all machines in the offering's market.
-    pub fn used(&self, offering: OfferingIx) -> Cores {
+    pub fn market_cores(&self, offering: OfferingIx) -> Cores {
         self.market(offering).and_then(|market| self.cores_by_market.get(&market).copied()).unwrap_or(0)
     }
 
@@ -160,13 +160,13 @@ impl Markets {
     }
 
     /// How many more machines of the offering fit before its market has more than `limit` cores.
-    pub fn room(&self, offering: OfferingIx, limit: Cores) -> u64 {
+    pub fn machines_allowed(&self, offering: OfferingIx, limit: Cores) -> u64 {
         if !self.has_limit(offering) {
             return u64::MAX;
         }
 
-        let free = self.effective_limit(offering, limit).saturating_sub(self.used(offering));
-        u64::try_from(free / self.size(offering)).unwrap_or(u64::MAX)
+        let free = self.effective_limit(offering, limit).saturating_sub(self.market_cores(offering));
+        u64::try_from(free / self.machine_cores(offering)).unwrap_or(u64::MAX)
     }
 
     /// Whether the offering's market has more cores than its share.
@@ -180,7 +180,7 @@ impl Markets {
     }
 
     /// The total number of cores by which markets exceed their shares.
-    pub fn excess(&self) -> Cores {
+    pub fn excess_cores(&self) -> Cores {
         self.cores_by_market
             .keys()
             .map(|&market| self.cores_above(market, self.share(market)))
@@ -188,12 +188,12 @@ impl Markets {
     }
 
     fn cores_above(&self, offering: OfferingIx, limit: Cores) -> Cores {
-        self.used(offering).saturating_sub(self.effective_limit(offering, limit))
+        self.market_cores(offering).saturating_sub(self.effective_limit(offering, limit))
     }
 
     /// Raises `limit` to the cores of one machine, if the offering's machines are [small](SMALL_MACHINE_CORES).
     fn effective_limit(&self, offering: OfferingIx, limit: Cores) -> Cores {
-        let machine_cores = self.size(offering);
+        let machine_cores = self.machine_cores(offering);
         if machine_cores <= to_cores(SMALL_MACHINE_CORES) { limit.max(machine_cores) } else { limit }
     }
 }

@@ -5,7 +5,7 @@
 //! request. It prunes a branch if the remaining machines cannot hold the remaining requests, or if the branch already
 //! costs as much as the best solution. It stops after a given number of steps.
 
-use crate::supply::Supply;
+use crate::limits::LaunchLimits;
 use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 use ostler_model::OfferingIx;
@@ -54,7 +54,7 @@ pub(crate) struct PackedMachine {
 pub(crate) fn find_cheapest_packing(
     groups: &[RequestGroup],
     bins: &[Bin],
-    limits: &Supply,
+    limits: &LaunchLimits,
     steps_left: &mut u32,
 ) -> Option<Vec<PackedMachine>> {
     let mut search = Search::new(groups, bins);
@@ -103,7 +103,7 @@ struct State {
 #[derive(Clone)]
 struct Branch {
     state: State,
-    limits: Supply,
+    limits: LaunchLimits,
     /// The total price of the new machines so far.
     price: u128,
     /// The index in [`Search::trail`] of the machine that was filled last.
@@ -264,7 +264,7 @@ impl<'a> Search<'a> {
             *pending -= count;
         }
         if let BinSource::Offering { offering, price } = self.bins[bin].source {
-            branch.limits.take(offering, 1);
+            branch.limits.reserve(offering, 1);
             branch.price += u128::from(price);
         }
         self.trail.push(TrailEntry { previous: branch.last_machine, machine: PackedMachine { bin, counts } });
@@ -294,7 +294,7 @@ impl<'a> Search<'a> {
     fn machines_left(&self, branch: &Branch, bin: usize) -> u64 {
         match self.bins[bin].source {
             BinSource::Existing { count } => count - branch.state.machines_used[bin],
-            BinSource::Offering { offering, .. } => branch.limits.left(offering),
+            BinSource::Offering { offering, .. } => branch.limits.remaining(offering),
         }
     }
 
@@ -312,7 +312,7 @@ impl<'a> Search<'a> {
                 BinSource::Existing { .. } => None,
                 BinSource::Offering { offering, .. } => Some((offering, bound.per_machine[bin])),
             });
-            let mut available = branch.limits.most(&per_offering);
+            let mut available = branch.limits.max_added_capacity(&per_offering);
             for &bin in remaining_bins {
                 if let BinSource::Existing { .. } = self.bins[bin].source {
                     let capacity =

@@ -4,7 +4,7 @@
 
 use crate::api::Api;
 use crate::instances::{Instance, Reservation, SpotRequest, StateReason, Status, TERMINATING_EVENT_CODES};
-use ostler_model::{CloudPhase, EndNotice};
+use ostler_model::{CloudPhase, TerminationNotice};
 use ostler_provider::{ProviderError, one_line};
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
@@ -17,7 +17,7 @@ const STARTUP_WINDOW: Duration = Duration::from_secs(600);
 const IDS_MAX: usize = 200;
 
 /// Termination notices by EC2 instance id.
-type Notices = BTreeMap<String, EndNotice>;
+type Notices = BTreeMap<String, TerminationNotice>;
 
 /// The termination notices and failed starts that are known so far. Refreshed with each listing.
 #[derive(Debug)]

@@ -255,7 +255,7 @@ impl Groups {
                 if state.unfilled_capacity(&group) > 0 && group.update == UpdateStatus::None {
                     listing.open_launches.push(OpenLaunch {
                         workload: workload.clone(),
-                        pool: offering.clone(),
+                        offering: offering.clone(),
                         token: UNFILLED_TOKEN.into(),
                     });
                 }
@@ -281,7 +281,7 @@ impl Groups {
             match roles.get(&machine.id) {
                 Some((MemberRole::Counted, blocker)) => {
                     let is_stopping = machine.phase == CloudPhase::Stopping;
-                    machine.cannot_end = if is_stopping { None } else { blocker.clone() };
+                    machine.termination_blocker = if is_stopping { None } else { blocker.clone() };
                 }
                 Some((MemberRole::Terminating, _)) => machine.phase = CloudPhase::Stopping,
                 _ => {}

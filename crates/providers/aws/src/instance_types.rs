@@ -3,8 +3,8 @@
 use crate::api::Api;
 use crate::instances::{Page, Set};
 use crate::pricing;
-use ostler_catalogue::{Capacity, Catalogue, Identity, Prices};
-use ostler_config::{AwsConfig, AwsLaunch, CapacityType};
+use ostler_catalogue::{CapacityType, Catalogue, Identity, Prices};
+use ostler_config::{AwsConfig, AwsLaunch};
 use ostler_model::{FailureClass, Price};
 use ostler_provider::{Offer, ProviderError};
 use serde::Deserialize;
@@ -93,17 +93,17 @@ pub(crate) async fn hourly_price(
     template: &AwsLaunch,
     running: &[Identity],
 ) -> Result<Price, ProviderError> {
-    let is_spot = template.capacity_types.first() == Some(&CapacityType::Spot);
+    let is_spot = template.capacity_types.first() == Some(&ostler_config::CapacityType::Spot);
     let first = template.instance_types.first().map(|name| Identity {
         instance_type: name.clone(),
-        capacity: if is_spot { Capacity::Spot } else { Capacity::OnDemand },
+        capacity: if is_spot { CapacityType::Spot } else { CapacityType::OnDemand },
         zone: String::new(),
     });
     let machines = if running.is_empty() { first.as_slice() } else { running };
 
     // Spot prices change, so fetch the current ones.
     let mut catalogue = catalogue(config)?;
-    let spot_machines = machines.iter().filter(|machine| machine.capacity == Capacity::Spot);
+    let spot_machines = machines.iter().filter(|machine| machine.capacity == CapacityType::Spot);
     let spot_types: BTreeSet<&str> = spot_machines.map(|machine| &*machine.instance_type).collect();
     if !spot_types.is_empty() {
         catalogue.live = pricing::spot_prices(ec2, &Vec::from_iter(spot_types)).await?.into();
@@ -113,7 +113,9 @@ pub(crate) async fn hourly_price(
 
 fn mean_price(catalogue: &Catalogue, machines: &[Identity]) -> Price {
     let price = |machine: &Identity| {
-        catalogue.price(&catalogue.machine(&machine.instance_type), machine.capacity, &machine.zone).price
+        catalogue
+            .price(&catalogue.instance_type(&machine.instance_type), machine.capacity, &machine.zone)
+            .price
     };
     let sum: Price = machines.iter().map(price).sum();
     Price(sum.0.checked_div(machines.len() as u64).unwrap_or_default())
@@ -135,11 +137,11 @@ fn catalogue(config: &AwsConfig) -> Result<Catalogue, ProviderError> {
 /// Reads a price file, which is either a price table or an export that the catalogue can convert to one.
 fn read_prices(file: &std::path::Path) -> Result<Prices, String> {
     let mut source = std::io::BufReader::new(std::fs::File::open(file).map_err(|error| error.to_string())?);
-    let text = match ostler_catalogue::export::as_table(&mut source) {
+    let text = match ostler_catalogue::export::convert_to_table(&mut source) {
         Some(table) => table?,
         None => std::io::read_to_string(source).map_err(|error| error.to_string())?,
     };
-    Prices::read(&text)
+    Prices::parse(&text)
 }
 
 #[cfg(test)]
@@ -165,7 +167,7 @@ mod tests {
 
     #[test]
     fn a_pool_costs_the_mean_of_its_machines_and_none_is_free() {
-        let own = Prices::read("m7i.large 0.04 a spot").expect("a table").into();
+        let own = Prices::parse("m7i.large 0.04 a spot").expect("a table").into();
         let catalogue = Catalogue { is_ec2: true, own, ..Catalogue::default() };
         let mean_price = |names: &[&str]| {
             mean_price(&catalogue, &names.iter().filter_map(|name| Identity::read(name)).collect::<Vec<_>>())

@@ -1,10 +1,10 @@
 //! Parses EC2's descriptions of instances and events, and converts them to machines and termination notices.
 
 use crate::launch::PER_INSTANCE_TAGS;
-use ostler_catalogue::{Capacity, Identity};
+use ostler_catalogue::{CapacityType, Identity};
 use ostler_model::{
-    CloudId, CloudInstance, CloudPhase, EndNotice, LaunchToken, Millis, NodeKind, OfferingId, Timestamp,
-    WorkloadId,
+    CloudId, CloudInstance, CloudPhase, LaunchToken, Millis, NodeKind, OfferingId, TerminationNotice,
+    Timestamp, WorkloadId,
 };
 use ostler_provider::{Listing, tags};
 use serde::Deserialize;
@@ -121,7 +121,7 @@ impl Instance {
     pub(crate) fn identity(&self) -> Identity {
         Identity {
             instance_type: self.instance_type.clone(),
-            capacity: if self.is_spot() { Capacity::Spot } else { Capacity::OnDemand },
+            capacity: if self.is_spot() { CapacityType::Spot } else { CapacityType::OnDemand },
             zone: self.placement.availability_zone.clone(),
         }
     }
@@ -176,7 +176,7 @@ impl Instance {
     fn to_machine(
         &self,
         context: &OwnershipContext<'_>,
-        notice: Option<&EndNotice>,
+        notice: Option<&TerminationNotice>,
     ) -> Option<Result<CloudInstance, String>> {
         let phase = self.phase()?;
         let group_owner = self.group().and_then(|group| context.groups.get(group));
@@ -186,7 +186,7 @@ impl Instance {
                 *group_workload == workload && *group_offering == offering
             }),
             workload,
-            pool: offering,
+            offering,
             launched_for,
             kind,
             phase,
@@ -196,14 +196,14 @@ impl Instance {
             slice: None,
             joined_as: None,
             outdated: None,
-            cannot_end: None,
+            termination_blocker: None,
         };
 
         let is_unclaimed = self.age(context.now) >= CLAIM_WINDOW || context.adopted.contains(&self.id());
         match tags::read(context.site, &self.tags()) {
             Some(Ok(tagged)) => {
                 let launched_for = Some(tagged.launched_for);
-                Some(Ok(machine(tagged.workload, tagged.pool, launched_for, tagged.kind)))
+                Some(Ok(machine(tagged.workload, tagged.offering, launched_for, tagged.kind)))
             }
             Some(Err(reason)) => Some(Err(format!("instance {}: {reason}", self.instance_id))),
             // Adopt an untagged member of a configured group. Somebody else raised the group's size, or the launch was
@@ -236,7 +236,7 @@ pub(crate) fn instance_id(id: &CloudId) -> Option<&str> {
 pub(crate) fn listing(
     context: &OwnershipContext<'_>,
     instances: &[Instance],
-    notices: &BTreeMap<String, EndNotice>,
+    notices: &BTreeMap<String, TerminationNotice>,
 ) -> Listing {
     let mut listing = Listing::default();
     for instance in instances {
@@ -279,10 +279,13 @@ struct SpotStatus {
 
 impl SpotRequest {
     /// The EC2 instance id and its interruption notice, or `None` if the request has no instance.
-    pub(crate) fn notice(self) -> Option<(String, EndNotice)> {
+    pub(crate) fn notice(self) -> Option<(String, TerminationNotice)> {
         let announced = self.status.update_time.as_deref().and_then(parse_time);
         let at = announced.map(|at| Timestamp(at.0 + SPOT_NOTICE_MS));
-        Some((self.instance_id?, EndNotice { at, reason: "spot interruption".to_owned(), is_request: false }))
+        Some((
+            self.instance_id?,
+            TerminationNotice { at, reason: "spot interruption".to_owned(), is_request: false },
+        ))
     }
 }
 
@@ -309,7 +312,7 @@ pub(crate) const TERMINATING_EVENT_CODES: [&str; 2] = ["instance-retirement", "i
 
 impl Status {
     /// The EC2 instance id and a notice for its first pending retirement or stop, if it has one.
-    pub(crate) fn notice(self) -> Option<(String, EndNotice)> {
+    pub(crate) fn notice(self) -> Option<(String, TerminationNotice)> {
         // Completed and cancelled events stay in the list for a week.
         let is_over = |event: &Event| {
             ["[Completed]", "[Canceled]"].iter().any(|prefix| event.description.starts_with(prefix))
@@ -318,7 +321,10 @@ impl Status {
             |event: &&Event| TERMINATING_EVENT_CODES.contains(&event.code.as_str()) && !is_over(event);
         let event = self.events_set.item.iter().find(is_pending_termination)?;
         let at = event.not_before.as_deref().and_then(parse_time);
-        Some((self.instance_id, EndNotice { at, reason: event.code.replace('-', " "), is_request: false }))
+        Some((
+            self.instance_id,
+            TerminationNotice { at, reason: event.code.replace('-', " "), is_request: false },
+        ))
     }
 }
 
@@ -377,7 +383,7 @@ mod tests {
         assert_eq!(page.next_token.unwrap_or_default(), "");
         let instances: Vec<_> =
             page.items.item.into_iter().flat_map(|reservation| reservation.instances.item).collect();
-        let notice = EndNotice { at: None, reason: "spot interruption".into(), is_request: false };
+        let notice = TerminationNotice { at: None, reason: "spot interruption".into(), is_request: false };
         let groups = BTreeMap::from([("workers".to_owned(), ("w".into(), "grouped".into()))]);
         let context = OwnershipContext {
             site: "here",

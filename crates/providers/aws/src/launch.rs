@@ -206,7 +206,7 @@ fn merge_values<'l>(
 /// Merges the pool's template over the provider's `defaults`, and validates the result.
 pub(crate) fn merge_templates(defaults: &AwsLaunch, spec: &LaunchSpec) -> Result<AwsTemplate, ProviderError> {
     let invalid = |text: String| {
-        let message = format!("pool {}: `template`: {text}", spec.pool);
+        let message = format!("pool {}: `template`: {text}", spec.offering);
         ProviderError::new(FailureClass::Permanent, "OSTLER-P820", message)
     };
     let parsed = if spec.template.is_null() {
@@ -347,7 +347,7 @@ mod tests {
             resources: [("CPU", "4".parse().expect("an amount"))].into_iter().collect(),
             tags: BTreeMap::from([("team".into(), "data".into())]),
             environment: BTreeMap::from([("RAY_ADDRESS".into(), "10.0.0.5:6379".into())]),
-            ..ServedPool { workload: "w".into(), pool: "p".into(), template }.trial()
+            ..ServedPool { workload: "w".into(), offering: "p".into(), template }.dry_run_spec()
         }
     }
 
@@ -432,7 +432,7 @@ mod tests {
         let template = json!({"image": "ami-1", "user_data": "#!/bin/sh\nwork\n"});
         let launch = |instance: &str| {
             let spec = LaunchSpec { instance: instance.into(), ..spec(template.clone()) };
-            let token = LaunchToken::of(&spec.instance, 1);
+            let token = LaunchToken::from_attempt(&spec.instance, 1);
             Launch::new("here", &AwsLaunch::default(), &spec, &token).expect("it is valid")
         };
         let (one, two) = (launch("i-0123abcd-1"), launch("i-0123abcd-2"));

@@ -2,7 +2,7 @@
 
 use crate::api::{Api, EC2, Location};
 use crate::credentials::Sources;
-use ostler_catalogue::{Capacity, Prices};
+use ostler_catalogue::{CapacityType, Prices};
 use ostler_config::AwsConfig;
 use ostler_model::Access;
 use ostler_provider::ProviderError;
@@ -40,7 +40,7 @@ struct Subnet {
 ///
 /// # Errors
 /// One of the calls to EC2 fails.
-pub async fn prices(config: &AwsConfig, subnets: &BTreeSet<String>) -> Result<Prices, ProviderError> {
+pub async fn fetch_prices(config: &AwsConfig, subnets: &BTreeSet<String>) -> Result<Prices, ProviderError> {
     let ec2 = Api::new(
         EC2,
         Location::from_config(config),
@@ -63,7 +63,7 @@ pub async fn prices(config: &AwsConfig, subnets: &BTreeSet<String>) -> Result<Pr
     )?;
 
     for TypeOffering { instance_type, location } in &offerings {
-        prices.sell(instance_type, Capacity::OnDemand, location, None);
+        prices.add_offering(instance_type, CapacityType::OnDemand, location, None);
     }
     prices.is_complete = !offerings.is_empty();
     prices.subnets = subnets.into_iter().map(|subnet| (subnet.subnet_id, subnet.availability_zone)).collect();
@@ -83,7 +83,7 @@ pub(crate) async fn spot_prices(ec2: &Api, types: &[&str]) -> Result<Prices, Pro
     let mut prices = Prices::default();
     for record in &history {
         let amount = record.spot_price.parse().ok().filter(|amount: &f64| *amount > 0.0);
-        prices.sell(&record.instance_type, Capacity::Spot, &record.availability_zone, amount);
+        prices.add_offering(&record.instance_type, CapacityType::Spot, &record.availability_zone, amount);
     }
     Ok(prices)
 }

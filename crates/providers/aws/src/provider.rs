@@ -21,8 +21,8 @@ use ostler_model::{
     Access, CloudId, CloudInstance, CloudPhase, FailureClass, LaunchToken, Millis, OfferingId, WorkloadId,
 };
 use ostler_provider::{
-    Capabilities, DryRun, LaunchSpec, Listing, OpenLaunch, Problem, Provider, ProviderError, ServedPool, now,
-    tags,
+    Capabilities, CheckFailure, DryRun, LaunchSpec, Listing, OpenLaunch, Provider, ProviderError, ServedPool,
+    now, tags,
 };
 use parking_lot::Mutex;
 use serde::de::IgnoredAny;
@@ -199,7 +199,7 @@ impl AwsProvider {
             instances.iter().map(|instance| (instance.id(), instance.identity())).collect();
         let mut running: BTreeMap<_, Vec<_>> = BTreeMap::new();
         for machine in &listing.instances {
-            let types = running.entry((machine.workload.clone(), machine.pool.clone())).or_default();
+            let types = running.entry((machine.workload.clone(), machine.offering.clone())).or_default();
             if let Some(identity) = identities.get(&machine.id)
                 && !identity.instance_type.is_empty()
             {
@@ -212,7 +212,7 @@ impl AwsProvider {
     /// Validates a pool's template, and checks its Auto Scaling group if it has one.
     async fn check_pool(&self, pool: &ServedPool) -> Result<(), ProviderError> {
         let token = LaunchToken::from("ostler-check");
-        let launch = Launch::new(&self.config.site, &self.config.template, &pool.trial(), &token)?;
+        let launch = Launch::new(&self.config.site, &self.config.template, &pool.dry_run_spec(), &token)?;
         if let Some(group) = &launch.group {
             self.groups.allow_unprotected(group, pool.template["allow_unprotected"] == true);
             return self.groups.check(group).await;
@@ -226,12 +226,12 @@ impl Provider for AwsProvider {
     fn capabilities(&self) -> Capabilities {
         Capabilities {
             joins_by_itself: true,
-            answers_within: Millis((WAIT_TIMEOUT + THROTTLE_RETRY_WINDOW + TIMEOUT).as_millis() as u64),
+            responds_within: Millis((WAIT_TIMEOUT + THROTTLE_RETRY_WINDOW + TIMEOUT).as_millis() as u64),
             // EC2's API is eventually consistent.
             appears_within: Millis::secs(30),
             gone_within: Millis::secs(600),
             shows_tags: true,
-            announces_ends: true,
+            has_termination_notices: true,
             ..Capabilities::default()
         }
     }
@@ -245,12 +245,12 @@ impl Provider for AwsProvider {
             if groups.contains_key(group) {
                 let message = format!(
                     "pool {}: another pool uses Auto Scaling group {group}; each needs its own",
-                    pool.pool
+                    pool.offering
                 );
                 return Err(ProviderError::new(FailureClass::Permanent, "OSTLER-P820", message));
             }
             self.groups.allow_unprotected(group, pool.template["allow_unprotected"] == true);
-            groups.insert(group.to_owned(), (pool.workload.clone(), pool.pool.clone()));
+            groups.insert(group.to_owned(), (pool.workload.clone(), pool.offering.clone()));
         }
         *self.group_pools.lock() = groups;
         self.price_errors.lock().clear();
@@ -278,7 +278,7 @@ impl Provider for AwsProvider {
         Ok(listing)
     }
 
-    async fn peek(&self, pools: &[ServedPool]) -> Option<Vec<CloudInstance>> {
+    async fn list_read_only(&self, pools: &[ServedPool]) -> Option<Vec<CloudInstance>> {
         self.configure(pools).ok()?;
         let groups = self.group_pools.lock().clone();
         let instances =
@@ -327,7 +327,7 @@ impl Provider for AwsProvider {
     async fn cancel(&self, launch: &OpenLaunch) -> Result<(), ProviderError> {
         let groups = self.group_pools.lock().clone();
         for (group, (workload, pool)) in groups {
-            if workload == launch.workload && pool == launch.pool {
+            if workload == launch.workload && pool == launch.offering {
                 return self.groups.cancel(&group, &launch.token, WAIT_TIMEOUT).await;
             }
         }
@@ -369,11 +369,12 @@ impl Provider for AwsProvider {
         result.unwrap_or_else(|| Err(interrupted()))
     }
 
-    async fn check(&self, pools: &[ServedPool]) -> Vec<Problem> {
+    async fn check(&self, pools: &[ServedPool]) -> Vec<CheckFailure> {
         if let Err(error) = self.list().await {
-            return vec![Problem { pool: None, error }];
+            return vec![CheckFailure { offering: None, error }];
         }
-        let mut failures = Problem::of_pools(pools.iter().map(|pool| (pool, self.check_pool(pool)))).await;
+        let mut failures =
+            CheckFailure::from_pool_checks(pools.iter().map(|pool| (pool, self.check_pool(pool)))).await;
 
         let mut results = vec![self.events.check().await];
         // Only pools without an Auto Scaling group need the permission `ec2:TerminateInstances`.
@@ -382,7 +383,7 @@ impl Provider for AwsProvider {
             results.push(check::can_terminate(&self.ec2, instance.as_deref()).await);
         }
         for error in results.into_iter().filter_map(Result::err) {
-            failures.push(Problem { pool: None, error });
+            failures.push(CheckFailure { offering: None, error });
         }
         failures
     }
@@ -395,7 +396,7 @@ impl Provider for AwsProvider {
     }
 
     async fn dry_run(&self, spec: &LaunchSpec) -> Result<DryRun, ProviderError> {
-        let token = LaunchToken::of(&spec.instance, spec.attempt);
+        let token = LaunchToken::from_attempt(&spec.instance, spec.attempt);
         let launch = Launch::new(&self.config.site, &self.config.template, spec, &token)?;
         let template = launch::merge_templates(&self.config.template, spec)?;
         instance_types::minimum_resources(&self.ec2, &template.launch).await?;
@@ -411,7 +412,7 @@ impl Provider for AwsProvider {
         let size = instance_types::minimum_resources(&self.ec2, &template.launch).await?;
 
         // Without the size, no machine can be launched for pending work. So a failed price lookup is only a warning.
-        let key = (spec.workload.clone(), spec.pool.clone());
+        let key = (spec.workload.clone(), spec.offering.clone());
         let running = self.running.lock().get(&key).cloned().unwrap_or_default();
         let cost = instance_types::hourly_price(&self.ec2, &self.config, &template.launch, &running).await;
         let mut price_errors = self.price_errors.lock();

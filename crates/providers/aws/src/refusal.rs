@@ -5,7 +5,7 @@ use http::StatusCode;
 use ostler_catalogue::{CAPACITY_TYPE, quota_scope};
 use ostler_config::CapacityType;
 use ostler_model::kube::{INSTANCE_TYPE, ZONE};
-use ostler_model::{FailureClass, Labels, Scope};
+use ostler_model::{FailureClass, FailureScope, Labels};
 use ostler_provider::{LaunchSpec, ProviderError};
 use serde::Deserialize;
 
@@ -162,7 +162,7 @@ impl ApiError {
 
     /// The labels of the offerings that would fail for the same reason. `None` if the instance type is unknown, or if
     /// the error is not about a quota and the pool has no zone label.
-    fn scope(&self, option: &LaunchOption, spec: &LaunchSpec) -> Option<Scope> {
+    fn scope(&self, option: &LaunchOption, spec: &LaunchSpec) -> Option<FailureScope> {
         let pool_labels = |keys: &[&str]| -> Labels {
             let present = keys.iter().filter_map(|key| spec.labels.get_key_value(*key));
             present.map(|(key, value)| (key.clone(), value.clone())).collect()
@@ -172,7 +172,7 @@ impl ApiError {
         let mut capacity_type = pool_labels(&CAPACITY_TYPE_LABELS);
         let is_spot = option.capacity_type == CapacityType::Spot;
         // An offering of a pool with `requirements` has a capacity type, even if its nodes have no label for it.
-        let is_from_requirements = spec.pool.presumed_pool() != spec.pool.as_str();
+        let is_from_requirements = spec.offering.presumed_pool() != spec.offering.as_str();
         if capacity_type.is_empty()
             && (is_spot || is_from_requirements || self.class() == FailureClass::Quota)
         {
@@ -188,7 +188,7 @@ impl ApiError {
         }
         labels.insert(INSTANCE_TYPE.into(), instance_type.into());
         labels.extend(capacity_type);
-        Some(Scope { labels, ..Scope::default() })
+        Some(FailureScope { labels, ..FailureScope::default() })
     }
 }
 
@@ -200,12 +200,12 @@ pub(crate) fn all_options_failed(spec: &LaunchSpec, failures: &[(LaunchOption, A
     let class = [FailureClass::OutOfCapacity, FailureClass::Quota].into_iter().find(occurred);
     let class = class.unwrap_or(FailureClass::Permanent);
 
-    let error = |text| ProviderError::new(class, "OSTLER-P822", format!("pool {}: {text}", spec.pool));
+    let error = |text| ProviderError::new(class, "OSTLER-P822", format!("pool {}: {text}", spec.offering));
     match failures {
         [(option, api_error)] => {
             let error = error(format!("{option}: {} ({})", api_error.message, api_error.code));
             match api_error.scope(option, spec) {
-                Some(scope) => error.covering(scope),
+                Some(scope) => error.with_scope(scope),
                 None => error,
             }
         }
@@ -284,9 +284,10 @@ mod tests {
     }
 
     fn describe_failure(labels: &[(&str, &str)], failures: &[(LaunchOption, ApiError)]) -> String {
-        let pool = ServedPool { workload: "w".into(), pool: "p".into(), template: serde_json::Value::Null };
+        let pool =
+            ServedPool { workload: "w".into(), offering: "p".into(), template: serde_json::Value::Null };
         let labels = labels.iter().map(|(key, value)| ((*key).into(), (*value).into())).collect();
-        let spec = LaunchSpec { labels, ..pool.trial() };
+        let spec = LaunchSpec { labels, ..pool.dry_run_spec() };
         let error = all_options_failed(&spec, failures);
         format!("{:?} {error}\n{:?}", error.class, error.scope)
     }

@@ -17,7 +17,7 @@ pub(crate) fn separate(context: &OwnershipContext<'_>, instances: &[Instance], l
         context.groups.values().map(|(workload, pool)| (workload, pool)).collect();
     let is_stray = |machine: &CloudInstance| match groups.get(&machine.id) {
         Some(group) => !context.groups.contains_key(*group),
-        None => grouped_pools.contains(&(&machine.workload, &machine.pool)),
+        None => grouped_pools.contains(&(&machine.workload, &machine.offering)),
     };
     let (strays, others) = std::mem::take(&mut listing.instances).into_iter().partition(is_stray);
     listing.strays = strays;
@@ -25,7 +25,7 @@ pub(crate) fn separate(context: &OwnershipContext<'_>, instances: &[Instance], l
 
     // Warn once for each combination of pool and group.
     let locations: BTreeSet<_> =
-        listing.strays.iter().map(|stray| (&stray.pool, groups.get(&stray.id))).collect();
+        listing.strays.iter().map(|stray| (&stray.offering, groups.get(&stray.id))).collect();
     for (pool, group) in locations {
         let location = match group {
             Some(group) => format!("in Auto Scaling group {group}, which no pool names"),

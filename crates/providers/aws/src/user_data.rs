@@ -1,6 +1,6 @@
 //! Builds the user data of an instance: the user's startup script, preceded by Ostler's environment variables.
 
-use ostler_provider::quote;
+use ostler_provider::shell_quote;
 use std::collections::BTreeMap;
 
 /// A shell line that exports the machine's id. The id is not known before the launch, so the instance looks it up.
@@ -23,10 +23,10 @@ pub(crate) fn user_data(text: &str, variables: &BTreeMap<&str, Vec<&str>>) -> St
     let mut per_instance: BTreeMap<usize, String> = BTreeMap::new();
     for (name, values) in variables {
         if let [value] = &values[..] {
-            exports += &format!("export {name}={}\n", quote(value));
+            exports += &format!("export {name}={}\n", shell_quote(value));
         } else {
             for (index, value) in values.iter().enumerate() {
-                *per_instance.entry(index).or_default() += &format!(" {name}={}", quote(value));
+                *per_instance.entry(index).or_default() += &format!(" {name}={}", shell_quote(value));
             }
         }
     }

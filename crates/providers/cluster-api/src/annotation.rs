@@ -4,7 +4,7 @@
 use kube::ResourceExt;
 use kube::api::DynamicObject;
 use ostler_model::{CloudId, LaunchToken, Timestamp};
-use ostler_replicas::{End, Ended, Ledger, Waiting};
+use ostler_replicas::{Ledger, RemovalState, RemovedMachine, WaitingLaunch};
 use serde::Deserialize;
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
@@ -40,7 +40,7 @@ pub(crate) fn read(
 pub(crate) fn stored_part(ledger: &Ledger) -> Ledger {
     let mut part = ledger.clone();
     part.machines.retain(|_, launch| launch.is_none() && !ledger.is_settled());
-    part.ended.retain(|ended| ended.launch.is_some() || ended.how == End::Terminating);
+    part.removed.retain(|ended| ended.launch.is_some() || ended.state == RemovalState::Terminating);
     part
 }
 
@@ -64,19 +64,24 @@ struct Format1 {
 impl Format1 {
     fn migrate(self, id_of: impl Fn(&str) -> CloudId, now: Timestamp) -> Ledger {
         let mut waiting: Vec<_> =
-            self.asked.into_iter().map(|(launch, since)| Waiting { launch, since }).collect();
+            self.asked.into_iter().map(|(launch, since)| WaitingLaunch { launch, since }).collect();
         waiting.sort_by_key(|waiting| waiting.since);
 
         let mut ending: BTreeSet<CloudId> = self.ending.iter().map(|name| id_of(name)).collect();
         let mut ended = Vec::new();
         for (launch, (id, at)) in self.ended {
             let id = id_of(id.as_str());
-            let how = if ending.remove(&id) { End::Terminating } else { End::Terminated };
-            ended.push(Ended { id, launch: Some(launch), at, how });
+            let how = if ending.remove(&id) { RemovalState::Terminating } else { RemovalState::Terminated };
+            ended.push(RemovedMachine { id, launch: Some(launch), at, state: how });
         }
-        ended.extend(ending.into_iter().map(|id| Ended { id, launch: None, at: now, how: End::Terminating }));
+        ended.extend(ending.into_iter().map(|id| RemovedMachine {
+            id,
+            launch: None,
+            at: now,
+            state: RemovalState::Terminating,
+        }));
         ended.sort_by_key(|ended| ended.at);
-        Ledger { waiting, ended, ..Ledger::default() }
+        Ledger { waiting, removed: ended, ..Ledger::default() }
     }
 }
 

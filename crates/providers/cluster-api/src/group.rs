@@ -1,10 +1,10 @@
 //! A snapshot of one MachineDeployment or MachineSet with its Machines, and the patches that scale it.
 
 use crate::annotation::{self, ANNOTATION};
-use crate::place::{OPENSHIFT, Place, request_error};
+use crate::management_cluster::{ManagementCluster, OPENSHIFT, request_error};
 use kube::ResourceExt;
 use kube::api::{Api, DynamicObject, Patch, PatchParams};
-use ostler_kube_client::status;
+use ostler_kube_client::status_code;
 use ostler_model::CloudId;
 use ostler_provider::ProviderError;
 use ostler_replicas::Ledger;
@@ -22,7 +22,7 @@ pub(crate) struct Group {
     pub(crate) object: DynamicObject,
     /// The group's Machines, oldest first.
     pub(crate) machines: Vec<DynamicObject>,
-    pub(crate) management: Place,
+    pub(crate) management: ManagementCluster,
     /// The API for objects of the same kind as `object`.
     pub(crate) group_api: Api<DynamicObject>,
     pub(crate) machine_api: Api<DynamicObject>,
@@ -34,8 +34,11 @@ impl Group {
     }
 
     /// The group's size limit from Cluster Autoscaler's annotations. `which` is `min` or `max`.
-    pub(crate) fn bound(&self, which: &str) -> Result<Option<i64>, ProviderError> {
-        Ok(self.management.bound(&self.object, which)?.map(|bound| i64::try_from(bound).unwrap_or(i64::MAX)))
+    pub(crate) fn size_limit(&self, which: &str) -> Result<Option<i64>, ProviderError> {
+        Ok(self
+            .management
+            .size_limit(&self.object, which)?
+            .map(|bound| i64::try_from(bound).unwrap_or(i64::MAX)))
     }
 
     /// Finds a Machine by its name or its provider ID.
@@ -164,7 +167,7 @@ async fn try_patch(
 ) -> Result<bool, ProviderError> {
     let name = object.name_any();
     match objects.patch(&name, &PatchParams::default(), &Patch::Merge(patch)).await {
-        Err(error) if matches!(status(&error), Some(404 | 409)) => Ok(false),
+        Err(error) if matches!(status_code(&error), Some(404 | 409)) => Ok(false),
         result => result.map(|_| true).map_err(|error| request_error(&format!("change {name}"), &error)),
     }
 }

@@ -2,7 +2,7 @@
 //! out by changing the replica count of its MachineDeployment or MachineSet.
 
 use crate::group::{is_deleted, machine_id};
-use crate::place::{MISSING_GROUP, Place};
+use crate::management_cluster::{MISSING_GROUP, ManagementCluster};
 use crate::scale::{PoolReconciler, PoolState, transient_error};
 use async_trait::async_trait;
 use kube::ResourceExt;
@@ -10,9 +10,9 @@ use ostler_config::ClusterApiConfig;
 use ostler_kube_client::created_at;
 use ostler_model::{Access, CloudId, CloudInstance, CloudPhase, LaunchToken, Millis, NodeKind};
 use ostler_provider::{
-    Capabilities, LaunchSpec, Listing, OpenLaunch, Problem, Provider, ProviderError, ServedPool, tags,
+    Capabilities, CheckFailure, LaunchSpec, Listing, OpenLaunch, Provider, ProviderError, ServedPool, tags,
 };
-use ostler_replicas::{Ledger, Scaler, launched_for};
+use ostler_replicas::{Ledger, Scaler, parse_launch_token};
 use parking_lot::{Mutex, RwLock};
 use std::fmt;
 use std::sync::Arc;
@@ -27,7 +27,7 @@ const GIVE_UP_AFTER: Millis = Millis::secs(90);
 /// The provider whose machines are Cluster API Machines.
 pub struct ClusterApiProvider {
     site: String,
-    management: Place,
+    management: ManagementCluster,
     pools: RwLock<Vec<ServedPool>>,
     /// See [`GIVE_UP_AFTER`].
     give_up_after: Millis,
@@ -53,7 +53,7 @@ impl ClusterApiProvider {
     /// # Errors
     /// `OSTLER-P645` if the client for the management cluster cannot be configured.
     pub fn open(config: ClusterApiConfig, access: Access) -> Result<Self, ProviderError> {
-        let management = Place::open(&config, access)?;
+        let management = ManagementCluster::open(&config, access)?;
         Ok(Self {
             site: config.site,
             management,
@@ -69,7 +69,7 @@ impl ClusterApiProvider {
 
     /// Sets how long Cluster API may take to create a Machine object before its launch is refused.
     #[must_use]
-    pub fn giving_up_after(self, give_up_after: Millis) -> Self {
+    pub fn with_launch_timeout(self, give_up_after: Millis) -> Self {
         Self { give_up_after, ..self }
     }
 
@@ -106,14 +106,14 @@ impl ClusterApiProvider {
                 // Another installation of Ostler launched the Machine.
                 None if machine.annotations().contains_key(tags::SITE) => None,
                 // The Machine may have been assigned to a launch after it was read.
-                None => ledger.launch_of(&id).and_then(launched_for),
+                None => ledger.launch_of(&id).and_then(parse_launch_token),
             };
 
-            let is_terminating = is_deleted(machine) || ledger.ending(&id).is_some();
+            let is_terminating = is_deleted(machine) || ledger.removal_of(&id).is_some();
             let node = machine.data["status"]["nodeRef"]["name"].as_str().filter(|name| !name.is_empty());
             listing.instances.push(CloudInstance {
                 workload: pool.workload.clone(),
-                pool: pool.pool.clone(),
+                offering: pool.offering.clone(),
                 launched_for,
                 kind: NodeKind::Worker,
                 phase: match machine.data["status"]["phase"].as_str() {
@@ -127,7 +127,7 @@ impl ClusterApiProvider {
                 in_named_group: true,
                 joined_as: node.map(str::to_owned),
                 outdated: None,
-                cannot_end: if is_terminating { None } else { scale_down_blocker.clone() },
+                termination_blocker: if is_terminating { None } else { scale_down_blocker.clone() },
                 created_at: created_at(machine),
                 address: node.unwrap_or_default().to_owned(),
             });
@@ -136,7 +136,7 @@ impl ClusterApiProvider {
 
     /// Checks that a pool's group exists and can be scaled, and that Ostler may patch it.
     async fn check_pool(&self, pool: &ServedPool) -> Result<(), ProviderError> {
-        let group = self.management.group(&pool.pool, &pool.template).await?;
+        let group = self.management.group(&pool.offering, &pool.template).await?;
         if let Some(error) = self.scaled_pool(pool.clone()).pool.configuration_error(&group) {
             return Err(error);
         }
@@ -156,7 +156,7 @@ impl Provider for ClusterApiProvider {
     fn capabilities(&self) -> Capabilities {
         Capabilities {
             joins_by_itself: true,
-            answers_within: Millis(WAIT_TIMEOUT.as_millis() as u64 + 10_000),
+            responds_within: Millis(WAIT_TIMEOUT.as_millis() as u64 + 10_000),
             // Cluster API drains the node before it deletes the Machine.
             gone_within: Millis::secs(600),
             ..Capabilities::default()
@@ -184,16 +184,18 @@ impl Provider for ClusterApiProvider {
             };
 
             self.add_machines(&pool, &state, &mut listing);
-            listing.open_launches.extend(state.ledger.open_launches(&pool.workload, &pool.pool));
+            listing.open_launches.extend(state.ledger.open_launches(&pool.workload, &pool.offering));
             if let Some(error) = scaled.pool.configuration_error(&state.group) {
                 listing.warnings.push(error.to_string());
             } else if let Some(reason) = &state.scale_down_blocker {
-                listing.warnings.push(format!("pool {}: no machine is removed while {reason}", pool.pool));
+                listing
+                    .warnings
+                    .push(format!("pool {}: no machine is removed while {reason}", pool.offering));
             }
 
-            let min = state.group.bound("min").ok().flatten().and_then(|min| u32::try_from(min).ok());
+            let min = state.group.size_limit("min").ok().flatten().and_then(|min| u32::try_from(min).ok());
             if let Some(min @ 1..) = min {
-                listing.minimums.insert((pool.workload, pool.pool), min);
+                listing.minimums.insert((pool.workload, pool.offering), min);
             }
         }
         listing.instances.sort_by(|a, b| a.id.cmp(&b.id));
@@ -206,15 +208,16 @@ impl Provider for ClusterApiProvider {
 
         let scaled = self.scaled_pool(ServedPool {
             workload: spec.workload.clone(),
-            pool: spec.pool.clone(),
+            offering: spec.offering.clone(),
             template: spec.template.clone(),
         });
         let launched = scaled.scaler.launch(&scaled.pool, spec, token, WAIT_TIMEOUT).await?;
-        launched.ok_or_else(|| timeout_error(&format!("pool {}: create a machine", spec.pool)))
+        launched.ok_or_else(|| timeout_error(&format!("pool {}: create a machine", spec.offering)))
     }
 
     async fn cancel(&self, launch: &OpenLaunch) -> Result<(), ProviderError> {
-        let is_launch_pool = |pool: &ServedPool| pool.workload == launch.workload && pool.pool == launch.pool;
+        let is_launch_pool =
+            |pool: &ServedPool| pool.workload == launch.workload && pool.offering == launch.offering;
         let Some(pool) = self.pools().into_iter().find(is_launch_pool) else { return Ok(()) };
 
         let scaled = self.scaled_pool(pool);
@@ -222,7 +225,7 @@ impl Provider for ClusterApiProvider {
         if scaled.scaler.cancel(&scaled.pool, &launch.token, WAIT_TIMEOUT, is_withdrawn).await? {
             return Ok(());
         }
-        Err(timeout_error(&format!("pool {}: cancel launch {}", launch.pool, launch.token)))
+        Err(timeout_error(&format!("pool {}: cancel launch {}", launch.offering, launch.token)))
     }
 
     async fn terminate(&self, machine: &CloudId) -> Result<(), ProviderError> {
@@ -245,12 +248,14 @@ impl Provider for ClusterApiProvider {
         Ok(())
     }
 
-    async fn check(&self, pools: &[ServedPool]) -> Vec<Problem> {
-        Problem::of_pools(pools.iter().map(|pool| (pool, self.check_pool(pool)))).await
+    async fn check(&self, pools: &[ServedPool]) -> Vec<CheckFailure> {
+        CheckFailure::from_pool_checks(pools.iter().map(|pool| (pool, self.check_pool(pool)))).await
     }
 
     async fn check_warnings(&self, pool: &ServedPool) -> Vec<String> {
-        let Ok(group) = self.management.group(&pool.pool, &pool.template).await else { return Vec::new() };
+        let Ok(group) = self.management.group(&pool.offering, &pool.template).await else {
+            return Vec::new();
+        };
         let mut warnings = Vec::new();
         if group.rolls_out_on_delete() {
             warnings.push(format!(
@@ -265,10 +270,10 @@ impl Provider for ClusterApiProvider {
         warnings
     }
 
-    async fn peek(&self, pools: &[ServedPool]) -> Option<Vec<CloudInstance>> {
+    async fn list_read_only(&self, pools: &[ServedPool]) -> Option<Vec<CloudInstance>> {
         let mut listing = Listing::default();
         for pool in pools {
-            let group = self.management.group(&pool.pool, &pool.template).await.ok()?;
+            let group = self.management.group(&pool.offering, &pool.template).await.ok()?;
             self.add_machines(
                 pool,
                 &PoolState { group, ledger: Ledger::default(), scale_down_blocker: None },
@@ -279,7 +284,7 @@ impl Provider for ClusterApiProvider {
     }
 
     fn details(&self, _: &CloudId) -> Option<String> {
-        let Place { namespace, api_group, .. } = &self.management;
+        let ManagementCluster { namespace, api_group, .. } = &self.management;
         Some(format!("kubectl --namespace {namespace} get machines.{api_group} --output wide"))
     }
 }

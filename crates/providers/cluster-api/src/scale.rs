@@ -6,16 +6,16 @@
 
 use crate::annotation;
 use crate::group::{Group, is_deleted, machine_id};
-use crate::place::{Place, invalid_pool};
+use crate::management_cluster::{ManagementCluster, invalid_pool};
 use async_trait::async_trait;
 use kube::ResourceExt;
 use kube::api::DynamicObject;
-use ostler_kube_client::{annotations, now};
-use ostler_model::{CloudId, FailureClass, LaunchToken, Millis, Timestamp, counted};
+use ostler_kube_client::{now, tags_to_annotations};
+use ostler_model::{CloudId, FailureClass, LaunchToken, Millis, Timestamp, pluralize};
 use ostler_provider::{LaunchSpec, ProviderError, ServedPool, tags};
 use ostler_replicas::{
-    self as replicas, Answers, Decision, Ledger, Member, Pace, Refusal, Replacements, Requests, Rules,
-    Service, Stage, launched_for,
+    self as replicas, Decision, Ledger, Member, Refusal, Replacements, Requests, ResizeMode, Responses,
+    Rules, Service, Stage, parse_launch_token,
 };
 use serde_json::json;
 use std::collections::BTreeMap;
@@ -30,16 +30,16 @@ const ATTEMPTS_MAX: usize = 10;
 const RULES: Rules = Rules {
     replacements: Replacements::Adopted,
     picks_victims: true,
-    grace: Millis(0),
-    patience: None,
+    adoption_grace: Millis(0),
+    launch_timeout: None,
     abandon_after: Some(Millis::secs(60)),
     // Kubernetes limits the annotations of an object to 256 KiB.
-    remembered: 500,
+    max_removed_entries: 500,
 };
 
 /// Reconciles the group of one pool.
 pub(crate) struct PoolReconciler {
-    pub(crate) management: Place,
+    pub(crate) management: ManagementCluster,
     pub(crate) site: String,
     pub(crate) served: ServedPool,
     /// How long a launch waits for its Machine object before it is withdrawn.
@@ -61,24 +61,24 @@ pub(crate) struct PoolState {
 impl Service for PoolReconciler {
     type State = PoolState;
 
-    async fn reconcile(&self, requests: &Requests) -> Result<(PoolState, Answers), ProviderError> {
+    async fn reconcile(&self, requests: &Requests) -> Result<(PoolState, Responses), ProviderError> {
         let has_requests = !(requests.launches.is_empty()
             && requests.terminations.is_empty()
             && requests.cancellations.is_empty());
         let may_write = self.is_in_use.fetch_or(has_requests, Ordering::Relaxed) || has_requests;
 
         for _ in 0..ATTEMPTS_MAX {
-            let group = self.management.group(&self.served.pool, &self.served.template).await?;
+            let group = self.management.group(&self.served.offering, &self.served.template).await?;
             let now = now();
             let id_of = |name: &str| group.find(name).map_or_else(|| name.into(), machine_id);
             let stored = annotation::read(&group.object, id_of, now)
-                .map_err(|reason| invalid_pool(&self.served.pool, &reason))?;
+                .map_err(|reason| invalid_pool(&self.served.offering, &reason))?;
             let mut ledger = with_machines(stored.clone(), &group);
 
             let observed = self.replica_group(&group, &ledger);
             let ScreenedRequests { allowed, rejected_terminations } =
                 self.screen_requests(&group, &observed, &ledger, requests);
-            let rules = Rules { patience: Some(self.give_up_after), ..RULES };
+            let rules = Rules { launch_timeout: Some(self.give_up_after), ..RULES };
             let decision = ledger.reconcile(&observed, &rules, &allowed, now);
             if may_write && !self.apply_decision(&group, &decision, &stored, &ledger, requests).await? {
                 continue;
@@ -86,7 +86,7 @@ impl Service for PoolReconciler {
 
             let explain =
                 |launch: &LaunchToken, refusal: &Refusal| self.explain(&group, observed.max, launch, refusal);
-            let mut results = Answers::new(&ledger, &allowed, &decision.refused, explain);
+            let mut results = Responses::new(&ledger, &allowed, &decision.refused, explain);
             // A caller may have passed a Machine's name instead of its provider ID, so key each result as it was
             // requested.
             let mut terminations = BTreeMap::new();
@@ -103,11 +103,11 @@ impl Service for PoolReconciler {
         }
         Err(transient_error(format!(
             "pool {}: its MachineDeployment keeps changing while Ostler writes to it",
-            self.served.pool
+            self.served.offering
         )))
     }
 
-    fn poll(&self) -> Duration {
+    fn poll_interval(&self) -> Duration {
         Duration::from_millis(500)
     }
 }
@@ -128,7 +128,7 @@ fn with_machines(mut ledger: Ledger, group: &Group) -> Ledger {
         }
         if let Some(launch) = machine.annotations().get(tags::TOKEN) {
             ledger.record(&id, launch.as_str().into());
-        } else if machine.annotations().contains_key(ADOPTED) && ledger.ending(&id).is_none() {
+        } else if machine.annotations().contains_key(ADOPTED) && ledger.removal_of(&id).is_none() {
             ledger.machines.insert(id, None);
         }
     }
@@ -151,7 +151,7 @@ fn scale_down_blocker(
     ledger: &Ledger,
     replicas: i64,
 ) -> Option<String> {
-    if observed.closed.is_some() {
+    if observed.launch_blocker.is_some() {
         return Some(format!("{} cannot be scaled", group.object.name_any()));
     }
     if let Some(blocker) = group.removal_blocker() {
@@ -175,7 +175,7 @@ impl PoolReconciler {
             Member::new(
                 machine_id(machine),
                 Timestamp(0),
-                if is_deleted(machine) { Stage::Ending } else { Stage::Up },
+                if is_deleted(machine) { Stage::Terminating } else { Stage::Up },
             )
         };
 
@@ -184,20 +184,20 @@ impl PoolReconciler {
             .terminating()
             .any(|id| group.find(id.as_str()).is_some_and(|machine| !is_deleted(machine)));
         let pace = if group.is_rolling_out() {
-            Pace::Rollout
+            ResizeMode::Rollout
         } else if is_removing {
-            Pace::Frozen
+            ResizeMode::Frozen
         } else {
-            Pace::Free
+            ResizeMode::Unrestricted
         };
 
         let unbounded = replicas::Group::new(group.replicas(), group.machines.iter().map(member).collect());
         replicas::Group {
-            min: group.bound("min").ok().flatten().unwrap_or(unbounded.min),
-            max: group.bound("max").ok().flatten().unwrap_or(unbounded.max),
-            lingering: group.lingering_machines().len() as i64,
-            pace,
-            closed: self.configuration_error(group),
+            min: group.size_limit("min").ok().flatten().unwrap_or(unbounded.min),
+            max: group.size_limit("max").ok().flatten().unwrap_or(unbounded.max),
+            terminating_replicas: group.lingering_machines().len() as i64,
+            resize_mode: pace,
+            launch_blocker: self.configuration_error(group),
             ..unbounded
         }
     }
@@ -205,7 +205,7 @@ impl PoolReconciler {
     /// An error if Ostler cannot scale the group at all: a size annotation is invalid, or a ClusterClass owns the
     /// count.
     pub(crate) fn configuration_error(&self, group: &Group) -> Option<ProviderError> {
-        if let Err(error) = group.bound("min").and(group.bound("max")) {
+        if let Err(error) = group.size_limit("min").and(group.size_limit("max")) {
             return Some(error);
         }
         if group.is_scaled_by_topology() {
@@ -214,7 +214,7 @@ impl PoolReconciler {
                  in `spec.topology.workers.machineDeployments`",
                 group.object.name_any()
             );
-            return Some(invalid_pool(&self.served.pool, &reason));
+            return Some(invalid_pool(&self.served.offering, &reason));
         }
         None
     }
@@ -233,8 +233,8 @@ impl PoolReconciler {
         let mut rejected_terminations = BTreeMap::new();
 
         // With fewer Machines than replicas, a lower count removes none. With more, it may remove the wrong ones.
-        let is_steady =
-            observed.pace == Pace::Free && group.active_machines().count() as i64 == observed.replicas;
+        let is_steady = observed.resize_mode == ResizeMode::Unrestricted
+            && group.active_machines().count() as i64 == observed.replicas;
         let mut replicas = observed.replicas;
         for requested in &requests.terminations {
             // Terminating a Machine that is unknown or already on its way out does not change the count.
@@ -242,19 +242,19 @@ impl PoolReconciler {
                 allowed.terminations.insert(requested.clone());
                 continue;
             };
-            if is_deleted(machine) || ledger.ending(&machine_id(machine)).is_some() {
+            if is_deleted(machine) || ledger.removal_of(&machine_id(machine)).is_some() {
                 allowed.terminations.insert(machine_id(machine));
                 continue;
             }
 
-            let error = if let Some(error) = &observed.closed {
+            let error = if let Some(error) = &observed.launch_blocker {
                 error.clone()
             } else if let Some(blocker) = group.removal_blocker() {
                 transient_error(format!("machine {} stays while {blocker}", machine.name_any()))
             } else if replicas <= observed.min {
                 let message = format!(
                     "{name} is at its minimum of {}; lower its annotation to remove more",
-                    counted(observed.min, "machine")
+                    pluralize(observed.min, "machine")
                 );
                 ProviderError::new(FailureClass::Permanent, "OSTLER-P647", message)
             } else {
@@ -292,7 +292,10 @@ impl PoolReconciler {
                 .specs
                 .get(launch)
                 .map_or_else(|| self.spec_from_token(launch), |spec| (**spec).clone());
-            if !group.annotate(machine, json!(annotations(tags::write(&self.site, &spec, launch)?))).await? {
+            if !group
+                .annotate(machine, json!(tags_to_annotations(tags::write(&self.site, &spec, launch)?)))
+                .await?
+            {
                 return Ok(false);
             }
         }
@@ -310,19 +313,19 @@ impl PoolReconciler {
 
     /// Reconstructs the specification of a launch from its token, if the launch has not been retried since a restart.
     fn spec_from_token(&self, launch: &LaunchToken) -> LaunchSpec {
-        let (instance, attempt) = launched_for(launch).unwrap_or_else(|| (launch.as_str().into(), 1));
-        LaunchSpec { instance, attempt, ..self.served.trial() }
+        let (instance, attempt) = parse_launch_token(launch).unwrap_or_else(|| (launch.as_str().into(), 1));
+        LaunchSpec { instance, attempt, ..self.served.dry_run_spec() }
     }
 
     /// Converts the ledger's reason for refusing a launch to an error. `max` is the group's maximum size.
     fn explain(&self, group: &Group, max: i64, launch: &LaunchToken, refusal: &Refusal) -> ProviderError {
-        let pool = &self.served.pool;
+        let pool = &self.served.offering;
         let name = group.object.name_any();
         match refusal {
             Refusal::Full => {
                 let cause =
                     pending_deletion(group).map(|deletion| format!(", since {deletion}")).unwrap_or_default();
-                let max = counted(max, "machine");
+                let max = pluralize(max, "machine");
                 let message = format!("pool {pool}: {name} is at its maximum of {max}{cause}");
                 ProviderError::new(FailureClass::Quota, "OSTLER-P646", message)
             }

@@ -14,7 +14,7 @@ type OfferingKey = (WorkloadId, OfferingId);
 pub(crate) type Offers = BTreeMap<OfferingKey, Offer>;
 
 /// The results of asking the providers for offers, by workload and offering.
-pub type OfferAnswers = BTreeMap<(WorkloadId, OfferingId), Result<Offer, Failure>>;
+pub type OfferResults = BTreeMap<(WorkloadId, OfferingId), Result<Offer, Failure>>;
 
 /// Returns the configuration with the sizes and prices of `offers` wherever it has none of its own.
 pub(crate) fn apply_offers(mut config: Configuration, offers: &Offers) -> Configuration {
@@ -30,7 +30,7 @@ pub(crate) fn apply_offers(mut config: Configuration, offers: &Offers) -> Config
         }
 
         let id = workload.id.clone();
-        workload.learn_prices(|offering| Some(offers.get(&(id.clone(), offering.clone()))?.price));
+        workload.apply_provider_prices(|offering| Some(offers.get(&(id.clone(), offering.clone()))?.price));
     }
     config
 }
@@ -47,7 +47,7 @@ impl KnownOffers {
     ///
     /// A size or price that is missing from the results keeps its known value, because an offering without a size would
     /// get no work.
-    pub fn update(&mut self, results: OfferAnswers) -> bool {
+    pub fn update(&mut self, results: OfferResults) -> bool {
         let previous = self.offers.clone();
         self.failures.clear();
         for (key, result) in results {

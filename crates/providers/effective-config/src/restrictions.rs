@@ -3,23 +3,23 @@
 //! launch.
 
 use ostler_config::Configuration;
-use ostler_engine::Setup;
+use ostler_engine::WorkloadSetup;
 use ostler_model::{Labels, Offering, WorkloadPolicy};
-use ostler_provider::{Listing, Minimums, Suspended, WithheldLabels};
+use ostler_provider::{Listing, MinimumSizes, SuspendedPools, WithheldLabels};
 
 /// The restrictions of one or more providers, as their [`Listing`]s report them.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Restrictions {
     /// The offerings that a provider itself keeps at a minimum number of machines. Terminating more would fail.
-    minimums: Minimums,
+    minimums: MinimumSizes,
     /// The pools that another autoscaler runs at present. Ostler launches nothing for them.
-    suspended: Suspended,
+    suspended: SuspendedPools,
     /// The labels that a provider leaves off a pool's new nodes at present.
     withheld_labels: WithheldLabels,
 }
 
 impl Restrictions {
-    pub fn of(listing: &Listing) -> Self {
+    pub fn from_listing(listing: &Listing) -> Self {
         Self {
             minimums: listing.minimums.clone(),
             suspended: listing.suspended.clone(),
@@ -30,15 +30,17 @@ impl Restrictions {
     /// Suspends the pools whose NodePools Karpenter still runs, if the configuration takes its pools from NodePools.
     ///
     /// The provider reports the same, but for a new pool only with its next listing, which could be too late.
-    pub fn of_followed(config: &Configuration) -> Self {
+    pub fn from_node_pools(config: &Configuration) -> Self {
         let Some(following) = &config.following else { return Self::default() };
         // Shadow mode launches nothing, so it may plan for all pools.
         if !config.access_to(&following.provider).may_write() {
             return Self::default();
         }
 
-        let pools =
-            following.with_karpenter.iter().map(|pool| (following.workload.clone(), pool.as_str().into()));
+        let pools = following
+            .scaled_by_karpenter
+            .iter()
+            .map(|pool| (following.workload.clone(), pool.as_str().into()));
         Self { suspended: pools.collect(), ..Self::default() }
     }
 
@@ -53,7 +55,7 @@ impl Restrictions {
 
     /// Changes a workload's policy and offerings to match what its providers will really do. Launch hashes are left
     /// unchanged, so that a restriction never makes existing nodes count as outdated.
-    pub fn apply(&self, setup: &mut Setup) {
+    pub fn apply(&self, setup: &mut WorkloadSetup) {
         if let WorkloadPolicy::Kubernetes(policy) = &mut setup.policy.workload {
             for (_, pool) in self.suspended.iter().filter(|(workload, _)| *workload == setup.workload) {
                 policy.pools.entry(pool.into()).or_default().is_suspended = true;

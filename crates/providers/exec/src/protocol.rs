@@ -1,7 +1,7 @@
 //! The JSON protocol between Ostler and a user's command or webhook: builds requests, and parses responses.
 
 use ostler_model::{
-    CloudId, CloudInstance, CloudPhase, EndNotice, FailureClass, LaunchToken, NodeKind, Timestamp,
+    CloudId, CloudInstance, CloudPhase, FailureClass, LaunchToken, NodeKind, TerminationNotice, Timestamp,
 };
 use ostler_provider::{LaunchSpec, ProviderError, one_line, tags};
 use serde::Deserialize;
@@ -20,7 +20,7 @@ pub(crate) fn launch_request(
     let mut request = json!({
         "token": token.as_str(),
         "workload": spec.workload,
-        "pool": spec.pool,
+        "pool": spec.offering,
         "kind": if spec.kind == NodeKind::Head { "head" } else { "worker" },
         "instance_type": spec.instance_type,
         "resources": spec.resources,
@@ -41,7 +41,7 @@ pub(crate) fn launch_request(
 
 /// The request of `terminate`.
 pub(crate) fn terminate_request(machine: &CloudInstance) -> String {
-    json!({"id": machine.id, "workload": machine.workload, "pool": machine.pool}).to_string()
+    json!({"id": machine.id, "workload": machine.workload, "pool": machine.offering}).to_string()
 }
 
 /// Parses the response of `launch`, which holds the id of the new machine.
@@ -145,7 +145,7 @@ impl Machine {
         let machine = CloudInstance {
             id: CloudId::new(self.id),
             workload: tagged.workload,
-            pool: tagged.pool,
+            offering: tagged.offering,
             launched_for: Some(tagged.launched_for),
             kind: tagged.kind,
             phase: match self.state {
@@ -153,7 +153,7 @@ impl Machine {
                 State::Running | State::Unknown => CloudPhase::Running,
                 State::Stopping => CloudPhase::Stopping,
             },
-            notice: self.ends_at.map(|at| EndNotice {
+            notice: self.ends_at.map(|at| TerminationNotice {
                 at: Some(at.into()),
                 reason: one_line(&self.reason),
                 is_request: false,
@@ -162,7 +162,7 @@ impl Machine {
             in_named_group: false,
             joined_as: None,
             outdated: None,
-            cannot_end: None,
+            termination_blocker: None,
             created_at: None,
             address: self.address,
         };

@@ -10,7 +10,7 @@ use crate::webhook::Webhook;
 use async_trait::async_trait;
 use ostler_config::{CallsConfig, ExecConfig, WebhookConfig};
 use ostler_model::{Access, CloudId, CloudInstance, CloudPhase, FailureClass, LaunchToken, Millis};
-use ostler_provider::launches::{Launches, complete, own_dir};
+use ostler_provider::launches::{LaunchJournal, provider_dir, run_detached};
 use ostler_provider::{Capabilities, LaunchSpec, Listing, Provider, ProviderError, ServedPool, tags};
 use std::fs::File;
 use std::sync::Arc;
@@ -33,7 +33,7 @@ struct Inner {
     transport: Transport,
     /// Limits concurrent calls to [`CALLS_MAX`].
     call_slots: Semaphore,
-    launches: Launches,
+    launches: LaunchJournal,
     listing_cache: ListingCache,
 }
 
@@ -62,8 +62,8 @@ impl ExecProvider {
     }
 
     fn open(config: &CallsConfig, transport: Transport, access: Access) -> Result<Self, ProviderError> {
-        let config = CallsConfig { state_dir: own_dir(&config.state_dir, access), ..config.clone() };
-        let launches = Launches::open(&config.state_dir)?;
+        let config = CallsConfig { state_dir: provider_dir(&config.state_dir, access), ..config.clone() };
+        let launches = LaunchJournal::open(&config.state_dir)?;
         Ok(Self(Arc::new(Inner {
             config,
             transport,
@@ -82,7 +82,7 @@ impl Provider for ExecProvider {
             joins_by_itself: true,
             chooses_victims: false,
             // A retried launch can take three timeouts: to wait for the previous call, to list, and to launch.
-            answers_within: Millis(3 * config.timeout.0),
+            responds_within: Millis(3 * config.timeout.0),
             appears_within: config.appears_within,
             gone_within: config.gone_within,
             shows_tags: true,
@@ -92,8 +92,8 @@ impl Provider for ExecProvider {
 
     async fn list(&self) -> Result<Listing, ProviderError> {
         let inner = self.0.clone();
-        let listing = complete(async move { inner.list().await }).await?;
-        self.0.launches.forget_old();
+        let listing = run_detached(async move { inner.list().await }).await?;
+        self.0.launches.remove_expired();
         Ok(listing)
     }
 
@@ -102,16 +102,16 @@ impl Provider for ExecProvider {
         let request = protocol::launch_request(spec, token, &tags);
         let inner = self.0.clone();
         let token = token.clone();
-        complete(async move { inner.launch(&token, &request).await }).await
+        run_detached(async move { inner.launch(&token, &request).await }).await
     }
 
     async fn terminate(&self, id: &CloudId) -> Result<(), ProviderError> {
         let inner = self.0.clone();
         let id = id.clone();
-        complete(async move { inner.terminate(&id).await }).await
+        run_detached(async move { inner.terminate(&id).await }).await
     }
 
-    async fn peek(&self, _: &[ServedPool]) -> Option<Vec<CloudInstance>> {
+    async fn list_read_only(&self, _: &[ServedPool]) -> Option<Vec<CloudInstance>> {
         Some(self.list().await.ok()?.instances)
     }
 
@@ -135,18 +135,18 @@ impl Inner {
 
     /// Calls `list`, and returns all machines in the response, including those of other sites.
     async fn fetch_machines(&self) -> Result<Vec<protocol::Machine>, ProviderError> {
-        protocol::parse_machines(&self.call("list", "", self.launches.log("list")?).await?)
+        protocol::parse_machines(&self.call("list", "", self.launches.open_operation_log("list")?).await?)
     }
 
     /// Launches a machine for `token`, unless an earlier call already has.
     async fn launch(&self, token: &LaunchToken, request: &str) -> Result<CloudId, ProviderError> {
-        if let Some(id) = self.launches.made(token)? {
+        if let Some(id) = self.launches.launched_id(token)? {
             return Ok(id);
         }
 
         // Check again once the lock is held, because a concurrent call may have finished meanwhile.
         let attempt = self.launches.begin(token, self.config.timeout).await?;
-        if let Some(id) = self.launches.made(token)? {
+        if let Some(id) = self.launches.launched_id(token)? {
             return Ok(id);
         }
 
@@ -154,7 +154,7 @@ impl Inner {
         if attempt.is_repeated
             && let Some(id) = self.find_by_token(token).await?
         {
-            self.launches.remember(token, &id)?;
+            self.launches.record_success(token, &id)?;
             return Ok(id);
         }
 
@@ -166,7 +166,7 @@ impl Inner {
         let response = self.call("launch", request, log).await;
         match response.and_then(|output| protocol::parse_launch_response(&output)) {
             Ok(id) => {
-                self.launches.remember(token, &id)?;
+                self.launches.record_success(token, &id)?;
                 Ok(id)
             }
             Err(error) => {
@@ -205,7 +205,7 @@ impl Inner {
         let Some(machine) = machine else { return Ok(()) };
 
         let request = protocol::terminate_request(&machine);
-        let response = self.call("terminate", &request, self.launches.log("terminate")?).await;
+        let response = self.call("terminate", &request, self.launches.open_operation_log("terminate")?).await;
         match response {
             // The call may have failed because the machine is already gone. Report the error unless a new listing shows
             // that.

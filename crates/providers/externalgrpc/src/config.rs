@@ -57,7 +57,7 @@ pub struct Timing {
     pub poll: Duration,
     /// How long a provider call may take before it fails with a transient error. The effective value is at least four
     /// times the timeout of a gRPC call.
-    pub patience: Duration,
+    pub operation_timeout: Duration,
     /// How long the server may take to report a size change. A change whose response was lost is not repeated sooner.
     pub settle: Duration,
     /// How long an increase may go without a response before it counts as lost. Some servers create the machines within
@@ -66,18 +66,18 @@ pub struct Timing {
     /// How long a launch waits for its machine before it is withdrawn.
     pub give_up_after: Duration,
     /// How long to wait before repeating an accepted deletion of a machine that is still listed.
-    pub ask_again_after: Duration,
+    pub retry_deletion_after: Duration,
 }
 
 impl Default for Timing {
     fn default() -> Self {
         Self {
             poll: Duration::from_secs(1),
-            patience: Duration::from_secs(20),
+            operation_timeout: Duration::from_secs(20),
             settle: Duration::from_secs(30),
             increase_within: Duration::from_secs(5 * 60),
             give_up_after: Duration::from_secs(20 * 60),
-            ask_again_after: Duration::from_secs(10 * 60),
+            retry_deletion_after: Duration::from_secs(10 * 60),
         }
     }
 }
@@ -111,14 +111,18 @@ pub(crate) fn bind_groups(pools: &[ServedPool]) -> Result<Vec<GroupBinding>, Pro
     let mut used_ids = BTreeSet::new();
     let mut groups = Vec::new();
     for served in pools {
-        let id = group_id(&served.pool, &served.template)?;
+        let id = group_id(&served.offering, &served.template)?;
         if id.is_empty() || !used_ids.insert(id.clone()) {
             return Err(config_error(format!(
                 "pool {}: group {id:?} is empty, or another pool uses it too. Each pool needs its own group",
-                served.pool
+                served.offering
             )));
         }
-        groups.push(GroupBinding { id, workload: served.workload.clone(), offering: served.pool.clone() });
+        groups.push(GroupBinding {
+            id,
+            workload: served.workload.clone(),
+            offering: served.offering.clone(),
+        });
     }
     Ok(groups)
 }
@@ -152,7 +156,7 @@ impl Config {
 
     /// The time limit of one provider call, which can consist of several gRPC calls.
     pub(crate) fn operation_timeout(&self) -> Duration {
-        self.timing.patience.max(self.timeout().saturating_mul(4))
+        self.timing.operation_timeout.max(self.timeout().saturating_mul(4))
     }
 }
 

@@ -13,11 +13,11 @@ use crate::listing::{GroupListing, MachineStatus};
 use crate::state::{DeletionStep, GroupRecord, RecordedIncrease, Stage, UnconfirmedDecrease};
 use crate::store::Store;
 use async_trait::async_trait;
-use ostler_model::{CloudId, FailureClass, LaunchToken, Millis, Node, NodeKind, Timestamp, counted};
+use ostler_model::{CloudId, FailureClass, LaunchToken, Millis, Node, NodeKind, Timestamp, pluralize};
 use ostler_provider::ProviderError;
 pub(crate) use ostler_provider::now;
 use ostler_replicas::{
-    self as replicas, Answers, Member, Refusal, Replacements, Requests, Rules, Scaler, Service,
+    self as replicas, Member, Refusal, Replacements, Requests, Responses, Rules, Scaler, Service,
 };
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -28,11 +28,11 @@ const RULES: Rules = Rules {
     replacements: Replacements::Adopted,
     // The protocol does not allow `NodeGroupDecreaseTargetSize` to delete machines.
     picks_victims: false,
-    grace: Millis(0),
-    patience: None,
+    adoption_grace: Millis(0),
+    launch_timeout: None,
     // A launch that is not retried keeps its replica, and the next launch takes the replica over.
     abandon_after: None,
-    remembered: 2_000,
+    max_removed_entries: 2_000,
 };
 
 /// The connection to the server, shared by all groups.
@@ -117,7 +117,7 @@ struct GroupDecision {
 impl Service for NodeGroup {
     type State = Observation;
 
-    async fn reconcile(&self, requests: &Requests) -> Result<(Observation, Answers), ProviderError> {
+    async fn reconcile(&self, requests: &Requests) -> Result<(Observation, Responses), ProviderError> {
         // Read the group. Its size limits are only needed for launches.
         let client = &self.server.client;
         let increase_result = self.increase.result();
@@ -131,7 +131,7 @@ impl Service for NodeGroup {
                 group.max = bounds.max;
             } else {
                 let message = format!("the server has no group {:?}; correct template.group", self.id());
-                group.closed = Some(ProviderError::new(FailureClass::Permanent, REFUSED, message));
+                group.launch_blocker = Some(ProviderError::new(FailureClass::Permanent, REFUSED, message));
             }
         }
 
@@ -148,7 +148,7 @@ impl Service for NodeGroup {
         };
         let GroupDecision { refused, resize } = self.store.change(self.id(), update).await?;
         let explain = |launch: &LaunchToken, refusal: &Refusal| self.explain(max, launch, refusal);
-        let mut results = Answers::new(&self.record().ledger, requests, &refused, explain);
+        let mut results = Responses::new(&self.record().ledger, requests, &refused, explain);
 
         for id in self.deletions_due(&listing, requests) {
             let previous_error = self.record().deletion_errors.get(&id).cloned();
@@ -171,7 +171,7 @@ impl Service for NodeGroup {
         Ok((Observation { listing, record: self.record(), target }, results))
     }
 
-    fn poll(&self) -> Duration {
+    fn poll_interval(&self) -> Duration {
         self.timing.poll
     }
 }
@@ -179,7 +179,7 @@ impl Service for NodeGroup {
 /// Converts a listed machine to the form that the ledger reconciles against.
 fn to_member((id, status): (&CloudId, &MachineStatus)) -> Member {
     let stage = match &status.creation_error {
-        _ if status.is_deleting() => replicas::Stage::Ending,
+        _ if status.is_deleting() => replicas::Stage::Terminating,
         Some(creation_error) => {
             let message = format!("the cloud could not create machine {id}: {}", creation_error.message);
             replicas::Stage::Failed(ProviderError::new(creation_error.class, CREATION_FAILED, message))
@@ -202,13 +202,13 @@ fn decide(
     // Plan with the size that the group will have once the earlier calls have taken effect.
     let target = group.replicas;
     let now = now();
-    group.failure = record.track_increase(increase_result, target, now, millis(timing.settle));
+    group.creation_failure = record.track_increase(increase_result, target, now, millis(timing.settle));
     group.replicas = record.expected_size(target, now, millis(timing.settle));
     // An increase can only be cancelled once the target size reflects it.
     if target < group.replicas {
         requests.cancellations.clear();
     }
-    let rules = Rules { patience: Some(millis(timing.give_up_after)), ..RULES };
+    let rules = Rules { launch_timeout: Some(millis(timing.give_up_after)), ..RULES };
     let decision = record.ledger.reconcile(&group, &rules, &requests, now);
 
     // Update the per-launch and per-machine entries, and drop those that are no longer needed.
@@ -277,7 +277,7 @@ impl NodeGroup {
             // machine failed to be created.
             let may_repeat = requests.terminations.contains(id) || record.failures.contains_key(id);
             deletion.stage == Stage::Sent
-                || may_repeat && now().since(deletion.at) >= millis(self.timing.ask_again_after)
+                || may_repeat && now().since(deletion.at) >= millis(self.timing.retry_deletion_after)
         };
         record.ledger.terminating().filter(|id| is_due(id)).cloned().collect()
     }
@@ -287,7 +287,7 @@ impl NodeGroup {
         let target = self.server.client.target_size(self.id()).await?;
         let key = id.clone();
         let settle = millis(self.timing.settle);
-        let retry_after = millis(self.timing.ask_again_after);
+        let retry_after = millis(self.timing.retry_deletion_after);
         let plan =
             move |record: &mut GroupRecord| record.plan_deletion(&key, target, now(), settle, retry_after);
         match self.store.change(self.id(), plan).await? {
@@ -335,7 +335,7 @@ impl NodeGroup {
         by: i64,
         before: Option<RecordedIncrease>,
         requests: &Requests,
-        results: &mut Answers,
+        results: &mut Responses,
     ) -> Result<(), ProviderError> {
         let call = self.increase.call(&self.server.client, self.id(), by, self.timing.increase_within);
         let Err(error) = call.await else { return Ok(()) };
@@ -381,7 +381,7 @@ impl NodeGroup {
                 let message = format!(
                     "group {} is at its maximum of {}. Raise it on the server",
                     self.id(),
-                    counted(max, "machine")
+                    pluralize(max, "machine")
                 );
                 ProviderError::new(FailureClass::Quota, GROUP_FULL, message)
             }

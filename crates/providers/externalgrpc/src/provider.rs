@@ -16,7 +16,7 @@ use ostler_model::{
 use ostler_provider::{
     Capabilities, LaunchSpec, Listing, OpenLaunch, Provider, ProviderError, ServedPool, tags,
 };
-use ostler_replicas::launched_for;
+use ostler_replicas::parse_launch_token;
 use parking_lot::RwLock;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
@@ -191,16 +191,16 @@ impl Core {
 
     /// The group that `spec` names. Fails unless that group is configured for the same workload and offering.
     fn group_for(&self, spec: &LaunchSpec) -> Result<Arc<NodeGroup>, ProviderError> {
-        let id = group_id(&spec.pool, &spec.template)?;
+        let id = group_id(&spec.offering, &spec.template)?;
         if let Some(node_group) = self.node_group(&id)
-            && node_group.binding.offering == spec.pool
+            && node_group.binding.offering == spec.offering
             && node_group.binding.workload == spec.workload
         {
             return Ok(node_group);
         }
         let message = format!(
             "pool {} of {}: group {id:?} is not configured for this pool. Check template.group",
-            spec.pool, spec.workload
+            spec.offering, spec.workload
         );
         Err(ProviderError::new(FailureClass::Permanent, GROUP_NOT_CONFIGURED, message))
     }
@@ -280,7 +280,7 @@ impl Core {
     async fn cancel(&self, launch: &OpenLaunch) -> Result<(), ProviderError> {
         let groups = self.groups();
         let is_launch_group = |node_group: &&Arc<NodeGroup>| {
-            node_group.binding.workload == launch.workload && node_group.binding.offering == launch.pool
+            node_group.binding.workload == launch.workload && node_group.binding.offering == launch.offering
         };
         let Some(node_group) = groups.values().find(is_launch_group) else { return Ok(()) };
 
@@ -321,8 +321,8 @@ fn to_instance(
     CloudInstance {
         id: id.clone(),
         workload: binding.workload.clone(),
-        pool: binding.offering.clone(),
-        launched_for: launch.and_then(launched_for),
+        offering: binding.offering.clone(),
+        launched_for: launch.and_then(parse_launch_token),
         kind: if is_head { NodeKind::Head } else { NodeKind::Worker },
         phase: if counted.is_some() { status.phase } else { CloudPhase::Stopping },
         notice: None,
@@ -330,7 +330,7 @@ fn to_instance(
         in_named_group: true,
         joined_as: None,
         outdated: None,
-        cannot_end: None,
+        termination_blocker: None,
         created_at: None,
         address: id.as_str().rsplit('/').next().unwrap_or_default().to_owned(),
     }
@@ -342,7 +342,7 @@ impl Provider for ExternalGrpcProvider {
         Capabilities {
             joins_by_itself: true,
             chooses_victims: false,
-            answers_within: Millis(millis(self.core.config.operation_timeout()).0.saturating_add(SLACK.0)),
+            responds_within: Millis(millis(self.core.config.operation_timeout()).0.saturating_add(SLACK.0)),
             // A launch only returns a machine that the server has listed, but an older listing may still be in flight.
             appears_within: millis(self.core.config.timeout()),
             gone_within: GONE_WITHIN,
@@ -390,7 +390,7 @@ impl Provider for ExternalGrpcProvider {
             .await
     }
 
-    fn nodes(&self, workload: &WorkloadId, nodes: Option<&Arc<Vec<Node>>>) {
+    fn observe_nodes(&self, workload: &WorkloadId, nodes: Option<&Arc<Vec<Node>>>) {
         let Some(nodes) = nodes else { return };
         for node_group in
             self.core.groups().values().filter(|node_group| node_group.binding.workload == *workload)

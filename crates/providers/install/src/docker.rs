@@ -1,6 +1,6 @@
 //! Builds the shell commands for the `docker` section of Ray's cluster files, with which a worker runs in a container.
 
-use ostler_provider::quote;
+use ostler_provider::shell_quote;
 use serde::Deserialize;
 
 /// The `docker` section, with the keys and defaults of Ray's cluster files. Keys for the head node are ignored.
@@ -57,7 +57,7 @@ impl Docker {
 
     /// The shell command that stops the container and everything in it.
     pub(crate) fn stop_command(&self) -> String {
-        format!("{} stop {}", self.program(), quote(&self.container_name))
+        format!("{} stop {}", self.program(), shell_quote(&self.container_name))
     }
 
     /// The shell command that runs `command` in the container. The variables are passed by name only, so that their
@@ -69,16 +69,16 @@ impl Docker {
     ) -> String {
         let variables: String = variables.map(|name| format!("-e {name} ")).collect();
         let program = self.program();
-        let container = quote(&self.container_name);
-        format!("{program} exec -it {variables}{container} /bin/bash -c {}", quote(command))
+        let container = shell_quote(&self.container_name);
+        format!("{program} exec -it {variables}{container} /bin/bash -c {}", shell_quote(command))
     }
 
     /// A script that pulls the image, and starts the container unless it is already running. The script collects the
     /// arguments that depend on the host in `"$@"`.
     pub(crate) fn start_script(&self, mounts: &[Mount]) -> String {
         let program = self.program();
-        let name = quote(&self.container_name);
-        let image = quote(self.image().unwrap_or_default());
+        let name = shell_quote(&self.container_name);
+        let image = shell_quote(self.image().unwrap_or_default());
         let pull = if self.pull_before_run {
             format!("{program} pull {image}")
         } else {
@@ -106,8 +106,12 @@ impl Docker {
         let mounts: String = mounts
             .iter()
             .map(|Mount { host_path, container_path }| match container_path.strip_prefix("~/") {
-                Some(rest) => format!("set -- \"$@\" -v {}:\"$home\"/{}\n", quote(host_path), quote(rest)),
-                None => format!("set -- \"$@\" -v {}:{}\n", quote(host_path), quote(container_path)),
+                Some(rest) => {
+                    format!("set -- \"$@\" -v {}:\"$home\"/{}\n", shell_quote(host_path), shell_quote(rest))
+                }
+                None => {
+                    format!("set -- \"$@\" -v {}:{}\n", shell_quote(host_path), shell_quote(container_path))
+                }
             })
             .collect();
         let options = self.options().cloned().collect::<Vec<_>>().join(" ");

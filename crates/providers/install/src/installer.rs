@@ -4,7 +4,7 @@ use crate::recipe::{Action, Recipe, Step, environment_script};
 use crate::ssh::{Host, Ssh, classify_failure, last_line, missing_program_error};
 use backon::{BackoffBuilder, ExponentialBuilder};
 use ostler_model::{CloudId, FailureClass};
-use ostler_provider::{ProviderError, quote};
+use ostler_provider::{ProviderError, shell_quote};
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::fmt;
@@ -142,7 +142,7 @@ impl Installer {
     /// Describes the current step of a machine's installation, and the path of its log. Returns `None` if no
     /// installation is running and there is no log.
     pub fn details(&self, id: &CloudId) -> Option<String> {
-        let log = self.path(id);
+        let log = self.log_path(id);
         let progress = self.progress.lock().get(id).cloned();
         match progress {
             Some(step) => Some(format!("installing: {step}; log: {}", log.display())),
@@ -195,7 +195,7 @@ impl Installer {
                 Some(delay) if failure.class == FailureClass::Transient => tokio::time::sleep(*delay).await,
                 _ => {
                     let reason = failure.message;
-                    let log = self.path(job.id);
+                    let log = self.log_path(job.id);
                     let message =
                         format!("{}: {} failed: {reason}; log: {}", job.host, step.title, log.display());
                     return Err(ProviderError::new(FailureClass::Permanent, "OSTLER-P725", message));
@@ -238,7 +238,7 @@ impl Installer {
     /// Runs a local `ssh` or `rsync` command with its output appended to `log`. The child process inherits the log's
     /// lock, so the lock lasts as long as the command, even if Ostler is killed.
     async fn run(&self, mut command: Command, job: &Job<'_>, log: &File) -> Result<(), ProviderError> {
-        let file_error = |error| file_error(&self.path(job.id), &error);
+        let file_error = |error| file_error(&self.log_path(job.id), &error);
         let output_start = log.metadata().map_err(file_error)?.len();
         command.stdout(log.try_clone().map_err(file_error)?).stderr(log.try_clone().map_err(file_error)?);
         let program = command.as_std().get_program().to_string_lossy().into_owned();
@@ -276,7 +276,7 @@ impl Installer {
     /// Opens a machine's log and waits for its lock, which keeps two installations from running at the same time.
     async fn lock_log(&self, id: &CloudId) -> Result<File, ProviderError> {
         self.remove_old_logs();
-        let path = self.path(id);
+        let path = self.log_path(id);
         let opened = OpenOptions::new().create(true).read(true).append(true).mode(0o600).open(&path);
         let log = opened.map_err(|error| file_error(&path, &error))?;
         loop {
@@ -301,7 +301,7 @@ impl Installer {
     }
 
     /// The path of the log of a machine's installation.
-    pub fn path(&self, id: &CloudId) -> PathBuf {
+    pub fn log_path(&self, id: &CloudId) -> PathBuf {
         self.log_dir.join(format!("{}.log", file_name(id)))
     }
 
@@ -358,7 +358,7 @@ fn expand_home(path: &str) -> String {
 
 /// Quotes a remote path for the shell, leaving a leading `~/` unquoted so that the shell expands it.
 fn quote_path(path: &str) -> String {
-    path.strip_prefix("~/").map_or_else(|| quote(path), |rest| format!("~/{}", quote(rest)))
+    path.strip_prefix("~/").map_or_else(|| shell_quote(path), |rest| format!("~/{}", shell_quote(rest)))
 }
 
 fn file_error(path: &Path, error: &std::io::Error) -> ProviderError {

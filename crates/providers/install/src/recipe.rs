@@ -4,11 +4,11 @@
 //! and run the setup and start commands.
 
 use crate::docker::{Docker, Mount};
-use crate::ssh::LIFE;
+use crate::ssh::BOOT_ID_EXPRESSION;
 use ostler_config::InstallTemplate;
 use ostler_model::FailureClass;
 use ostler_provider::variables::SESSION;
-use ostler_provider::{ProviderError, quote};
+use ostler_provider::{ProviderError, shell_quote};
 use serde::Deserialize;
 use serde_json::Value;
 use std::collections::BTreeMap;
@@ -45,7 +45,7 @@ impl Recipe {
     ///
     /// # Errors
     /// `OSTLER-P726`: a setting has the wrong type.
-    pub fn of(pool: &str, template: &Value) -> Result<Self, ProviderError> {
+    pub fn from_template(pool: &str, template: &Value) -> Result<Self, ProviderError> {
         if template.is_null() {
             return Ok(Self::default());
         }
@@ -108,7 +108,7 @@ impl Recipe {
                 .collect();
             steps.push(Step {
                 title: "starting the container".to_owned(),
-                action: Action::Run(format!("sh -c {}", quote(&docker.start_script(&mounts)))),
+                action: Action::Run(format!("sh -c {}", shell_quote(&docker.start_script(&mounts)))),
             });
         }
         steps.extend(numbered_steps("setup command", &self.template.setup_commands, on_worker));
@@ -120,7 +120,8 @@ impl Recipe {
         start.push(format!("printf %s {} >~/.ostler/{name}.started", start_marker(variables)));
         start.push(format!("rm -f ~/.ostler/{name}.env"));
         let title = "start commands".to_owned();
-        steps.push(Step { title, action: Action::Run(format!("sh -c {}", quote(&start.join(" && ")))) });
+        steps
+            .push(Step { title, action: Action::Run(format!("sh -c {}", shell_quote(&start.join(" && ")))) });
         steps
     }
 
@@ -149,7 +150,7 @@ impl Recipe {
 /// writing. That start must have been for the cluster's current session, or for any session while that is unknown.
 pub(crate) fn environment_script(name: &str, variables: &BTreeMap<String, String>) -> String {
     let lines: String =
-        variables.iter().map(|(name, value)| format!("export {name}={}\n", quote(value))).collect();
+        variables.iter().map(|(name, value)| format!("export {name}={}\n", shell_quote(value))).collect();
     let start_marker = start_marker(variables);
     format!(
         r#"umask 077
@@ -164,8 +165,9 @@ cat >{name}.env <<'END OF VARIABLES'
 
 /// The content of the `.started` marker, as a shell word: the machine's boot id, and the cluster's session if known.
 fn start_marker(variables: &BTreeMap<String, String>) -> String {
-    let session = variables.get(SESSION).map(|session| quote(&format!(" {session}"))).unwrap_or_default();
-    format!("\"{LIFE}\"{session}")
+    let session =
+        variables.get(SESSION).map(|session| shell_quote(&format!(" {session}"))).unwrap_or_default();
+    format!("\"{BOOT_ID_EXPRESSION}\"{session}")
 }
 
 /// Builds one step per command, with a title such as `setup command 1 of 3 (pip install …)`. `wrap` turns a command
@@ -184,7 +186,7 @@ fn numbered_steps(kind: &str, commands: &[Arc<str>], wrap: impl Fn(&str) -> Stri
 /// Wraps a command in an interactive login shell, as `ray up` does, since many users set their `PATH` in `.bashrc`.
 fn in_login_shell(command: &str) -> String {
     let command = format!("source ~/.bashrc; export OMP_NUM_THREADS=1 PYTHONWARNINGS=ignore; {command}");
-    format!("bash --login -c -i {}", quote(&command))
+    format!("bash --login -c -i {}", shell_quote(&command))
 }
 
 /// The path on the host from which `path` is mounted into the container. It is the one that Ray uses.
@@ -199,7 +201,7 @@ mod tests {
     use serde_json::json;
 
     fn steps(template: Value) -> String {
-        let recipe = Recipe::of("p", &template).expect("it is right");
+        let recipe = Recipe::from_template("p", &template).expect("it is right");
         let variables = BTreeMap::from([("RAY_HEAD_IP".to_owned(), "10.0.0.1".to_owned())]);
         let line = |step: Step| match step.action {
             Action::Run(command) => format!("{}:\n  {command}\n", step.title),
@@ -231,7 +233,8 @@ mod tests {
 
     #[test]
     fn a_wrong_type_is_named() {
-        let error = Recipe::of("p", &json!({"setup_commands": "x"})).expect_err("a text is no list");
+        let error =
+            Recipe::from_template("p", &json!({"setup_commands": "x"})).expect_err("a text is no list");
         expect![[r#"pool p: the template cannot be read: invalid type: string "x", expected a sequence [OSTLER-P726]"#]]
             .assert_eq(&error.to_string());
     }

@@ -3,7 +3,7 @@
 
 use ostler_config::LoginConfig;
 use ostler_model::FailureClass;
-use ostler_provider::{ProviderError, quote};
+use ostler_provider::{ProviderError, shell_quote};
 use std::fmt;
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::os::unix::fs::{DirBuilderExt, MetadataExt};
@@ -23,7 +23,7 @@ const OUTPUT_MARKER: &str = "ostler-output";
 
 /// A shell expression whose value changes with each boot of the host. It includes the start time of PID 1, so that it
 /// also changes when the host is a container that is restarted.
-pub const LIFE: &str =
+pub const BOOT_ID_EXPRESSION: &str =
     "$(cat /proc/sys/kernel/random/boot_id)-$(cut -d ' ' -f 22 /proc/1/stat 2>/dev/null || true)";
 
 /// An SSH destination: `HOST`, `USER@HOST`, `HOST:PORT` or `USER@HOST:PORT`.
@@ -233,7 +233,7 @@ impl Ssh {
         limit: Duration,
     ) -> Result<String, ProviderError> {
         let argv = self.base_argv(host);
-        let arguments: Vec<String> = arguments.iter().map(|argument| quote(argument)).collect();
+        let arguments: Vec<String> = arguments.iter().map(|argument| shell_quote(argument)).collect();
         let mut ssh = Command::new(&argv[0]);
         ssh.args(&argv[1..]).args([&self.destination(host), "--", "sh", "-s", "--"]).args(arguments);
         ssh.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).kill_on_drop(true);
@@ -301,7 +301,7 @@ pub(crate) fn classify_failure(host: &Host, code: Option<i32>, error_output: &st
             error_output.lines().find_map(|line| line.strip_prefix("Offending ")?.split_once(" key in "));
         let file =
             offending.and_then(|(_, location)| location.trim().rsplit_once(':')).map_or("", |(file, _)| file);
-        let file = if file.is_empty() { String::new() } else { format!("-f {} ", quote(file)) };
+        let file = if file.is_empty() { String::new() } else { format!("-f {} ", shell_quote(file)) };
         let reason = format!(
             "its host key has changed. If the host was reinstalled, run `ssh-keygen {file}-R '{host}'`. Otherwise another machine may be answering at its address"
         );

@@ -37,7 +37,7 @@ impl Workers {
     pub const SCRIPT: &str = include_str!("workers.sh");
 
     /// Parses the output of the shell function `workers`, and skips all other lines.
-    pub fn read(output: &str) -> Self {
+    pub fn parse(output: &str) -> Self {
         let mut workers = Self::default();
         for line in output.lines() {
             match line.split('\t').collect::<Vec<_>>()[..] {
@@ -77,7 +77,7 @@ impl Installer {
             r#"for note in env started; do if [ -e ~/.ostler/"$1.$note" ]; then echo "$note"; fi; done"#;
         let script = format!("{}{list_markers}\nworkers", Workers::SCRIPT);
         let output = self.ssh().run(host, &script, &[&name], SCRIPT_TIMEOUT).await?;
-        let workers = Workers::read(&output);
+        let workers = Workers::parse(&output);
         let has_marker = |marker| output.lines().any(|line| line == marker);
 
         // Addresses repeat across networks, so only the files of its installation prove that this is the machine. An

@@ -4,7 +4,7 @@
 
 use crate::workers::Worker;
 use ostler_model::{CloudId, LaunchToken, Timestamp};
-use ostler_replicas::{End, Ended, Ledger, Waiting};
+use ostler_replicas::{Ledger, RemovalState, RemovedMachine, WaitingLaunch};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
@@ -87,7 +87,7 @@ impl Format1 {
     fn migrate(self, workers: &[Worker]) -> Annotation {
         let mut annotation = Annotation { format: FORMAT, writer: self.writer, groups: BTreeMap::new() };
         for Waiting1 { launch, group, since } in self.waiting {
-            annotation.ledger_mut(&group).waiting.push(Waiting { launch, since });
+            annotation.ledger_mut(&group).waiting.push(WaitingLaunch { launch, since });
         }
         for (group, pods) in self.pods {
             let machines = pods.into_iter().map(|(pod, launch)| (pod, optional_token(launch)));
@@ -97,8 +97,9 @@ impl Format1 {
             // The group of a removed pod is known only while the pod still exists.
             let worker = workers.iter().find(|worker| worker.name == pod.as_str());
             let group = worker.map_or(UNKNOWN_GROUP, |worker| &worker.group);
-            let removed = Ended { id: pod, launch: optional_token(launch), at, how: End::Lost };
-            annotation.ledger_mut(group).ended.push(removed);
+            let removed =
+                RemovedMachine { id: pod, launch: optional_token(launch), at, state: RemovalState::Lost };
+            annotation.ledger_mut(group).removed.push(removed);
         }
         annotation
     }

@@ -12,7 +12,7 @@ use json_patch::Patch;
 use kube::Client;
 use kube::api::{GetParams, ListParams, PatchParams};
 use kube::core::{Request, Status};
-use ostler_kube_client::{Connection, annotate_pod, status};
+use ostler_kube_client::{Connection, annotate_pod, status_code};
 use ostler_provider::ProviderError;
 use serde::de::DeserializeOwned;
 use serde_json::json;
@@ -122,7 +122,7 @@ impl ApiServer {
             json!({"metadata": {"resourceVersion": version, "annotations": changes}}),
         );
         match annotate_pod(&self.client, &self.namespace, pod, &params, &patch).await {
-            Err(source) if status(&source) == Some(409) => {
+            Err(source) if status_code(&source) == Some(409) => {
                 let request = self.in_namespace("pods").get(pod, &GetParams::default());
                 self.client.request(request.map_err(kube::Error::BuildRequest)?).await
             }
@@ -150,7 +150,7 @@ impl Api for ApiServer {
     ) -> Result<Option<Pod>, ProviderError> {
         match self.annotate_or_reread(pod, version, changes).await {
             Ok(pod) => Ok(Some(pod)),
-            Err(source) if status(&source) == Some(404) => Ok(None),
+            Err(source) if status_code(&source) == Some(404) => Ok(None),
             Err(source) => Err(error::from_kube_error(&format!("annotate pod {pod}"), &self.name(), &source)),
         }
     }

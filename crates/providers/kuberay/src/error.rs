@@ -1,7 +1,7 @@
 //! The error codes of the KubeRay provider, and the conversion of Kubernetes API errors. `docs/reference/errors.md`
 //! explains the codes to users.
 
-use ostler_kube_client::{Cause, KubeError};
+use ostler_kube_client::{ErrorCause, KubeError};
 use ostler_model::FailureClass;
 use ostler_provider::ProviderError;
 
@@ -40,11 +40,13 @@ pub(crate) fn error(class: FailureClass, code: &'static str, message: impl Into<
 pub(crate) fn from_kube_error(action: &str, cluster: &str, source: &kube::Error) -> ProviderError {
     let KubeError { cause, message } = KubeError::new(action, source, REQUIRED_PERMISSIONS);
     match cause {
-        Cause::NotFound => {
+        ErrorCause::NotFound => {
             let message = format!("{message}; check the name and namespace of RayCluster {cluster}");
             error(cause.class(), NO_CLUSTER, message)
         }
-        Cause::UnknownKind => error(cause.class(), NO_CLUSTER, format!("{message} Install KubeRay first")),
+        ErrorCause::UnknownKind => {
+            error(cause.class(), NO_CLUSTER, format!("{message} Install KubeRay first"))
+        }
         _ => error(cause.class(), REQUEST_FAILED, message),
     }
 }

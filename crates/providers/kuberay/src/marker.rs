@@ -23,7 +23,7 @@ const BATCH_INTERVAL: Duration = Duration::from_millis(100);
 /// every idle worker.
 const STALE_AFTER: Duration = Duration::from_secs(15);
 /// The backoff after a failed write. It stays short, because a pod's work is unprotected until the pod is marked.
-const WRITE_BACKOFF: Backoff = Backoff { first: Millis::secs(5), most: Millis::secs(60) };
+const WRITE_BACKOFF: Backoff = Backoff { initial: Millis::secs(5), max: Millis::secs(60) };
 const WRITE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Whether and for how long pods are marked, from the settings `mark_busy` and `unmark_after`.
@@ -98,7 +98,9 @@ impl CachedPod {
     }
 
     fn is_backing_off(&self, now: Instant) -> bool {
-        self.failure.as_ref().is_some_and(|failure| now < failure.at + WRITE_BACKOFF.pause(failure.count))
+        self.failure
+            .as_ref()
+            .is_some_and(|failure| now < failure.at + WRITE_BACKOFF.duration_after(failure.count))
     }
 }
 

@@ -3,7 +3,9 @@
 //! Karpenter and Cluster Autoscaler each have their own annotation, and Ostler's node autoscaler reads
 //! `ostler.dev/worker`. `marker.rs` decides how busy each pod is, and writes the changes.
 
-use ostler_model::kube::moves::{BUSY, IDLE, MARKS, OWN_MARKS, STATEFUL, WORKER, is_own_mark};
+use ostler_model::kube::moves::{
+    BUSY, DO_NOT_DISRUPT_ANNOTATIONS, IDLE, MANAGED_ANNOTATIONS, STATEFUL, WORKER, is_managed_annotation,
+};
 use std::collections::BTreeMap;
 
 pub(crate) type Annotations = BTreeMap<String, String>;
@@ -36,12 +38,12 @@ pub(crate) fn required_changes(annotations: &Annotations, activity: Activity) ->
         && SAFE_TO_EVICT.iter().all(|key| current(key) != Some("true"));
 
     // Set or remove each do-not-disrupt annotation that is absent or that Ostler has set.
-    let previously_managed = current(OWN_MARKS).unwrap_or_default();
+    let previously_managed = current(MANAGED_ANNOTATIONS).unwrap_or_default();
     let mut changes = AnnotationChanges::new();
     let mut managed_keys = Vec::new();
-    for (key, value) in MARKS {
+    for (key, value) in DO_NOT_DISRUPT_ANNOTATIONS {
         let is_set_by_user =
-            current(key).is_some_and(|existing| !is_own_mark(previously_managed, key, existing));
+            current(key).is_some_and(|existing| !is_managed_annotation(previously_managed, key, existing));
         if is_set_by_user {
             continue;
         }
@@ -53,7 +55,10 @@ pub(crate) fn required_changes(annotations: &Annotations, activity: Activity) ->
         }
     }
     // Record which annotations Ostler has set, so that a later pass can tell them from the user's.
-    changes.insert(OWN_MARKS, if managed_keys.is_empty() { None } else { Some(managed_keys.join(",")) });
+    changes.insert(
+        MANAGED_ANNOTATIONS,
+        if managed_keys.is_empty() { None } else { Some(managed_keys.join(",")) },
+    );
 
     // Report the worker's state to Ostler's own node autoscaler.
     let worker_state = match activity {

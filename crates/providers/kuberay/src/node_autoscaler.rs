@@ -7,9 +7,9 @@
 
 use crate::api::Api;
 use crate::object::{Event, Pod};
-use crate::workers::{Stage, Worker, inline_message};
-use ostler_model::kube::moves::{IDLE, LEAVE, LEAVE_BY, NO_NODE, NODE_COMING, WORKER};
-use ostler_model::{EndNotice, FailureClass, Timestamp};
+use crate::workers::{Worker, WorkerPhase, inline_message};
+use ostler_model::kube::moves::{IDLE, LEAVE, LEAVE_BY, NO_NODE, NODE_STARTING, WORKER};
+use ostler_model::{FailureClass, TerminationNotice, Timestamp};
 use ostler_provider::ProviderError;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
@@ -66,7 +66,7 @@ impl NodeSignals {
     pub(crate) fn from_pod(pod: &Pod) -> Self {
         let scale_up = match pod.annotation(NO_NODE) {
             Some(reason) => Some(ScaleUpStatus::Refused(inline_message(reason))),
-            None => pod.annotation(NODE_COMING).map(|node| ScaleUpStatus::Launching(inline_message(node))),
+            None => pod.annotation(NODE_STARTING).map(|node| ScaleUpStatus::Launching(inline_message(node))),
         };
         Self {
             leave_reason: pod.annotation(LEAVE).map(inline_message),
@@ -82,7 +82,7 @@ impl NodeSignals {
 }
 
 /// Returns, by replica name, a termination notice for each replica that should leave its node.
-pub(crate) fn termination_notices(workers: &[Worker]) -> BTreeMap<&str, EndNotice> {
+pub(crate) fn termination_notices(workers: &[Worker]) -> BTreeMap<&str, TerminationNotice> {
     let mut notices = BTreeMap::new();
     for worker in workers {
         let NodeSignals { leave_reason: Some(reason), leave_by, is_node_terminating, .. } = &worker.signals
@@ -103,7 +103,7 @@ pub(crate) fn termination_notices(workers: &[Worker]) -> BTreeMap<&str, EndNotic
         // replacement.
         let at = Some(leave_by.unwrap_or(worker.created_at));
         let is_request = leave_by.is_none() && !is_node_terminating;
-        let notice = EndNotice { at, reason: reason.clone(), is_request };
+        let notice = TerminationNotice { at, reason: reason.clone(), is_request };
 
         // A mere request never overrides the notice of another host of the replica.
         if is_request {
@@ -132,7 +132,7 @@ impl ExternalAutoscalers {
             self.terminating_nodes.refresh(api.terminating_nodes(), "Karpenter's drains").await;
         }
         let needs_status = |worker: &Worker| {
-            matches!(worker.stage, Stage::Unscheduled(_)) && worker.signals.scale_up.is_none()
+            matches!(worker.phase, WorkerPhase::Unscheduled(_)) && worker.signals.scale_up.is_none()
         };
         if workers.iter().any(needs_status) {
             self.scale_ups

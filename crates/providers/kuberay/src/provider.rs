@@ -17,9 +17,9 @@ use ostler_model::{
     Access, CloudId, FailureClass, InstanceId, LaunchToken, Millis, Node, Timestamp, WorkloadId,
 };
 use ostler_provider::{
-    Capabilities, LaunchSpec, Listing, OpenLaunch, Problem, Provider, ProviderError, ServedPool, tags,
+    Capabilities, CheckFailure, LaunchSpec, Listing, OpenLaunch, Provider, ProviderError, ServedPool, tags,
 };
-use ostler_replicas::{Answers, Requests, Scaler, Service};
+use ostler_replicas::{Requests, Responses, Scaler, Service};
 use parking_lot::{Mutex, MutexGuard};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, OnceLock};
@@ -183,7 +183,7 @@ struct WorkerGroups<'a>(&'a KubeRayProvider);
 impl Service for WorkerGroups<'_> {
     type State = State;
 
-    async fn reconcile(&self, requests: &Requests) -> Result<(State, Answers), ProviderError> {
+    async fn reconcile(&self, requests: &Requests) -> Result<(State, Responses), ProviderError> {
         let Self(provider) = self;
         for _ in 0..PATCH_ATTEMPTS {
             let read_at = Instant::now();
@@ -223,7 +223,7 @@ impl Service for WorkerGroups<'_> {
         Err(error(FailureClass::Transient, REQUEST_FAILED, message))
     }
 
-    fn poll(&self) -> Duration {
+    fn poll_interval(&self) -> Duration {
         POLL_INTERVAL
     }
 }
@@ -234,11 +234,11 @@ impl Provider for KubeRayProvider {
         Capabilities {
             joins_by_itself: true,
             chooses_victims: false,
-            answers_within: Millis(self.launch_call_timeout().0 + 10_000),
+            responds_within: Millis(self.launch_call_timeout().0 + 10_000),
             appears_within: Millis(0),
             // Pods may have long grace periods.
             gone_within: Millis::secs(600),
-            announces_ends: true,
+            has_termination_notices: true,
             ..Capabilities::default()
         }
     }
@@ -299,14 +299,14 @@ impl Provider for KubeRayProvider {
 
     async fn cancel(&self, launch: &OpenLaunch) -> Result<(), ProviderError> {
         let is_withdrawn = |state: &State| {
-            let ledger = state.annotation.groups.get(launch.pool.as_str());
+            let ledger = state.annotation.groups.get(launch.offering.as_str());
             ledger.is_none_or(|ledger| ledger.has_withdrawn(&launch.token))
         };
         if self.scaler.cancel(&WorkerGroups(self), &launch.token, CANCEL_TIMEOUT, is_withdrawn).await? {
             return Ok(());
         }
 
-        let message = format!("`replicas` of worker group {} cannot be lowered yet", launch.pool);
+        let message = format!("`replicas` of worker group {} cannot be lowered yet", launch.offering);
         Err(error(FailureClass::Transient, STILL_WAITING, message))
     }
 
@@ -315,16 +315,16 @@ impl Provider for KubeRayProvider {
         self.scaler.terminate(&WorkerGroups(self), id, Duration::ZERO).await.map(drop)
     }
 
-    async fn check(&self, pools: &[ServedPool]) -> Vec<Problem> {
+    async fn check(&self, pools: &[ServedPool]) -> Vec<CheckFailure> {
         let state = match self.dry_run_patch().await {
             Ok(state) => state,
-            Err(error) => return vec![Problem { pool: None, error }],
+            Err(error) => return vec![CheckFailure { offering: None, error }],
         };
 
         let mut failures = Vec::new();
         for served in pools {
-            if let Some(error) = state.missing_group_error(served.pool.as_str()) {
-                failures.push(Problem { pool: Some(served.pool.clone()), error });
+            if let Some(error) = state.missing_group_error(served.offering.as_str()) {
+                failures.push(CheckFailure { offering: Some(served.offering.clone()), error });
             }
         }
         failures
@@ -334,7 +334,7 @@ impl Provider for KubeRayProvider {
         self.last_pass().pending_reasons.get(instance).cloned()
     }
 
-    fn nodes(&self, workload: &WorkloadId, nodes: Option<&Arc<Vec<Node>>>) {
+    fn observe_nodes(&self, workload: &WorkloadId, nodes: Option<&Arc<Vec<Node>>>) {
         if *workload != *self.workload.lock() {
             return;
         }

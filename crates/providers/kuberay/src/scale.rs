@@ -7,10 +7,10 @@ use crate::annotation::UNKNOWN_GROUP;
 use crate::error::{CANNOT_GROW, LAUNCH_REPLACED, NO_GROUP, NOT_CREATED, NOT_SCHEDULED, error};
 use crate::node_autoscaler::ScaleUpStatus;
 use crate::state::State;
-use crate::workers::{Group, Stage, Worker};
+use crate::workers::{Group, Worker, WorkerPhase};
 use ostler_model::{FailureClass, LaunchToken, Millis};
 use ostler_provider::ProviderError;
-use ostler_replicas::{self as replicas, Answers, Ledger, Member, Refusal, Replacements, Requests, Rules};
+use ostler_replicas::{self as replicas, Ledger, Member, Refusal, Replacements, Requests, Responses, Rules};
 use std::collections::BTreeSet;
 
 /// The behaviour of the KubeRay operator. `picks_victims` and `launch_timeout` are overridden for each RayCluster.
@@ -18,18 +18,18 @@ const BASE_RULES: Rules = Rules {
     replacements: Replacements::Removed,
     picks_victims: false,
     // The operator replaces a failed worker at once, and the launch that needs the replacement arrives a moment later.
-    grace: Millis::secs(5),
-    patience: None,
+    adoption_grace: Millis::secs(5),
+    launch_timeout: None,
     abandon_after: Some(Millis::secs(120)),
     // Kubernetes limits the annotations of an object to 256 KiB.
-    remembered: 100,
+    max_removed_entries: 100,
 };
 
 impl State {
     /// Applies `requests` to all worker groups and their ledgers. `launch_timeout` is how long a launch may wait for a
     /// scheduled pod; `None` means no limit.
-    pub(crate) fn apply(&mut self, requests: &Requests, launch_timeout: Option<Millis>) -> Answers {
-        let rules = Rules { patience: launch_timeout, picks_victims: self.picks_victims, ..BASE_RULES };
+    pub(crate) fn apply(&mut self, requests: &Requests, launch_timeout: Option<Millis>) -> Responses {
+        let rules = Rules { launch_timeout, picks_victims: self.picks_victims, ..BASE_RULES };
 
         // Include groups that are missing from the RayCluster, but still have a ledger, pods or launches.
         let mut names: BTreeSet<String> = self.annotation.groups.keys().cloned().collect();
@@ -40,9 +40,9 @@ impl State {
         );
 
         let stuck_group = self.first_incomplete_group().map(|group| group.name.clone());
-        let mut responses = Answers::default();
+        let mut responses = Responses::default();
         for name in names {
-            let Answers { launches, terminations } =
+            let Responses { launches, terminations } =
                 self.apply_to_group(&name, stuck_group.as_ref() == Some(&name), &rules, requests);
             responses.launches.extend(launches);
             responses.terminations.extend(terminations.into_iter().filter(|(_, result)| result.is_err()));
@@ -63,7 +63,7 @@ impl State {
         is_stuck: bool,
         rules: &Rules,
         all_requests: &Requests,
-    ) -> Answers {
+    ) -> Responses {
         let group_index = self.groups.iter().position(|group| group.name == name);
         let deleting_index = self.deleting_group(name);
 
@@ -78,7 +78,7 @@ impl State {
 
         // A launch without a timeout keeps waiting even if the node autoscaler refuses its pod.
         let mut group = self.replica_group(name, group_index.map(|index| &self.groups[index]), is_stuck);
-        if rules.patience.is_some() {
+        if rules.launch_timeout.is_some() {
             self.fail_unschedulable_members(name, &mut group.members);
         }
 
@@ -86,7 +86,7 @@ impl State {
         let decision = ledger.reconcile(&group, rules, &requests, self.now);
         let explain =
             |launch: &LaunchToken, refusal: &Refusal| refusal_error(name, group.max, launch, refusal);
-        let mut responses = Answers::new(ledger, &requests, &decision.refused, explain);
+        let mut responses = Responses::new(ledger, &requests, &decision.refused, explain);
         for pod in impossible_terminations.into_iter().filter(|pod| ledger.machines.contains_key(pod)) {
             let message = format!(
                 "the worker group of pod {pod} is no longer in the RayCluster, and KubeRay does not delete its pods: kubectl -n {} \
@@ -108,7 +108,8 @@ impl State {
             let unlisted: Vec<String> = self
                 .pods_of(name)
                 .filter(|worker| {
-                    worker.stage == Stage::Ending && !self.groups[index].to_delete.contains(&worker.name)
+                    worker.phase == WorkerPhase::Terminating
+                        && !self.groups[index].to_delete.contains(&worker.name)
                 })
                 .map(|worker| worker.name.clone())
                 .collect();
@@ -132,14 +133,14 @@ impl State {
         if migrated.is_some_and(|ledger| ledger.machine_of(launch).is_some()) {
             return UNKNOWN_GROUP;
         }
-        requests.specs.get(launch).map_or(UNKNOWN_GROUP, |spec| spec.pool.as_str())
+        requests.specs.get(launch).map_or(UNKNOWN_GROUP, |spec| spec.offering.as_str())
     }
 
     /// Returns the first group that has too few pods. The operator handles the groups in order and stops at the first
     /// pod that it cannot create, so any failure that it reports concerns this group.
     fn first_incomplete_group(&self) -> Option<&Group> {
         self.groups.iter().find(|group| {
-            let pods = self.pods_of(&group.name).filter(|worker| worker.stage != Stage::Ending);
+            let pods = self.pods_of(&group.name).filter(|worker| worker.phase != WorkerPhase::Terminating);
             (pods.count() as i64) < group.target() * group.hosts
         })
     }
@@ -155,8 +156,8 @@ impl State {
             let missing = self.missing_group_error(name);
             return replicas::Group {
                 max: 0,
-                closed: missing.clone(),
-                failure: missing,
+                launch_blocker: missing.clone(),
+                creation_failure: missing,
                 ..replicas::Group::new(0, members)
             };
         };
@@ -183,9 +184,9 @@ impl State {
         replicas::Group {
             min: group.min,
             max: group.max,
-            hosts: group.hosts,
-            closed: launch_blocker,
-            failure: creation_failure,
+            hosts_per_replica: group.hosts,
+            launch_blocker,
+            creation_failure,
             ..replicas::Group::new(group.target(), members)
         }
     }
@@ -197,7 +198,7 @@ impl State {
         let mut launches_left = self.annotation.groups.get(group).map_or(0, |ledger| ledger.waiting.len());
         for (worker, member) in self.pods_of(group).zip(members) {
             if launches_left > 0
-                && matches!(worker.stage, Stage::Unscheduled(_))
+                && matches!(worker.phase, WorkerPhase::Unscheduled(_))
                 && let Some(ScaleUpStatus::Refused(reason)) = &worker.signals.scale_up
             {
                 let text = format!("no node can be added for pod {}: {reason}", member.id);
@@ -210,14 +211,14 @@ impl State {
 
     /// Converts a worker pod to a member of a replica group.
     fn member(&self, worker: &Worker) -> Member {
-        let stage = match &worker.stage {
-            Stage::Unscheduled(failure) => {
+        let stage = match &worker.phase {
+            WorkerPhase::Unscheduled(failure) => {
                 let waited = self.now.since(worker.created_at);
                 let text = format!("pod {} found no node within {waited}: {}", worker.name, failure.text);
                 replicas::Stage::Pending(error(failure.class, NOT_SCHEDULED, text))
             }
-            Stage::Starting | Stage::Running => replicas::Stage::Up,
-            Stage::Ending => replicas::Stage::Ending,
+            WorkerPhase::Starting | WorkerPhase::Running => replicas::Stage::Up,
+            WorkerPhase::Terminating => replicas::Stage::Terminating,
         };
         Member {
             id: worker.name.as_str().into(),

@@ -7,14 +7,15 @@ use crate::annotation::{ANNOTATION, Annotation};
 use crate::error::{DAMAGED_LEDGER, error};
 use crate::node_autoscaler::{self, ScaleUpStatus};
 use crate::object::{Pod, RayCluster};
-use crate::workers::{Group, PodFailure, Stage, Worker, creation_failure, worker_groups};
+use crate::workers::{Group, PodFailure, Worker, WorkerPhase, creation_failure, worker_groups};
 use json_patch::jsonptr::PointerBuf;
 use json_patch::{AddOperation, Patch, PatchOperation, TestOperation};
 use ostler_model::{
-    CloudId, CloudInstance, CloudPhase, EndNotice, FailureClass, InstanceId, NodeKind, Timestamp, WorkloadId,
+    CloudId, CloudInstance, CloudPhase, FailureClass, InstanceId, NodeKind, TerminationNotice, Timestamp,
+    WorkloadId,
 };
 use ostler_provider::{Listing, ProviderError};
-use ostler_replicas::launched_for;
+use ostler_replicas::parse_launch_token;
 use serde::Serialize;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
@@ -44,7 +45,7 @@ impl State {
         // A pod in `workersToDelete` counts as terminating even before the operator deletes it.
         for worker in &mut workers {
             if groups.iter().any(|group| group.to_delete.contains(&worker.name)) {
-                worker.stage = Stage::Ending;
+                worker.phase = WorkerPhase::Terminating;
             }
         }
         workers.sort_by(|a, b| (a.created_at, &a.name).cmp(&(b.created_at, &b.name)));
@@ -89,20 +90,20 @@ impl State {
         &self,
         worker: &Worker,
         workload: &WorkloadId,
-        notices_by_replica: &BTreeMap<&str, EndNotice>,
+        notices_by_replica: &BTreeMap<&str, TerminationNotice>,
     ) -> Option<CloudInstance> {
         let id = CloudId::from(worker.name.as_str());
         let ledger = self.annotation.groups.get(&worker.group)?;
         let is_active = ledger.machines.contains_key(&id);
-        if !is_active && ledger.ending(&id).is_none() {
+        if !is_active && ledger.removal_of(&id).is_none() {
             return None;
         }
 
-        let phase = match worker.stage {
+        let phase = match worker.phase {
             _ if !is_active => CloudPhase::Stopping,
-            Stage::Ending => CloudPhase::Stopping,
-            Stage::Running => CloudPhase::Running,
-            Stage::Starting | Stage::Unscheduled(_) => CloudPhase::Pending,
+            WorkerPhase::Terminating => CloudPhase::Stopping,
+            WorkerPhase::Running => CloudPhase::Running,
+            WorkerPhase::Starting | WorkerPhase::Unscheduled(_) => CloudPhase::Pending,
         };
         let notice = if is_active { notices_by_replica.get(worker.replica.as_str()).cloned() } else { None };
         // Only the hosts of a multi-host replica have a replica name that differs from their own.
@@ -118,8 +119,8 @@ impl State {
 
         Some(CloudInstance {
             workload: workload.clone(),
-            pool: worker.group.as_str().into(),
-            launched_for: ledger.launch_of(&id).and_then(launched_for),
+            offering: worker.group.as_str().into(),
+            launched_for: ledger.launch_of(&id).and_then(parse_launch_token),
             id,
             kind: NodeKind::Worker,
             phase,
@@ -128,7 +129,7 @@ impl State {
             in_named_group: true,
             joined_as: None,
             outdated: None,
-            cannot_end: termination_blocker,
+            termination_blocker,
             created_at: Some(worker.created_at),
             address: worker.address.clone(),
         })
@@ -141,9 +142,9 @@ impl State {
         for (group, ledger) in &self.annotation.groups {
             let mut launches = ledger.waiting.iter();
             for worker in self.workers.iter().filter(|worker| worker.group == *group) {
-                let Stage::Unscheduled(scheduling_failure) = &worker.stage else { continue };
+                let WorkerPhase::Unscheduled(scheduling_failure) = &worker.phase else { continue };
                 let Some(waiting) = launches.next() else { break };
-                let Some((instance, _)) = launched_for(&waiting.launch) else { continue };
+                let Some((instance, _)) = parse_launch_token(&waiting.launch) else { continue };
 
                 // Prefer the node autoscaler's explanation to kube-scheduler's.
                 let reason = match &worker.signals.scale_up {

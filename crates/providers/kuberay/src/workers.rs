@@ -109,20 +109,20 @@ pub(crate) struct Worker {
     pub(crate) address: String,
     /// The Kubernetes node on which the pod is scheduled.
     pub(crate) node: Option<String>,
-    pub(crate) stage: Stage,
+    pub(crate) phase: WorkerPhase,
     pub(crate) signals: NodeSignals,
 }
 
 /// Where a worker pod is in its lifecycle.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum Stage {
+pub(crate) enum WorkerPhase {
     /// The pod has no node yet, for this reason.
     Unscheduled(PodFailure),
     /// The pod has a node, but is not running yet.
     Starting,
     Running,
     /// The pod is being deleted, or has exited and will be deleted by the operator.
-    Ending,
+    Terminating,
 }
 
 impl Worker {
@@ -138,7 +138,7 @@ impl Worker {
             created_at: created_at(&pod.metadata),
             address: pod.status.pod_ip.clone().unwrap_or_default(),
             node: pod.spec.node_name.clone(),
-            stage: worker_phase(pod),
+            phase: worker_phase(pod),
             signals: NodeSignals::from_pod(pod),
             name,
         })
@@ -146,20 +146,20 @@ impl Worker {
 
     /// Whether the pod is scheduled and not terminating.
     pub(crate) fn is_up(&self) -> bool {
-        matches!(self.stage, Stage::Starting | Stage::Running)
+        matches!(self.phase, WorkerPhase::Starting | WorkerPhase::Running)
     }
 }
 
-fn worker_phase(pod: &Pod) -> Stage {
+fn worker_phase(pod: &Pod) -> WorkerPhase {
     if pod.metadata.deletion_timestamp.is_some() {
-        return Stage::Ending;
+        return WorkerPhase::Terminating;
     }
     match pod.status.phase.as_deref() {
-        Some("Failed" | "Succeeded") => Stage::Ending,
-        Some("Running") if has_ray_exited(pod) => Stage::Ending,
-        Some("Running") => Stage::Running,
-        _ if pod.spec.node_name.is_some() => Stage::Starting,
-        _ => Stage::Unscheduled(scheduling_failure(pod)),
+        Some("Failed" | "Succeeded") => WorkerPhase::Terminating,
+        Some("Running") if has_ray_exited(pod) => WorkerPhase::Terminating,
+        Some("Running") => WorkerPhase::Running,
+        _ if pod.spec.node_name.is_some() => WorkerPhase::Starting,
+        _ => WorkerPhase::Unscheduled(scheduling_failure(pod)),
     }
 }
 

@@ -25,7 +25,7 @@ pub struct Behaviour {
     /// When the node was launched, in milliseconds since the Unix epoch. The Node's `creationTimestamp` has only whole
     /// seconds, and is used if this is 0.
     #[serde(rename = "asked_at")]
-    pub asked_at: u64,
+    pub launched_at: u64,
 }
 
 impl Default for Behaviour {
@@ -36,7 +36,7 @@ impl Default for Behaviour {
             stop: Millis::secs(1),
             never_ready: false,
             startup_keys: Vec::new(),
-            asked_at: 0,
+            launched_at: 0,
         }
     }
 }

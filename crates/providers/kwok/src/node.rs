@@ -16,15 +16,15 @@ use std::collections::BTreeMap;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 /// The label that holds the site of a simulated node.
-pub const SITE: &str = "ostler.dev/kwok";
+pub const SITE_LABEL: &str = "ostler.dev/kwok";
 /// The label that holds the pool for which a node was launched.
-pub const POOL: &str = "ostler.dev/pool";
+pub const POOL_LABEL: &str = "ostler.dev/pool";
 /// The annotation that holds a node's [`Behaviour`] as JSON.
 pub(crate) const BEHAVIOUR_ANNOTATION: &str = "ostler.dev/kwok-behaviour";
 /// The annotation that requests the termination of a node. Its value does not matter.
-pub const ENDED: &str = "ostler.dev/kwok-ended";
+pub const TERMINATE_ANNOTATION: &str = "ostler.dev/kwok-ended";
 /// The annotation that injects a fault. While its value is `dead`, the node's simulated kubelet is down.
-pub const FAULT: &str = "ostler.dev/kwok-fault";
+pub const FAULT_ANNOTATION: &str = "ostler.dev/kwok-fault";
 
 /// The description from which a simulated node is created.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -56,12 +56,12 @@ impl NodeSpec {
     ) -> Result<Self, ProviderError> {
         let mut labels: BTreeMap<_, _> =
             spec.labels.iter().map(|(key, value)| (key.to_string(), value.to_string())).collect();
-        labels.insert(POOL.into(), label_value(spec.pool.as_str()));
+        labels.insert(POOL_LABEL.into(), label_value(spec.offering.as_str()));
         if !spec.instance_type.is_empty() {
             labels.insert(ostler_model::kube::INSTANCE_TYPE.into(), spec.instance_type.clone());
         }
         Ok(Self {
-            name: node_name(spec.pool.as_str(), token),
+            name: node_name(spec.offering.as_str(), token),
             provider_id: None,
             labels,
             annotations: tags::write(site, spec, token)?,
@@ -72,7 +72,7 @@ impl NodeSpec {
                 .iter()
                 .map(|(name, amount)| (name.to_string(), amount.to_string()))
                 .collect(),
-            allocatable: allocatable(spec.pool.as_str(), &template.allocatable)?,
+            allocatable: allocatable(spec.offering.as_str(), &template.allocatable)?,
             behaviour: Behaviour {
                 boot: template.boot,
                 startup: template.startup,
@@ -92,7 +92,7 @@ impl NodeSpec {
 
         // Store everything that the simulated kubelet needs on the node itself.
         let startup_keys = startup_taints.iter().map(|taint| taint.key.clone()).collect();
-        let behaviour = Behaviour { startup_keys, asked_at: now.0, ..self.behaviour };
+        let behaviour = Behaviour { startup_keys, launched_at: now.0, ..self.behaviour };
         let mut annotations = self.annotations;
         let json = serde_json::to_string(&behaviour).unwrap_or_default(); // Serializing plain data cannot fail.
         annotations.insert(BEHAVIOUR_ANNOTATION.into(), json);
@@ -103,7 +103,7 @@ impl NodeSpec {
         labels.insert("kubernetes.io/arch".into(), "amd64".into());
         labels.insert("kubernetes.io/hostname".into(), self.name.clone());
         labels.extend(self.labels);
-        labels.insert(SITE.into(), site.into());
+        labels.insert(SITE_LABEL.into(), site.into());
 
         let capacity = to_quantities(&self.capacity);
         let mut allocatable = capacity.clone();
@@ -220,7 +220,7 @@ fn node_name(pool: &str, token: &LaunchToken) -> String {
 }
 
 fn parse_taint(text: &str) -> Result<Taint, ProviderError> {
-    ostler_kube_client::taint(text).ok_or_else(|| {
+    ostler_kube_client::parse_taint(text).ok_or_else(|| {
         let message = format!("{text:?} is not a taint; write it as KEY=VALUE:NoSchedule or KEY:NoExecute");
         ProviderError::new(FailureClass::Permanent, "OSTLER-P201", message)
     })
@@ -230,19 +230,19 @@ fn parse_taint(text: &str) -> Result<Taint, ProviderError> {
 pub(crate) fn behaviour(metadata: &ObjectMeta) -> Behaviour {
     let parsed = annotation(metadata, BEHAVIOUR_ANNOTATION).and_then(|text| serde_json::from_str(text).ok());
     let mut behaviour: Behaviour = parsed.unwrap_or_default();
-    if behaviour.asked_at == 0 {
-        behaviour.asked_at = metadata.creation_timestamp.as_ref().map_or(0, |time| from_kube_time(time).0);
+    if behaviour.launched_at == 0 {
+        behaviour.launched_at = metadata.creation_timestamp.as_ref().map_or(0, |time| from_kube_time(time).0);
     }
     behaviour
 }
 
 pub(crate) fn is_termination_requested(metadata: &ObjectMeta) -> bool {
-    annotation(metadata, ENDED).is_some()
+    annotation(metadata, TERMINATE_ANNOTATION).is_some()
 }
 
 /// Whether a user or a test has stopped the node's kubelet through [`FAULT_ANNOTATION`].
 pub(crate) fn is_kubelet_dead(metadata: &ObjectMeta) -> bool {
-    annotation(metadata, FAULT) == Some("dead")
+    annotation(metadata, FAULT_ANNOTATION) == Some("dead")
 }
 
 fn annotation<'a>(metadata: &'a ObjectMeta, key: &str) -> Option<&'a str> {

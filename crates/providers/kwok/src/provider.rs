@@ -105,7 +105,7 @@ impl KwokProvider {
         let phase =
             if node::is_termination_requested(&node.metadata) || node.metadata.deletion_timestamp.is_some() {
                 CloudPhase::Stopping
-            } else if node::now().0 < behaviour.asked_at.saturating_add(behaviour.boot.0) {
+            } else if node::now().0 < behaviour.launched_at.saturating_add(behaviour.boot.0) {
                 CloudPhase::Pending
             } else {
                 CloudPhase::Running
@@ -114,7 +114,7 @@ impl KwokProvider {
         Some(Ok(CloudInstance {
             id: CloudId::new(node::provider_id(&self.site, &name)),
             workload: tagged.workload,
-            pool: tagged.pool,
+            offering: tagged.offering,
             launched_for: Some(tagged.launched_for),
             kind: tagged.kind,
             phase,
@@ -123,7 +123,7 @@ impl KwokProvider {
             in_named_group: false,
             joined_as: Some(name.clone()),
             outdated: None,
-            cannot_end: None,
+            termination_blocker: None,
             created_at: node.metadata.creation_timestamp.as_ref().map(node::from_kube_time),
             address: node::host_address(&name),
         }))
@@ -136,7 +136,7 @@ impl Provider for KwokProvider {
         Capabilities {
             joins_by_itself: true,
             chooses_victims: false,
-            answers_within: Millis::secs(10),
+            responds_within: Millis::secs(10),
             appears_within: Millis(0),
             // This allows for the kubelet's queue, which also removes the pods of terminated nodes, many at a time.
             gone_within: Millis::secs(30),
@@ -148,7 +148,7 @@ impl Provider for KwokProvider {
     async fn list(&self) -> Result<Listing, ProviderError> {
         let mut listing = Listing::default();
         let mut params =
-            ListParams::default().labels(&format!("{}={}", node::SITE, self.site)).limit(PAGE_SIZE);
+            ListParams::default().labels(&format!("{}={}", node::SITE_LABEL, self.site)).limit(PAGE_SIZE);
         loop {
             let page = self
                 .nodes()
@@ -172,7 +172,7 @@ impl Provider for KwokProvider {
     }
 
     async fn launch(&self, spec: &LaunchSpec, token: &LaunchToken) -> Result<CloudId, ProviderError> {
-        let template = node::parse_template(spec.pool.as_str(), &spec.template)?;
+        let template = node::parse_template(spec.offering.as_str(), &spec.template)?;
         let new_node =
             NodeSpec::from_launch(&self.site, spec, token, &template)?.into_node(&self.site, node::now())?;
         let name = new_node.name_any();
@@ -188,7 +188,7 @@ impl Provider for KwokProvider {
         // A template can simulate a pool that refuses launches.
         if let Some(class) = template.refuse {
             let message =
-                format!("pool {}: launches are refused, as its template says (`refuse`)", spec.pool);
+                format!("pool {}: launches are refused, as its template says (`refuse`)", spec.offering);
             return Err(ProviderError::new(class, "OSTLER-P203", message));
         }
 
@@ -215,13 +215,15 @@ impl Provider for KwokProvider {
             return Ok(());
         }
         let Some(node) = self.get_node(name).await? else { return Ok(()) };
-        if node.labels().get(node::SITE) != Some(&self.site) || node::is_termination_requested(&node.metadata)
+        if node.labels().get(node::SITE_LABEL) != Some(&self.site)
+            || node::is_termination_requested(&node.metadata)
         {
             return Ok(());
         }
 
         // The simulated kubelet sees the annotation and deletes the node.
-        let patch = serde_json::json!({ "metadata": { "annotations": { (node::ENDED): "true" } } });
+        let patch =
+            serde_json::json!({ "metadata": { "annotations": { (node::TERMINATE_ANNOTATION): "true" } } });
         match self.nodes().patch(name, &PatchParams::default(), &Patch::Merge(patch)).await {
             Ok(_) => Ok(()),
             Err(kube::Error::Api(status)) if status.code == 404 => Ok(()),

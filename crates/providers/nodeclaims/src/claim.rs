@@ -8,15 +8,15 @@ use kube::ResourceExt;
 use kube::api::{ApiResource, DynamicObject};
 use kube::core::GroupVersionKind;
 use ostler_config::NodeClaimsTemplate;
-use ostler_kube_client::{MACHINE, condition, created_at, is_label_value, label_value};
+use ostler_kube_client::{MACHINE_ANNOTATION, condition, created_at, is_label_value, label_value};
 use ostler_model::kube::{ARCH, EFA, HOSTNAME, INSTANCE_TYPE, NODE_POOL, OS, Taint, ZONE};
-use ostler_model::{CloudId, CloudInstance, CloudPhase, EndNotice, LaunchToken, OfferingId};
+use ostler_model::{CloudId, CloudInstance, CloudPhase, LaunchToken, OfferingId, TerminationNotice};
 use ostler_provider::{LaunchSpec, OpenLaunch, ProviderError, tags};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 
 /// The label that names the offering of a claim or node. Only Ostler's claims have it.
-pub const POOL_LABEL: &str = ostler_model::kube::OWN_POOL;
+pub const POOL_LABEL: &str = ostler_model::kube::OSTLER_POOL_LABEL;
 pub const DO_NOT_DISRUPT: &str = "karpenter.sh/do-not-disrupt";
 /// The API group of the node classes of Karpenter's Azure provider.
 pub const AZURE_GROUP: &str = "karpenter.azure.com";
@@ -43,7 +43,7 @@ const MACHINE_LABELS: [&str; 12] = [
 ];
 
 /// The API resource of NodeClaims.
-pub fn kind() -> ApiResource {
+pub fn api_resource() -> ApiResource {
     ApiResource::from_gvk(&GroupVersionKind::gvk("karpenter.sh", "v1", "NodeClaim"))
 }
 
@@ -54,7 +54,7 @@ pub(crate) fn build_claim(
     spec: &LaunchSpec,
     token: &LaunchToken,
 ) -> Result<DynamicObject, ProviderError> {
-    let offering = spec.pool.as_str();
+    let offering = spec.offering.as_str();
     let Template { settings, alternatives, .. } = Template::read(offering, &spec.template)?;
 
     // Labels that Karpenter sets itself, such as the zone, become requirements. All others are set directly.
@@ -77,13 +77,13 @@ pub(crate) fn build_claim(
     let mut annotations: BTreeMap<_, _> =
         settings.annotations.iter().map(|(key, value)| (key.to_string(), value.to_string())).collect();
     // The claim's name is not a label, because the AWS provider creates a launch template for each set of labels.
-    annotations.insert(MACHINE.to_owned(), name.to_owned());
-    annotations.extend(ostler_kube_client::annotations(tags::write(site, spec, token)?));
+    annotations.insert(MACHINE_ANNOTATION.to_owned(), name.to_owned());
+    annotations.extend(ostler_kube_client::tags_to_annotations(tags::write(site, spec, token)?));
     annotations.extend([DO_NOT_DISRUPT, DO_NOT_REPAIR].map(|key| (key.to_owned(), "true".to_owned())));
     annotations.extend(settings.node_pool.iter().flat_map(origin::hash_annotations));
 
     // If the pool has several offerings, `launched_offering` needs the requested type to identify an alternative.
-    if spec.pool.presumed_pool() != offering
+    if spec.offering.presumed_pool() != offering
         && !spec.instance_type.is_empty()
         && !required_labels.contains_key(INSTANCE_TYPE)
     {
@@ -91,7 +91,7 @@ pub(crate) fn build_claim(
     }
 
     let claim_spec = claim_spec(spec, settings, &alternatives, &required_labels);
-    let mut claim = DynamicObject::new(name, &kind()).data(json!({ "spec": claim_spec }));
+    let mut claim = DynamicObject::new(name, &api_resource()).data(json!({ "spec": claim_spec }));
     claim.metadata.labels = Some(labels);
     claim.metadata.annotations = Some(annotations);
     Ok(claim)
@@ -185,8 +185,8 @@ pub(crate) fn is_waiting(claim: &DynamicObject) -> bool {
 pub(crate) fn open_launch(site: &str, claim: &DynamicObject) -> Option<OpenLaunch> {
     let tagged = tags::read(site, claim.annotations())?.ok()?;
     let (instance, attempt) = &tagged.launched_for;
-    let token = LaunchToken::of(instance, *attempt);
-    Some(OpenLaunch { workload: tagged.workload, pool: tagged.pool, token })
+    let token = LaunchToken::from_attempt(instance, *attempt);
+    Some(OpenLaunch { workload: tagged.workload, offering: tagged.offering, token })
 }
 
 /// A warning about claims on Azure that were created without the NodePool label.
@@ -235,7 +235,7 @@ pub(crate) fn to_machine(
     Some(Ok(CloudInstance {
         id: CloudId::new(claim.name_any()),
         workload: tagged.workload,
-        pool: launched_offering(claim, &tagged.pool).unwrap_or(tagged.pool),
+        offering: launched_offering(claim, &tagged.offering).unwrap_or(tagged.offering),
         launched_for: Some(tagged.launched_for),
         kind: tagged.kind,
         phase,
@@ -244,7 +244,7 @@ pub(crate) fn to_machine(
         in_named_group: false,
         joined_as: node.map(str::to_owned),
         outdated,
-        cannot_end: None,
+        termination_blocker: None,
         created_at: created_at(claim),
         address: node.unwrap_or_default().to_owned(),
     }))
@@ -263,13 +263,13 @@ fn launched_offering(claim: &DynamicObject, requested: &OfferingId) -> Option<Of
 
 /// The notice for a claim that Karpenter or a user has deleted, for example after a spot interruption. Karpenter is
 /// already draining the node.
-fn termination_notice(claim: &DynamicObject) -> EndNotice {
+fn termination_notice(claim: &DynamicObject) -> TerminationNotice {
     let at = claim
         .annotations()
         .get(TERMINATION_TIMESTAMP)
         .and_then(|text| text.parse().ok())
         .map(ostler_kube_client::timestamp);
-    EndNotice {
+    TerminationNotice {
         at,
         reason: "its NodeClaim was deleted, for example after a spot interruption".to_owned(),
         is_request: false,
@@ -287,7 +287,7 @@ mod tests {
         let amount = |name: &str, units| (std::sync::Arc::<str>::from(name), Quantity::units(units));
         LaunchSpec {
             workload: "prod".into(),
-            pool: "general/spot".into(),
+            offering: "general/spot".into(),
             instance: "i-1".into(),
             attempt: 1,
             kind: Default::default(),
@@ -376,7 +376,7 @@ mod tests {
             build_claim("cloud", name, &spec("m7.large"), &name.into()).expect("a good template")
         });
         assert_eq!(first.labels(), second.labels());
-        assert_eq!(second.annotations()[MACHINE], "i-2-1");
+        assert_eq!(second.annotations()[MACHINE_ANNOTATION], "i-2-1");
         second.data["status"] = json!({"nodeName": "ip-10-0-0-2"});
         let joined_as = |claim| to_machine("cloud", claim, false).expect("ours").expect("readable").joined_as;
         assert_eq!((joined_as(&first), joined_as(&second)), (None, Some("ip-10-0-0-2".to_owned())));

@@ -3,7 +3,7 @@
 //! Each listing of the provider reads the NodePools. It suspends the pools that Karpenter still scales, marks drifted
 //! machines as outdated, and warns about NodePools that have two autoscalers or none.
 
-use crate::claim::kind;
+use crate::claim::api_resource;
 use crate::origin::{self, NodePools};
 use crate::renewal::{Drifts, NODE_POOL_DRIFTED, drift, is_cloud_drift};
 use crate::template::Template;
@@ -11,9 +11,9 @@ use crate::{node_class, node_pool};
 use kube::api::{Api, DynamicObject, ListParams};
 use kube::{Client, ResourceExt};
 use ostler_config::NodePoolOrigin;
-use ostler_kube_client::{Condition, SITE, for_each_object, now, status};
+use ostler_kube_client::{Condition, SITE_LABEL, for_each_object, now, status_code};
 use ostler_model::kube::{CONVERTED_FROM, NODE_POOL};
-use ostler_model::{Access, PoolName, WorkloadId, counted};
+use ostler_model::{Access, PoolName, WorkloadId, pluralize};
 use ostler_provider::{Listing, ServedPool, WithheldLabels};
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
@@ -43,7 +43,7 @@ impl ConvertedPools {
         let by_pool: BTreeMap<PoolKey, &ServedPool> = pools
             .iter()
             .filter(|served| served.template.get("node_pool").is_some())
-            .map(|served| ((served.workload.clone(), served.pool.presumed_pool().into()), served))
+            .map(|served| ((served.workload.clone(), served.offering.presumed_pool().into()), served))
             .collect();
 
         // An invalid template is skipped here, because launches and checks report it.
@@ -96,7 +96,7 @@ impl ConvertedPools {
         let node_pools = match node_pools {
             Ok(node_pools) => node_pools,
             Err(_) if templates.is_empty() => return Ok(()),
-            Err(error) if matches!(status(&error), Some(403 | 404)) => {
+            Err(error) if matches!(status_code(&error), Some(403 | 404)) => {
                 listing.warnings.push(
                     "Ostler may not list the NodePools. Apply deploy/karpenter.yaml [OSTLER-P622]".to_owned(),
                 );
@@ -177,7 +177,9 @@ impl ConvertedPools {
         let (claims, machines): (Vec<&DynamicObject>, Vec<_>) = listing
             .instances
             .iter_mut()
-            .filter(|machine| machine.workload == *workload && machine.pool.presumed_pool() == pool.as_str())
+            .filter(|machine| {
+                machine.workload == *workload && machine.offering.presumed_pool() == pool.as_str()
+            })
             .filter_map(|machine| Some((*claims_by_name.get(machine.id.as_str())?, machine)))
             .unzip();
 
@@ -215,15 +217,19 @@ async fn unadopted_node_warnings(client: &Client, node_pools: &NodePools) -> Vec
     }
 
     // An error is ignored, because it only delays the warnings until the next listing.
-    let unadopted = ListParams::default().labels(&format!("{NODE_POOL},!{SITE}"));
-    let _ = for_each_object(&Api::all_with(client.clone(), &kind()), unadopted, |claim: DynamicObject| {
-        if claim.metadata.deletion_timestamp.is_none()
-            && let Some(pool) = claim.labels().get(NODE_POOL)
-            && let Some(names) = claims_by_pool.get_mut(pool)
-        {
-            names.push(claim.name_any());
-        }
-    })
+    let unadopted = ListParams::default().labels(&format!("{NODE_POOL},!{SITE_LABEL}"));
+    let _ = for_each_object(
+        &Api::all_with(client.clone(), &api_resource()),
+        unadopted,
+        |claim: DynamicObject| {
+            if claim.metadata.deletion_timestamp.is_none()
+                && let Some(pool) = claim.labels().get(NODE_POOL)
+                && let Some(names) = claims_by_pool.get_mut(pool)
+            {
+                names.push(claim.name_any());
+            }
+        },
+    )
     .await;
 
     let mut warnings = Vec::new();
@@ -232,7 +238,7 @@ async fn unadopted_node_warnings(client: &Client, node_pools: &NodePools) -> Vec
         warnings.push(format!(
             "NodePool {pool} is stopped, so no autoscaler removes the {} that Ostler has not adopted, such as nodeclaim/{}. Run \
              `ostler handover --from-karpenter --in-place {pool}` [OSTLER-P638]",
-            counted(claims.len(), "node"),
+            pluralize(claims.len(), "node"),
             example
         ));
     }
@@ -254,6 +260,6 @@ async fn runs_static_nodes(client: &Client, node_pools: &NodePools, name: &str) 
 
     // Without a node count, look for a claim of the NodePool that is not Ostler's.
     let in_node_pool = ListParams::default().labels(&format!("{NODE_POOL}={name}"));
-    let claims = Api::<DynamicObject>::all_with(client.clone(), &kind()).list(&in_node_pool).await?;
-    Ok(claims.iter().any(|claim| !claim.labels().contains_key(SITE)))
+    let claims = Api::<DynamicObject>::all_with(client.clone(), &api_resource()).list(&in_node_pool).await?;
+    Ok(claims.iter().any(|claim| !claim.labels().contains_key(SITE_LABEL)))
 }

@@ -5,7 +5,7 @@ use crate::claim::is_launched;
 use kube::api::DynamicObject;
 use ostler_catalogue::{CAPACITY_TYPE, quota_scope};
 use ostler_kube_client::{Machines, condition};
-use ostler_model::{FailureClass, Labels, Scope};
+use ostler_model::{FailureClass, FailureScope, Labels};
 use ostler_provider::LaunchSpec;
 use std::time::{Duration, Instant};
 
@@ -88,7 +88,7 @@ async fn wait_for_refusal(
 ///
 /// Only an exceeded quota has a known scope. Karpenter also reports insufficient capacity when a claim does not suit
 /// its node class, so that error says nothing about other offerings.
-pub(crate) fn failure_scope(class: FailureClass, spec: &LaunchSpec) -> Option<Scope> {
+pub(crate) fn failure_scope(class: FailureClass, spec: &LaunchSpec) -> Option<FailureScope> {
     let capacity_type = spec.labels.get(CAPACITY_TYPE)?;
     if class != FailureClass::Quota || spec.instance_type.is_empty() {
         return None;

@@ -13,7 +13,7 @@ use budgets::{BUDGETS, BUDGETS_AT_HANDOVER};
 use kube::api::{Api, ApiResource, DynamicObject};
 use kube::core::GroupVersionKind;
 use ostler_kube_client::fields::text;
-use ostler_model::kube::quantity::quantity;
+use ostler_model::kube::quantity::parse_amount;
 use serde::de::DeserializeOwned;
 use serde_json::{Map, Value, json};
 
@@ -62,7 +62,7 @@ pub fn is_stopped(pool: &Value) -> bool {
 /// Whether the NodePool's limit is zero.
 pub fn launches_nothing(pool: &Value) -> bool {
     let key = stopping_limit(pool);
-    quantity(key, &text(&pool["spec"]["limits"][key])) == Ok(0.0)
+    parse_amount(key, &text(&pool["spec"]["limits"][key])) == Ok(0.0)
 }
 
 /// Whether Ostler is responsible for scaling the NodePool. This stays true if GitOps resets the spec, until a handover
@@ -79,7 +79,7 @@ pub fn has_annotation(pool: &Value, annotation: &str) -> bool {
 /// `None` if it can.
 ///
 /// A static NodePool deletes claims beyond its replicas, and Karpenter judges drift by the NodePool's node class.
-pub fn objection(pool: Option<&Value>, class: &Value) -> Option<&'static str> {
+pub fn membership_blocker(pool: Option<&Value>, class: &Value) -> Option<&'static str> {
     match pool {
         None => Some("does not exist"),
         Some(pool) if !pool["metadata"]["deletionTimestamp"].is_null() => Some("is being deleted"),
@@ -135,7 +135,7 @@ pub fn limits(pool: &Value) -> Result<Map<String, Value>, String> {
             limits.remove(key);
             continue;
         };
-        quantity(key, &text(limit)).map_err(|why| format!("{key} in its annotation {LIMITS} {why}"))?;
+        parse_amount(key, &text(limit)).map_err(|why| format!("{key} in its annotation {LIMITS} {why}"))?;
         limits.insert(key.to_owned(), limit.clone());
     }
     Ok(limits)

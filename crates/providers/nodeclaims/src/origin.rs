@@ -71,7 +71,7 @@ impl NodePools {
     /// The label that [`Self::strip_invalid_label`] will remove from the claims of this template, if any.
     pub(crate) fn withheld_label(&self, template: &NodeClaimsTemplate) -> Option<Labels> {
         let name = template.node_pool.as_ref().filter(|origin| !origin.followed)?.name.as_str();
-        node_pool::objection(self.get(name), &json!(template.node_class))?;
+        node_pool::membership_blocker(self.get(name), &json!(template.node_class))?;
         Some([(NODE_POOL.into(), name.into())].into())
     }
 
@@ -80,7 +80,7 @@ impl NodePools {
     pub(crate) fn strip_invalid_label(&self, claim: &mut DynamicObject) {
         let Some(name) = claim.labels().get(NODE_POOL) else { return };
         let class = &claim.data["spec"]["nodeClassRef"];
-        if node_pool::objection(self.get(name), class).is_none() {
+        if node_pool::membership_blocker(self.get(name), class).is_none() {
             return;
         }
 
@@ -105,7 +105,7 @@ impl NodePools {
             return None;
         }
 
-        if let Some(why) = node_pool::objection(pool, &json!(template.node_class)) {
+        if let Some(why) = node_pool::membership_blocker(pool, &json!(template.node_class)) {
             return Some(format!(
                 "NodePool {name} {why}, so new nodes lack the label {NODE_POOL}, and their drift is not noticed. \
                  Pods that select this NodePool get no new node [OSTLER-P628]"

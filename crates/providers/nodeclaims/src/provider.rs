@@ -1,7 +1,7 @@
 //! Implements [`Provider`] by creating, listing and deleting Karpenter NodeClaims. Each claim is one machine.
 
 use crate::claim::{
-    azure_label_warning, build_claim, is_launched, is_waiting, kind, open_launch, to_machine,
+    api_resource, azure_label_warning, build_claim, is_launched, is_waiting, open_launch, to_machine,
 };
 use crate::converted::ConvertedPools;
 use crate::launch::{Outcome, failure_scope, wait_for_launch};
@@ -11,11 +11,14 @@ use kube::api::{Api, DynamicObject};
 use kube::{ResourceExt, discovery};
 use ostler_config::{NodeClaimsConfig, NodeClass};
 use ostler_kube_client::{
-    Cause, Connection, KubeError, Machines, Permission, age, condition, is_label_value, object_name, require,
+    Connection, ErrorCause, KubeError, Machines, Permission, age, condition, is_label_value, object_name,
+    require_permissions,
 };
-use ostler_model::{Access, CloudId, CloudInstance, FailureClass, LaunchToken, Millis, OfferingId, counted};
+use ostler_model::{
+    Access, CloudId, CloudInstance, FailureClass, LaunchToken, Millis, OfferingId, pluralize,
+};
 use ostler_provider::{
-    Capabilities, LaunchSpec, Listing, OpenLaunch, Problem, Provider, ProviderError, ServedPool,
+    Capabilities, CheckFailure, LaunchSpec, Listing, OpenLaunch, Provider, ProviderError, ServedPool,
 };
 use std::fmt;
 use std::time::Duration;
@@ -64,7 +67,7 @@ impl NodeClaimsProvider {
         let client = Connection::new(&config.connection, access).client();
         let client =
             client.map_err(|error| ProviderError::new(error.cause.class(), "OSTLER-P621", error.message))?;
-        let claims = Machines::new(client.clone(), kind(), None, &config.site);
+        let claims = Machines::new(client.clone(), api_resource(), None, &config.site);
         Ok(Self {
             converted_pools: ConvertedPools::new(access),
             config,
@@ -77,13 +80,13 @@ impl NodeClaimsProvider {
 
     /// Sets how long one call waits for Karpenter to launch a machine.
     #[must_use]
-    pub fn with_patience(self, launch_wait: Duration) -> Self {
+    pub fn with_launch_wait(self, launch_wait: Duration) -> Self {
         Self { launch_wait, ..self }
     }
 
     /// Sets how long Karpenter may take to launch a claim before Ostler deletes it and refuses the launch.
     #[must_use]
-    pub fn giving_up_after(self, give_up_after: Millis) -> Self {
+    pub fn with_give_up_after(self, give_up_after: Millis) -> Self {
         Self { give_up_after, ..self }
     }
 
@@ -107,18 +110,18 @@ impl NodeClaimsProvider {
         wanted.extend(
             ["get", "list", "create"].map(|verb| Permission::new(verb, "", "events", Some("default"))),
         );
-        let allowed = require(&self.client, wanted, "docs/providers/karpenter.md").await;
+        let allowed = require_permissions(&self.client, wanted, "docs/providers/karpenter.md").await;
         allowed.map_err(|error| ProviderError::new(error.cause.class(), "OSTLER-P622", error.message))
     }
 
     /// Checks a pool's template and node class, and submits a claim as a dry run. The cloud itself is not checked.
     async fn dry_run_launch(&self, pool: &ServedPool) -> Result<(), ProviderError> {
-        let template = Template::read(pool.pool.as_str(), &pool.template)?;
-        self.check_node_class(&pool.pool, &template.settings.node_class).await?;
-        let spec = LaunchSpec { instance_type: "any".to_owned(), ..pool.trial() };
+        let template = Template::read(pool.offering.as_str(), &pool.template)?;
+        self.check_node_class(&pool.offering, &template.settings.node_class).await?;
+        let spec = LaunchSpec { instance_type: "any".to_owned(), ..pool.dry_run_spec() };
         let claim = build_claim(&self.config.site, "ostler-check", &spec, &"ostler-check".into())?;
-        let accepted = self.claims.try_out(&claim).await;
-        accepted.map_err(|error| failed(&format!("create NodeClaims of pool {}", pool.pool), &error))
+        let accepted = self.claims.create_dry_run(&claim).await;
+        accepted.map_err(|error| failed(&format!("create NodeClaims of pool {}", pool.offering), &error))
     }
 
     /// Fails if the node class does not exist or is not ready.
@@ -157,14 +160,14 @@ fn overdue_warning(claims: &[DynamicObject]) -> Option<String> {
     Some(format!(
         "Karpenter has not launched {} within {WARN_AFTER}. Check that it runs, and see `kubectl describe \
          nodeclaim {example}` [OSTLER-P626]",
-        counted(late.len(), "NodeClaim")
+        pluralize(late.len(), "NodeClaim")
     ))
 }
 
 /// Converts the error of an API call. `what` names the call, such as "list the NodeClaims".
 fn failed(what: &str, error: &kube::Error) -> ProviderError {
     let error = KubeError::new(what, error, "the permissions in docs/providers/karpenter.md");
-    let advice = if error.cause == Cause::UnknownKind { " Install Karpenter first" } else { "" };
+    let advice = if error.cause == ErrorCause::UnknownKind { " Install Karpenter first" } else { "" };
     ProviderError::new(error.cause.class(), "OSTLER-P622", error.message + advice)
 }
 
@@ -174,12 +177,12 @@ impl Provider for NodeClaimsProvider {
         Capabilities {
             joins_by_itself: true,
             chooses_victims: false,
-            answers_within: Millis(self.launch_wait.as_millis() as u64 + 10_000),
+            responds_within: Millis(self.launch_wait.as_millis() as u64 + 10_000),
             appears_within: Millis(0),
             // Karpenter drains the node before it terminates the machine.
             gone_within: Millis::secs(600),
             shows_tags: true,
-            announces_ends: true,
+            has_termination_notices: true,
         }
     }
 
@@ -234,7 +237,8 @@ impl Provider for NodeClaimsProvider {
 
         // Cancel the previous attempt, so that one instance record does not get two machines.
         if spec.attempt > 1 {
-            self.delete_unlaunched(&LaunchToken::of(&spec.instance, spec.attempt - 1), Millis(0)).await?;
+            self.delete_unlaunched(&LaunchToken::from_attempt(&spec.instance, spec.attempt - 1), Millis(0))
+                .await?;
         }
 
         if !self.claims.was_created(&name).await.map_err(failed)?
@@ -247,20 +251,20 @@ impl Provider for NodeClaimsProvider {
         match wait_for_launch(&self.claims, &name, self.launch_wait).await.map_err(failed)? {
             Outcome::Launched => Ok(CloudId::new(name)),
             Outcome::Refused(class, reason) => {
-                let message = format!("pool {}: Karpenter cannot launch a machine: {reason}", spec.pool);
+                let message = format!("pool {}: Karpenter cannot launch a machine: {reason}", spec.offering);
                 let error = ProviderError::new(class, "OSTLER-P625", message);
                 Err(match failure_scope(class, spec) {
-                    Some(scope) => error.covering(scope),
+                    Some(scope) => error.with_scope(scope),
                     None => error,
                 })
             }
             Outcome::Deleted => {
                 // The usual cause is a node class that is not ready, which gives a more helpful error.
-                let template = Template::read(spec.pool.as_str(), &spec.template)?;
-                self.check_node_class(&spec.pool, &template.settings.node_class).await?;
+                let template = Template::read(spec.offering.as_str(), &spec.template)?;
+                self.check_node_class(&spec.offering, &template.settings.node_class).await?;
                 let message = format!(
                     "pool {}: Karpenter has deleted NodeClaim {name} without a reason; see its log",
-                    spec.pool
+                    spec.offering
                 );
                 Err(ProviderError::new(FailureClass::OutOfCapacity, "OSTLER-P625", message))
             }
@@ -269,13 +273,15 @@ impl Provider for NodeClaimsProvider {
                 if self.delete_unlaunched(token, self.give_up_after).await? {
                     let message = format!(
                         "pool {}: Ostler deleted NodeClaim {name}, not launched within {}: {reason}",
-                        spec.pool, self.give_up_after
+                        spec.offering, self.give_up_after
                     );
                     return Err(ProviderError::new(FailureClass::OutOfCapacity, "OSTLER-P626", message));
                 }
 
-                let message =
-                    format!("pool {}: Karpenter has not launched NodeClaim {name} yet: {reason}", spec.pool);
+                let message = format!(
+                    "pool {}: Karpenter has not launched NodeClaim {name} yet: {reason}",
+                    spec.offering
+                );
                 Err(ProviderError::new(FailureClass::Transient, "OSTLER-P626", message))
             }
         }
@@ -292,15 +298,15 @@ impl Provider for NodeClaimsProvider {
             .map_err(|error| failed(&format!("delete NodeClaim {id}"), &error))
     }
 
-    async fn check(&self, pools: &[ServedPool]) -> Vec<Problem> {
+    async fn check(&self, pools: &[ServedPool]) -> Vec<CheckFailure> {
         let mut access = self.list().await.map(drop);
         if access.is_ok() {
             access = self.check_permissions().await;
         }
         if let Err(error) = access {
-            return vec![Problem { pool: None, error }];
+            return vec![CheckFailure { offering: None, error }];
         }
-        Problem::of_pools(pools.iter().map(|pool| (pool, self.dry_run_launch(pool)))).await
+        CheckFailure::from_pool_checks(pools.iter().map(|pool| (pool, self.dry_run_launch(pool)))).await
     }
 
     async fn check_warnings(&self, pool: &ServedPool) -> Vec<String> {
@@ -315,7 +321,7 @@ impl Provider for NodeClaimsProvider {
         listing.warnings
     }
 
-    async fn peek(&self, _: &[ServedPool]) -> Option<Vec<CloudInstance>> {
+    async fn list_read_only(&self, _: &[ServedPool]) -> Option<Vec<CloudInstance>> {
         Some(self.list().await.ok()?.instances)
     }
 

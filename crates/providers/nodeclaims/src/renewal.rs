@@ -35,7 +35,7 @@ pub fn is_cloud_drift(drift: &Condition) -> bool {
 
 /// When Karpenter deletes the claim, whatever protects it, or `None` if it never expires. `expireAfter` is immutable.
 pub fn expires_at(claim: &DynamicObject) -> Option<Timestamp> {
-    Some(created_at(claim)? + duration::millis(claim.data["spec"]["expireAfter"].as_str()?)?)
+    Some(created_at(claim)? + duration::parse_millis(claim.data["spec"]["expireAfter"].as_str()?)?)
 }
 
 /// Whether the claim is in the last tenth or the last hour of its lifetime. A claim never is in the first half.

@@ -50,7 +50,7 @@ pub fn allow_alternatives(spec: &mut LaunchSpec, alternatives: &[Offering]) {
 }
 
 /// Records in a pool's template that its workload has the setting `replace_outdated`.
-pub fn replace_outdated(template: &mut Value) {
+pub fn enable_replace_outdated(template: &mut Value) {
     if let Some(template) = template.as_object_mut() {
         template.insert(REPLACE_OUTDATED.to_owned(), true.into());
     }
@@ -72,7 +72,7 @@ mod tests {
         assert!(plain.settings.node_pool.as_ref().is_some_and(|origin| origin.renew_drifted));
 
         let mut extended = template();
-        replace_outdated(&mut extended);
+        enable_replace_outdated(&mut extended);
         extended[ALTERNATIVES] = json!(["m6a.large"]);
         let extended = Template::read("p", &extended).expect("it is valid");
         assert!(extended.replace_outdated);

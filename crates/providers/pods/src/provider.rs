@@ -8,9 +8,11 @@ use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt;
 use kube::api::{Api, ApiResource, DynamicObject};
 use ostler_config::PodsConfig;
-use ostler_kube_client::{Connection, KubeError, Machines, Permission, is_label_value, object_name, require};
-use ostler_model::{Access, CloudId, FailureClass, LaunchToken, Millis, OfferingId, WorkloadId, counted};
-use ostler_provider::{Capabilities, LaunchSpec, Listing, Problem, Provider, ProviderError, ServedPool};
+use ostler_kube_client::{
+    Connection, KubeError, Machines, Permission, is_label_value, object_name, require_permissions,
+};
+use ostler_model::{Access, CloudId, FailureClass, LaunchToken, Millis, OfferingId, WorkloadId, pluralize};
+use ostler_provider::{Capabilities, CheckFailure, LaunchSpec, Listing, Provider, ProviderError, ServedPool};
 use parking_lot::Mutex;
 use serde_json::Value;
 use std::collections::BTreeMap;
@@ -81,9 +83,9 @@ impl PodsProvider {
     /// Fails if the launch's pool has a pod that does not start, since another pod would not start either.
     fn check_no_stuck_pod(&self, spec: &LaunchSpec) -> Result<(), ProviderError> {
         for (id, stuck) in self.stuck_pods.lock().iter() {
-            if stuck.workload == spec.workload && stuck.offering == spec.pool {
+            if stuck.workload == spec.workload && stuck.offering == spec.offering {
                 let message =
-                    format!("pool {}: pod {id} does not start: {}", spec.pool, stuck.failure.reason);
+                    format!("pool {}: pod {id} does not start: {}", spec.offering, stuck.failure.reason);
                 return Err(ProviderError::new(stuck.failure.class, "OSTLER-P606", message));
             }
         }
@@ -97,10 +99,10 @@ impl PodsProvider {
         spec: &LaunchSpec,
         token: &LaunchToken,
     ) -> Result<DynamicObject, ProviderError> {
-        let template = match TemplateSource::parse(spec.pool.as_str(), &spec.template)? {
+        let template = match TemplateSource::parse(spec.offering.as_str(), &spec.template)? {
             TemplateSource::Pod(template) => template,
             TemplateSource::Deployment(name) => {
-                self.deployment_spec(&spec.pool, &name).await?["template"].take()
+                self.deployment_spec(&spec.offering, &name).await?["template"].take()
             }
         };
         build_pod(&self.pod_resource, &self.config.site, id, spec, token, &template)
@@ -136,22 +138,25 @@ impl PodsProvider {
 
     /// Checks that a launch in this pool would succeed, with a server-side dry run of creating its pod.
     async fn check_pool(&self, served: &ServedPool) -> Result<(), ProviderError> {
-        let pod =
-            self.pod_for_launch(&"ostler-check".into(), &served.trial(), &"ostler-check".into()).await?;
-        let accepted = self.pods.try_out(&pod).await;
-        accepted.map_err(|error| self.api_error(&format!("create pods of pool {}", served.pool), &error))?;
+        let pod = self
+            .pod_for_launch(&"ostler-check".into(), &served.dry_run_spec(), &"ostler-check".into())
+            .await?;
+        let accepted = self.pods.create_dry_run(&pod).await;
+        accepted
+            .map_err(|error| self.api_error(&format!("create pods of pool {}", served.offering), &error))?;
 
         // A Deployment may only serve as a template: Ostler would not count the pods that it runs itself.
         if let TemplateSource::Deployment(name) =
-            TemplateSource::parse(served.pool.as_str(), &served.template)?
+            TemplateSource::parse(served.offering.as_str(), &served.template)?
         {
-            let replicas = self.deployment_spec(&served.pool, &name).await?["replicas"].as_u64().unwrap_or(1);
+            let replicas =
+                self.deployment_spec(&served.offering, &name).await?["replicas"].as_u64().unwrap_or(1);
             if replicas > 0 {
-                let pods = counted(replicas, "pod");
+                let pods = pluralize(replicas, "pod");
                 let message = format!(
                     "pool {}: Deployment {name} runs {pods} itself, which Ostler does not count; run `kubectl scale \
                      --namespace {} deployment {name} --replicas=0`",
-                    served.pool, self.namespace
+                    served.offering, self.namespace
                 );
                 return Err(ProviderError::new(FailureClass::Permanent, "OSTLER-P608", message));
             }
@@ -169,7 +174,7 @@ impl PodsProvider {
         if uses_deployments {
             required.push(permission("get", "apps", "deployments"));
         }
-        let allowed = require(&self.client, required, "docs/guides/polars.md").await;
+        let allowed = require_permissions(&self.client, required, "docs/guides/polars.md").await;
         allowed.map_err(|error| ProviderError::new(error.cause.class(), "OSTLER-P605", error.message))
     }
 }
@@ -180,7 +185,7 @@ impl Provider for PodsProvider {
         Capabilities {
             joins_by_itself: true,
             chooses_victims: false,
-            answers_within: Millis::secs(20),
+            responds_within: Millis::secs(20),
             appears_within: Millis(0),
             // This allows for the pod's termination grace period, which is 30 s unless the template sets another.
             gone_within: Millis::secs(300),
@@ -202,7 +207,7 @@ impl Provider for PodsProvider {
                     if let Some(failure) = failure {
                         let stuck = StuckPod {
                             workload: machine.workload.clone(),
-                            offering: machine.pool.clone(),
+                            offering: machine.offering.clone(),
                             failure,
                         };
                         stuck_pods.insert(machine.id.clone(), stuck);
@@ -248,17 +253,17 @@ impl Provider for PodsProvider {
             .map_err(|error| self.api_error(&format!("delete pod {id}"), &error))
     }
 
-    async fn check(&self, pools: &[ServedPool]) -> Vec<Problem> {
+    async fn check(&self, pools: &[ServedPool]) -> Vec<CheckFailure> {
         let uses_deployments = pools.iter().any(|pool| {
             matches!(
-                TemplateSource::parse(pool.pool.as_str(), &pool.template),
+                TemplateSource::parse(pool.offering.as_str(), &pool.template),
                 Ok(TemplateSource::Deployment(_))
             )
         });
         if let Err(error) = self.check_permissions(uses_deployments).await {
-            return vec![Problem { pool: None, error }];
+            return vec![CheckFailure { offering: None, error }];
         }
-        Problem::of_pools(pools.iter().map(|pool| (pool, self.check_pool(pool)))).await
+        CheckFailure::from_pool_checks(pools.iter().map(|pool| (pool, self.check_pool(pool)))).await
     }
 
     fn details(&self, id: &CloudId) -> Option<String> {

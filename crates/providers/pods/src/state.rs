@@ -4,7 +4,7 @@
 use kube::ResourceExt;
 use kube::api::DynamicObject;
 use ostler_kube_client::{age, condition, created_at, now};
-use ostler_model::{CloudId, CloudInstance, CloudPhase, EndNotice, FailureClass, Millis};
+use ostler_model::{CloudId, CloudInstance, CloudPhase, FailureClass, Millis, TerminationNotice};
 use ostler_provider::tags;
 
 /// Why a pod does not start.
@@ -93,11 +93,11 @@ pub(crate) fn to_machine(
     Some(Ok(CloudInstance {
         id: CloudId::new(pod.name_any()),
         workload: tagged.workload,
-        pool: tagged.pool,
+        offering: tagged.offering,
         launched_for: Some(tagged.launched_for),
         kind: tagged.kind,
         phase,
-        notice: failure.map(|failure| EndNotice {
+        notice: failure.map(|failure| TerminationNotice {
             at: None,
             reason: failure.reason.clone(),
             is_request: false,
@@ -106,7 +106,7 @@ pub(crate) fn to_machine(
         in_named_group: false,
         joined_as: None,
         outdated: None,
-        cannot_end: None,
+        termination_blocker: None,
         created_at: created_at(pod),
         address: pod.data["status"]["podIP"].as_str().unwrap_or_default().to_owned(),
     }))

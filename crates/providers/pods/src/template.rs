@@ -4,7 +4,7 @@
 use kube::api::{ApiResource, DynamicObject, ObjectMeta};
 use ostler_config::PodsTemplate;
 use ostler_kube_client::{is_label_value, label_value};
-use ostler_model::kube::moves::MARKS;
+use ostler_model::kube::moves::DO_NOT_DISRUPT_ANNOTATIONS;
 use ostler_model::{CloudId, FailureClass, LaunchToken};
 use ostler_provider::{LaunchSpec, ProviderError, tags, variables};
 use serde::Deserialize;
@@ -61,14 +61,14 @@ pub(crate) fn build_pod(
             labels.insert(key.clone(), value.clone());
         }
     }
-    labels.insert(POOL_LABEL.to_owned(), label_value(spec.pool.as_str()));
+    labels.insert(POOL_LABEL.to_owned(), label_value(spec.offering.as_str()));
     let mut annotations = metadata_map(template, "annotations");
-    annotations.extend(ostler_kube_client::annotations(tags));
+    annotations.extend(ostler_kube_client::tags_to_annotations(tags));
 
     // Protect Polars workers from node autoscalers. The Polars scheduler may start a query on a worker at any time, and
     // the query fails if that worker is evicted.
     if spec.environment.contains_key(POLARS_WORKER) {
-        for (key, value) in MARKS {
+        for (key, value) in DO_NOT_DISRUPT_ANNOTATIONS {
             annotations.entry(key.to_owned()).or_insert_with(|| value.to_owned());
         }
     }
@@ -97,7 +97,7 @@ fn set_environment(
     spec: &LaunchSpec,
     token: &LaunchToken,
 ) -> Result<(), ProviderError> {
-    let mut identity = variables::of(id, spec, token);
+    let mut identity = variables::for_machine(id, spec, token);
     let mut secrets = Vec::new();
     let mut defaults = Vec::new();
     for (name, value) in &spec.environment {
@@ -112,7 +112,7 @@ fn set_environment(
 
     let Some(containers) = pod_spec["containers"].as_array_mut().filter(|containers| !containers.is_empty())
     else {
-        let message = format!("pool {}: the pod template has no containers", spec.pool);
+        let message = format!("pool {}: the pod template has no containers", spec.offering);
         return Err(ProviderError::new(FailureClass::Permanent, "OSTLER-P601", message));
     };
 
@@ -156,7 +156,7 @@ fn missing_secret_error(spec: &LaunchSpec, name: &str) -> ProviderError {
     let message = format!(
         "pool {}: the pods need {name}; set it in the pod template, from a Secret. Ostler does not write it into the pods, where others \
          could read it",
-        spec.pool
+        spec.offering
     );
     ProviderError::new(FailureClass::Permanent, "OSTLER-P604", message)
 }
@@ -169,7 +169,7 @@ mod tests {
     fn spec(environment: &[(&str, &str)]) -> LaunchSpec {
         LaunchSpec {
             workload: "w".into(),
-            pool: "gpu/spot".into(),
+            offering: "gpu/spot".into(),
             instance: "i-1".into(),
             attempt: 1,
             kind: Default::default(),
@@ -227,7 +227,7 @@ mod tests {
             let template =
                 json!({"metadata": {"annotations": own}, "spec": {"containers": [{"name": "worker"}]}});
             let annotations = build(&spec(environment), &template).unwrap().metadata.annotations.unwrap();
-            MARKS.map(|(key, _)| annotations.get(key).cloned().unwrap_or_default())
+            DO_NOT_DISRUPT_ANNOTATIONS.map(|(key, _)| annotations.get(key).cloned().unwrap_or_default())
         };
         let polars = [(POLARS_WORKER, "i-1")];
 

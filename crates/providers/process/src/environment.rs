@@ -39,7 +39,7 @@ impl MachineCommand {
         let mut environment = config.environment.variables();
         environment.extend(template.environment.variables());
         environment.extend(spec.environment.clone());
-        environment.extend(variables::of(id, spec, token));
+        environment.extend(variables::for_machine(id, spec, token));
         environment.insert(SLOT.to_owned(), slot.to_string());
         environment.insert(STATE_ID.to_owned(), site.to_owned());
         if let Ok(dir) = std::path::absolute(&config.state_dir) {
@@ -66,7 +66,7 @@ fn parse_template(spec: &LaunchSpec) -> Result<ProcessTemplate, ProviderError> {
     }
     let invalid = |message: String| ProviderError::new(FailureClass::Permanent, "OSTLER-P101", message);
     let template = ProcessTemplate::deserialize(&spec.template)
-        .map_err(|error| invalid(format!("pool {}: {error}", spec.pool)))?;
+        .map_err(|error| invalid(format!("pool {}: {error}", spec.offering)))?;
 
     for name in template.environment.0.keys() {
         if name.is_empty() || name.contains(['=', '\0']) {
@@ -101,7 +101,8 @@ fn argument_error(argument: &str, reason: &str) -> ProviderError {
 }
 
 fn missing_command_error(spec: &LaunchSpec) -> ProviderError {
-    let message = format!("pool {}: `command` is missing. Set it in the pool or in its provider", spec.pool);
+    let message =
+        format!("pool {}: `command` is missing. Set it in the pool or in its provider", spec.offering);
     ProviderError::new(FailureClass::Permanent, "OSTLER-P105", message)
 }
 
@@ -118,7 +119,7 @@ mod tests {
             .map(|(name, amount)| (name, amount.parse().expect("an amount")));
         LaunchSpec {
             workload: "w".into(),
-            pool: "p".into(),
+            offering: "p".into(),
             instance: "i".into(),
             attempt: 2,
             kind: NodeKind::Worker,

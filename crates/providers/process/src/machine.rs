@@ -80,11 +80,11 @@ impl Machine {
     }
 
     /// Returns the machine's entry for a listing. `tagged` holds the parsed tags of its record.
-    pub(crate) fn describe(&self, tagged: tags::Tagged) -> CloudInstance {
+    pub(crate) fn describe(&self, tagged: tags::MachineTags) -> CloudInstance {
         CloudInstance {
             id: self.record.id.clone(),
             workload: tagged.workload,
-            pool: tagged.pool,
+            offering: tagged.offering,
             launched_for: Some(tagged.launched_for),
             kind: tagged.kind,
             phase: match self.record.stage {
@@ -99,7 +99,7 @@ impl Machine {
             in_named_group: false,
             joined_as: None,
             outdated: None,
-            cannot_end: None,
+            termination_blocker: None,
             created_at: Some(self.record.launched_at),
             address: "127.0.0.1".into(),
         }

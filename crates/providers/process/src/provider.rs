@@ -79,7 +79,7 @@ impl Provider for LocalProvider {
         Capabilities {
             joins_by_itself: true,
             chooses_victims: false,
-            answers_within: MARGIN,
+            responds_within: MARGIN,
             appears_within: Millis(0),
             gone_within: Millis(self.config.stop_grace.0 + MARGIN.0),
             ..Capabilities::default()

@@ -9,7 +9,7 @@ use async_trait::async_trait;
 use ostler_config::ProcessConfig;
 use ostler_model::{CloudId, FailureClass, LaunchToken};
 use ostler_provider::{
-    Capabilities, LaunchSpec, Listing, Problem, Provider, ProviderError, ServedPool, tags,
+    Capabilities, CheckFailure, LaunchSpec, Listing, Provider, ProviderError, ServedPool, tags,
 };
 use rustix::fs::Access;
 use std::io;
@@ -51,13 +51,13 @@ impl Provider for LocalReader {
         Err(ProviderError::read_only("terminate"))
     }
 
-    async fn check(&self, _: &[ServedPool]) -> Vec<Problem> {
+    async fn check(&self, _: &[ServedPool]) -> Vec<CheckFailure> {
         if let Err(error) = check_writable(&self.state_dir) {
-            return vec![Problem { pool: None, error: state_dir_error(&self.state_dir, &error) }];
+            return vec![CheckFailure { offering: None, error: state_dir_error(&self.state_dir, &error) }];
         }
         match self.list().await {
             Ok(_) => Vec::new(),
-            Err(error) => vec![Problem { pool: None, error }],
+            Err(error) => vec![CheckFailure { offering: None, error }],
         }
     }
 }

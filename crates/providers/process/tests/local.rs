@@ -22,24 +22,24 @@ struct Subject {
 }
 
 #[async_trait]
-impl conformance::Subject for Subject {
+impl conformance::ProviderFixture for Subject {
     async fn connect(&self) -> Arc<dyn Provider> {
         Arc::new(self.place.open())
     }
     fn spec(&self) -> LaunchSpec {
         spec("i")
     }
-    fn refused(&self) -> Option<LaunchSpec> {
+    fn refused_spec(&self) -> Option<LaunchSpec> {
         Some(LaunchSpec { template: json!({"command": ["/no/such/program"]}), ..spec("i") })
     }
-    async fn foreign(&self) -> Vec<CloudId> {
+    async fn create_foreign_machines(&self) -> Vec<CloudId> {
         let (theirs, spec) = (self.other.open(), spec("theirs"));
         vec![theirs.launch(&spec, &token(&spec)).await.expect("a good launch")]
     }
     async fn second_site(&self) -> Option<Arc<dyn Provider>> {
         Some(Arc::new(self.other.open()))
     }
-    async fn foreign_lives(&self) -> bool {
+    async fn foreign_machines_exist(&self) -> bool {
         let stranger = self.stranger.lock().expect("no panic").id() as i32;
         list(&self.other.open()).await.instances.len() == 1 && runs(stranger)
     }
@@ -247,7 +247,7 @@ async fn a_lost_or_broken_record_is_made_again() {
         listing
             .instances
             .iter()
-            .map(|m| (m.id.clone(), m.launched_for.clone(), m.pool.clone()))
+            .map(|m| (m.id.clone(), m.launched_for.clone(), m.offering.clone()))
             .collect::<Vec<_>>()
     };
     assert_eq!(ids(&after), ids(&before));
@@ -432,5 +432,5 @@ async fn a_machine_can_be_terminated_while_nothing_can_be_written() {
 
 #[test]
 fn the_page_of_providers_is_up_to_date() {
-    conformance::documented("process", &Place::new(SLEEP).open().capabilities());
+    conformance::assert_documented("process", &Place::new(SLEEP).open().capabilities());
 }

@@ -6,7 +6,7 @@ mod open_launches;
 mod table;
 
 pub use disturbances::Disturbance;
-pub use table::documented;
+pub use table::assert_documented;
 
 use crate::{Capabilities, LaunchSpec, Listing, Provider, ProviderError, tags};
 use async_trait::async_trait;
@@ -25,19 +25,19 @@ const ATTEMPTS: usize = 3;
 
 /// The provider under test, together with control over the service behind it.
 #[async_trait]
-pub trait Subject: Send + Sync {
+pub trait ProviderFixture: Send + Sync {
     /// Creates a new provider object for the same service, as after a restart. The suite drops the previous one first.
     async fn connect(&self) -> Arc<dyn Provider>;
     /// The specification of a small machine. The suite appends numbers to `instance`, which must differ between runs.
     fn spec(&self) -> LaunchSpec;
     /// A specification that the service rejects, or `None` if that cannot be arranged.
-    fn refused(&self) -> Option<LaunchSpec>;
+    fn refused_spec(&self) -> Option<LaunchSpec>;
     /// Creates machines that resemble this site's as closely as possible without belonging to it. Returns their ids.
-    async fn foreign(&self) -> Vec<CloudId>;
+    async fn create_foreign_machines(&self) -> Vec<CloudId>;
     /// Whether all machines from [`create_foreign_machines`](Self::create_foreign_machines) still exist.
-    async fn foreign_lives(&self) -> bool;
+    async fn foreign_machines_exist(&self) -> bool;
     /// Makes the service issue a termination notice. Required with [`Capabilities::has_termination_notices`].
-    async fn announce_end(&self, id: &CloudId) {
+    async fn announce_termination(&self, id: &CloudId) {
         panic!("the end of {id} cannot be announced here");
     }
     /// A provider for another installation of Ostler on the same service. `None` if the service belongs to one cluster,
@@ -63,8 +63,8 @@ pub trait Subject: Send + Sync {
 }
 
 /// Runs all conformance tests in sequence. The site must have no machines at the start, and has none at the end.
-pub async fn suite(fixture: &dyn Subject) {
-    let foreign = fixture.foreign().await;
+pub async fn suite(fixture: &dyn ProviderFixture) {
+    let foreign = fixture.create_foreign_machines().await;
     let mut suite = Suite { fixture, provider: Some(fixture.connect().await), spec_count: 0 };
     suite.a_new_site_lists_nothing().await;
     suite.a_launch_is_listed_with_its_tags().await;
@@ -89,7 +89,7 @@ pub async fn suite(fixture: &dyn Subject) {
 
 /// The state that the conformance tests share. Each test is a method.
 struct Suite<'a> {
-    fixture: &'a dyn Subject,
+    fixture: &'a dyn ProviderFixture,
     /// `None` only during [`restart`](Self::restart).
     provider: Option<Arc<dyn Provider>>,
     /// The number of launch specifications handed out so far, which makes their instance ids unique.
@@ -106,7 +106,7 @@ impl Suite<'_> {
         self.launch(&spec, &token).await.expect("a good launch is accepted");
         let machine = self.until_listed(&spec).await;
         assert_eq!(machine.workload, spec.workload, "workload of a listed machine");
-        assert_eq!(machine.pool, spec.pool, "pool of a listed machine");
+        assert_eq!(machine.offering, spec.offering, "pool of a listed machine");
         assert_eq!(machine.kind, spec.kind, "kind of a listed machine");
         self.terminate_all().await;
     }
@@ -121,7 +121,7 @@ impl Suite<'_> {
         self.expect_only_machine(&spec).await;
 
         let retry = LaunchSpec { attempt: spec.attempt + 1, ..spec };
-        let other = self.launch(&retry, &LaunchToken::of(&retry.instance, retry.attempt)).await;
+        let other = self.launch(&retry, &LaunchToken::from_attempt(&retry.instance, retry.attempt)).await;
         let other = other.expect("another attempt is another launch");
         assert_ne!(other, first, "another attempt is another machine");
         self.until_listed(&retry).await;
@@ -153,14 +153,14 @@ impl Suite<'_> {
     }
 
     async fn a_termination_notice_is_listed(&mut self) {
-        if !self.capabilities().announces_ends {
+        if !self.capabilities().has_termination_notices {
             return;
         }
         let (spec, token) = self.next_launch();
         self.launch(&spec, &token).await.expect("a good launch is accepted");
         let machine = self.until_running(&spec).await;
         assert_eq!(machine.notice, None, "nothing was announced");
-        self.fixture.announce_end(&machine.id).await;
+        self.fixture.announce_termination(&machine.id).await;
         let announced =
             |listing: &Listing| self.find_in(listing, &spec).is_some_and(|machine| machine.notice.is_some());
         self.poll_until("the announced end is listed", self.capabilities().appears_within, announced).await;
@@ -177,7 +177,7 @@ impl Suite<'_> {
     }
 
     async fn a_refused_launch_leaves_nothing(&mut self) {
-        let Some(refused) = self.fixture.refused() else { return };
+        let Some(refused) = self.fixture.refused_spec() else { return };
         let (named, token) = self.next_launch();
         let spec = LaunchSpec { instance: named.instance.clone(), ..refused };
         for _ in 0..2 {
@@ -265,7 +265,7 @@ impl Suite<'_> {
         for machine in &listing.instances {
             let was_requested = |(spec, _): &(LaunchSpec, _)| {
                 machine.launched_for == Some((spec.instance.clone(), spec.attempt))
-                    && machine.pool == spec.pool
+                    && machine.offering == spec.offering
             };
             assert!(
                 specs.iter().any(was_requested),
@@ -284,7 +284,7 @@ impl Suite<'_> {
         self.until_listed(&spec).await;
         self.terminate_all().await;
         assert_eq!(self.list().await, Listing::default(), "foreign machines are not listed");
-        assert!(self.fixture.foreign_lives().await, "foreign machines are not ended");
+        assert!(self.fixture.foreign_machines_exist().await, "foreign machines are not ended");
     }
 }
 
@@ -296,7 +296,7 @@ impl Suite<'_> {
         let mut spec = self.fixture.spec();
         spec.instance = format!("{}-{}", spec.instance, self.spec_count).into();
         spec.attempt = 1;
-        let token = LaunchToken::of(&spec.instance, spec.attempt);
+        let token = LaunchToken::from_attempt(&spec.instance, spec.attempt);
         (spec, token)
     }
 
@@ -315,7 +315,7 @@ impl Suite<'_> {
     }
 
     async fn with_timeout<T>(&self, what: &str, call: impl Future<Output = T>) -> T {
-        let limit = Duration::from_millis(self.capabilities().answers_within.0 + TIMEOUT_SLACK.0);
+        let limit = Duration::from_millis(self.capabilities().responds_within.0 + TIMEOUT_SLACK.0);
         tokio::time::timeout(limit, call).await.unwrap_or_else(|_| panic!("{what}: no answer in {limit:?}"))
     }
 

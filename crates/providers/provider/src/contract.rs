@@ -85,12 +85,12 @@ pub trait Provider: Any + Send + Sync + fmt::Debug {
 
     /// Finds what would prevent launches in these pools, such as wrong credentials, a missing permission or a missing
     /// template. Launches nothing. Called by `ostler check --live`.
-    async fn check(&self, pools: &[ServedPool]) -> Vec<Problem> {
+    async fn check(&self, pools: &[ServedPool]) -> Vec<CheckFailure> {
         let configured = self.configure(pools);
         let listed = self.list().await.map(drop);
         match configured.and(listed) {
             Ok(()) => Vec::new(),
-            Err(error) => vec![Problem { pool: None, error }],
+            Err(error) => vec![CheckFailure { offering: None, error }],
         }
     }
 
@@ -103,7 +103,7 @@ pub trait Provider: Any + Send + Sync + fmt::Debug {
 
     /// Lists the machines of these pools without side effects, so that it is safe while another Ostler manages them.
     /// `None` if that is not possible. `ostler check --live` compares the machines with the nodes of their workload.
-    async fn peek(&self, pools: &[ServedPool]) -> Option<Vec<CloudInstance>> {
+    async fn list_read_only(&self, pools: &[ServedPool]) -> Option<Vec<CloudInstance>> {
         let _ = pools;
         None
     }
@@ -138,7 +138,7 @@ pub trait Provider: Any + Send + Sync + fmt::Debug {
 
     /// Receives the nodes of a workload after each observation, or `None` if the observation failed. A provider needs
     /// them if another controller can remove its machines and must be told which are busy. Must return at once.
-    fn nodes(&self, workload: &WorkloadId, nodes: Option<&Arc<Vec<Node>>>) {
+    fn observe_nodes(&self, workload: &WorkloadId, nodes: Option<&Arc<Vec<Node>>>) {
         let _ = (workload, nodes);
     }
 
@@ -157,7 +157,7 @@ pub struct Capabilities {
     /// Whether [`Provider::terminate`] may remove a different machine of the pool than the one that was named.
     pub chooses_victims: bool,
     /// The longest that a call takes. Callers must not use a shorter timeout.
-    pub answers_within: Millis,
+    pub responds_within: Millis,
     /// The longest that a new machine can be missing from listings. After that it counts as lost, and is replaced.
     pub appears_within: Millis,
     /// The longest that a terminated machine stays in listings.
@@ -165,7 +165,7 @@ pub struct Capabilities {
     /// Whether the service's own tools show the [user's tags](LaunchSpec::tags).
     pub shows_tags: bool,
     /// Whether listings warn before the service reclaims a machine, see [`CloudInstance::notice`].
-    pub announces_ends: bool,
+    pub has_termination_notices: bool,
 }
 
 /// The part of a pool's configuration that its provider needs, for one offering of the pool.
@@ -174,17 +174,17 @@ pub struct ServedPool {
     /// The workload that the pool belongs to.
     pub workload: WorkloadId,
     /// The offering that `template` describes.
-    pub pool: OfferingId,
+    pub offering: OfferingId,
     /// Provider-specific launch settings, or `null` if there are none.
     pub template: serde_json::Value,
 }
 
 impl ServedPool {
     /// A launch specification with this pool's template and placeholders for the rest, for dry runs and price lookups.
-    pub fn trial(&self) -> LaunchSpec {
+    pub fn dry_run_spec(&self) -> LaunchSpec {
         LaunchSpec {
             workload: self.workload.clone(),
-            pool: self.pool.clone(),
+            offering: self.offering.clone(),
             instance: "ostler-check".into(),
             attempt: 1,
             kind: NodeKind::Worker,
@@ -201,23 +201,23 @@ impl ServedPool {
 
 /// An error found by [`Provider::check`] that would prevent launches.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Problem {
+pub struct CheckFailure {
     /// The affected offering, or `None` if all pools of the provider are affected.
-    pub pool: Option<OfferingId>,
+    pub offering: Option<OfferingId>,
     /// What is wrong, and how to fix it.
     pub error: ProviderError,
 }
 
-impl Problem {
+impl CheckFailure {
     /// Runs one check per pool, in order, and collects the failures.
-    pub async fn of_pools<'p, T>(checks: impl Iterator<Item = (&'p ServedPool, T)>) -> Vec<Self>
+    pub async fn from_pool_checks<'p, T>(checks: impl Iterator<Item = (&'p ServedPool, T)>) -> Vec<Self>
     where
         T: Future<Output = Result<(), ProviderError>>,
     {
         let mut failures = Vec::new();
         for (pool, check) in checks {
             if let Err(error) = check.await {
-                failures.push(Self { pool: Some(pool.pool.clone()), error });
+                failures.push(Self { offering: Some(pool.offering.clone()), error });
             }
         }
         failures
@@ -254,7 +254,7 @@ pub struct LaunchSpec {
     /// The workload that the machine will join.
     pub workload: WorkloadId,
     /// The offering to launch.
-    pub pool: OfferingId,
+    pub offering: OfferingId,
     /// The instance record that the machine is launched for.
     pub instance: InstanceId,
     /// The number of this launch attempt for the instance record, starting at 1.
@@ -293,7 +293,7 @@ impl fmt::Debug for LaunchSpec {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("LaunchSpec")
             .field("workload", &self.workload)
-            .field("pool", &self.pool)
+            .field("pool", &self.offering)
             .field("instance", &self.instance)
             .field("attempt", &self.attempt)
             .field("kind", &self.kind)
@@ -309,15 +309,15 @@ pub struct OpenLaunch {
     /// The workload that the machine will join.
     pub workload: WorkloadId,
     /// The offering that is being launched.
-    pub pool: OfferingId,
+    pub offering: OfferingId,
     /// The idempotency token that was passed to [`Provider::launch`].
     pub token: LaunchToken,
 }
 
 impl OpenLaunch {
     /// Identifies the call of [`Provider::launch`] that had these arguments.
-    pub fn of(spec: &LaunchSpec, token: &LaunchToken) -> Self {
-        Self { workload: spec.workload.clone(), pool: spec.pool.clone(), token: token.clone() }
+    pub fn new(spec: &LaunchSpec, token: &LaunchToken) -> Self {
+        Self { workload: spec.workload.clone(), offering: spec.offering.clone(), token: token.clone() }
     }
 }
 
@@ -337,18 +337,18 @@ pub struct Listing {
     /// Warnings for `ostler status`, such as that another controller also changes these machines.
     pub warnings: Vec<String>,
     /// Minimum sizes that the service enforces. Ostler respects them, because [`Provider::terminate`] would fail.
-    pub minimums: Minimums,
+    pub minimums: MinimumSizes,
     /// Pools that another autoscaler currently scales. Ostler launches nothing for them.
-    pub suspended: Suspended,
+    pub suspended: SuspendedPools,
     /// Labels that the provider currently omits from a pool's new nodes. Ostler plans as if their values were empty.
     pub withheld_labels: WithheldLabels,
 }
 
 /// The minimum number of machines, by workload and offering.
-pub type Minimums = BTreeMap<(WorkloadId, OfferingId), u32>;
+pub type MinimumSizes = BTreeMap<(WorkloadId, OfferingId), u32>;
 
 /// Labels that new nodes will not get, by workload and pool.
 pub type WithheldLabels = BTreeMap<(WorkloadId, PoolName), Labels>;
 
 /// The pools that another autoscaler scales, each with its workload.
-pub type Suspended = BTreeSet<(WorkloadId, PoolName)>;
+pub type SuspendedPools = BTreeSet<(WorkloadId, PoolName)>;

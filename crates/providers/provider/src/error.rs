@@ -1,7 +1,7 @@
 //! The error type of all provider calls.
 
 use ostler_model::access::READ_ONLY;
-use ostler_model::{Failure, FailureClass, Scope};
+use ostler_model::{Failure, FailureClass, FailureScope};
 
 /// A provider call that was rejected, or whose outcome is unknown ([`FailureClass::Transient`]).
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -14,7 +14,7 @@ pub struct ProviderError {
     /// The stable error code, such as `OSTLER-P001`.
     pub code: &'static str,
     /// Which other launches would fail for the same reason, see [`with_scope`](Self::with_scope).
-    pub scope: Option<Box<Scope>>,
+    pub scope: Option<Box<FailureScope>>,
 }
 
 impl ProviderError {
@@ -31,7 +31,7 @@ impl ProviderError {
     /// Records that a launch failure applies to a whole zone, capacity type, machine type or quota. Ostler then
     /// launches nothing in that scope until a single test launch has succeeded.
     #[must_use]
-    pub fn covering(self, scope: Scope) -> Self {
+    pub fn with_scope(self, scope: FailureScope) -> Self {
         Self { scope: Some(Box::new(scope)), ..self }
     }
 }

@@ -23,13 +23,13 @@ const LOG_MAX: u64 = 1 << 20;
 
 /// The directory for a provider's files. A read-only provider gets a subdirectory, so that it does not overwrite the
 /// logs and scripts of a running Ostler.
-pub fn own_dir(state_dir: &Path, access: Access) -> PathBuf {
+pub fn provider_dir(state_dir: &Path, access: Access) -> PathBuf {
     if access.may_write() { state_dir.to_owned() } else { state_dir.join("read-only") }
 }
 
 /// The journal of one provider's launches: a directory with a log file and an id file per launch token.
 #[derive(Debug)]
-pub struct Launches {
+pub struct LaunchJournal {
     dir: PathBuf,
     /// When expired files were last removed. `None` before the first cleanup.
     cleaned_at: Mutex<Option<Instant>>,
@@ -37,14 +37,14 @@ pub struct Launches {
 
 /// The exclusive right to launch with one token. The lock is held until every handle of `log` is closed.
 #[derive(Debug)]
-pub struct Attempt {
+pub struct LaunchGuard {
     /// The locked log file, which takes the output of the launch.
     pub log: File,
     /// Whether an earlier launch with this token has begun. That launch may have created a machine.
     pub is_repeated: bool,
 }
 
-impl Launches {
+impl LaunchJournal {
     /// Opens the journal under `state_dir`, and creates its directory if necessary.
     ///
     /// # Errors
@@ -59,7 +59,7 @@ impl Launches {
     ///
     /// # Errors
     /// As [`open`](Self::open).
-    pub fn log(&self, operation: &str) -> Result<File, ProviderError> {
+    pub fn open_operation_log(&self, operation: &str) -> Result<File, ProviderError> {
         let path = self.dir.with_file_name(format!("{operation}.log"));
         let log = open_for_append(&path)?;
         if log.metadata().is_ok_and(|metadata| metadata.len() > LOG_MAX) {
@@ -72,7 +72,7 @@ impl Launches {
     ///
     /// # Errors
     /// As [`open`](Self::open).
-    pub fn made(&self, token: &LaunchToken) -> Result<Option<CloudId>, ProviderError> {
+    pub fn launched_id(&self, token: &LaunchToken) -> Result<Option<CloudId>, ProviderError> {
         let path = self.path(token, "id");
         match std::fs::read_to_string(&path) {
             Ok(id) => Ok(Some(CloudId::new(id))),
@@ -85,7 +85,7 @@ impl Launches {
     ///
     /// # Errors
     /// As [`open`](Self::open); `OSTLER-P402` if the other launch is still running after `timeout`.
-    pub async fn begin(&self, token: &LaunchToken, timeout: Millis) -> Result<Attempt, ProviderError> {
+    pub async fn begin(&self, token: &LaunchToken, timeout: Millis) -> Result<LaunchGuard, ProviderError> {
         let path = self.path(token, "log");
         let is_repeated = path.exists();
         let log = open_for_append(&path)?;
@@ -93,7 +93,7 @@ impl Launches {
         loop {
             match log.try_lock() {
                 // If the previous holder's launch was rejected, it has removed the file. Then lock a new one.
-                Ok(()) if path.exists() => return Ok(Attempt { log, is_repeated }),
+                Ok(()) if path.exists() => return Ok(LaunchGuard { log, is_repeated }),
                 Ok(()) => return Box::pin(self.begin(token, timeout)).await,
                 Err(TryLockError::Error(error)) => return Err(io_error(&path, &error)),
                 Err(TryLockError::WouldBlock) if Instant::now() >= deadline => {
@@ -109,7 +109,7 @@ impl Launches {
     ///
     /// # Errors
     /// As [`open`](Self::open).
-    pub fn remember(&self, token: &LaunchToken, id: &CloudId) -> Result<(), ProviderError> {
+    pub fn record_success(&self, token: &LaunchToken, id: &CloudId) -> Result<(), ProviderError> {
         // A launch and its retry can get here concurrently, so each writes its own temporary file.
         static WRITES: AtomicU64 = AtomicU64::new(0);
         let extension = format!("{}-{}.part", std::process::id(), WRITES.fetch_add(1, Ordering::Relaxed));
@@ -131,7 +131,7 @@ impl Launches {
     }
 
     /// Removes files that are too old to be needed by a retry. Scans the directory at most once an hour.
-    pub fn forget_old(&self) {
+    pub fn remove_expired(&self) {
         let mut cleaned_at = self.cleaned_at.lock();
         if cleaned_at.is_some_and(|at| at.elapsed() < CLEANUP_INTERVAL) {
             return;
@@ -162,7 +162,7 @@ impl Launches {
 ///
 /// # Errors
 /// The errors of `call`; `OSTLER-P402` if the task panicked or was cancelled.
-pub async fn complete<T: Send + 'static>(
+pub async fn run_detached<T: Send + 'static>(
     call: impl Future<Output = Result<T, ProviderError>> + Send + 'static,
 ) -> Result<T, ProviderError> {
     tokio::spawn(call).await.unwrap_or_else(|error| {

@@ -1,7 +1,7 @@
 //! A wrapper that blocks all mutating calls of a provider, for commands that must change nothing.
 
 use crate::contract::{
-    Capabilities, DryRun, LaunchSpec, Listing, Offer, OpenLaunch, Problem, Provider, ServedPool,
+    Capabilities, CheckFailure, DryRun, LaunchSpec, Listing, Offer, OpenLaunch, Provider, ServedPool,
 };
 use crate::error::ProviderError;
 use async_trait::async_trait;
@@ -51,7 +51,7 @@ impl Provider for ReadOnlyProvider {
         self.0.list().await
     }
 
-    async fn check(&self, pools: &[ServedPool]) -> Vec<Problem> {
+    async fn check(&self, pools: &[ServedPool]) -> Vec<CheckFailure> {
         self.0.check(pools).await
     }
 
@@ -59,8 +59,8 @@ impl Provider for ReadOnlyProvider {
         self.0.check_warnings(pool).await
     }
 
-    async fn peek(&self, pools: &[ServedPool]) -> Option<Vec<CloudInstance>> {
-        self.0.peek(pools).await
+    async fn list_read_only(&self, pools: &[ServedPool]) -> Option<Vec<CloudInstance>> {
+        self.0.list_read_only(pools).await
     }
 
     async fn dry_run(&self, spec: &LaunchSpec) -> Result<DryRun, ProviderError> {

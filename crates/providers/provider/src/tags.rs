@@ -25,11 +25,11 @@ pub const TOKEN: &str = "ostler-token";
 
 /// The parsed values of Ostler's tags on one machine.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Tagged {
+pub struct MachineTags {
     /// The workload that the machine belongs to.
     pub workload: WorkloadId,
     /// The offering that the machine was launched from.
-    pub pool: OfferingId,
+    pub offering: OfferingId,
     /// The instance record and the number of its launch attempt.
     pub launched_for: (InstanceId, u32),
     /// Whether the machine is a head or a worker.
@@ -50,7 +50,7 @@ pub fn write(
     if let Some(key) = spec.tags.keys().find(|key| key.starts_with(PREFIX)) {
         let message = format!(
             "pool {}: rename tag {key:?}. Ostler reserves names that begin with {PREFIX:?}",
-            spec.pool
+            spec.offering
         );
         return Err(ProviderError::new(FailureClass::Permanent, "OSTLER-P001", message));
     }
@@ -58,7 +58,7 @@ pub fn write(
     let reserved = [
         (SITE, site),
         (WORKLOAD, spec.workload.as_str()),
-        (POOL, spec.pool.as_str()),
+        (POOL, spec.offering.as_str()),
         (INSTANCE, spec.instance.as_str()),
         (ATTEMPT, &spec.attempt.to_string()),
         (KIND, kind),
@@ -71,19 +71,19 @@ pub fn write(
 
 /// Parses the tags of one machine. Returns `None` if the machine does not belong to `site`, and `Some(Err)` with a
 /// message if it does but a tag is missing or invalid.
-pub fn read(site: &str, tags: &BTreeMap<String, String>) -> Option<Result<Tagged, String>> {
+pub fn read(site: &str, tags: &BTreeMap<String, String>) -> Option<Result<MachineTags, String>> {
     if tags.get(SITE)? != site {
         return None;
     }
     Some(parse(tags))
 }
 
-fn parse(tags: &BTreeMap<String, String>) -> Result<Tagged, String> {
+fn parse(tags: &BTreeMap<String, String>) -> Result<MachineTags, String> {
     let get = |key| tags.get(key).map(String::as_str).ok_or_else(|| format!("tag {key:?} is missing"));
     let attempt = get(ATTEMPT)?;
-    Ok(Tagged {
+    Ok(MachineTags {
         workload: get(WORKLOAD)?.into(),
-        pool: get(POOL)?.into(),
+        offering: get(POOL)?.into(),
         launched_for: (
             get(INSTANCE)?.into(),
             attempt.parse().map_err(|_| format!("tag {ATTEMPT:?} is {attempt:?}, not a number"))?,

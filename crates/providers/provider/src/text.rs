@@ -15,6 +15,6 @@ pub fn last_line(text: &str) -> Option<String> {
 }
 
 /// Quotes `text` so that a POSIX shell treats it as one literal word.
-pub fn quote(text: &str) -> String {
+pub fn shell_quote(text: &str) -> String {
     format!("'{}'", text.replace('\'', r"'\''"))
 }

@@ -23,7 +23,7 @@ pub const SESSION: &str = "OSTLER_SESSION";
 const BUILT_IN_RESOURCES: [&str; 4] = ["CPU", "GPU", "memory", "object_store_memory"];
 
 /// The variables that describe a machine's identity, resources and labels.
-pub fn of(id: &CloudId, spec: &LaunchSpec, token: &LaunchToken) -> BTreeMap<String, String> {
+pub fn for_machine(id: &CloudId, spec: &LaunchSpec, token: &LaunchToken) -> BTreeMap<String, String> {
     let mut variables = capacity(spec);
     variables.extend(identity(id, spec, token));
     variables
@@ -35,12 +35,12 @@ fn identity(id: &CloudId, spec: &LaunchSpec, token: &LaunchToken) -> impl Iterat
     let pairs = [
         (TOKEN, token.as_str()),
         (WORKLOAD, spec.workload.as_str()),
-        (POOL, spec.pool.as_str()),
+        (POOL, spec.offering.as_str()),
         (INSTANCE, spec.instance.as_str()),
         (ATTEMPT, &spec.attempt.to_string()),
         (KIND, kind),
         ("RAY_CLOUD_INSTANCE_ID", id.as_str()),
-        ("RAY_NODE_TYPE_NAME", spec.pool.as_str()),
+        ("RAY_NODE_TYPE_NAME", spec.offering.as_str()),
         ("RAY_CLOUD_INSTANCE_TYPE_NAME", &spec.instance_type),
     ];
     pairs.map(|(name, value)| (name.to_owned(), value.to_owned())).into_iter()
@@ -80,7 +80,7 @@ fn whole_units(amount: Quantity) -> i64 {
 
 /// All variables for the commands that set up a machine. The values may hold secrets.
 pub fn for_installation(id: &CloudId, spec: &LaunchSpec, token: &LaunchToken) -> BTreeMap<String, String> {
-    let mut variables = of(id, spec, token);
+    let mut variables = for_machine(id, spec, token);
     variables.extend(ray_overrides(spec));
     variables.extend(spec.environment.clone());
     variables

@@ -107,7 +107,7 @@ impl Machine {
             Ok(tagged) => Ok(CloudInstance {
                 id: self.id,
                 workload: tagged.workload,
-                pool: tagged.pool,
+                offering: tagged.offering,
                 launched_for: Some(tagged.launched_for),
                 kind: tagged.kind,
                 phase: if self.running { CloudPhase::Running } else { CloudPhase::Pending },
@@ -118,7 +118,7 @@ impl Machine {
                 in_named_group: false,
                 joined_as: None,
                 outdated: None,
-                cannot_end: None,
+                termination_blocker: None,
             }),
             Err(reason) => Err(format!("machine {}: {reason}", self.id)),
         })
@@ -127,7 +127,8 @@ impl Machine {
 
 /// The tags to store for a machine that is taken over under the new instance id `name`.
 pub(crate) fn tags_for_takeover(mut machine_tags: Tags, name: &InstanceId) -> Tags {
-    let old_token = machine_tags.insert(tags::TOKEN.to_owned(), LaunchToken::of(name, 1).to_string());
+    let old_token =
+        machine_tags.insert(tags::TOKEN.to_owned(), LaunchToken::from_attempt(name, 1).to_string());
     // After repeated takeovers, this stays the token that the machine has in the cloud.
     machine_tags.entry(REPLACED_TOKEN_TAG.to_owned()).or_insert(old_token.unwrap_or_default());
     machine_tags.insert(tags::INSTANCE.to_owned(), name.to_string());
@@ -153,7 +154,7 @@ pub(crate) fn tags_for_launch(
         ("ray-node-name", format!("ray-{cluster}-worker")),
         ("ray-node-type", "worker".to_owned()),
         ("ray-node-status", "up-to-date".to_owned()),
-        ("ray-user-node-type", spec.pool.to_string()),
+        ("ray-user-node-type", spec.offering.to_string()),
         ("ray-launch-config", "ostler".to_owned()),
         ("ray-launch-request", encode_tag_value(token.as_str())),
     ];

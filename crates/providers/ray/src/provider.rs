@@ -8,7 +8,7 @@ use async_trait::async_trait;
 use ostler_config::RayNodesConfig;
 use ostler_install::{Host, HostKeys, Installer, Job, Recipe, Ssh};
 use ostler_model::{Access, CloudId, FailureClass, InstanceId, LaunchToken, Millis};
-use ostler_provider::launches::{Attempt, Launches, complete, own_dir};
+use ostler_provider::launches::{LaunchGuard, LaunchJournal, provider_dir, run_detached};
 use ostler_provider::{
     Capabilities, DryRun, LaunchSpec, Listing, Provider, ProviderError, ServedPool, tags, variables,
 };
@@ -36,7 +36,7 @@ pub(crate) struct Inner {
     lists_ray_launched_workers: bool,
     bridge: Bridge,
     /// The journal on disk that makes launches idempotent.
-    launches: Launches,
+    launches: LaunchJournal,
     pub(crate) tag_store: TagStore,
     /// `None` if the cluster file sets `disable_node_updaters`, so that machines join by themselves.
     pub(crate) installer: Option<Installer>,
@@ -66,7 +66,7 @@ impl RayNodesProvider {
         lists_ray_launched_workers: bool,
         access: Access,
     ) -> Result<Self, ProviderError> {
-        config.state_dir = own_dir(&config.state_dir, access);
+        config.state_dir = provider_dir(&config.state_dir, access);
 
         // The directory is private, because the output of node providers may contain secrets.
         let created = std::fs::DirBuilder::new().recursive(true).mode(0o700).create(&config.state_dir);
@@ -85,7 +85,7 @@ impl RayNodesProvider {
         Ok(Self(Arc::new(Inner {
             lists_ray_launched_workers,
             bridge: Bridge::new(&config, access),
-            launches: Launches::open(&config.state_dir)?,
+            launches: LaunchJournal::open(&config.state_dir)?,
             tag_store: TagStore::open(config.state_dir.join("tags.json")),
             installer,
             pools: Mutex::default(),
@@ -103,17 +103,17 @@ impl Provider for RayNodesProvider {
             joins_by_itself: self.0.installer.is_none(),
             chooses_victims: false,
             // A retried launch may have to wait for the previous call first.
-            answers_within: Millis(2 * config.timeout.0),
+            responds_within: Millis(2 * config.timeout.0),
             appears_within: config.appears_within,
             gone_within: config.gone_within,
             shows_tags: true,
-            announces_ends: false,
+            has_termination_notices: false,
         }
     }
 
     fn configure(&self, pools: &[ServedPool]) -> Result<(), ProviderError> {
         for pool in pools {
-            Recipe::of(pool.pool.as_str(), &pool.template)?;
+            Recipe::from_template(pool.offering.as_str(), &pool.template)?;
         }
         *self.0.pools.lock() = pools.to_vec();
         Ok(())
@@ -122,14 +122,14 @@ impl Provider for RayNodesProvider {
     async fn list(&self) -> Result<Listing, ProviderError> {
         let inner = self.0.clone();
         // Python may take longer to start than the caller waits. If the start were cancelled, no call would succeed.
-        complete(async move { inner.list().await }).await
+        run_detached(async move { inner.list().await }).await
     }
 
     async fn launch(&self, spec: &LaunchSpec, token: &LaunchToken) -> Result<CloudId, ProviderError> {
         let inner = self.0.clone();
         let spec = spec.clone();
         let token = token.clone();
-        complete(async move { inner.launch(&spec, &token).await }).await
+        run_detached(async move { inner.launch(&spec, &token).await }).await
     }
 
     async fn terminate(&self, id: &CloudId) -> Result<(), ProviderError> {
@@ -173,12 +173,12 @@ impl Provider for RayNodesProvider {
         }
 
         let config = &self.0.config;
-        let pool = spec.pool.as_str();
+        let pool = spec.offering.as_str();
         if let Some(installer) = &self.0.installer {
-            installer.check(pool, &Recipe::of(pool, &spec.template)?).await?;
+            installer.check(pool, &Recipe::from_template(pool, &spec.template)?).await?;
         }
 
-        let token = LaunchToken::of(&spec.instance, spec.attempt);
+        let token = LaunchToken::from_attempt(&spec.instance, spec.attempt);
         let spec_tags = tags::write(&config.site, spec, &token)?;
         let mut arguments = map::launch_arguments(spec);
         arguments.insert(
@@ -190,7 +190,7 @@ impl Provider for RayNodesProvider {
     }
 
     fn log_file(&self, id: &CloudId) -> Option<PathBuf> {
-        Some(self.0.installer.as_ref()?.path(id))
+        Some(self.0.installer.as_ref()?.log_path(id))
     }
 
     fn details(&self, id: &CloudId) -> Option<String> {
@@ -203,7 +203,7 @@ impl Provider for RayNodesProvider {
 impl Inner {
     async fn list(&self) -> Result<Listing, ProviderError> {
         self.bridge.trim_log();
-        self.launches.forget_old();
+        self.launches.remove_expired();
         let machines = self.machines().await?;
         self.bridge.has_listed.store(true, Ordering::Relaxed);
         self.tag_store.prune(&machines.iter().map(|machine| &machine.id).collect());
@@ -250,9 +250,10 @@ impl Inner {
         let node_type = machine.node_type_if_launched_by_ray()?;
         let pools = self.pools.lock();
         // The node type may have been removed from the cluster file since the launch, and then any pool will do.
-        let pool = pools.iter().find(|pool| pool.pool.as_str() == node_type).or(pools.first())?;
-        let spec = LaunchSpec { pool: node_type.into(), instance: new_instance_id(), ..pool.trial() };
-        tags::write(&self.config.site, &spec, &LaunchToken::of(&spec.instance, spec.attempt)).ok()
+        let pool = pools.iter().find(|pool| pool.offering.as_str() == node_type).or(pools.first())?;
+        let spec =
+            LaunchSpec { offering: node_type.into(), instance: new_instance_id(), ..pool.dry_run_spec() };
+        tags::write(&self.config.site, &spec, &LaunchToken::from_attempt(&spec.instance, spec.attempt)).ok()
     }
 
     /// Lists all machines of the cluster, including those that Ostler does not own.
@@ -274,9 +275,9 @@ impl Inner {
         host: &Host,
     ) -> Result<(), ProviderError> {
         let Some(installer) = &self.installer else { return Ok(()) };
-        let token = LaunchToken::of(&spec.instance, spec.attempt);
+        let token = LaunchToken::from_attempt(&spec.instance, spec.attempt);
         let variables = variables::for_installation(id, &map::spec_for_host(spec, index), &token);
-        let recipe = Recipe::of(spec.pool.as_str(), &spec.template)?;
+        let recipe = Recipe::from_template(spec.offering.as_str(), &spec.template)?;
         let id = host_id(id, index);
         let cluster = &self.config.cluster_name;
         installer.install(&Job { id: &id, host, cluster, recipe: &recipe, variables: &variables }).await
@@ -285,13 +286,13 @@ impl Inner {
     /// Launches a machine for `token`, or returns the one that an earlier call launched for it.
     async fn launch(&self, spec: &LaunchSpec, token: &LaunchToken) -> Result<CloudId, ProviderError> {
         let spec_tags = tags::write(&self.config.site, spec, token)?;
-        if let Some(id) = self.launches.made(token)? {
+        if let Some(id) = self.launches.launched_id(token)? {
             return Ok(id);
         }
 
         // Check again under the token's lock, since a concurrent call may have finished in the meantime.
         let attempt = self.launches.begin(token, self.config.timeout).await?;
-        if let Some(id) = self.launches.made(token)? {
+        if let Some(id) = self.launches.launched_id(token)? {
             return Ok(id);
         }
 
@@ -306,7 +307,7 @@ impl Inner {
             Ok(id) => {
                 let id = CloudId::new(id.as_str().unwrap_or_default());
                 self.tag_store.insert(&id, spec_tags);
-                self.launches.remember(token, &id)?;
+                self.launches.record_success(token, &id)?;
                 Ok(id)
             }
             Err(error) => {
@@ -321,7 +322,7 @@ impl Inner {
 
     /// For how many more seconds a machine from an earlier call with the same token could still be missing from
     /// listings. Returns `None` if this is the first call.
-    fn remaining_listing_delay_secs(&self, attempt: &Attempt) -> Option<u64> {
+    fn remaining_listing_delay_secs(&self, attempt: &LaunchGuard) -> Option<u64> {
         let started_at = attempt.log.metadata().and_then(|metadata| metadata.modified()).ok();
         let age = started_at.and_then(|started_at| started_at.elapsed().ok()).unwrap_or_default();
         let remaining = Duration::from_millis(self.config.appears_within.0).saturating_sub(age);

@@ -14,18 +14,18 @@ pub struct Group {
     /// The highest count that the service allows.
     pub max: i64,
     /// The number of members in one replica. Above 1 for multi-host groups, such as TPU slices.
-    pub hosts: i64,
+    pub hosts_per_replica: i64,
     /// The pods or instances of the group, oldest first.
     pub members: Vec<Member>,
     /// The number of replicas that terminating members still occupy, for services that create no replacement until
     /// the old member is gone. When the count is lowered, the service must remove these replicas first.
-    pub lingering: i64,
+    pub terminating_replicas: i64,
     /// Which changes of the count are safe now.
-    pub pace: Pace,
+    pub resize_mode: ResizeMode,
     /// If set, new launches are refused with this error, for example because the group is suspended.
-    pub closed: Option<ProviderError>,
+    pub launch_blocker: Option<ProviderError>,
     /// Why the service cannot create the missing members, if it has reported a reason.
-    pub failure: Option<ProviderError>,
+    pub creation_failure: Option<ProviderError>,
 }
 
 impl Group {
@@ -36,12 +36,12 @@ impl Group {
             replicas,
             min: 0,
             max,
-            hosts: 1,
+            hosts_per_replica: 1,
             members,
-            lingering: 0,
-            pace: Pace::Free,
-            closed: None,
-            failure: None,
+            terminating_replicas: 0,
+            resize_mode: ResizeMode::Unrestricted,
+            launch_blocker: None,
+            creation_failure: None,
         }
     }
 }
@@ -75,14 +75,14 @@ pub enum Stage {
     /// The member could not be created. It occupies a replica until it is removed.
     Failed(ProviderError),
     /// The service is removing the member.
-    Ending,
+    Terminating,
 }
 
 /// Which changes of a group's replica count are safe at the moment.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Pace {
+pub enum ResizeMode {
     /// The count may be raised or lowered.
-    Free,
+    Unrestricted,
     /// A rolling update is in progress, so there may be more members than replicas. The count is raised only for new
     /// launches, and is never lowered.
     Rollout,
@@ -97,13 +97,13 @@ pub struct Rules {
     /// Whether the service itself chooses which members to delete when there are more members than replicas.
     pub picks_victims: bool,
     /// How long a new member is reserved for launches before it is adopted or removed.
-    pub grace: Millis,
+    pub adoption_grace: Millis,
     /// How long a launch may wait for a member before it is refused. `None` means no limit.
-    pub patience: Option<Millis>,
+    pub launch_timeout: Option<Millis>,
     /// How long a launch may be without a caller before it is withdrawn. With `None`, only `launch_timeout` applies.
     pub abandon_after: Option<Millis>,
     /// How many removed machines the ledger keeps. Those that the service still lists are kept even beyond this limit.
-    pub remembered: usize,
+    pub max_removed_entries: usize,
 }
 
 /// What to do with a member that the service creates to replace a lost machine, if no launch is waiting for it.

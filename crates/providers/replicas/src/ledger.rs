@@ -13,21 +13,21 @@ use std::collections::BTreeMap;
 pub struct Ledger {
     /// The launches that have no machine yet, oldest first.
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub waiting: Vec<Waiting>,
+    pub waiting: Vec<WaitingLaunch>,
     /// The active machines, each with the launch that it was assigned to. `None` means that it was adopted.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub machines: BTreeMap<CloudId, Option<LaunchToken>>,
     /// Machines that were removed or are being removed, oldest first. They are kept so that a late retry of their
     /// launch does not create a second machine.
     #[serde(rename = "ended", skip_serializing_if = "Vec::is_empty")]
-    pub ended: Vec<Ended>,
+    pub removed: Vec<RemovedMachine>,
     /// The number of replicas that are no longer needed, but by which the count could not safely be lowered yet.
     pub surplus: i64,
 }
 
 /// A launch that is waiting for the service to create its machine.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Waiting {
+pub struct WaitingLaunch {
     pub launch: LaunchToken,
     /// When the replica was first requested. A launch that takes over the replica of another keeps this time.
     pub since: Timestamp,
@@ -35,7 +35,7 @@ pub struct Waiting {
 
 /// A machine that was removed or is being removed.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Ended {
+pub struct RemovedMachine {
     /// The machine's id, which is also returned to any retry of its launch.
     pub id: CloudId,
     /// The launch that the machine was assigned to. `None` means that it was adopted.
@@ -43,13 +43,13 @@ pub struct Ended {
     /// When the machine stopped being active.
     pub at: Timestamp,
     #[serde(rename = "how")]
-    pub how: End,
+    pub state: RemovalState,
 }
 
 /// How far the removal of a machine has progressed. This decides what it means if the service lists the id again.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum End {
+pub enum RemovalState {
     /// Ostler has requested the removal, and the service still lists the machine.
     Terminating,
     /// Ostler requested the removal, and the machine is gone. A member with the same id is a new machine.
@@ -61,7 +61,7 @@ pub enum End {
 impl Ledger {
     /// Returns the machine that was assigned to `launch`, even if it has been removed since.
     pub fn machine_of(&self, launch: &LaunchToken) -> Option<&CloudId> {
-        let removed = self.ended.iter().rev().map(|removed| (&removed.id, &removed.launch));
+        let removed = self.removed.iter().rev().map(|removed| (&removed.id, &removed.launch));
         let mut all_machines = self.machines.iter().chain(removed);
         all_machines.find(|(_, assigned)| assigned.as_ref() == Some(launch)).map(|(id, _)| id)
     }
@@ -70,18 +70,24 @@ impl Ledger {
     pub fn launch_of(&self, id: &CloudId) -> Option<&LaunchToken> {
         match self.machines.get(id) {
             Some(launch) => launch.as_ref(),
-            None => self.ending(id)?.launch.as_ref(),
+            None => self.removal_of(id)?.launch.as_ref(),
         }
     }
 
     /// Returns the entry of a terminating or lost machine. Terminated machines are skipped, since ids can be reused.
-    pub fn ending(&self, id: &CloudId) -> Option<&Ended> {
-        self.ended.iter().rev().find(|removed| removed.id == *id && removed.how != End::Terminated)
+    pub fn removal_of(&self, id: &CloudId) -> Option<&RemovedMachine> {
+        self.removed
+            .iter()
+            .rev()
+            .find(|removed| removed.id == *id && removed.state != RemovalState::Terminated)
     }
 
     /// Returns the machines whose removal Ostler has requested, and which the service still lists.
     pub fn terminating(&self) -> impl Iterator<Item = &CloudId> {
-        self.ended.iter().filter(|removed| removed.how == End::Terminating).map(|removed| &removed.id)
+        self.removed
+            .iter()
+            .filter(|removed| removed.state == RemovalState::Terminating)
+            .map(|removed| &removed.id)
     }
 
     /// Whether a launch is recorded and has no machine yet.
@@ -95,7 +101,7 @@ impl Ledger {
             .iter()
             .map(|waiting| OpenLaunch {
                 workload: workload.clone(),
-                pool: offering.clone(),
+                offering: offering.clone(),
                 token: waiting.launch.clone(),
             })
             .collect()
@@ -115,17 +121,19 @@ impl Ledger {
     /// does not become active again.
     pub fn record(&mut self, id: &CloudId, launch: LaunchToken) {
         self.waiting.retain(|waiting| waiting.launch != launch);
-        if self.ending(id).is_none() {
+        if self.removal_of(id).is_none() {
             self.machines.insert(id.clone(), Some(launch));
         }
     }
 
     /// Makes a terminating or lost machine active again, for example after the service has failed to remove it.
     pub fn restore(&mut self, id: &CloudId) {
-        let index =
-            self.ended.iter().rposition(|removed| removed.id == *id && removed.how != End::Terminated);
+        let index = self
+            .removed
+            .iter()
+            .rposition(|removed| removed.id == *id && removed.state != RemovalState::Terminated);
         if let Some(index) = index {
-            let removed = self.ended.remove(index);
+            let removed = self.removed.remove(index);
             self.machines.insert(removed.id, removed.launch);
         }
     }
@@ -134,7 +142,7 @@ impl Ledger {
     /// queue, and so gets the next unassigned member.
     pub fn unassign(&mut self, id: &CloudId, now: Timestamp) {
         if let Some(Some(launch)) = self.machines.remove(id) {
-            self.waiting.insert(0, Waiting { launch, since: now });
+            self.waiting.insert(0, WaitingLaunch { launch, since: now });
         }
     }
 
@@ -143,7 +151,7 @@ impl Ledger {
         if let Some(launch) = self.machines.remove(old) {
             self.machines.insert(new.clone(), launch);
         }
-        for removed in &mut self.ended {
+        for removed in &mut self.removed {
             if removed.id == *old {
                 removed.id = new.clone();
             }
@@ -157,16 +165,16 @@ impl Ledger {
     }
 
     /// Moves a machine from the active ones to the removed ones. Does nothing if `id` is not an active machine.
-    pub(crate) fn mark_removed(&mut self, id: &CloudId, state: End, at: Timestamp) {
+    pub(crate) fn mark_removed(&mut self, id: &CloudId, state: RemovalState, at: Timestamp) {
         if let Some(launch) = self.machines.remove(id) {
-            self.ended.push(Ended { id: id.clone(), launch, at, how: state });
+            self.removed.push(RemovedMachine { id: id.clone(), launch, at, state });
         }
     }
 }
 
 /// Splits a launch token into the id of its instance record and the attempt number. This is the inverse of
 /// [`LaunchToken::from_attempt`].
-pub fn launched_for(launch: &LaunchToken) -> Option<(InstanceId, u32)> {
+pub fn parse_launch_token(launch: &LaunchToken) -> Option<(InstanceId, u32)> {
     let (instance, attempt) = launch.as_str().rsplit_once('.')?;
     Some((instance.into(), attempt.parse().ok()?))
 }

@@ -4,8 +4,8 @@
 //! the new replica count and the members to remove. It does no IO: the provider stores the ledger and applies the
 //! result.
 
-use crate::group::{Group, Member, Pace, Replacements, Rules, Stage};
-use crate::ledger::{End, Ledger, Waiting, launched_for};
+use crate::group::{Group, Member, Replacements, ResizeMode, Rules, Stage};
+use crate::ledger::{Ledger, RemovalState, WaitingLaunch, parse_launch_token};
 use ostler_model::{CloudId, LaunchToken, Millis, Timestamp};
 use ostler_provider::{LaunchSpec, ProviderError};
 use std::collections::{BTreeMap, BTreeSet};
@@ -84,7 +84,7 @@ impl Ledger {
             now,
             decision: Decision::default(),
             added_launches: 0,
-            is_stalled: group.failure.is_some(),
+            is_stalled: group.creation_failure.is_some(),
         };
 
         // Catch up with the service. A lost machine lowers the count only if its replacement is unwanted.
@@ -142,7 +142,7 @@ impl<'a> Pass<'a> {
 
     /// Converts a number of members to whole replicas, rounding up.
     fn replicas_for(&self, members: usize) -> i64 {
-        (members as i64 + self.group.hosts - 1) / self.group.hosts
+        (members as i64 + self.group.hosts_per_replica - 1) / self.group.hosts_per_replica
     }
 
     /// Returns the members that neither the service nor Ostler is removing, oldest first.
@@ -150,7 +150,7 @@ impl<'a> Pass<'a> {
         let being_removed: BTreeSet<_> = self.ledger.terminating().chain(&self.decision.remove).collect();
         let members = self.group.members.iter();
         members
-            .filter(|member| member.stage != Stage::Ending && !being_removed.contains(&member.id))
+            .filter(|member| member.stage != Stage::Terminating && !being_removed.contains(&member.id))
             .collect()
     }
 
@@ -165,19 +165,19 @@ impl<'a> Pass<'a> {
 
     /// Records which machines were lost, have finished terminating, or have reappeared.
     fn sync_machines(&mut self) {
-        let alive = self.members_by_id.values().filter(|member| member.stage != Stage::Ending);
+        let alive = self.members_by_id.values().filter(|member| member.stage != Stage::Terminating);
         let lost: Vec<CloudId> =
             sorted_difference(self.ledger.machines.keys(), alive.map(|member| &member.id)).cloned().collect();
         for id in &lost {
-            self.ledger.mark_removed(id, End::Lost, self.now);
+            self.ledger.mark_removed(id, RemovalState::Lost, self.now);
         }
 
         let mut reappeared = Vec::new();
-        for removed in &mut self.ledger.ended {
+        for removed in &mut self.ledger.removed {
             let stage = self.members_by_id.get(&removed.id).map(|member| &member.stage);
-            match (removed.how, stage) {
-                (End::Terminating, None) => removed.how = End::Terminated,
-                (End::Lost, Some(Stage::Up)) => reappeared.push(removed.id.clone()),
+            match (removed.state, stage) {
+                (RemovalState::Terminating, None) => removed.state = RemovalState::Terminated,
+                (RemovalState::Lost, Some(Stage::Up)) => reappeared.push(removed.id.clone()),
                 _ => {}
             }
         }
@@ -211,7 +211,7 @@ impl<'a> Pass<'a> {
     /// Records unassigned members that are up and past their adoption grace as machines without a launch.
     fn adopt_members(&mut self) {
         for member in self.unassigned_members() {
-            if member.stage == Stage::Up && self.now.since(member.created_at) >= self.rules.grace {
+            if member.stage == Stage::Up && self.now.since(member.created_at) >= self.rules.adoption_grace {
                 self.ledger.machines.insert(member.id.clone(), None);
             }
         }
@@ -234,14 +234,14 @@ impl<'a> Pass<'a> {
     fn remove_replicas(&mut self, replicas: &BTreeSet<&CloudId>) {
         for member in self.active_members() {
             if replicas.contains(&member.replica) {
-                self.ledger.mark_removed(&member.id, End::Terminating, self.now);
+                self.ledger.mark_removed(&member.id, RemovalState::Terminating, self.now);
                 self.decision.remove.push(member.id.clone());
             }
         }
     }
 
     /// Returns how long a waiting launch has been without a caller.
-    fn unattended_for(&self, waiting: &Waiting) -> Millis {
+    fn unattended_for(&self, waiting: &WaitingLaunch) -> Millis {
         if self.requests.launches.contains(&waiting.launch) {
             return Millis(0);
         }
@@ -255,7 +255,7 @@ impl<'a> Pass<'a> {
     /// Withdraws the waiting launches whose cancellation was requested.
     fn cancel_launches(&mut self) {
         // If the count fell while the service is creating a member, the service could delete a busy member instead.
-        let is_recent = |waiting: &Waiting| self.now.since(waiting.since) < MEMBER_CREATION_TIME;
+        let is_recent = |waiting: &WaitingLaunch| self.now.since(waiting.since) < MEMBER_CREATION_TIME;
         if self.rules.picks_victims && self.ledger.waiting.iter().any(is_recent) {
             return;
         }
@@ -279,7 +279,7 @@ impl<'a> Pass<'a> {
     /// Queues or refuses each requested launch that the ledger does not know yet.
     fn admit_launches(&mut self) {
         let mut known: BTreeSet<&LaunchToken> = self.ledger.machines.values().flatten().collect();
-        known.extend(self.ledger.ended.iter().filter_map(|removed| removed.launch.as_ref()));
+        known.extend(self.ledger.removed.iter().filter_map(|removed| removed.launch.as_ref()));
         known.extend(self.ledger.waiting.iter().map(|waiting| &waiting.launch));
         known.extend(self.decision.refused.iter().map(|(launch, _)| launch));
 
@@ -294,7 +294,7 @@ impl<'a> Pass<'a> {
 
     /// Adds a launch to the queue, if possible in the place of a launch that no longer needs its replica.
     fn admit_launch(&mut self, launch: &LaunchToken) -> Result<(), Refusal> {
-        if let Some(error) = &self.group.closed {
+        if let Some(error) = &self.group.launch_blocker {
             return Err(Refusal::Service(error.clone()));
         }
 
@@ -302,12 +302,14 @@ impl<'a> Pass<'a> {
         let queue = &self.ledger.waiting;
         let other_attempt =
             queue.iter().position(|waiting| instance_id(&waiting.launch) == instance_id(launch));
-        if other_attempt.is_some_and(|index| launched_for(&queue[index].launch) > launched_for(launch)) {
+        if other_attempt
+            .is_some_and(|index| parse_launch_token(&queue[index].launch) > parse_launch_token(launch))
+        {
             return Err(Refusal::Replaced);
         }
 
         // Take over the replica of the earlier attempt, or else that of a launch without a caller.
-        let max_members = (self.group.max - self.group.lingering) * self.group.hosts;
+        let max_members = (self.group.max - self.group.terminating_replicas) * self.group.hosts_per_replica;
         let reusable = other_attempt
             .or_else(|| queue.iter().position(|waiting| self.unattended_for(waiting) >= TAKEOVER_AFTER));
         if let Some(index) = reusable {
@@ -315,7 +317,7 @@ impl<'a> Pass<'a> {
         } else if (self.ledger.machines.len() + queue.len()) as i64 >= max_members {
             return Err(Refusal::Full);
         } else {
-            self.ledger.waiting.push(Waiting { launch: launch.clone(), since: self.now });
+            self.ledger.waiting.push(WaitingLaunch { launch: launch.clone(), since: self.now });
             self.added_launches += 1;
         }
         Ok(())
@@ -334,19 +336,19 @@ impl<'a> Pass<'a> {
         // removes the launch from the queue.
         for index in (0..self.ledger.waiting.len()).rev() {
             let waited = self.now.since(self.ledger.waiting[index].since);
-            let has_timed_out = self.rules.patience.is_some_and(|timeout| waited >= timeout);
+            let has_timed_out = self.rules.launch_timeout.is_some_and(|timeout| waited >= timeout);
             if let Some(&error) = pending_errors.get(index) {
                 if has_timed_out {
                     self.refuse_launch(index, Refusal::Service(error.clone()));
                 }
-            } else if let Some(error) = &self.group.failure
+            } else if let Some(error) = &self.group.creation_failure
                 && waited > Millis(0)
             {
                 // A launch that was admitted just now still gets a try, despite the earlier failure.
                 self.refuse_launch(index, Refusal::Service(error.clone()));
             } else if has_timed_out {
                 self.is_stalled = true;
-                self.refuse_launch(index, Refusal::TimedOut(self.rules.patience.unwrap_or(waited)));
+                self.refuse_launch(index, Refusal::TimedOut(self.rules.launch_timeout.unwrap_or(waited)));
             }
         }
     }
@@ -375,10 +377,12 @@ impl<'a> Pass<'a> {
             self.remove_spare_replicas(desired);
         }
 
-        self.decision.replicas = match self.group.pace {
-            Pace::Free => desired.max(self.lowest_safe_count().min(current)).max(self.count_for_launches()),
-            Pace::Rollout => desired.clamp(current, current + self.added_launches),
-            Pace::Frozen => current,
+        self.decision.replicas = match self.group.resize_mode {
+            ResizeMode::Unrestricted => {
+                desired.max(self.lowest_safe_count().min(current)).max(self.count_for_launches())
+            }
+            ResizeMode::Rollout => desired.clamp(current, current + self.added_launches),
+            ResizeMode::Frozen => current,
         };
         // A later pass lowers the count by whatever had to be kept now.
         self.ledger.surplus = (self.decision.replicas - desired).max(0);
@@ -390,7 +394,7 @@ impl<'a> Pass<'a> {
         if self.ledger.waiting.is_empty() {
             return 0;
         }
-        (self.needed_replicas() + self.group.lingering).min(self.group.max)
+        (self.needed_replicas() + self.group.terminating_replicas).min(self.group.max)
     }
 
     /// Returns the lowest count at which the service deletes no member of its own choice.
@@ -401,8 +405,8 @@ impl<'a> Pass<'a> {
         }
         // The service may be creating a member for an empty replica at this moment, so only the replicas of members
         // that are being removed can be subtracted.
-        let removed_now = self.decision.remove.len() as i64 / self.group.hosts;
-        active.max(self.group.replicas - removed_now - self.group.lingering)
+        let removed_now = self.decision.remove.len() as i64 / self.group.hosts_per_replica;
+        active.max(self.group.replicas - removed_now - self.group.terminating_replicas)
     }
 
     /// Removes unassigned replicas until only `desired` replicas are active, as far as that is safe.
@@ -432,20 +436,21 @@ impl<'a> Pass<'a> {
     /// Whether a member must not be removed as a spare: it is a machine, is reserved for launches, or may be busy.
     fn is_protected(&self, member: &Member) -> bool {
         let age = self.now.since(member.created_at);
-        let may_be_busy = member.stage == Stage::Up && age.0 >= self.rules.grace.0 + MAY_BE_BUSY_AFTER.0;
-        self.ledger.machines.contains_key(&member.id) || age < self.rules.grace || may_be_busy
+        let may_be_busy =
+            member.stage == Stage::Up && age.0 >= self.rules.adoption_grace.0 + MAY_BE_BUSY_AFTER.0;
+        self.ledger.machines.contains_key(&member.id) || age < self.rules.adoption_grace || may_be_busy
     }
 
     /// Drops the entries of removed machines that have expired, and the oldest ones beyond
     /// [`Rules::max_removed_entries`]. An entry is always kept while the service lists its machine.
     fn prune_removed_machines(&mut self) {
-        let mut excess = self.ledger.ended.len().saturating_sub(self.rules.remembered);
-        for removed in std::mem::take(&mut self.ledger.ended) {
+        let mut excess = self.ledger.removed.len().saturating_sub(self.rules.max_removed_entries);
+        for removed in std::mem::take(&mut self.ledger.removed) {
             let is_droppable = excess > 0 || self.now.since(removed.at) >= REMOVED_RETENTION;
             if is_droppable && !self.members_by_id.contains_key(&removed.id) {
                 excess = excess.saturating_sub(1);
             } else {
-                self.ledger.ended.push(removed);
+                self.ledger.removed.push(removed);
             }
         }
     }

@@ -24,22 +24,22 @@ pub trait Service: Sync {
 
     /// Runs one pass: reads the group, reconciles and stores its ledger, and applies the decision. Passes never
     /// overlap, but the future may be dropped at any await point.
-    async fn reconcile(&self, requests: &Requests) -> Result<(Self::State, Answers), ProviderError>;
+    async fn reconcile(&self, requests: &Requests) -> Result<(Self::State, Responses), ProviderError>;
 
     /// The longest delay between two passes while a caller is waiting.
-    fn poll(&self) -> Duration;
+    fn poll_interval(&self) -> Duration;
 }
 
 /// The results of a pass for the waiting callers. A request that has no entry keeps waiting.
 #[derive(Debug, Default)]
-pub struct Answers {
+pub struct Responses {
     /// The machine of each launch, or the reason why the launch was refused.
     pub launches: BTreeMap<LaunchToken, Result<CloudId, ProviderError>>,
     /// Whether each termination was accepted.
     pub terminations: BTreeMap<CloudId, Result<(), ProviderError>>,
 }
 
-impl Answers {
+impl Responses {
     /// Derives the responses from a reconciled ledger. `explain` converts a refusal to the provider's own error.
     pub fn new(
         ledger: &Ledger,
@@ -50,7 +50,7 @@ impl Answers {
         let mut responses = Self::default();
 
         // Active machines come last, so that they override a removed machine of the same launch.
-        let removed = ledger.ended.iter().map(|removed| (&removed.id, &removed.launch));
+        let removed = ledger.removed.iter().map(|removed| (&removed.id, &removed.launch));
         for (id, launch) in removed.chain(&ledger.machines) {
             if let Some(launch) = launch
                 && requests.launches.contains(launch)
@@ -201,10 +201,10 @@ impl<T: Send + Sync> Scaler<T> {
             if is_withdrawn(&state) {
                 return Ok(true);
             }
-            if started_at.elapsed() + service.poll() >= timeout {
+            if started_at.elapsed() + service.poll_interval() >= timeout {
                 return Ok(false);
             }
-            tokio::time::sleep(service.poll()).await;
+            tokio::time::sleep(service.poll_interval()).await;
         }
     }
 
@@ -227,7 +227,7 @@ impl<T: Send + Sync> Scaler<T> {
             outcome?;
 
             since = Instant::now();
-            delay = delay.min(service.poll());
+            delay = delay.min(service.poll_interval());
             if started_at.elapsed() + delay >= timeout {
                 break;
             }

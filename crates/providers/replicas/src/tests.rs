@@ -1,6 +1,6 @@
 //! Tests of [`Ledger::reconcile`] against a fake service, which creates members only when the test calls `create`.
 
-use crate::{Decision, Group, Ledger, Member, Pace, Refusal, Replacements, Requests, Rules, Stage};
+use crate::{Decision, Group, Ledger, Member, Refusal, Replacements, Requests, ResizeMode, Rules, Stage};
 use ostler_model::{Millis, Timestamp};
 
 struct Fixture {
@@ -15,10 +15,10 @@ impl Fixture {
         let rules = Rules {
             replacements: Replacements::Adopted,
             picks_victims: true,
-            grace: Millis(0),
-            patience: Some(Millis::secs(90)),
+            adoption_grace: Millis(0),
+            launch_timeout: Some(Millis::secs(90)),
             abandon_after: Some(Millis::secs(60)),
-            remembered: 10,
+            max_removed_entries: 10,
         };
         let group = Group::new(members.len() as i64, Vec::new());
         let mut fixture = Self { ledger: Ledger::default(), group, rules, now: Timestamp(1_000_000) };
@@ -43,7 +43,7 @@ impl Fixture {
         let decision = self.ledger.reconcile(&self.group, &self.rules, &requests, self.now);
         self.group.replicas = decision.replicas;
         let named = self.group.members.iter_mut().filter(|member| decision.remove.contains(&member.id));
-        named.for_each(|member| member.stage = Stage::Ending);
+        named.for_each(|member| member.stage = Stage::Terminating);
         decision
     }
 }
@@ -83,7 +83,7 @@ fn an_earlier_attempt_does_not_displace_a_later_one() {
 #[test]
 fn the_extra_member_of_a_rollout_does_not_raise_the_count() {
     let mut fixture = Fixture::new(&["a", "b"]);
-    fixture.group.pace = Pace::Rollout;
+    fixture.group.resize_mode = ResizeMode::Rollout;
     fixture.create("surge");
     assert_eq!(fixture.pass(1, &[], &[]).replicas, 2);
     for _ in 0..3 {
@@ -108,7 +108,7 @@ fn a_machine_that_one_listing_misses_keeps_its_launch() {
 fn a_replacement_that_may_have_work_is_adopted() {
     for (age, removed) in [(5, 1), (600, 0)] {
         let mut fixture = Fixture::new(&["a"]);
-        (fixture.rules.replacements, fixture.rules.grace) = (Replacements::Removed, Millis::secs(5));
+        (fixture.rules.replacements, fixture.rules.adoption_grace) = (Replacements::Removed, Millis::secs(5));
         fixture.group.members.clear();
         fixture.create("b");
         let decision = fixture.pass(age, &[], &[]);
@@ -138,7 +138,7 @@ fn a_launch_borrows_a_replica_while_an_ending_member_fills_one() {
         if is_terminated_by_ostler {
             fixture.pass(1, &[], &["c"]);
         }
-        (fixture.group.members[2].stage, fixture.group.lingering) = (Stage::Ending, 1);
+        (fixture.group.members[2].stage, fixture.group.terminating_replicas) = (Stage::Terminating, 1);
         for _ in 0..2 {
             assert_eq!(fixture.pass(1, &["i.1"], &[]).replicas, 4);
         }
@@ -153,10 +153,10 @@ fn a_launch_borrows_a_replica_while_an_ending_member_fills_one() {
 #[test]
 fn a_borrowed_replica_stays_once_the_service_may_be_filling_it() {
     let mut fixture = Fixture::new(&["a", "b"]);
-    (fixture.group.members[1].stage, fixture.group.lingering) = (Stage::Ending, 1);
+    (fixture.group.members[1].stage, fixture.group.terminating_replicas) = (Stage::Terminating, 1);
     assert_eq!(fixture.pass(1, &["i.1"], &[]).replicas, 3);
     fixture.group.members.pop();
-    fixture.group.lingering = 0;
+    fixture.group.terminating_replicas = 0;
     fixture.create("c");
     assert_eq!(fixture.pass(1, &["i.1"], &[]).replicas, 3);
     fixture.create("d");
@@ -169,7 +169,8 @@ fn a_borrowed_replica_stays_once_the_service_may_be_filling_it() {
 #[test]
 fn an_ending_member_counts_toward_the_maximum() {
     let mut fixture = Fixture::new(&["a", "b"]);
-    (fixture.group.members[1].stage, fixture.group.lingering, fixture.group.max) = (Stage::Ending, 1, 2);
+    (fixture.group.members[1].stage, fixture.group.terminating_replicas, fixture.group.max) =
+        (Stage::Terminating, 1, 2);
     let decision = fixture.pass(1, &["i.1"], &[]);
     assert_eq!((decision.replicas, decision.refused), (2, vec![("i.1".into(), Refusal::Full)]));
 }

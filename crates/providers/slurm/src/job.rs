@@ -2,7 +2,7 @@
 
 use crate::commands::last_error_line;
 use ostler_model::{
-    CloudId, CloudInstance, CloudPhase, EndNotice, FailureClass, LaunchToken, Millis, Timestamp,
+    CloudId, CloudInstance, CloudPhase, FailureClass, LaunchToken, Millis, TerminationNotice, Timestamp,
 };
 use ostler_provider::{LaunchSpec, ProviderError, tags};
 use serde::Deserialize;
@@ -257,7 +257,7 @@ impl Job {
     pub(crate) fn is_in_pool(&self, spec: &LaunchSpec) -> bool {
         let tags = self.comment.tags();
         let has_tag = |key, value: &str| tags.get(key).map(String::as_str) == Some(value);
-        has_tag(tags::WORKLOAD, spec.workload.as_str()) && has_tag(tags::POOL, spec.pool.as_str())
+        has_tag(tags::WORKLOAD, spec.workload.as_str()) && has_tag(tags::POOL, spec.offering.as_str())
     }
 
     /// Describes the job as a machine. `notice_period` is how long before its time limit it gets a termination notice.
@@ -280,7 +280,7 @@ impl Job {
             if phase == CloudPhase::Queued { None } else { self.start_time.get().map(from_unix_seconds) };
         let notice = if self.blocked_in_all_partitions().is_some() {
             let reason = format!("Slurm cannot start it ({})", self.status_text());
-            Some(EndNotice { at: None, reason, is_request: false })
+            Some(TerminationNotice { at: None, reason, is_request: false })
         } else if phase == CloudPhase::Running {
             self.time_limit_notice(notice_period, now)
         } else {
@@ -290,7 +290,7 @@ impl Job {
         Some(Ok(CloudInstance {
             id: self.id(),
             workload: tagged.workload,
-            pool: tagged.pool,
+            offering: tagged.offering,
             launched_for: Some(tagged.launched_for),
             kind: tagged.kind,
             phase,
@@ -301,12 +301,12 @@ impl Job {
             in_named_group: false,
             joined_as: None,
             outdated: None,
-            cannot_end: None,
+            termination_blocker: None,
         }))
     }
 
     /// Returns a termination notice if the job is within `notice_period` of its time limit.
-    fn time_limit_notice(&self, notice_period: Millis, now: Timestamp) -> Option<EndNotice> {
+    fn time_limit_notice(&self, notice_period: Millis, now: Timestamp) -> Option<TerminationNotice> {
         let time_limit = Millis::secs(self.time_limit.get()? * 60);
         let ends_at = from_unix_seconds(self.end_time.get()?);
 
@@ -316,7 +316,7 @@ impl Job {
         if now < notice_at {
             return None;
         }
-        Some(EndNotice {
+        Some(TerminationNotice {
             at: Some(ends_at),
             reason: format!("time limit of job {}", self.job_id),
             is_request: false,
@@ -371,7 +371,7 @@ mod tests {
                     .expect("good tags")
             };
             assert_eq!(at(3699).notice, None);
-            let notice = EndNotice {
+            let notice = TerminationNotice {
                 at: Some(from_unix_seconds(4600)),
                 reason: "time limit of job 7".into(),
                 is_request: false,

@@ -136,11 +136,11 @@ impl Provider for SlurmProvider {
         Capabilities {
             joins_by_itself: true,
             // A typical launch runs four commands: `squeue` twice, `sbatch`, and `squeue` again.
-            answers_within: Millis(4 * self.config.timeout.0),
+            responds_within: Millis(4 * self.config.timeout.0),
             appears_within: Millis(0),
             gone_within: self.config.gone_within,
             shows_tags: true,
-            announces_ends: true,
+            has_termination_notices: true,
             ..Capabilities::default()
         }
     }
@@ -189,7 +189,7 @@ impl Provider for SlurmProvider {
     }
 
     async fn dry_run(&self, spec: &LaunchSpec) -> Result<DryRun, ProviderError> {
-        let token = LaunchToken::of(&spec.instance, spec.attempt);
+        let token = LaunchToken::from_attempt(&spec.instance, spec.attempt);
         self.slurm.dry_run(&Submission::new(&self.config, spec, &token)?).await?;
         Ok(DryRun::Passed)
     }

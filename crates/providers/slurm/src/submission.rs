@@ -3,7 +3,7 @@
 use crate::commands::last_error_line;
 use ostler_config::{Command, SlurmConfig, SlurmTemplate};
 use ostler_model::{CloudId, FailureClass, LaunchToken, Quantity};
-use ostler_provider::{LaunchSpec, ProviderError, quote, tags, variables};
+use ostler_provider::{LaunchSpec, ProviderError, shell_quote, tags, variables};
 use std::collections::BTreeMap;
 
 /// The job of one launch, ready to be passed to `sbatch`.
@@ -56,7 +56,7 @@ impl Submission {
         environment.extend(template.environment.variables());
         environment.extend(spec.environment.clone());
         // The machine id is the job id, which is not known yet. The batch script sets it.
-        environment.extend(variables::of(&CloudId::new(""), spec, token));
+        environment.extend(variables::for_machine(&CloudId::new(""), spec, token));
 
         let partitions =
             if template.partitions.is_empty() { config.partitions.clone() } else { template.partitions };
@@ -75,7 +75,7 @@ fn parse_template(spec: &LaunchSpec) -> Result<SlurmTemplate, ProviderError> {
         return Ok(SlurmTemplate::default());
     }
     serde_json::from_value(spec.template.clone())
-        .map_err(|error| template_error(format!("pool {}: `template`: {error}", spec.pool)))
+        .map_err(|error| template_error(format!("pool {}: `template`: {error}", spec.offering)))
 }
 
 /// Returns the options that request the pool's CPUs, GPUs and memory.
@@ -113,13 +113,13 @@ fn batch_script(command: Option<&Command>, spec: &LaunchSpec) -> Result<String, 
     let command = match command {
         Some(Command::Shell(text)) => text.clone(),
         Some(Command::Words(words)) if !words.is_empty() => {
-            let quoted: Vec<_> = words.iter().map(|word| quote(word)).collect();
+            let quoted: Vec<_> = words.iter().map(|word| shell_quote(word)).collect();
             format!("exec {}", quoted.join(" "))
         }
         _ => {
             let message = format!(
                 "pool {}: there is nothing to run: set `command` in the provider or the pool",
-                spec.pool
+                spec.offering
             );
             return Err(template_error(message));
         }
@@ -172,7 +172,7 @@ pub(crate) mod tests {
             instance: "i".into(),
             resources: amounts.into_iter().collect(),
             environment: BTreeMap::from([("JOIN".into(), "a-secret".into())]),
-            ..ServedPool { workload: "w".into(), pool: "p".into(), template }.trial()
+            ..ServedPool { workload: "w".into(), offering: "p".into(), template }.dry_run_spec()
         }
     }
 

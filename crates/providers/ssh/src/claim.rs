@@ -2,8 +2,8 @@
 //! poll. There is no IO here.
 
 use ostler_install::Workers;
-use ostler_model::{CloudId, CloudInstance, CloudPhase, EndNotice, LaunchToken, NodeId};
-use ostler_provider::tags::{self, Tagged};
+use ostler_model::{CloudId, CloudInstance, CloudPhase, LaunchToken, NodeId, TerminationNotice};
+use ostler_provider::tags::{self, MachineTags};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -36,12 +36,12 @@ impl Claim {
         host: &str,
         address: &str,
         phase: CloudPhase,
-        notice: Option<EndNotice>,
+        notice: Option<TerminationNotice>,
     ) -> Option<Result<CloudInstance, String>> {
-        let machine = |tagged: Tagged| CloudInstance {
+        let machine = |tagged: MachineTags| CloudInstance {
             id: self.id.clone(),
             workload: tagged.workload,
-            pool: tagged.pool,
+            offering: tagged.offering,
             launched_for: Some(tagged.launched_for),
             kind: tagged.kind,
             phase,
@@ -52,7 +52,7 @@ impl Claim {
             in_named_group: false,
             joined_as: None,
             outdated: None,
-            cannot_end: None,
+            termination_blocker: None,
         };
         Some(tags::read(site, &self.tags)?.map(machine).map_err(|reason| format!("host {host}: {reason}")))
     }
@@ -103,7 +103,7 @@ impl HostReport {
             is_terminating: has_line("ending"),
             started: has_line("started"),
             address: address.filter(|address| !matches!(address.as_str(), "127.0.0.1" | "::1")),
-            workers: Workers::read(output),
+            workers: Workers::parse(output),
         }
     }
 }

@@ -5,7 +5,7 @@
 
 use crate::claim::{Claim, ClaimRecord, HostReport};
 use crate::preemption::Preemption;
-use ostler_install::{Host, LIFE, Ssh, Workers};
+use ostler_install::{BOOT_ID_EXPRESSION, Host, Ssh, Workers};
 use ostler_model::{Access, CloudId, CloudInstance, CloudPhase, FailureClass, NodeId, WorkloadId};
 use ostler_provider::{ProviderError, tags};
 use parking_lot::{Mutex, MutexGuard};
@@ -326,7 +326,7 @@ impl InventoryHost {
             return Err(ProviderError::read_only(operation));
         }
 
-        let script = format!("LIFE={LIFE}\n{}{SCRIPT}", Workers::SCRIPT);
+        let script = format!("LIFE={BOOT_ID_EXPRESSION}\n{}{SCRIPT}", Workers::SCRIPT);
         let result = ssh.run(&self.address, &script, arguments, OPERATION_TIMEOUT).await;
 
         // Log only the transitions between failing and working.

@@ -9,7 +9,8 @@ use serde_json::Value;
 
 /// Whether installing with this template could stop other Ray nodes on the host: it runs `ray stop`, or uses Docker.
 pub(crate) fn stops_ray(template: &Value) -> bool {
-    let has_container = Recipe::of("", template).is_ok_and(|recipe| recipe.stop_command().is_some());
+    let has_container =
+        Recipe::from_template("", template).is_ok_and(|recipe| recipe.stop_command().is_some());
     has_container || template.to_string().contains("ray stop")
 }
 

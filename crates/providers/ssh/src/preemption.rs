@@ -4,7 +4,7 @@
 //! spot interruption. Once that machine is drained and terminated, its host stays reserved for the preempting pool.
 
 use crate::inventory::{HostState, InventoryHost};
-use ostler_model::{EndNotice, Millis, OfferingId, Timestamp, WorkloadId};
+use ostler_model::{Millis, OfferingId, TerminationNotice, Timestamp, WorkloadId};
 use ostler_provider::{ServedPool, now, tags};
 use serde_json::Value;
 use std::collections::BTreeMap;
@@ -27,7 +27,7 @@ pub(crate) struct Owner {
 
 impl Owner {
     pub(crate) fn from_pool(pool: &ServedPool) -> Self {
-        Self { workload: pool.workload.clone(), offering: pool.pool.clone() }
+        Self { workload: pool.workload.clone(), offering: pool.offering.clone() }
     }
 }
 
@@ -63,11 +63,11 @@ impl HostState {
     }
 
     /// The termination notice for the host's machine, if the host is being preempted.
-    pub(crate) fn termination_notice(&self) -> Option<EndNotice> {
+    pub(crate) fn termination_notice(&self) -> Option<TerminationNotice> {
         let preemption = self.active_preemption()?;
         let Owner { workload, offering } = &preemption.preemptor;
         let reason = format!("pool {offering} of workload {workload} needs the host and has priority");
-        Some(EndNotice { at: Some(preemption.deadline), reason, is_request: false })
+        Some(TerminationNotice { at: Some(preemption.deadline), reason, is_request: false })
     }
 
     /// The pool whose machine is on the host, if this site has one there.

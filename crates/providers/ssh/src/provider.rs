@@ -8,9 +8,9 @@ use async_trait::async_trait;
 use ostler_config::SshConfig;
 use ostler_install::{HostKeys, Installer, Job, Recipe, Ssh};
 use ostler_model::{Access, CloudId, FailureClass, LaunchToken, Millis, NodeId, OfferingId, WorkloadId};
-use ostler_provider::launches::{Launches, complete};
+use ostler_provider::launches::{LaunchJournal, run_detached};
 use ostler_provider::{
-    Capabilities, LaunchSpec, Listing, Problem, Provider, ProviderError, ServedPool, tags, variables,
+    Capabilities, CheckFailure, LaunchSpec, Listing, Provider, ProviderError, ServedPool, tags, variables,
 };
 use parking_lot::{Mutex, RwLock};
 use serde_json::Value;
@@ -44,7 +44,7 @@ pub(crate) struct Inner {
     pub(crate) hosts: Vec<Arc<InventoryHost>>,
     pub(crate) installer: Arc<Installer>,
     /// The journal on disk that makes launches idempotent.
-    launches: Launches,
+    launches: LaunchJournal,
     pub(crate) poll_permits: Arc<Semaphore>,
     pools: RwLock<Vec<ServedPool>>,
     /// For each Ray cluster, the worker nodes that had no machine at the previous takeover.
@@ -59,7 +59,7 @@ impl SshProvider {
     pub fn open(config: SshConfig, access: Access) -> Result<Self, ProviderError> {
         let ssh = Ssh::new(config.login.clone(), HostKeys::Known(config.state_dir.join("known_hosts")));
         let installer = Installer::open(ssh, config.state_dir.join("install"), BOOT_TIMEOUT)?;
-        let launches = Launches::open(&config.state_dir)?;
+        let launches = LaunchJournal::open(&config.state_dir)?;
         let dir = config.state_dir.join("hosts");
         std::fs::create_dir_all(&dir).map_err(|error| {
             let message = format!("cannot use {}: {error}", dir.display());
@@ -91,18 +91,18 @@ impl Provider for SshProvider {
         Capabilities {
             joins_by_itself: false,
             chooses_victims: false,
-            answers_within: CALL_TIMEOUT,
+            responds_within: CALL_TIMEOUT,
             appears_within: Millis(0),
             gone_within: Millis(self.0.config.stop_grace.0 + 10_000),
             shows_tags: false,
-            announces_ends: true,
+            has_termination_notices: true,
         }
     }
 
     fn configure(&self, pools: &[ServedPool]) -> Result<(), ProviderError> {
         for pool in pools {
-            Recipe::of(pool.pool.as_str(), &pool.template)?;
-            self.0.allowed_hosts(&pool.pool, &pool.template)?;
+            Recipe::from_template(pool.offering.as_str(), &pool.template)?;
+            self.0.allowed_hosts(&pool.offering, &pool.template)?;
         }
         *self.0.pools.write() = pools.to_vec();
         Ok(())
@@ -110,7 +110,7 @@ impl Provider for SshProvider {
 
     async fn list(&self) -> Result<Listing, ProviderError> {
         if self.0.access.may_write() {
-            self.0.launches.forget_old();
+            self.0.launches.remove_expired();
         }
         self.0.poll_hosts(InventoryHost::is_poll_due).await;
 
@@ -131,7 +131,7 @@ impl Provider for SshProvider {
         let inner = self.0.clone();
         let spec = spec.clone();
         let token = token.clone();
-        complete(async move { inner.launch(&spec, &token).await }).await
+        run_detached(async move { inner.launch(&spec, &token).await }).await
     }
 
     async fn terminate(&self, id: &CloudId) -> Result<(), ProviderError> {
@@ -151,10 +151,10 @@ impl Provider for SshProvider {
 
         // Use the claim's token, because termination finds the machine's processes by it.
         let claimed = host.state().record.as_ref().and_then(|record| record.claim.token());
-        let token = claimed.unwrap_or_else(|| LaunchToken::of(&spec.instance, spec.attempt));
+        let token = claimed.unwrap_or_else(|| LaunchToken::from_attempt(&spec.instance, spec.attempt));
         let variables = variables::for_installation(id, spec, &token);
 
-        let recipe = Recipe::of(spec.pool.as_str(), &spec.template)?;
+        let recipe = Recipe::from_template(spec.offering.as_str(), &spec.template)?;
         let cluster = spec.workload.as_str();
         let job = Job { id, host: &host.address, cluster, recipe: &recipe, variables: &variables };
         self.0
@@ -163,16 +163,18 @@ impl Provider for SshProvider {
             .await
     }
 
-    async fn check(&self, pools: &[ServedPool]) -> Vec<Problem> {
+    async fn check(&self, pools: &[ServedPool]) -> Vec<CheckFailure> {
         if let Err(error) = self.configure(pools) {
-            return vec![Problem { pool: None, error }];
+            return vec![CheckFailure { offering: None, error }];
         }
 
         // A host needs rsync if any pool that may use it copies files.
-        let recipe = |pool: &ServedPool| Recipe::of(pool.pool.as_str(), &pool.template).unwrap_or_default();
+        let recipe = |pool: &ServedPool| {
+            Recipe::from_template(pool.offering.as_str(), &pool.template).unwrap_or_default()
+        };
         let mut need_rsync = Vec::new();
         for pool in pools.iter().filter(|pool| recipe(pool).copies_files()) {
-            need_rsync.extend(self.0.allowed_hosts(&pool.pool, &pool.template).unwrap_or_default());
+            need_rsync.extend(self.0.allowed_hosts(&pool.offering, &pool.template).unwrap_or_default());
         }
 
         // Check the hosts concurrently, but report their errors in the order of the inventory.
@@ -190,20 +192,20 @@ impl Provider for SshProvider {
         let mut problems: Vec<_> = results
             .into_values()
             .filter_map(Result::err)
-            .map(|error| Problem { pool: None, error })
+            .map(|error| CheckFailure { offering: None, error })
             .collect();
 
         // Check the programs and files that each pool needs where Ostler runs.
         for pool in pools {
-            if let Err(error) = self.0.installer.check(pool.pool.as_str(), &recipe(pool)).await {
-                problems.push(Problem { pool: Some(pool.pool.clone()), error });
+            if let Err(error) = self.0.installer.check(pool.offering.as_str(), &recipe(pool)).await {
+                problems.push(CheckFailure { offering: Some(pool.offering.clone()), error });
             }
         }
         problems
     }
 
     fn log_file(&self, id: &CloudId) -> Option<PathBuf> {
-        Some(self.0.installer.path(id))
+        Some(self.0.installer.log_path(id))
     }
 
     fn details(&self, id: &CloudId) -> Option<String> {
@@ -286,7 +288,7 @@ impl Inner {
 
     /// Whether `pool` may use the host.
     pub(crate) fn is_allowed(&self, pool: &ServedPool, host: &Arc<InventoryHost>) -> bool {
-        let allowed_hosts = self.allowed_hosts(&pool.pool, &pool.template).unwrap_or_default();
+        let allowed_hosts = self.allowed_hosts(&pool.offering, &pool.template).unwrap_or_default();
         allowed_hosts.iter().any(|other| Arc::ptr_eq(other, host))
     }
 
@@ -319,15 +321,15 @@ impl Inner {
     /// Claims a free host for `token`, or returns the machine that an earlier call created for it.
     async fn launch(&self, spec: &LaunchSpec, token: &LaunchToken) -> Result<CloudId, ProviderError> {
         let tags = tags::write(&self.config.site, spec, token)?;
-        let hosts = self.allowed_hosts(&spec.pool, &spec.template)?;
-        let stop = Recipe::of(spec.pool.as_str(), &spec.template)?.stop_command();
-        if let Some(id) = self.launches.made(token)? {
+        let hosts = self.allowed_hosts(&spec.offering, &spec.template)?;
+        let stop = Recipe::from_template(spec.offering.as_str(), &spec.template)?.stop_command();
+        if let Some(id) = self.launches.launched_id(token)? {
             return Ok(id);
         }
 
         // Check again under the token's lock, since a concurrent call may have finished in the meantime.
         let _attempt = self.launches.begin(token, CALL_TIMEOUT).await?;
-        if let Some(id) = self.launches.made(token)? {
+        if let Some(id) = self.launches.launched_id(token)? {
             return Ok(id);
         }
 
@@ -338,12 +340,12 @@ impl Inner {
             (record.claim.token().as_ref() == Some(token)).then_some(record.claim.id)
         });
         if let Some(id) = claimed_before {
-            self.launches.remember(token, &id)?;
+            self.launches.record_success(token, &id)?;
             return Ok(id);
         }
 
         // Try the hosts that appear to be free, in order. The claim on the host itself decides.
-        let owner = Owner { workload: spec.workload.clone(), offering: spec.pool.clone() };
+        let owner = Owner { workload: spec.workload.clone(), offering: spec.offering.clone() };
         let stops_ray = stops_ray(&spec.template);
         for host in &hosts {
             if !try_reserve(host, &owner, stops_ray) {
@@ -359,7 +361,7 @@ impl Inner {
             let is_claimed = host.try_claim(self.installer.ssh(), &self.config.site, record, stops_ray).await;
             host.state().reserved = false;
             if is_claimed {
-                self.launches.remember(token, &claim.id)?;
+                self.launches.record_success(token, &claim.id)?;
                 return Ok(claim.id);
             }
         }

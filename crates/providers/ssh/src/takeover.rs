@@ -54,13 +54,13 @@ impl SshProvider {
             cluster.record_nodes(host);
             let Some(Candidate { pool, nodes }) = inner.candidate(cluster, host) else { continue };
 
-            let spec = LaunchSpec { instance: name(), ..pool.trial() };
-            let token = LaunchToken::of(&spec.instance, spec.attempt);
+            let spec = LaunchSpec { instance: name(), ..pool.dry_run_spec() };
+            let token = LaunchToken::from_attempt(&spec.instance, spec.attempt);
             let claim = Claim {
                 // The planner matches a node to its machine by the id that the node reports, or else by its address.
                 id: nodes[0].cloud.clone().unwrap_or_else(|| CloudId::new(format!("{token}@{}", host.name))),
                 tags: tags::write(&inner.config.site, &spec, &token)?,
-                stop: Recipe::of(pool.pool.as_str(), &pool.template)?.stop_command(),
+                stop: Recipe::from_template(pool.offering.as_str(), &pool.template)?.stop_command(),
                 address: Some(nodes[0].address.clone()),
             };
             let nodes = nodes.iter().map(|node| node.id.clone()).collect();
@@ -74,7 +74,7 @@ impl SshProvider {
 
     /// Returns a warning for each unclaimed host that runs a foreign worker, so that it would be neither used nor taken
     /// over for any of `clusters`. No host is claimed or released.
-    pub async fn skipped(&self, clusters: &[RayCluster]) -> Vec<String> {
+    pub async fn unusable_host_warnings(&self, clusters: &[RayCluster]) -> Vec<String> {
         let mut queries = JoinSet::new();
         for host in &self.0.hosts {
             let inner = self.0.clone();
@@ -126,7 +126,7 @@ impl Inner {
         }
 
         // A node whose node type is one of the pools must go to that pool. Any other goes to the first one with room.
-        let own_pool = cluster.pools.iter().find(|pool| nodes[0].pool.as_ref() == Some(&pool.pool));
+        let own_pool = cluster.pools.iter().find(|pool| nodes[0].offering.as_ref() == Some(&pool.offering));
         let pool = match own_pool {
             Some(pool) if self.can_take_over(cluster, pool, host) => pool,
             Some(_) => return None,
@@ -139,7 +139,7 @@ impl Inner {
     fn can_take_over(&self, cluster: &RayCluster, pool: &ServedPool, host: &Arc<InventoryHost>) -> bool {
         let owner = Some(Owner::from_pool(pool));
         let machines = self.hosts.iter().filter(|host| host.state().owner() == owner).count();
-        let has_room = cluster.maximums.get(&pool.pool).is_none_or(|max| machines < *max as usize);
+        let has_room = cluster.maximums.get(&pool.offering).is_none_or(|max| machines < *max as usize);
         has_room && self.is_allowed(pool, host)
     }
 }

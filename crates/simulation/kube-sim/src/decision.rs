@@ -4,14 +4,14 @@ use crate::nodes;
 use ostler_model::kube::Cluster;
 use ostler_model::{ChangeIx, NodeId, OfferingIx};
 use ostler_scaling::fleet::{MachineIx, Stage};
-use ostler_scaling::kubernetes::problem::{Decision, Machine, Place, Problem};
+use ostler_scaling::kubernetes::types::{Decision, Machine, PlannedNode, ScalingInput};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 /// Returns the cluster and its machines after the decision: starting machines are running, draining ones are gone, and
 /// each pod is where the decision expects it. `next_name` names a new machine of the given offering.
 pub fn apply(
-    input: &Problem<'_>,
+    input: &ScalingInput<'_>,
     decision: &Decision,
     mut next_name: impl FnMut(OfferingIx) -> Arc<str>,
 ) -> (Cluster, Vec<Machine>) {
@@ -29,24 +29,24 @@ pub fn apply(
     // Link the old and the new machines of each replacement, so that the next decision continues it.
     for (index, change) in ChangeIx::enumerate(&decision.replacements) {
         for &old in &change.remove {
-            next.machines[old].old_in = Some(index);
+            next.machines[old].replaced_by = Some(index);
         }
         for &(offering, count) in &change.add {
             for _ in 0..count {
                 let new = next.launch(offering, next_name(offering));
-                next.machines[new].new_in = Some(index);
+                next.machines[new].launched_by = Some(index);
             }
         }
     }
     next.boot_starting_machines();
 
     // Bind the pending pods and the evicted ones.
-    let machine_at = |place: Place| match place {
-        Place::Machine(machine) => machine,
-        Place::New(offering, nth) => launched[&offering][nth],
+    let machine_at = |place: PlannedNode| match place {
+        PlannedNode::Machine(machine) => machine,
+        PlannedNode::New(offering, nth) => launched[&offering][nth],
     };
-    for (place, placements) in &decision.seats {
-        next.machines[machine_at(*place)].seats.clone_from(placements);
+    for (place, placements) in &decision.planned_placements {
+        next.machines[machine_at(*place)].planned_placements.clone_from(placements);
     }
     let placed = decision.placed.iter().map(|&(pod, place)| (pod, machine_at(place)));
     for (pod, machine) in placed.chain(decision.moved.iter().copied()) {
@@ -59,7 +59,7 @@ pub fn apply(
 
 /// The cluster and its machines while a decision is being applied.
 struct NextState<'p> {
-    input: &'p Problem<'p>,
+    input: &'p ScalingInput<'p>,
     cluster: Cluster,
     machines: Vec<Machine>,
 }
@@ -67,12 +67,12 @@ struct NextState<'p> {
 impl NextState<'_> {
     /// Cancels and begins drains, and updates the timers and replacements that the planner would remember.
     fn update_existing_machines(&mut self, decision: &Decision) {
-        for &machine in &decision.stays {
-            self.machines[machine].stage = Stage::Up;
-            self.machines[machine].leaving_for = None;
+        for &machine in &decision.cancelled_drains {
+            self.machines[machine].stage = Stage::Running;
+            self.machines[machine].drain_cause = None;
         }
         for removal in &decision.removals {
-            self.machines[removal.machine].stage = Stage::Ending;
+            self.machines[removal.machine].stage = Stage::Terminating;
         }
 
         let unneeded: BTreeSet<&MachineIx> = decision.unneeded.iter().collect();
@@ -86,15 +86,15 @@ impl NextState<'_> {
 
         // As in the planner, a replacement is over when its new machines run and no old one waits for its drain.
         let continues_replacement = |machine: &Machine| {
-            (machine.replaces_others() && machine.stage.is_coming())
+            (machine.is_replacement() && machine.stage.is_starting())
                 || (machine.is_being_replaced()
-                    && machine.stage == Stage::Up
+                    && machine.stage == Stage::Running
                     && machine.unneeded_since.is_some())
         };
         if !self.machines.iter().any(continues_replacement) {
             for machine in &mut self.machines {
-                machine.new_in = None;
-                machine.old_in = None;
+                machine.launched_by = None;
+                machine.replaced_by = None;
             }
         }
     }
@@ -109,12 +109,12 @@ impl NextState<'_> {
     /// Makes every starting machine run. One that has no node yet gets a copy of its offering's template node.
     fn boot_starting_machines(&mut self) {
         let mut started = Vec::new();
-        for machine in self.machines.iter_mut().filter(|machine| machine.stage.is_coming()) {
-            machine.stage = Stage::Up;
+        for machine in self.machines.iter_mut().filter(|machine| machine.stage.is_starting()) {
+            machine.stage = Stage::Running;
             if let (None, Some(offering)) = (machine.node, machine.offering) {
                 machine.node = Some(self.cluster.nodes.len());
                 let template = self.input.offerings[offering].template.clone();
-                self.cluster.nodes.push(nodes::named(template, &machine.name));
+                self.cluster.nodes.push(nodes::with_name(template, &machine.name));
             }
             started.extend(machine.node);
         }
@@ -123,8 +123,9 @@ impl NextState<'_> {
 
     /// Removes the machines that are not running, and their nodes.
     fn remove_draining_machines(&mut self) {
-        let (mut running, draining): (Vec<_>, Vec<_>) =
-            std::mem::take(&mut self.machines).into_iter().partition(|machine| machine.stage == Stage::Up);
+        let (mut running, draining): (Vec<_>, Vec<_>) = std::mem::take(&mut self.machines)
+            .into_iter()
+            .partition(|machine| machine.stage == Stage::Running);
         let running_ids: Vec<Option<NodeId>> = running.iter().map(|machine| self.node_id(machine)).collect();
         let removed = draining.iter().filter_map(|machine| self.node_id(machine)).collect();
         nodes::remove(&mut self.cluster, &removed, self.input.now);

@@ -2,10 +2,10 @@
 
 use crate::scheduler::{ClosedNodes, Profile, Scheduler};
 use ostler_model::kube::{
-    Cluster, Daemon, Eviction, HOSTNAME, KubeNode, KubePolicy, Owner, Pod, node_labels,
+    Cluster, DaemonSetTemplate, Eviction, HOSTNAME, KubeNode, KubePolicy, Owner, Pod, node_labels,
 };
 use ostler_model::{NodeId, Offering, SpecIx, Timestamp};
-use ostler_scaling::kubernetes::scheduler::ledger::NodeIx;
+use ostler_scaling::kubernetes::scheduler::cluster::NodeIx;
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -30,7 +30,7 @@ pub fn template(offering: &Offering) -> KubeNode {
 }
 
 /// Gives a template node its name and hostname label.
-pub fn named(mut template: KubeNode, name: &str) -> KubeNode {
+pub fn with_name(mut template: KubeNode, name: &str) -> KubeNode {
     template.id = NodeId::new(name);
     template.labels.insert(HOSTNAME.into(), name.into());
     template
@@ -41,12 +41,12 @@ pub fn start(cluster: &mut Cluster, policy: &KubePolicy, nodes: &[usize], now: T
     for &node in nodes {
         cluster.nodes[node].ready = true;
     }
-    if nodes.is_empty() || cluster.daemons.is_empty() {
+    if nodes.is_empty() || cluster.daemon_sets.is_empty() {
         return;
     }
 
     // If a node is too small for all DaemonSets, those of the highest priority get its room.
-    let mut daemons: Vec<&Daemon> = cluster.daemons.iter().collect();
+    let mut daemons: Vec<&DaemonSetTemplate> = cluster.daemon_sets.iter().collect();
     daemons.sort_by_key(|daemon| (Reverse(cluster.specs[daemon.spec].priority), &daemon.name));
 
     let ids: BTreeSet<&NodeId> = nodes.iter().map(|&node| &cluster.nodes[node].id).collect();
@@ -67,7 +67,7 @@ pub fn start(cluster: &mut Cluster, policy: &KubePolicy, nodes: &[usize], now: T
 }
 
 /// The pod of a DaemonSet on a node.
-pub fn daemon_pod(daemon: &Daemon, node: &NodeId, created_at: Timestamp) -> Pod {
+pub fn daemon_pod(daemon: &DaemonSetTemplate, node: &NodeId, created_at: Timestamp) -> Pod {
     let name: Arc<str> = format!("{}-{node}", daemon.name).into();
     let owner = Owner { kind: "DaemonSet".into(), name: daemon.name.clone(), uid: daemon.name.clone() };
     Pod {

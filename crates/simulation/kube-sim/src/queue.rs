@@ -2,7 +2,7 @@
 
 use crate::scheduler::{ClosedNodes, Profile, Scheduler};
 use ostler_model::kube::{Cluster, KubePolicy};
-use ostler_scaling::kubernetes::scheduler::ledger::NodeIx;
+use ostler_scaling::kubernetes::scheduler::cluster::NodeIx;
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
@@ -36,7 +36,8 @@ pub fn schedule(cluster: &mut Cluster, policy: &KubePolicy, closed: &ClosedNodes
 
 /// Tries to schedule each pending pod once.
 fn try_pending_pods(cluster: &Cluster, policy: &KubePolicy, closed: &ClosedNodes) -> Vec<Assignment> {
-    let mut queue: Vec<usize> = (0..cluster.pods.len()).filter(|&pod| cluster.pods[pod].waits()).collect();
+    let mut queue: Vec<usize> =
+        (0..cluster.pods.len()).filter(|&pod| cluster.pods[pod].is_pending()).collect();
     if queue.is_empty() {
         return Vec::new();
     }

@@ -6,7 +6,7 @@ use crate::scoring;
 use crate::topology_spread::SpreadScorer;
 use ostler_model::kube::{Cluster, KubeNode, KubePolicy, Pod, TaintEffect};
 use ostler_model::{NodeId, SpecIx};
-use ostler_scaling::kubernetes::scheduler::ledger::{Ledger, NodeIx};
+use ostler_scaling::kubernetes::scheduler::cluster::{NodeIx, SimulatedCluster};
 use std::collections::BTreeMap;
 
 /// For each node that Ostler has closed, the keys of its `PreferNoSchedule` taints. A [`Cluster`] does not show them.
@@ -35,7 +35,7 @@ pub struct Preemption {
 pub struct Scheduler<'c> {
     cluster: &'c Cluster,
     /// The cluster with the placements that this scheduler has made.
-    simulated: Ledger<'c>,
+    simulated: SimulatedCluster<'c>,
     profile: Profile,
     /// The nodes that are ready and not being drained.
     schedulable: Vec<NodeIx>,
@@ -60,7 +60,7 @@ impl<'c> Scheduler<'c> {
         };
         Self {
             cluster,
-            simulated: Ledger::new(cluster, policy),
+            simulated: SimulatedCluster::new(cluster, policy),
             profile,
             schedulable: schedulable.map(|(index, _)| index).collect(),
             next_start: 0,
@@ -83,7 +83,7 @@ impl<'c> Scheduler<'c> {
 
     /// Places the pod of a DaemonSet, if it belongs on the node and fits there. Returns whether it was placed.
     pub fn place_daemon(&mut self, spec: SpecIx, node: NodeIx) -> bool {
-        let fits = self.simulated.wants_daemon(spec, node) && self.simulated.fits(spec, node);
+        let fits = self.simulated.is_daemon_set_target(spec, node) && self.simulated.fits(spec, node);
         if fits {
             self.assume(spec, node);
         }
@@ -92,12 +92,12 @@ impl<'c> Scheduler<'c> {
 
     /// Whether `count` pods with this spec would all find a node. Nothing stays placed.
     pub fn has_room_for_gang(&mut self, spec: SpecIx, count: usize) -> bool {
-        let checkpoint = self.simulated.mark();
+        let checkpoint = self.simulated.checkpoint();
         let mut placed = 0;
         while placed < count && self.place_on_first_fit(spec) {
             placed += 1;
         }
-        self.simulated.back_to(checkpoint);
+        self.simulated.revert(checkpoint);
         placed == count
     }
 
@@ -123,7 +123,7 @@ impl<'c> Scheduler<'c> {
         let evictable = self.evictable_pods.get_or_insert_with(|| evictable_pods_by_node(cluster, simulated));
         let mut preemptions = Vec::new();
         for &node in &self.schedulable {
-            if simulated.static_fit(pod.spec, node)
+            if simulated.passes_static_filters(pod.spec, node)
                 && let Some(victims) =
                     select_victims(cluster, simulated, pod, node, &evictable[node.0 as usize])
                 && !victims.is_empty()
@@ -138,12 +138,12 @@ impl<'c> Scheduler<'c> {
     /// Replaces the victims with the pod, unless another filter would still reject it. Returns whether it was placed.
     pub(crate) fn preempt(&mut self, pod: &Pod, Preemption { node, victims }: &Preemption) -> bool {
         let cluster = self.cluster;
-        let checkpoint = self.simulated.mark();
+        let checkpoint = self.simulated.checkpoint();
         for &victim in victims {
             self.simulated.unplace(cluster.pods[victim].spec, *node);
         }
         if !self.simulated.fits(pod.spec, *node) {
-            self.simulated.back_to(checkpoint);
+            self.simulated.revert(checkpoint);
             return false;
         }
 
@@ -222,7 +222,7 @@ impl<'c> Scheduler<'c> {
 /// evicting all of them would not be enough.
 fn select_victims(
     cluster: &Cluster,
-    simulated: &Ledger<'_>,
+    simulated: &SimulatedCluster<'_>,
     pod: &Pod,
     node: NodeIx,
     evictable: &[usize],
@@ -245,10 +245,10 @@ fn select_victims(
 }
 
 /// For each node, the indices of its pods that can be evicted.
-fn evictable_pods_by_node(cluster: &Cluster, simulated: &Ledger<'_>) -> Vec<Vec<usize>> {
+fn evictable_pods_by_node(cluster: &Cluster, simulated: &SimulatedCluster<'_>) -> Vec<Vec<usize>> {
     let mut pods_by_node = vec![Vec::new(); cluster.nodes.len()];
     for (index, pod) in cluster.pods.iter().enumerate().filter(|(_, pod)| pod.is_movable()) {
-        if let Some(node) = pod.node.as_ref().and_then(|node| simulated.node(node.as_str())) {
+        if let Some(node) = pod.node.as_ref().and_then(|node| simulated.node_by_name(node.as_str())) {
             pods_by_node[node.0 as usize].push(index);
         }
     }

@@ -3,11 +3,16 @@
 
 use ostler_model::SpecIx;
 use ostler_model::kube::{KubeNode, PodSpec, TaintEffect, Toleration};
-use ostler_scaling::kubernetes::scheduler::fit::node_affinity::term_holds;
-use ostler_scaling::kubernetes::scheduler::ledger::{Ledger, NodeIx};
+use ostler_scaling::kubernetes::scheduler::cluster::{NodeIx, SimulatedCluster};
+use ostler_scaling::kubernetes::scheduler::fit::node_affinity::term_matches;
 
 /// The sum of `NodeResourcesFit` and `NodeResourcesBalancedAllocation`, over CPU and memory.
-pub(crate) fn node_resources(cluster: &Ledger<'_>, spec: SpecIx, node: NodeIx, most_allocated: bool) -> i64 {
+pub(crate) fn node_resources(
+    cluster: &SimulatedCluster<'_>,
+    spec: SpecIx,
+    node: NodeIx,
+    most_allocated: bool,
+) -> i64 {
     let capacity = cluster.capacity(node);
     let free = cluster.free(node);
     let requests = cluster.request(spec);
@@ -46,7 +51,7 @@ pub(crate) fn taint_toleration<'n>(spec: &PodSpec, nodes: impl Iterator<Item = &
 /// `NodeAffinity`: the higher the total weight of the preferred terms that a node matches, the better.
 pub(crate) fn node_affinity<'n>(spec: &PodSpec, nodes: impl Iterator<Item = &'n KubeNode>) -> Vec<i64> {
     let weight = |node: &KubeNode| {
-        let matching = spec.preferences.iter().filter(|term| term_holds(&term.nodes, node));
+        let matching = spec.preferences.iter().filter(|term| term_matches(&term.nodes, node));
         matching.map(|term| i64::from(term.weight)).sum()
     };
     normalize(nodes.map(weight).collect())

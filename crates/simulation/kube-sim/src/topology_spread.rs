@@ -1,8 +1,8 @@
 //! kube-scheduler's score plug-in `PodTopologySpread`: the fewer matching pods in a node's topology domains, the better.
 
 use ostler_model::SpecIx;
-use ostler_model::kube::{Cluster, HOSTNAME, Pod, Spread, ZONE};
-use ostler_scaling::kubernetes::scheduler::ledger::{Ledger, NodeIx};
+use ostler_model::kube::{Cluster, HOSTNAME, Pod, TopologySpread, ZONE};
+use ostler_scaling::kubernetes::scheduler::cluster::{NodeIx, SimulatedCluster};
 use std::collections::BTreeMap;
 
 /// The topology keys and maximum skews of the default constraints. They apply to the pods of ReplicaSets and
@@ -32,7 +32,7 @@ struct Constraint<'c> {
 
 impl<'c> SpreadScorer<'c> {
     /// Begins with the pods that are placed in `simulated`.
-    pub(crate) fn new(cluster: &'c Cluster, simulated: &Ledger<'_>) -> Self {
+    pub(crate) fn new(cluster: &'c Cluster, simulated: &SimulatedCluster<'_>) -> Self {
         let mut nodes_by_spec = vec![Vec::new(); cluster.specs.len()];
         for node in simulated.nodes() {
             for (spec, _) in simulated.pods_on(node) {
@@ -119,7 +119,7 @@ fn soft_constraints(cluster: &Cluster, index: SpecIx, uses_defaults: bool) -> Ve
     }
 
     let spec = &cluster.specs[index];
-    let matching_specs = |spread: &Spread| {
+    let matching_specs = |spread: &TopologySpread| {
         let matching = SpecIx::enumerate(&cluster.specs).filter(|(_, other)| {
             other.namespace == spec.namespace
                 && spread.selector.as_ref().is_some_and(|selector| selector.matches(&other.labels))

@@ -1,6 +1,6 @@
 //! The offerings that a savings estimate works with, and the offering of each existing node.
 
-use crate::{Question, instance_types, node_offerings};
+use crate::{SavingsInput, instance_types, node_offerings};
 use ostler_catalogue::Catalogue;
 use ostler_model::kube::{CONVERTED_FROM, NODE_POOL, PoolRules};
 use ostler_model::{Labels, NodeId, Offering, PoolRef, Price};
@@ -47,8 +47,8 @@ pub struct SizeRange {
 impl Fleet {
     /// Finds the offerings of the cluster's nodes, without reading its pods. See [`estimate`](crate::estimate) for the
     /// arguments.
-    pub fn of(
-        input: &Question,
+    pub fn new(
+        input: &SavingsInput,
         price: &dyn Fn(&Labels) -> Option<Price>,
         catalogue: Option<&Catalogue>,
     ) -> Self {

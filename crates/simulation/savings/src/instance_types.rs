@@ -5,8 +5,8 @@ use crate::fleet::Fleet;
 use crate::node_offerings::label;
 use crate::prepaid::is_reserved;
 use ostler_catalogue::{
-    AWS, CAPACITY_TYPE, Capacity, Catalogue, DISK, Label, MachineType, Operator, PricedType, Requirement,
-    SPOT_LABELS, Shape, Source, Wish, describes_type, ec2_type,
+    AWS_LABEL_DOMAINS, CAPACITY_TYPE, CapacityType, Catalogue, DISK, Label, MachineType, Operator,
+    PricedType, Requirement, ResourceModel, SPOT_LABELS, Source, Wish, ec2_type, is_instance_type_label,
 };
 use ostler_model::kube::{ARCH, INSTANCE_TYPE, KubeNode, OS, PODS, ZONE};
 use ostler_model::{Labels, Offering, OfferingId, Quantity};
@@ -23,10 +23,14 @@ struct RunningType<'a> {
 }
 
 /// The capacity type of a node with these labels: spot, on-demand or reserved. Values may have any letter case.
-pub fn capacity_of(labels: &Labels) -> Capacity {
+pub fn capacity_type(labels: &Labels) -> CapacityType {
     let label = |key: &str| labels.get(key).map_or("", |value| &**value);
     let is_spot = SPOT_LABELS.iter().any(|(key, value)| label(key).eq_ignore_ascii_case(value));
-    if is_spot { Capacity::Spot } else { Capacity::read(label(CAPACITY_TYPE)).unwrap_or(Capacity::OnDemand) }
+    if is_spot {
+        CapacityType::Spot
+    } else {
+        CapacityType::parse(label(CAPACITY_TYPE)).unwrap_or(CapacityType::OnDemand)
+    }
 }
 
 /// The number of pods for which the type's network interfaces (ENIs) have addresses.
@@ -68,7 +72,7 @@ pub(crate) fn similar_offerings(fleet: &Fleet, catalogue: &Catalogue) -> Vec<Off
         let key = (
             offering.pool.name.as_str(),
             offering.labels.get(ZONE),
-            capacity_of(&offering.labels),
+            capacity_type(&offering.labels),
             machine.label(ARCH),
             accelerator_name(&machine),
             offering.node.as_ref().map(|node| &node.taints),
@@ -99,7 +103,7 @@ pub(crate) fn similar_offerings(fleet: &Fleet, catalogue: &Catalogue) -> Vec<Off
 
 /// The key of the label that describes this property of an instance type, such as `family`.
 fn instance_label(property: &str) -> String {
-    format!("{}/instance-{property}", AWS[0])
+    format!("{}/instance-{property}", AWS_LABEL_DOMAINS[0])
 }
 
 fn label_value(machine: &MachineType, key: &str) -> Option<String> {
@@ -122,7 +126,7 @@ fn substitute_query(running: &[RunningType<'_>]) -> Wish {
     let labels = &running[0].offering.labels;
     let mut requirements = vec![
         as_running(ARCH),
-        Requirement::new(CAPACITY_TYPE, Operator::In, [capacity_of(labels).name()]),
+        Requirement::new(CAPACITY_TYPE, Operator::In, [capacity_type(labels).name()]),
         Requirement::new(&instance_label("hypervisor"), Operator::NotIn, [""]),
     ];
     if let Some(zone) = labels.get(ZONE) {
@@ -147,7 +151,7 @@ fn substitute_query(running: &[RunningType<'_>]) -> Wish {
         // A special type was chosen for a reason, so only its size may change.
         requirements.push(as_running(&instance_label("family")));
     }
-    Wish { requirements, shape: Shape::usual_node(), ..Wish::default() }
+    Wish { requirements, shape: ResourceModel::default_node(), ..Wish::default() }
 }
 
 /// An offering like the first of `running`, but of the type `substitute`. It gets no more pods and no more disk than
@@ -167,9 +171,9 @@ fn substitute_offering(substitute: &PricedType, running: &[RunningType<'_>]) -> 
     let mut labels = model.offering.labels.clone();
     labels.retain(|key, value| {
         let is_shared = running.iter().all(|running| running.offering.labels.get(key) == Some(&*value));
-        is_shared && **value != *model.machine.name && !describes_type(key)
+        is_shared && **value != *model.machine.name && !is_instance_type_label(key)
     });
-    let type_keys = model.offering.labels.keys().filter(|key| describes_type(key));
+    let type_keys = model.offering.labels.keys().filter(|key| is_instance_type_label(key));
     labels.extend(type_keys.filter_map(|key| Some((key.clone(), label_value(machine, key)?.into()))));
 
     Offering {

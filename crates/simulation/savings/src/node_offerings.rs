@@ -1,10 +1,10 @@
 //! Finds the offering of each node for a savings estimate: a configured one that describes the node, or else a new one
 //! that is inferred from the node's labels.
 
-use crate::Question;
+use crate::SavingsInput;
 use crate::fleet::Fleet;
 use crate::usage::{GIB, Usage};
-use ostler_catalogue::describes_type;
+use ostler_catalogue::is_instance_type_label;
 use ostler_model::kube::{
     ARCH, HOSTNAME, INSTANCE_TYPE, KubeNode, NodeTemplate, OS, Taint, ZONE, node_labels,
 };
@@ -52,7 +52,7 @@ struct Match {
 }
 
 /// Builds a fleet with the configured offerings, and assigns each node to an offering or leaves it out.
-pub(crate) fn assign_offerings(input: &Question, price: &dyn Fn(&Labels) -> Option<Price>) -> Fleet {
+pub(crate) fn assign_offerings(input: &SavingsInput, price: &dyn Fn(&Labels) -> Option<Price>) -> Fleet {
     let configured = &input.offerings;
     let nodes = &input.cluster.nodes;
 
@@ -94,7 +94,8 @@ pub(crate) fn assign_offerings(input: &Question, price: &dyn Fn(&Labels) -> Opti
             _ => {
                 let model =
                     matched.map(|matched| matched.offering).or(sibling).map(|index| &configured[index]);
-                let price = node_price.unwrap_or_else(|| Price(Usage::of(&node.allocatable).weight() as u64));
+                let price = node_price
+                    .unwrap_or_else(|| Price(Usage::from_resources(&node.allocatable).weight() as u64));
                 let key = (offering_key(node), price, model.map(|offering| offering.pool.name.as_str()));
                 let index = *inferred.entry(key).or_insert(fleet.offerings.len());
                 if index == fleet.offerings.len() {
@@ -137,7 +138,13 @@ impl Fleet {
 
     /// Appends an offering that is inferred from `node`. `model` is an offering of the node's configured pool, if it
     /// has one, and provides the pool's settings.
-    fn infer_offering(&mut self, node: &KubeNode, price: Price, model: Option<&Offering>, input: &Question) {
+    fn infer_offering(
+        &mut self,
+        node: &KubeNode,
+        price: Price,
+        model: Option<&Offering>,
+        input: &SavingsInput,
+    ) {
         let group = model.map_or(group_name(node), |offering| offering.pool.name.as_str());
         let instance_type = label(node, INSTANCE_TYPE);
         let id = OfferingId::new(format!("{group}/{instance_type}~{}", self.offerings.len()));
@@ -226,7 +233,7 @@ fn offering_key(node: &KubeNode) -> impl Ord {
 }
 
 /// The offering that the caller has named for the node, if any.
-fn known_match(input: &Question, node: &KubeNode) -> Option<Match> {
+fn known_match(input: &SavingsInput, node: &KubeNode) -> Option<Match> {
     let id = input.members.get(&node.id)?;
     let offering = input.offerings.iter().position(|offering| offering.id == *id)?;
     Some(Match { offering, is_exact: true })
@@ -269,7 +276,7 @@ fn best_match(offerings: &[Offering], node: &KubeNode, names_its_pool: bool) -> 
 /// Whether a node of another autoscaler may lack this label of an offering. Such nodes have none of Ostler's labels,
 /// and may describe their instance type with other keys.
 fn is_optional_label(key: &str) -> bool {
-    key.starts_with("ostler.dev") || describes_type(key) || key.starts_with("karpenter.k8s.aws/")
+    key.starts_with("ostler.dev") || is_instance_type_label(key) || key.starts_with("karpenter.k8s.aws/")
 }
 
 /// Whether the offering's CPUs, memory and GPUs are within 20 % of the node's. A pool often declares a little less than

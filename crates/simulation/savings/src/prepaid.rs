@@ -1,8 +1,8 @@
 //! Machines that are billed whether or not they run: capacity reservations, and pools with `prepaid`.
 
 use crate::fleet::Fleet;
-use crate::instance_types::capacity_of;
-use ostler_catalogue::Capacity;
+use crate::instance_types::capacity_type;
+use ostler_catalogue::CapacityType;
 use ostler_model::{Offering, PoolRef, Price};
 
 impl Fleet {
@@ -40,7 +40,7 @@ impl Fleet {
 
 /// Whether the offering launches into a capacity reservation.
 pub(crate) fn is_reserved(offering: &Offering) -> bool {
-    capacity_of(&offering.labels) == Capacity::Reserved
+    capacity_type(&offering.labels) == CapacityType::Reserved
 }
 
 /// The report's note on prepaid machines of this hourly price. `None` if there are none.

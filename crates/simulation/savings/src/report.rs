@@ -7,7 +7,7 @@ use crate::usage::Usage;
 use crate::what_if::{Member, WhatIfCluster, pod_requests};
 use ostler_model::kube::ZONE;
 use ostler_model::{NodeId, Offering, Price};
-use ostler_planner::{NodeStays, Reason, Vocabulary};
+use ostler_planner::{KubeKeepReason, Reason, Vocabulary};
 use serde::Serialize;
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -20,15 +20,15 @@ pub const GUESSED_SPOT_PRICES: &str = "spot nodes at on-demand prices";
 #[derive(Debug, Clone, PartialEq, Default, Serialize)]
 pub struct Savings {
     /// The nodes that are compared.
-    pub now: Size,
+    pub now: NodeTotals,
     /// What Ostler would run in their place.
-    pub ostler: Size,
+    pub ostler: NodeTotals,
     /// What Ostler would run within all [`Restriction`]s, which is the headline. `None` if they make no difference.
-    pub like_machines: Option<Size>,
+    pub like_machines: Option<NodeTotals>,
     /// Why the headline cannot be compared with `now`, if it cannot.
     pub caveat: Option<String>,
     /// The steps from the headline to `ostler`, one for each restriction whose lifting makes a difference.
-    pub additions: Vec<Addition>,
+    pub additions: Vec<LiftedRestriction>,
     /// The comparison for each pool that has nodes on either side.
     pub pools: Vec<PoolSavings>,
     /// The nodes that Ostler would remove.
@@ -50,7 +50,7 @@ pub struct Savings {
     /// Pods that request no CPU, memory or accelerator.
     pub pods_without_requests: usize,
     /// Why Ostler would keep its remaining nodes, the most common reason first.
-    pub staying: Vec<Staying>,
+    pub staying: Vec<KeptNodes>,
     /// Where the prices are from. The caller of `estimate` fills this in.
     pub prices: Vec<String>,
     /// Whether some spot nodes are priced as on-demand nodes. The caller of `estimate` fills this in.
@@ -63,16 +63,16 @@ pub struct Savings {
 
 /// Ostler's nodes once one more restriction is lifted.
 #[derive(Debug, Clone, Copy, PartialEq, Serialize)]
-pub struct Addition {
+pub struct LiftedRestriction {
     /// The restriction that is lifted.
     pub machines: Restriction,
     /// Ostler's nodes without this restriction and all earlier ones.
-    pub ostler: Size,
+    pub ostler: NodeTotals,
 }
 
 /// The totals of a set of nodes.
 #[derive(Debug, Clone, Copy, PartialEq, Default, Serialize)]
-pub struct Size {
+pub struct NodeTotals {
     /// The number of nodes.
     pub nodes: usize,
     /// Allocatable cores.
@@ -87,13 +87,13 @@ pub struct Size {
 #[derive(Debug, Clone, PartialEq, Serialize)]
 pub struct PoolSavings {
     pub pool: String,
-    pub now: Size,
-    pub ostler: Size,
+    pub now: NodeTotals,
+    pub ostler: NodeTotals,
 }
 
 /// Nodes that Ostler would keep for the same kind of reason.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
-pub struct Staying {
+pub struct KeptNodes {
     /// The number of nodes.
     pub nodes: usize,
     /// The full reason for one of the nodes.
@@ -132,8 +132,8 @@ impl Savings {
             members_by_pool.values().map(|members| members.unused_prepaid_price(fleet)).sum();
         let pools = members_by_pool.iter().map(|(&pool, members)| PoolSavings {
             pool: pool.to_owned(),
-            now: Size::from_members(fleet, &members.now, Price::ZERO),
-            ostler: Size::from_members(fleet, &members.ostler, members.unused_prepaid_price(fleet)),
+            now: NodeTotals::from_members(fleet, &members.now, Price::ZERO),
+            ostler: NodeTotals::from_members(fleet, &members.ostler, members.unused_prepaid_price(fleet)),
         });
 
         let mut launched = BTreeMap::new();
@@ -157,8 +157,8 @@ impl Savings {
             pools_without_a_price: fleet.unpriced.clone(),
             caveat: requests.iter().copied().sum::<Usage>().difference_from(what_if.initial_usage),
             pods_without_requests: requests.iter().filter(|usage| **usage == Usage::default()).count(),
-            now: Size::from_members(fleet, &Vec::from_iter(before.values()), Price::ZERO),
-            ostler: Size::from_members(fleet, &Vec::from_iter(after.values()), unused_prepaid),
+            now: NodeTotals::from_members(fleet, &Vec::from_iter(before.values()), Price::ZERO),
+            ostler: NodeTotals::from_members(fleet, &Vec::from_iter(after.values()), unused_prepaid),
             pools: pools.collect(),
             removed: before.keys().filter(|node| !after.contains_key(*node)).cloned().collect(),
             launched,
@@ -175,10 +175,12 @@ impl Savings {
 
     /// A line for each restriction, with the result of lifting it.
     pub fn additions(&self) -> Vec<String> {
-        let line = |Addition { machines, ostler }: &Addition| {
+        let line = |LiftedRestriction { machines, ostler }: &LiftedRestriction| {
             let (amount, change) = match self.now.price.zip(ostler.price) {
-                Some((now, price)) => (format!("{price:.2} for"), difference(now, price)),
-                None => (format!("{:.0} cores in", ostler.cpu), difference(self.now.cpu, ostler.cpu)),
+                Some((now, price)) => (format!("{price:.2} for"), describe_difference(now, price)),
+                None => {
+                    (format!("{:.0} cores in", ostler.cpu), describe_difference(self.now.cpu, ostler.cpu))
+                }
             };
             let nodes = Vocabulary::Kubernetes.nodes(ostler.nodes as u64);
             format!("{}: {amount} {nodes} ({change})", machines.when_lifted())
@@ -187,7 +189,7 @@ impl Savings {
     }
 
     /// Ostler's nodes if only the autoscaler changes.
-    pub fn headline(&self) -> Size {
+    pub fn headline(&self) -> NodeTotals {
         self.like_machines.unwrap_or(self.ostler)
     }
 
@@ -231,7 +233,7 @@ impl Savings {
                 };
                 format!(
                     "Now {now:.2} per hour for {before}; with Ostler {ostler:.2} for {after} ({}){guess}",
-                    difference(now, ostler)
+                    describe_difference(now, ostler)
                 )
             }
             None => format!(
@@ -239,16 +241,16 @@ impl Savings {
                 now.cpu,
                 now.gibibytes(),
                 ostler.cpu,
-                difference(now.cpu, ostler.cpu),
+                describe_difference(now.cpu, ostler.cpu),
                 ostler.gibibytes(),
-                difference(now.gibibytes(), ostler.gibibytes()),
+                describe_difference(now.gibibytes(), ostler.gibibytes()),
             ),
         }
     }
 }
 
 /// Describes a change as a percentage, such as `35% less`.
-pub fn difference(before: f64, after: f64) -> String {
+pub fn describe_difference(before: f64, after: f64) -> String {
     let percent = if before > 0.0 { ((before - after) / before * 100.0).round() } else { 0.0 };
     match percent {
         1.0.. => format!("{percent}% less"),
@@ -274,8 +276,8 @@ fn describe_offering(offering: &Offering) -> String {
 }
 
 /// Groups the remaining nodes by the kind of reason for which the last plan kept them, the largest group first.
-fn count_keep_reasons(what_if: &WhatIfCluster) -> Vec<Staying> {
-    let mut groups: Vec<(_, Staying)> = Vec::new();
+fn count_keep_reasons(what_if: &WhatIfCluster) -> Vec<KeptNodes> {
+    let mut groups: Vec<(_, KeptNodes)> = Vec::new();
     for record in what_if.report.iter().flat_map(|report| &report.instances) {
         let is_member = record.node.as_ref().is_some_and(|node| what_if.members.contains_key(node));
         if !is_member {
@@ -288,21 +290,21 @@ fn count_keep_reasons(what_if: &WhatIfCluster) -> Vec<Staying> {
             group.nodes += 1;
         } else {
             let example = reason.text(Vocabulary::Kubernetes, what_if.snapshot.now);
-            groups.push((kind, Staying { nodes: 1, example }));
+            groups.push((kind, KeptNodes { nodes: 1, example }));
         }
     }
 
-    let mut groups: Vec<Staying> = groups.into_iter().map(|(_, group)| group).collect();
+    let mut groups: Vec<KeptNodes> = groups.into_iter().map(|(_, group)| group).collect();
     groups.sort_by_key(|group| Reverse(group.nodes));
     groups
 }
 
 /// Tells apart the reasons for keeping a node, which all have the same reason code.
-fn keep_reason_kind(reason: &Reason) -> Option<Discriminant<NodeStays>> {
+fn keep_reason_kind(reason: &Reason) -> Option<Discriminant<KubeKeepReason>> {
     if let Reason::NodeKept { why } = reason { Some(discriminant(why)) } else { None }
 }
 
-impl Size {
+impl NodeTotals {
     /// Adds up the members. `unused_prepaid` is billed on top of their price.
     fn from_members(fleet: &Fleet, members: &[&Member], unused_prepaid: Price) -> Self {
         let total = |name: &str| {

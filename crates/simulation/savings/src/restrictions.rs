@@ -2,10 +2,10 @@
 //! between the two sides. Any autoscaler would save money by lifting them, for example by using more spot machines.
 
 use crate::fleet::Fleet;
-use crate::instance_types::capacity_of;
+use crate::instance_types::capacity_type;
 use crate::node_offerings::NODES_MAX;
 use crate::prepaid::is_reserved;
-use ostler_catalogue::Capacity;
+use ostler_catalogue::CapacityType;
 use ostler_model::kube::{ARCH, KubePolicy, PodSpec, architecture};
 use ostler_model::{Offering, Policy, PoolKind, WorkloadPolicy};
 use serde::Serialize;
@@ -13,7 +13,7 @@ use std::collections::BTreeSet;
 
 /// The label with a node's machine class, such as `spot.arm64`. Only simulated nodes have it, and a simulated pod
 /// selects the class of the machine on which it really ran.
-pub(crate) const CLASS: &str = "machine-class";
+pub(crate) const MACHINE_CLASS_LABEL: &str = "machine-class";
 /// Prefixes of the burstable instance types of AWS, Azure and Google Cloud.
 const BURSTABLE: [&str; 9] =
     ["t1.", "t2.", "t3.", "t3a.", "t4g.", "Standard_B", "e2-micro", "e2-small", "e2-medium"];
@@ -44,7 +44,7 @@ pub enum Restriction {
 
 impl Restriction {
     /// The restrictions that keep a pod on its class of machine.
-    pub const OF_CLASS: [Self; 3] = [Self::Spot, Self::Arm, Self::Burstable];
+    pub const MACHINE_CLASS: [Self; 3] = [Self::Spot, Self::Arm, Self::Burstable];
 
     /// The beginning of the line that shows the result without this restriction.
     pub const fn when_lifted(self) -> &'static str {
@@ -60,12 +60,12 @@ impl Restriction {
     }
 
     /// This restriction's part of the offering's machine class, such as `spot`. `None` if it adds no part.
-    fn class_of(self, offering: &Offering) -> Option<&str> {
+    fn class_part(self, offering: &Offering) -> Option<&str> {
         let name = &offering.instance_type;
         match self {
             // A pod cannot tell a reserved machine from an on-demand one.
-            Self::Spot if is_reserved(offering) => Some(Capacity::OnDemand.name()),
-            Self::Spot => Some(capacity_of(&offering.labels).name()),
+            Self::Spot if is_reserved(offering) => Some(CapacityType::OnDemand.name()),
+            Self::Spot => Some(capacity_type(&offering.labels).name()),
             Self::Arm => {
                 offering.labels.get(ARCH).map(|arch| &**arch).or_else(|| architecture(name)).or(Some("amd64"))
             }
@@ -76,14 +76,14 @@ impl Restriction {
 }
 
 /// The offering's machine class, such as `spot.arm64`. It has a part for each property that `kept` holds fixed.
-pub fn class_of(offering: &Offering, kept: &[Restriction]) -> String {
-    Vec::from_iter(kept.iter().filter_map(|restriction| restriction.class_of(offering))).join(".")
+pub fn machine_class(offering: &Offering, kept: &[Restriction]) -> String {
+    Vec::from_iter(kept.iter().filter_map(|restriction| restriction.class_part(offering))).join(".")
 }
 
 /// Adds a node selector for the offering's machine class, if the fleet has several classes.
-pub fn keep_class(spec: &mut PodSpec, offering: &Offering) {
-    if let Some(class) = offering.labels.get(CLASS) {
-        spec.node_selector.insert(CLASS.into(), class.clone());
+pub fn select_machine_class(spec: &mut PodSpec, offering: &Offering) {
+    if let Some(class) = offering.labels.get(MACHINE_CLASS_LABEL) {
+        spec.node_selector.insert(MACHINE_CLASS_LABEL.into(), class.clone());
     }
 }
 
@@ -121,7 +121,7 @@ impl Fleet {
         if !self.similar.is_empty() {
             restrictions.push(Restriction::Types);
         }
-        for restriction in Restriction::OF_CLASS {
+        for restriction in Restriction::MACHINE_CLASS {
             if self.has_prices && self.has_several_classes(restriction) {
                 restrictions.push(restriction);
             }
@@ -131,7 +131,7 @@ impl Fleet {
 
     /// The fleet from which Ostler may choose under the restrictions `kept`. Offerings keep their indices.
     #[must_use]
-    pub fn keeping(&self, kept: &[Restriction]) -> Self {
+    pub fn restricted(&self, kept: &[Restriction]) -> Self {
         let mut fleet = self.clone();
         let similar = std::mem::take(&mut fleet.similar);
         if !kept.contains(&Restriction::Types) {
@@ -153,7 +153,7 @@ impl Fleet {
     }
 
     /// The policy with which Ostler plans under the restrictions `kept`.
-    pub fn policy_keeping(&self, policy: &Policy, kept: &[Restriction]) -> Policy {
+    pub fn restricted_policy(&self, policy: &Policy, kept: &[Restriction]) -> Policy {
         let mut policy = policy.clone();
         let WorkloadPolicy::Kubernetes(kube) = &mut policy.workload else { return policy };
 
@@ -170,7 +170,7 @@ impl Fleet {
         let launchable = self.offerings.iter().chain(&self.similar).filter(|offering| offering.max > 0);
         let for_pods = in_use.chain(launchable).filter(|offering| offering.node.is_some());
 
-        BTreeSet::from_iter(for_pods.map(|offering| restriction.class_of(offering))).len() > 1
+        BTreeSet::from_iter(for_pods.map(|offering| restriction.class_part(offering))).len() > 1
     }
 
     /// Turns the inferred pools into catalogue pools. Only those can have one minimum for all their offerings, and the
@@ -204,8 +204,8 @@ impl Fleet {
     /// Labels each offering with its machine class.
     fn label_classes(&mut self, kept: &[Restriction]) {
         for offering in &mut self.offerings {
-            let class = class_of(offering, kept);
-            offering.labels.insert(CLASS.into(), class.into());
+            let class = machine_class(offering, kept);
+            offering.labels.insert(MACHINE_CLASS_LABEL.into(), class.into());
         }
     }
 
@@ -213,7 +213,9 @@ impl Fleet {
     /// there would really get a more expensive node, but in the estimate it must keep its class.
     fn leave_room_for_overflow(&mut self) {
         let is_cheap = |offering: &&Offering| {
-            ["spot", "arm64", "burstable"].iter().any(|name| offering.labels[CLASS].contains(name))
+            ["spot", "arm64", "burstable"]
+                .iter()
+                .any(|name| offering.labels[MACHINE_CLASS_LABEL].contains(name))
         };
         let cheap_in_use = self.members.values().map(|&index| &self.offerings[index]).filter(is_cheap);
         let mut cheap_pools = BTreeSet::from_iter(cheap_in_use.map(|offering| offering.pool.name.clone()));
@@ -239,7 +241,7 @@ impl Fleet {
             let is_pool_gone = launchable.iter().all(|new| new.pool.name != old.pool.name);
             let mut candidates =
                 launchable.iter().filter(|new| is_pool_gone || new.pool.name == old.pool.name);
-            candidates.any(|new| new.labels.get(CLASS) == old.labels.get(CLASS))
+            candidates.any(|new| new.labels.get(MACHINE_CLASS_LABEL) == old.labels.get(MACHINE_CLASS_LABEL))
         };
 
         let missing = Vec::from_iter(

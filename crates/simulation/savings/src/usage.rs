@@ -20,7 +20,7 @@ pub struct Usage {
 
 impl Usage {
     /// Reads the CPUs, memory and accelerators from resources with the names of Kubernetes or of Ray.
-    pub fn of(resources: &Resources) -> Self {
+    pub fn from_resources(resources: &Resources) -> Self {
         let mut usage = Self::default();
         for (name, amount) in resources.iter() {
             match name.rsplit('/').next() {

@@ -1,13 +1,13 @@
 //! A copy of a cluster in which every plan takes effect at once: launched nodes are ready, and drained nodes are gone.
 //! The savings estimate plans on it until nothing changes.
 
-use crate::Question;
+use crate::SavingsInput;
 use crate::fleet::Fleet;
-use crate::restrictions::{CLASS, keep_class};
+use crate::restrictions::{MACHINE_CLASS_LABEL, select_machine_class};
 use crate::usage::Usage;
 use ostler_kube_sim::{ClosedNodes, nodes, schedule};
 use ostler_lifecycle::{Event, Instance, StateName};
-use ostler_model::kube::{Cluster, KubeNode, KubePolicy, Pod, PodSpec, Share, ZoneLabels};
+use ostler_model::kube::{Cluster, KubeNode, KubePolicy, NodeAllowance, Pod, PodSpec, ZoneLabels};
 use ostler_model::{
     CloudId, CloudInstance, CloudPhase, InstanceId, Millis, Node, NodeId, NodeKind, NodeStatus, Observed,
     Offering, Price, Resources, SpecIx, WorkloadPolicy, WorkloadState,
@@ -62,11 +62,12 @@ pub(crate) struct WhatIfCluster {
 }
 
 impl WhatIfCluster {
-    pub(crate) fn new(input: Question, fleet: &Fleet) -> Self {
-        let Question { now, mut cluster, mut policy, .. } = input;
+    pub(crate) fn new(input: SavingsInput, fleet: &Fleet) -> Self {
+        let SavingsInput { now, mut cluster, mut policy, .. } = input;
 
         // Only the pods that run are compared.
-        let initially_pending = cluster.pods.iter().filter(|pod| pod.waits() && !pod.is_of_node()).count();
+        let initially_pending =
+            cluster.pods.iter().filter(|pod| pod.is_pending() && !pod.is_daemon_or_mirror()).count();
         let copy = Arc::make_mut(&mut cluster);
         copy.pods.retain(|pod| pod.node.is_some() && !pod.terminating);
         copy.requests.clear();
@@ -138,7 +139,7 @@ impl WhatIfCluster {
 
     /// Whether further plans would change nothing.
     pub(crate) fn is_settled(&self) -> bool {
-        let plans_are_partial = self.snapshot.memory.kube.turn.is_some();
+        let plans_are_partial = self.snapshot.memory.kube.last_scan.is_some();
         self.quiet_plans >= if plans_are_partial { QUIET_PARTIAL_PLANS } else { QUIET_PLANS }
     }
 
@@ -168,7 +169,7 @@ impl WhatIfCluster {
         let is_launch =
             |record: &&Instance| matches!(record.state().name(), StateName::Queued | StateName::Requested);
         let launched: Vec<&Instance> = plan.changed.iter().filter(is_launch).collect();
-        let removals = plan.changed.iter().filter(|record| record.state().end_cause().is_some());
+        let removals = plan.changed.iter().filter(|record| record.state().removal_cause().is_some());
         let removed: BTreeSet<NodeId> = removals.map(|record| NodeId::new(record.id().as_str())).collect();
         self.is_replacing = !launched.is_empty() && self.pending == 0;
         self.quiet_plans = if launched.is_empty() && removed.is_empty() { self.quiet_plans + 1 } else { 0 };
@@ -190,7 +191,7 @@ impl WhatIfCluster {
             listings.entry(offering.pool.provider.clone()).or_default().push(CloudInstance {
                 id: CloudId::new(node.as_str()),
                 workload: snapshot.workload.clone(),
-                pool: offering.id.clone(),
+                offering: offering.id.clone(),
                 launched_for: None,
                 kind: NodeKind::Worker,
                 phase: CloudPhase::Running,
@@ -199,7 +200,7 @@ impl WhatIfCluster {
                 in_named_group: false,
                 joined_as: None,
                 outdated: None,
-                cannot_end: None,
+                termination_blocker: None,
                 created_at: None,
                 address: String::new(),
             });
@@ -209,7 +210,7 @@ impl WhatIfCluster {
             self.cluster.nodes.iter().filter(|node| self.members.contains_key(&node.id)).map(|node| Node {
                 id: node.id.clone(),
                 cloud: Some(CloudId::new(node.id.as_str())),
-                pool: None,
+                offering: None,
                 head: false,
                 status: NodeStatus::Running,
                 idle: Millis(0),
@@ -247,7 +248,7 @@ impl WhatIfCluster {
         let preempted = schedule(cluster, policy, closed);
         self.moved.extend(preempted.into_iter().map(|pod| cluster.pods[pod].uid.clone()));
         // No node is kept or launched for an expendable pod, so it may wait for ever.
-        let needs_a_node = |pod: &&Pod| pod.waits() && !policy.is_expendable(&cluster.specs[pod.spec]);
+        let needs_a_node = |pod: &&Pod| pod.is_pending() && !policy.is_expendable(&cluster.specs[pod.spec]);
         self.pending = cluster.pods.iter().filter(needs_a_node).count();
     }
 
@@ -291,8 +292,8 @@ impl WhatIfCluster {
             });
             node.labels.extend(shared.map(|(key, value)| (key.clone(), value.clone())));
         }
-        node.labels.extend(ZoneLabels::of(&self.cluster).missing(&node.labels));
-        nodes::named(node, name)
+        node.labels.extend(ZoneLabels::from_cluster(&self.cluster).missing(&node.labels));
+        nodes::with_name(node, name)
     }
 }
 
@@ -323,7 +324,11 @@ pub(crate) fn pod_requests(
 ) -> impl Iterator<Item = Usage> {
     let is_compared =
         |pod: &&Pod| pod.is_movable() && pod.node.as_ref().is_some_and(|node| members.contains_key(node));
-    cluster.pods.iter().filter(is_compared).map(|pod| Usage::of(&cluster.specs[pod.spec].requests))
+    cluster
+        .pods
+        .iter()
+        .filter(is_compared)
+        .map(|pod| Usage::from_resources(&cluster.specs[pod.spec].requests))
 }
 
 /// Removes the settings that only slow changes down, so that a large cluster needs few plans. Settings that forbid a
@@ -333,7 +338,8 @@ fn remove_delays(policy: &mut KubePolicy) {
     policy.empty = None;
     policy.delay_after_add = Millis(0);
     policy.budgets.retain(|budget| {
-        matches!(budget.nodes, Share::Count(0) | Share::Percent(0)) && budget.windows.is_empty()
+        matches!(budget.nodes, NodeAllowance::Count(0) | NodeAllowance::Percent(0))
+            && budget.windows.is_empty()
     });
     for rules in policy.pools.values_mut() {
         rules.unneeded = None;
@@ -345,8 +351,10 @@ fn remove_delays(policy: &mut KubePolicy) {
 fn apply_restrictions(cluster: &mut Cluster, fleet: &Fleet) {
     let offering_of = |node: &NodeId| Some(&fleet.offerings[*fleet.members.get(node)?]);
     for node in &mut cluster.nodes {
-        if let Some(class) = offering_of(&node.id).and_then(|offering| offering.labels.get(CLASS)) {
-            node.labels.insert(CLASS.into(), class.clone());
+        if let Some(class) =
+            offering_of(&node.id).and_then(|offering| offering.labels.get(MACHINE_CLASS_LABEL))
+        {
+            node.labels.insert(MACHINE_CLASS_LABEL.into(), class.clone());
         }
         // A node that somebody has cordoned is kept, since no autoscaler decides about it.
         if node.unschedulable {
@@ -360,13 +368,13 @@ fn apply_restrictions(cluster: &mut Cluster, fleet: &Fleet) {
     let mut copies = BTreeMap::new();
     for pod in cluster.pods.iter_mut().filter(|pod| pod.is_movable()) {
         let Some(offering) = pod.node.as_ref().and_then(offering_of) else { continue };
-        let Some(class) = offering.labels.get(CLASS) else { continue };
+        let Some(class) = offering.labels.get(MACHINE_CLASS_LABEL) else { continue };
 
         pod.spec = match copies.entry((pod.spec, class)) {
             Entry::Occupied(copy) => *copy.get(),
             Entry::Vacant(entry) => {
                 let mut spec = cluster.specs[pod.spec].clone();
-                keep_class(&mut spec, offering);
+                select_machine_class(&mut spec, offering);
                 cluster.specs.push(spec);
                 *entry.insert(SpecIx::from(cluster.specs.len() - 1))
             }
@@ -377,10 +385,11 @@ fn apply_restrictions(cluster: &mut Cluster, fleet: &Fleet) {
 /// Gives each DaemonSet the largest requests among its running pods. A LimitRange or a VerticalPodAutoscaler may have
 /// given those pods other requests than the template has.
 fn use_real_daemon_requests(cluster: &mut Cluster) {
-    for daemon in &mut cluster.daemons {
+    for daemon in &mut cluster.daemon_sets {
         let Some((namespace, name)) = daemon.name.split_once('/') else { continue };
-        let is_own_pod =
-            |pod: &&Pod| pod.is_of_node() && pod.owner.as_ref().is_some_and(|owner| *owner.name == *name);
+        let is_own_pod = |pod: &&Pod| {
+            pod.is_daemon_or_mirror() && pod.owner.as_ref().is_some_and(|owner| *owner.name == *name)
+        };
         let specs = cluster.pods.iter().filter(is_own_pod).map(|pod| &cluster.specs[pod.spec]);
         let largest = specs.filter(|spec| *spec.namespace == *namespace).map(|spec| &spec.requests).max();
 

@@ -2,21 +2,21 @@
 //! them.
 
 use crate::cluster::AnyCluster;
+use crate::environment::{Environment, qualified_id, qualify_machines, split_qualified_id};
 use crate::launch::Launch;
-use crate::world::{World, qualified_id, qualify_machines, split};
 use ostler_catalogue::{CAPACITY_TYPE, quota_scope};
 use ostler_effective_config::LatestListing;
-use ostler_engine::{Caveats, Source};
-use ostler_lifecycle::{Act, Effect};
+use ostler_engine::{ListingCaveats, Source};
+use ostler_lifecycle::{Effect, EffectKind};
 use ostler_model::{
-    CloudId, CloudInstance, CloudPhase, EffectOutcome, EndCause, Failure, FailureClass, LaunchToken, Millis,
-    NodeKind, Observed, Offering, ProviderId, Timestamp, WorkloadId, WorkloadState,
+    CloudId, CloudInstance, CloudPhase, EffectOutcome, Failure, FailureClass, LaunchToken, Millis, NodeKind,
+    Observed, Offering, ProviderId, RemovalCause, Timestamp, WorkloadId, WorkloadState,
 };
 use ostler_planner::Plan;
-use ostler_provider::fake::{Answer, FakeCloud};
-use ostler_provider::{LaunchSpec, Listing, ProviderError, Suspended};
+use ostler_provider::fake::{FakeCloud, Response};
+use ostler_provider::{LaunchSpec, Listing, ProviderError, SuspendedPools};
 use ostler_store::{Commit, CommitError, Records, StoreError};
-use ostler_workload::{DrainAnswer, DrainCause, DrainRequest, WorkloadError};
+use ostler_workload::{DrainCause, DrainRequest, DrainResponse, WorkloadError};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -45,7 +45,7 @@ pub(crate) enum Reply {
     Listed {
         provider: ProviderId,
         machines: Observed<Vec<CloudInstance>>,
-        caveats: Caveats,
+        caveats: ListingCaveats,
         /// The listing's restrictions and open launches, or `None` if the listing failed.
         latest: Option<LatestListing>,
     },
@@ -64,20 +64,20 @@ pub(crate) struct EffectResult {
     pub(crate) appears_in: Millis,
 }
 
-impl World {
+impl Environment {
     /// Serves a call. Returns the time at which the reply is sent, which is in the future for a slow provider, and
     /// the reply.
     pub(crate) fn serve(&mut self, call: Call) -> (Timestamp, Reply) {
         let now = self.now;
         match call {
             Call::Load(workload) => {
-                let records = self.stores.load(now, &workload);
+                let records = self.store.load(now, &workload);
                 (now, Reply::Loaded(workload, records))
             }
             Call::Commit(commit, plan) => (now, self.commit(&commit, &plan)),
             Call::Observe(Source::Workload(workload), at) => {
-                self.turn();
-                let result = match self.sites.get_mut(&workload) {
+                self.step_clusters();
+                let result = match self.workloads.get_mut(&workload) {
                     Some(workload_env) => workload_env.cluster.observe(now),
                     None => Err(Failure::new(FailureClass::Permanent, "no such workload")),
                 };
@@ -86,11 +86,11 @@ impl World {
             }
             Call::Observe(Source::Provider(provider), at) => {
                 let response = self.list_machines(&provider);
-                let latest = response.result.as_ref().ok().map(LatestListing::of);
+                let latest = response.result.as_ref().ok().map(LatestListing::from_listing);
                 let mut result = response.result.map(|listing| listing.instances).map_err(Failure::from);
 
                 let may_omit_machines = self.providers_omitting_machines.contains(&provider);
-                let mut caveats = Caveats { may_omit_machines, strays: Vec::new() };
+                let mut caveats = ListingCaveats { may_omit_machines, strays: Vec::new() };
                 if self.strays_until.get(&provider).is_some_and(|until| now < *until) {
                     caveats.strays = result.as_mut().map(std::mem::take).unwrap_or_default();
                 }
@@ -113,12 +113,12 @@ impl World {
     }
 
     fn commit(&mut self, commit: &Commit, plan: &Plan) -> Reply {
-        let outcome = self.stores.commit(self.now, commit);
+        let outcome = self.store.commit(self.now, commit);
         self.detect_futile_drains(&commit.workload, plan);
 
         // Keep the decoded copy, which the checks read, in step with the store.
         if outcome.is_written
-            && let Some(workload_env) = self.sites.get_mut(&commit.workload)
+            && let Some(workload_env) = self.workloads.get_mut(&commit.workload)
         {
             for id in &plan.forgotten {
                 workload_env.records.remove(id);
@@ -137,17 +137,17 @@ impl World {
         Reply::Committed(commit.workload.clone(), outcome.response)
     }
 
-    fn list_machines(&mut self, provider: &ProviderId) -> Answer<Listing> {
+    fn list_machines(&mut self, provider: &ProviderId) -> Response<Listing> {
         let now = self.now;
         let has_outage = self.outage_until.get(provider).is_some_and(|until| now < *until);
         let mut response = match self.clouds.get_mut(provider) {
             Some(cloud) if !has_outage => cloud.list(),
-            _ => return Answer { at: now, result: Err(transient_error("the provider does not answer")) },
+            _ => return Response { at: now, result: Err(transient_error("the provider does not answer")) },
         };
 
         if let Ok(listing) = &mut response.result {
             let mut machines = qualify_machines(provider, std::mem::take(&mut listing.instances));
-            machines.retain(|machine| !self.hidden.contains(&machine.pool));
+            machines.retain(|machine| !self.hidden_offerings.contains(&machine.offering));
             self.distort_listing(provider, &mut machines);
             machines.extend(self.neighbours.get(provider).into_iter().flatten().cloned());
             listing.instances = machines;
@@ -157,7 +157,7 @@ impl World {
     }
 
     /// Ends the suspensions whose time is over, and returns those that the provider still reports.
-    fn suspended_pools(&mut self, provider: &ProviderId) -> Suspended {
+    fn suspended_pools(&mut self, provider: &ProviderId) -> SuspendedPools {
         let before = self.suspended.len();
         self.suspended.retain(|_, suspension| self.now < suspension.until);
         self.changes += (before - self.suspended.len()) as u64;
@@ -172,8 +172,8 @@ impl World {
         if let Some(outcome) = self.intercept(workload, effect) {
             return (now, outcome);
         }
-        match &effect.act {
-            Act::Launch { token, attempt } => {
+        match &effect.kind {
+            EffectKind::Launch { token, attempt } => {
                 let response = self.launch(workload, effect, token, *attempt);
                 let outcome = match response.result {
                     Ok(_) => EffectOutcome::Launched { listed_by: now },
@@ -181,35 +181,40 @@ impl World {
                 };
                 (response.at, outcome)
             }
-            Act::Install { cloud, .. } => {
-                self.turn();
+            EffectKind::Install { cloud, .. } => {
+                self.step_clusters();
                 let is_wrong_cluster = self.mistakes.uses_wrong_cluster(workload);
                 if let Some(AnyCluster::Ray(ray)) =
-                    self.sites.get_mut(workload).map(|workload_env| &mut workload_env.cluster)
+                    self.workloads.get_mut(workload).map(|workload_env| &mut workload_env.cluster)
                 {
                     ray.install(now, cloud, is_wrong_cluster);
                 }
                 (now, EffectOutcome::Done)
             }
-            Act::Drain { node, cause, deadline } => {
-                self.turn();
-                let Some(workload_env) = self.sites.get_mut(workload) else {
+            EffectKind::Drain { node, cause, deadline } => {
+                self.step_clusters();
+                let Some(workload_env) = self.workloads.get_mut(workload) else {
                     return (now, EffectOutcome::Done);
                 };
                 let request = DrainRequest {
-                    cause: DrainCause::of(*cause, &workload_env.setup.policy, &effect.pool, Millis(0)),
+                    cause: DrainCause::from_removal_cause(
+                        *cause,
+                        &workload_env.setup.policy,
+                        &effect.offering,
+                        Millis(0),
+                    ),
                     message: cause.to_string(),
                     deadline: *deadline,
                 };
                 (now, drain_outcome(workload_env.cluster.drain(now, node, &request, *cause)))
             }
-            Act::Undrain { node } => {
-                let workload_env = self.sites.get_mut(workload);
+            EffectKind::Undrain { node } => {
+                let workload_env = self.workloads.get_mut(workload);
                 let response =
                     workload_env.map_or(Ok(()), |workload_env| workload_env.cluster.undrain(now, node));
-                (now, drain_outcome(response.map(|()| DrainAnswer::Accepted)))
+                (now, drain_outcome(response.map(|()| DrainResponse::Accepted)))
             }
-            Act::Terminate { cloud, cause } => {
+            EffectKind::Terminate { cloud, cause } => {
                 let response = self.terminate(cloud, *cause);
                 (response.at, response.result.map_or_else(failed_outcome, |()| EffectOutcome::Done))
             }
@@ -223,23 +228,23 @@ impl World {
         effect: &Effect,
         token: &LaunchToken,
         attempt: u32,
-    ) -> Answer<CloudId> {
+    ) -> Response<CloudId> {
         let now = self.now;
-        let (workload_env, offering, cloud) = if let Some(workload_env) = self.sites.get_mut(workload)
-            && let Some(offering) = workload_env.pool(&effect.pool).cloned()
+        let (workload_env, offering, cloud) = if let Some(workload_env) = self.workloads.get_mut(workload)
+            && let Some(offering) = workload_env.offering(&effect.offering).cloned()
             && let Some(cloud) = self.clouds.get_mut(&offering.pool.provider)
         {
             (workload_env, offering, cloud)
         } else {
             // The offering was removed from the configuration while the call was in flight.
             let error = ProviderError::new(FailureClass::Permanent, "sim.pool", "the pool is not configured");
-            return Answer { at: now, result: Err(error) };
+            return Response { at: now, result: Err(error) };
         };
-        *workload_env.asked.entry(offering.id.clone()).or_insert(0) += 1;
+        *workload_env.launch_calls.entry(offering.id.clone()).or_insert(0) += 1;
 
-        let behaviour = workload_env.habits.entry(offering.id.clone()).or_default();
+        let behaviour = workload_env.behaviours.entry(offering.id.clone()).or_default();
         let machine_count =
-            workload_env.machines.iter().filter(|machine| machine.pool == offering.id).count();
+            workload_env.machines.iter().filter(|machine| machine.offering == offering.id).count();
         let refusal = if cloud.is_open(token) {
             // A refusal guarantees that no machine will be created, so an open launch is never refused.
             None
@@ -260,7 +265,7 @@ impl World {
         let template = refusal.map(|class| serde_json::json!({ "refuse": class }));
         let spec = LaunchSpec {
             workload: workload.clone(),
-            pool: offering.id.clone(),
+            offering: offering.id.clone(),
             instance: effect.instance.clone(),
             attempt,
             kind: NodeKind::Worker,
@@ -272,7 +277,7 @@ impl World {
             template: template.unwrap_or_default(),
             environment: BTreeMap::new(),
         };
-        let launched_before = cloud.launched();
+        let launched_before = cloud.launched_count();
         let mut response = cloud.launch(&spec, token);
         if let Some(class) = refusal
             && let Err(error) = &mut response.result
@@ -284,18 +289,18 @@ impl World {
         if cloud.is_open(token) {
             self.faults_until = self.faults_until.max(response.at);
         }
-        self.tally.machines += (cloud.launched() - launched_before) as u64;
+        self.totals.machines += (cloud.launched_count() - launched_before) as u64;
 
         // The scenario may make the first machines of an offering vanish before they are listed.
         if let Ok(id) = &response.result
-            && behaviour.fleeting > 0
+            && behaviour.vanishing_count > 0
         {
-            behaviour.fleeting -= 1;
+            behaviour.vanishing_count -= 1;
             cloud.kill(id);
         }
 
         self.refresh_machines();
-        Answer {
+        Response {
             at: response.at,
             result: response.result.map(|id| qualified_id(&offering.pool.provider, &id)),
         }
@@ -303,15 +308,16 @@ impl World {
 
     /// How long a new machine of the effect's offering takes to appear in listings.
     fn listing_delay(&self, workload: &WorkloadId, effect: &Effect) -> Millis {
-        let offering = self.sites.get(workload).and_then(|workload_env| workload_env.pool(&effect.pool));
+        let offering =
+            self.workloads.get(workload).and_then(|workload_env| workload_env.offering(&effect.offering));
         let cloud = offering.and_then(|offering| self.clouds.get(&offering.pool.provider));
-        cloud.map_or(Millis(0), |cloud| cloud.habits().appears_in)
+        cloud.map_or(Millis(0), |cloud| cloud.latencies().appears_in)
     }
 
     /// Terminates a machine, and records the cause. Succeeds without effect if no cloud matches the id.
-    fn terminate(&mut self, id: &CloudId, cause: EndCause) -> Answer<()> {
-        let no_op = Answer { at: self.now, result: Ok(()) };
-        let Some((provider, local_id)) = split(id) else { return no_op };
+    fn terminate(&mut self, id: &CloudId, cause: RemovalCause) -> Response<()> {
+        let no_op = Response { at: self.now, result: Ok(()) };
+        let Some((provider, local_id)) = split_qualified_id(id) else { return no_op };
         let Some(cloud) = self.clouds.get_mut(&provider) else { return no_op };
 
         // With an injected fault, the response does not show whether the machine was terminated.
@@ -319,10 +325,10 @@ impl World {
         let response = cloud.terminate(&local_id);
         let after = live_machine_ids(cloud);
         for terminated in before.difference(&after) {
-            self.ended.insert(qualified_id(&provider, terminated), cause);
+            self.terminated.insert(qualified_id(&provider, terminated), cause);
         }
 
-        self.turn();
+        self.step_clusters();
         response
     }
 }
@@ -340,7 +346,7 @@ fn refusal_error(class: FailureClass, offering: &Offering) -> ProviderError {
         && let Some(capacity_type) = offering.capacity_type.as_deref()
     {
         let labels = [(CAPACITY_TYPE.into(), capacity_type.into())].into();
-        return error.covering(quota_scope(&offering.instance_type, &offering.resources, labels));
+        return error.with_scope(quota_scope(&offering.instance_type, &offering.resources, labels));
     }
     error
 }
@@ -353,10 +359,10 @@ fn failed_outcome(error: ProviderError) -> EffectOutcome {
     EffectOutcome::Failed(error.into())
 }
 
-fn drain_outcome(response: Result<DrainAnswer, WorkloadError>) -> EffectOutcome {
+fn drain_outcome(response: Result<DrainResponse, WorkloadError>) -> EffectOutcome {
     match response {
-        Ok(DrainAnswer::Accepted) => EffectOutcome::Done,
-        Ok(DrainAnswer::Rejected(message)) => EffectOutcome::DrainRejected(message),
+        Ok(DrainResponse::Accepted) => EffectOutcome::Done,
+        Ok(DrainResponse::Rejected(message)) => EffectOutcome::DrainRejected(message),
         Err(error) => EffectOutcome::Failed(error.into()),
     }
 }

@@ -1,16 +1,16 @@
 //! The interface that the simulated Ray, Kubernetes and Polars clusters implement, and the helpers that they share.
 
-use crate::kube::VirtualKube;
-use crate::polars::VirtualPolars;
-use crate::ray::VirtualRay;
-use ostler_config::scenario::{Event, Habits, OddNodes, Scenario};
+use crate::kube::SimKube;
+use crate::polars::SimPolars;
+use crate::ray::SimRay;
+use ostler_config::scenario::{Event, MachineBehaviour, OddNodes, Scenario};
 use ostler_config::{WorkloadConfig, WorkloadKind};
-use ostler_engine::Setup;
+use ostler_engine::WorkloadSetup;
 use ostler_model::{
-    CloudId, CloudInstance, CloudPhase, EndCause, Failure, Millis, NodeId, Offering, OfferingId, PoolRef,
+    CloudId, CloudInstance, CloudPhase, Failure, Millis, NodeId, Offering, OfferingId, PoolRef, RemovalCause,
     Resources, Timestamp, WorkloadState,
 };
-use ostler_workload::{DrainAnswer, DrainRequest, WorkloadError};
+use ostler_workload::{DrainRequest, DrainResponse, WorkloadError};
 use std::collections::BTreeMap;
 use std::fmt::Debug;
 use std::ops::{Deref, DerefMut};
@@ -18,14 +18,14 @@ use std::ops::{Deref, DerefMut};
 /// A simulated cluster. It schedules its own work, and has no clock: the caller passes the time.
 pub trait Cluster: Debug {
     /// Applies a new configuration. Existing nodes keep the resources and labels that they were created with.
-    fn configure(&mut self, setup: &Setup, behaviours: &BTreeMap<OfferingId, Habits>);
+    fn configure(&mut self, setup: &WorkloadSetup, behaviours: &BTreeMap<OfferingId, MachineBehaviour>);
 
     /// Runs everything that is due at `now`. `terminated` has the cause for each machine that Ostler has terminated.
     fn advance(
         &mut self,
         now: Timestamp,
         machines: &[CloudInstance],
-        terminated: &BTreeMap<CloudId, EndCause>,
+        terminated: &BTreeMap<CloudId, RemovalCause>,
     );
 
     /// Returns the state of the cluster, like `Workload::observe`.
@@ -43,8 +43,8 @@ pub trait Cluster: Debug {
         now: Timestamp,
         node: &NodeId,
         request: &DrainRequest,
-        cause: EndCause,
-    ) -> Result<DrainAnswer, WorkloadError>;
+        cause: RemovalCause,
+    ) -> Result<DrainResponse, WorkloadError>;
 
     /// Cancels the drain of a node, like `Workload::undrain`.
     ///
@@ -56,7 +56,7 @@ pub trait Cluster: Debug {
     fn apply_event(&mut self, now: Timestamp, event: &Event) -> Timestamp;
 
     /// Ends all injected faults.
-    fn heal(&mut self, now: Timestamp);
+    fn clear_faults(&mut self, now: Timestamp);
 
     /// Withdraws all demand. Running tasks and queries continue until they finish.
     fn clear_demand(&mut self);
@@ -75,7 +75,7 @@ pub trait Cluster: Debug {
     fn is_busy(&self) -> bool;
 
     /// The wait and the progress of each request so far, including pending ones.
-    fn served(&self, now: Timestamp) -> Vec<Request>;
+    fn request_stats(&self, now: Timestamp) -> Vec<RequestStats>;
 
     /// The number of worker nodes that are up, by offering.
     fn workers(&self, now: Timestamp) -> BTreeMap<OfferingId, u64>;
@@ -131,14 +131,14 @@ pub struct LostWork {
     pub at: Timestamp,
     pub node: NodeId,
     /// How many tasks, pods or queries failed.
-    pub work: u64,
+    pub count: u64,
     /// Why Ostler removed the node. `None` if Ostler did not remove it, or is not to blame for the failure.
-    pub ostler_cause: Option<EndCause>,
+    pub ostler_cause: Option<RemovalCause>,
 }
 
 /// The statistics of one task, placement group, pod or query.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Request {
+pub struct RequestStats {
     /// How long the request was pending, or has been pending so far.
     pub waited: Millis,
     pub progress: Progress,
@@ -156,26 +156,26 @@ pub enum Progress {
 #[derive(Debug, Clone)]
 #[allow(clippy::large_enum_variant, reason = "there are three of them")]
 pub enum AnyCluster {
-    Ray(VirtualRay),
-    Kube(VirtualKube),
-    Polars(VirtualPolars),
+    Ray(SimRay),
+    Kube(SimKube),
+    Polars(SimPolars),
 }
 
 impl AnyCluster {
     /// Creates an empty cluster of the workload's kind.
     pub(crate) fn new(config: &WorkloadConfig, scenario: &Scenario) -> Self {
         match &config.kind {
-            WorkloadKind::Ray(_) => Self::Ray(VirtualRay::new(&scenario.speed)),
-            WorkloadKind::Kubernetes(kind) => Self::Kube(VirtualKube::new(scenario.scoring, kind)),
-            WorkloadKind::Polars(..) => Self::Polars(VirtualPolars::default()),
+            WorkloadKind::Ray(_) => Self::Ray(SimRay::new(&scenario.speed)),
+            WorkloadKind::Kubernetes(kind) => Self::Kube(SimKube::new(scenario.scoring, kind)),
+            WorkloadKind::Polars(..) => Self::Polars(SimPolars::default()),
         }
     }
 
-    pub const fn kube(&self) -> Option<&VirtualKube> {
+    pub const fn kube(&self) -> Option<&SimKube> {
         if let Self::Kube(cluster) = self { Some(cluster) } else { None }
     }
 
-    pub const fn kube_mut(&mut self) -> Option<&mut VirtualKube> {
+    pub const fn kube_mut(&mut self) -> Option<&mut SimKube> {
         if let Self::Kube(cluster) = self { Some(cluster) } else { None }
     }
 }

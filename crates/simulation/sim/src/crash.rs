@@ -4,12 +4,12 @@
 use crate::call::Call;
 use crate::check;
 use crate::cluster::AnyCluster;
-use crate::final_state::End;
+use crate::environment::START;
+use crate::final_state::FinalState;
 use crate::process::SimAction;
-use crate::simulation::{Broken, QueuedEvent, Simulation};
+use crate::simulation::{QueuedEvent, Simulation, Violation};
 use crate::trace::Trace;
-use crate::world::START;
-use ostler_config::scenario::{Found, Scenario};
+use ostler_config::scenario::{Scenario, SurvivingRecords};
 
 /// When and how Ostler is killed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -45,23 +45,23 @@ impl Simulation {
     ///
     /// # Errors
     /// The first invariant violation of the run without a crash.
-    pub fn each_crash(
+    pub fn run_with_each_crash(
         scenario: Scenario,
-        mut visit: impl FnMut(CrashPoint, Result<End, Broken>),
-    ) -> Result<End, Broken> {
+        mut visit: impl FnMut(CrashPoint, Result<FinalState, Violation>),
+    ) -> Result<FinalState, Violation> {
         let end = START + scenario.end;
         let mut simulation = Self { forks: Some(Vec::new()), ..Self::new(scenario) };
-        while simulation.next(end)? {
+        while simulation.run_next_event(end)? {
             let forks = simulation.forks.replace(Vec::new()).unwrap_or_default();
             for (point, mut fork) in forks {
-                visit(point, fork.run().map(|()| End::of(&fork.world)));
+                visit(point, fork.run().map(|()| FinalState::from_environment(&fork.env)));
             }
         }
-        Ok(End::of(&simulation.world))
+        Ok(FinalState::from_environment(&simulation.env))
     }
 
     /// Kills Ostler now. Unless all records survive, the next process finds an empty store.
-    pub fn kill(&mut self, surviving: Found) {
+    pub fn kill(&mut self, surviving: SurvivingRecords) {
         self.restart(usize::MAX, surviving, false);
     }
 
@@ -69,17 +69,17 @@ impl Simulation {
     ///
     /// If only old records survive, the store is restored from the backup for the timeline event at `event_index`. With
     /// `late_calls`, in-flight calls still arrive.
-    pub(crate) fn restart(&mut self, event_index: usize, surviving: Found, late_calls: bool) {
-        if self.shell.is_none() {
+    pub(crate) fn restart(&mut self, event_index: usize, surviving: SurvivingRecords, late_calls: bool) {
+        if self.process.is_none() {
             return;
         }
-        let surviving = self.world.mistakes.on_restart(surviving);
+        let surviving = self.env.mistakes.on_restart(surviving);
         if late_calls {
             self.incarnations_with_late_calls.insert(self.incarnation);
         }
-        if surviving == Found::Old {
+        if surviving == SurvivingRecords::Old {
             self.replace_store(Some(event_index));
-        } else if surviving != Found::All {
+        } else if surviving != SurvivingRecords::All {
             self.replace_store(None);
         }
         self.crash(Vec::new());
@@ -87,15 +87,15 @@ impl Simulation {
 
     /// Replaces the store with a backup, or with an empty store if `backup_id` is `None`.
     fn replace_store(&mut self, backup_id: Option<usize>) {
-        let mut contents = self.world.stores.restore(backup_id);
+        let mut contents = self.env.store.restore(backup_id);
         self.first_incarnation_on_store = self.incarnation + 1;
 
-        for (workload, workload_env) in &mut self.world.sites {
+        for (workload, workload_env) in &mut self.env.workloads {
             let stored = contents.remove(workload).unwrap_or_default();
             workload_env.records = stored.records;
             workload_env.memory = stored.memory;
             workload_env.has_lost_a_store = true;
-            self.world.changes += 1;
+            self.env.changes += 1;
 
             match &mut workload_env.cluster {
                 AnyCluster::Polars(polars) => polars.request_lost = true,
@@ -119,10 +119,7 @@ impl Simulation {
                 let incarnation = self.incarnation;
                 self.incarnations_with_late_calls.insert(incarnation);
                 for call in calls {
-                    self.schedule_with_latency(
-                        self.world.now,
-                        QueuedEvent::CallArrives { incarnation, call },
-                    );
+                    self.schedule_with_latency(self.env.now, QueuedEvent::CallArrives { incarnation, call });
                 }
                 self.crash(Vec::new());
             }
@@ -132,21 +129,21 @@ impl Simulation {
     /// Serves `last_calls`, kills Ostler, and schedules the restart that a supervisor would make.
     fn crash(&mut self, last_calls: Vec<Call>) {
         for call in last_calls {
-            self.trace.log_call(self.world.now, &call);
-            let _lost_reply = self.world.serve(call);
+            self.trace.log_call(self.env.now, &call);
+            let _lost_reply = self.env.serve(call);
         }
 
-        if let Some(process) = self.shell.take() {
+        if let Some(process) = self.process.take() {
             process.kill();
         }
-        for cluster in self.world.kube_clusters() {
+        for cluster in self.env.kube_clusters() {
             cluster.drainer = Default::default();
         }
-        self.paused_until = self.world.now;
-        self.trace.say(self.world.now, || "Ostler is killed".to_owned());
+        self.paused_until = self.env.now;
+        self.trace.log(self.env.now, || "Ostler is killed".to_owned());
 
-        let restart_at = self.world.now + self.scenario.speed.restart;
-        self.world.faults_until = self.world.faults_until.max(restart_at);
+        let restart_at = self.env.now + self.scenario.speed.restart;
+        self.env.faults_until = self.env.faults_until.max(restart_at);
         self.schedule(restart_at, QueuedEvent::Boot);
     }
 
@@ -173,7 +170,7 @@ impl Simulation {
     /// Copies the simulation without the Ostler process and its events. In-flight calls are kept.
     fn fork(&self) -> Self {
         Self {
-            world: self.world.fork(),
+            env: self.env.fork(),
             trace: Trace::default(),
             plans: self.plans.clone(),
             snapshots: None,
@@ -181,7 +178,7 @@ impl Simulation {
             published: None,
             scenario: self.scenario.clone(),
             crashes: self.crashes.clone(),
-            shell: None,
+            process: None,
             incarnations_with_late_calls: self.incarnations_with_late_calls.clone(),
             queue: self
                 .queue

@@ -3,7 +3,7 @@
 
 use crate::simulation::Simulation;
 use crate::trace::Trace;
-use ostler_config::scenario::Happening;
+use ostler_config::scenario::ScheduledEvent;
 use ostler_lifecycle::Event;
 use ostler_model::{OfferingId, Timestamp, WorkloadId};
 use ostler_planner::{Note, Plan, Reason, Step, Subject, Vocabulary};
@@ -11,7 +11,7 @@ use std::collections::BTreeMap;
 
 /// An entry of the event log.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Line {
+pub struct LogEntry {
     pub at: Timestamp,
     /// The workload that a decision of Ostler is about, or `None` for an event of the scenario.
     pub workload: Option<WorkloadId>,
@@ -19,10 +19,10 @@ pub struct Line {
 }
 
 impl Trace {
-    pub(crate) fn log_timeline_event(&mut self, at: Timestamp, scheduled: &Happening) {
-        self.say(at, || format!("{:?}", scheduled.event));
-        if let Some(log) = &mut self.story {
-            log.push(Line { at, workload: None, text: scheduled.words.to_string() });
+    pub(crate) fn log_timeline_event(&mut self, at: Timestamp, scheduled: &ScheduledEvent) {
+        self.log(at, || format!("{:?}", scheduled.event));
+        if let Some(log) = &mut self.event_log {
+            log.push(LogEntry { at, workload: None, text: scheduled.description.to_string() });
         }
     }
 
@@ -36,7 +36,7 @@ impl Trace {
     ) {
         self.reasons.extend(plan.steps.iter().map(|step| step.reason.code()));
         self.reasons.extend(plan.notes.iter().map(|note| note.reason.code()));
-        let Some(log) = &mut self.story else { return };
+        let Some(log) = &mut self.event_log else { return };
 
         // Count steps with the same text, in the order of their first occurrence.
         let mut counts: Vec<(String, u32)> = Vec::new();
@@ -46,7 +46,7 @@ impl Trace {
                 (_, Reason::Removed { .. }) => " removed",
                 _ => "",
             };
-            let text = format!("{}{action}: {}", step.pool, step.reason.text(vocabulary, plan.report.at));
+            let text = format!("{}{action}: {}", step.offering, step.reason.text(vocabulary, plan.report.at));
             match counts.iter_mut().find(|(known, _)| *known == text) {
                 Some((_, count)) => *count += 1,
                 None => counts.push((text, 1)),
@@ -56,38 +56,42 @@ impl Trace {
         let steps = counts.into_iter().map(|(text, count)| format!("{count} × {text}"));
         let notes = plan.notes.iter().map(|note| format_note(note, plan, vocabulary));
         for text in steps.chain(notes) {
-            log.push(Line { at, workload: Some(workload.clone()), text });
+            log.push(LogEntry { at, workload: Some(workload.clone()), text });
         }
     }
 }
 
 /// A group of machines of one offering that Ostler keeps for the same reason.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Remaining {
-    pub pool: OfferingId,
+pub struct RemainingMachines {
+    pub offering: OfferingId,
     pub count: u32,
-    pub why: String,
+    pub reason: String,
 }
 
 impl Simulation {
     /// Groups the machines in the latest plans by offering and by the reason for keeping them, largest group first.
-    pub fn remaining(&self) -> Vec<Remaining> {
+    pub fn remaining_machines(&self) -> Vec<RemainingMachines> {
         let mut counts: BTreeMap<(&OfferingId, String), u32> = BTreeMap::new();
-        for (workload, workload_env) in &self.world.sites {
+        for (workload, workload_env) in &self.env.workloads {
             let Some(plan) = self.plans.get(workload) else { continue };
-            let vocabulary = Vocabulary::of(&workload_env.setup.policy);
+            let vocabulary = Vocabulary::from_policy(&workload_env.setup.policy);
             for report in plan.report.instances.iter().filter(|report| !report.state.is_final()) {
                 let kept = report.kept.map(|why| Reason::Kept { why });
                 let text = match report.reason.as_ref().or(kept.as_ref()) {
                     Some(reason) => reason.text(vocabulary, plan.report.at),
                     None => report.state.to_string(),
                 };
-                *counts.entry((&report.pool, text)).or_default() += 1;
+                *counts.entry((&report.offering, text)).or_default() += 1;
             }
         }
-        let mut groups: Vec<Remaining> = counts
+        let mut groups: Vec<RemainingMachines> = counts
             .into_iter()
-            .map(|((offering, reason), count)| Remaining { pool: offering.clone(), count, why: reason })
+            .map(|((offering, reason), count)| RemainingMachines {
+                offering: offering.clone(),
+                count,
+                reason,
+            })
             .collect();
         groups.sort_by_key(|group| std::cmp::Reverse(group.count));
         groups

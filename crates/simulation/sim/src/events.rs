@@ -1,20 +1,20 @@
 //! Applies the events of a scenario's timeline to the environment: provider and store faults, lost machines, and
 //! configuration changes. Events that concern one cluster are passed on to that cluster.
 
-use crate::world::{Site, Suspension, World, split};
+use crate::environment::{Environment, Suspension, WorkloadEnv, split_qualified_id};
 use ostler_config::scenario::{
     BadRecords, Bounds, CallFault, Calls, Event, Kill, Outage, ProviderCall, Reclaim, Refuse, RemovePool,
-    Silence, StoreTrouble, Suspend,
+    Silence, StoreFailure, Suspend,
 };
 use ostler_model::kube::node_labels;
 use ostler_model::{
-    CloudInstance, CloudPhase, EndNotice, FailureClass, Labels, Millis, Offering, OfferingId, PoolRef,
-    ProviderId, Timestamp, WorkloadId,
+    CloudInstance, CloudPhase, FailureClass, Labels, Millis, Offering, OfferingId, PoolRef, ProviderId,
+    TerminationNotice, Timestamp, WorkloadId,
 };
-use ostler_provider::fake::{Call, Fault, Trouble};
+use ostler_provider::fake::{Call, CallFaultKind, Fault};
 use std::collections::BTreeSet;
 
-impl World {
+impl Environment {
     /// Applies an event that does not target the Ostler process. Returns whether the configuration has changed.
     pub(crate) fn apply_event(&mut self, workload: Option<&WorkloadId>, event: &Event) -> bool {
         let now = self.now;
@@ -33,8 +33,8 @@ impl World {
                 }
                 now + strays.lasts
             }
-            Event::Store(StoreTrouble { fault, lasts, .. }) => {
-                self.stores.inject_fault(*fault, now + *lasts);
+            Event::Store(StoreFailure { fault, lasts, .. }) => {
+                self.store.inject_fault(*fault, now + *lasts);
                 now + *lasts
             }
             _ => match workload {
@@ -76,12 +76,12 @@ impl World {
             _ => {}
         }
 
-        let Some(workload_env) = self.sites.get_mut(workload) else { return now };
+        let Some(workload_env) = self.workloads.get_mut(workload) else { return now };
         match event {
             Event::Bounds(_) | Event::RemovePool(_) | Event::Outdate(_) => {
                 workload_env.change_offerings(event);
                 self.mistakes.configure(workload, workload_env);
-                workload_env.configured();
+                workload_env.apply_config();
                 workload_env.reconfigured_at = now;
                 now
             }
@@ -97,13 +97,13 @@ impl World {
     /// Makes the next calls to a provider fail or be delayed. Returns the time at which the fault's delay has passed.
     fn inject_call_fault(&mut self, calls: &Calls) -> Timestamp {
         let failure = match calls.fault {
-            CallFault::Lost => Trouble::LoseAnswer,
-            CallFault::Slow => Trouble::Slow(calls.by),
-            CallFault::Late => Trouble::Lag(calls.by),
-            CallFault::Queued => Trouble::Queue(calls.by),
-            CallFault::Failed => Trouble::Refuse(FailureClass::Transient),
-            CallFault::Twice => Trouble::Twice,
-            CallFault::Partial => Trouble::Partial,
+            CallFault::Lost => CallFaultKind::LoseResponse,
+            CallFault::Slow => CallFaultKind::Slow(calls.by),
+            CallFault::Late => CallFaultKind::Lag(calls.by),
+            CallFault::Queued => CallFaultKind::Queue(calls.by),
+            CallFault::Failed => CallFaultKind::Refuse(FailureClass::Transient),
+            CallFault::Twice => CallFaultKind::Twice,
+            CallFault::Partial => CallFaultKind::Partial,
         };
         let call = match calls.call {
             ProviderCall::Launch => Call::Launch,
@@ -112,7 +112,7 @@ impl World {
         };
         for id in self.matching_providers(calls.provider.as_ref()) {
             if let Some(cloud) = self.clouds.get_mut(&id) {
-                cloud.order(Fault { call, pool: None, times: calls.times, trouble: failure });
+                cloud.inject_fault(Fault { call, offering: None, times: calls.times, kind: failure });
             }
         }
         self.now + calls.by
@@ -128,7 +128,7 @@ impl World {
         let name = OfferingId::from(name);
         let mut matching = BTreeSet::new();
         for offering in
-            self.sites.get(workload).into_iter().flat_map(|workload_env| &workload_env.setup.offerings)
+            self.workloads.get(workload).into_iter().flat_map(|workload_env| &workload_env.setup.offerings)
         {
             if PoolRef::from(&name).selects(offering) && has_labels(offering, labels) {
                 matching.insert(offering.id.clone());
@@ -144,7 +144,7 @@ impl World {
 
     /// Makes the pool's provider report that another autoscaler runs the pool.
     fn suspend_pool(&mut self, workload: &WorkloadId, pool: &str, until: Timestamp) {
-        let Some(workload_env) = self.sites.get(workload) else { return };
+        let Some(workload_env) = self.workloads.get(workload) else { return };
         let pool = PoolRef::from(pool);
         let Some(offering) = workload_env.setup.offerings.iter().find(|offering| pool.selects(offering))
         else {
@@ -165,7 +165,7 @@ impl World {
             .iter()
             .find(|machine| kill.younger_than.is_none_or(|age| machine.created_at > Some(self.now - age)));
 
-        if let Some((provider, id)) = victim.and_then(|machine| split(&machine.id))
+        if let Some((provider, id)) = victim.and_then(|machine| split_qualified_id(&machine.id))
             && let Some(cloud) = self.clouds.get_mut(&provider)
         {
             cloud.kill(&id);
@@ -181,14 +181,14 @@ impl World {
         let at = Some(self.now + reclaim.notice);
         for machine in &running {
             let is_interrupted = machine.id == oldest.id
-                || (reclaim.whole_market && machine.pool.market() == oldest.pool.market());
+                || (reclaim.whole_market && machine.offering.market() == oldest.offering.market());
             if is_interrupted
-                && let Some((provider, id)) = split(&machine.id)
+                && let Some((provider, id)) = split_qualified_id(&machine.id)
                 && let Some(cloud) = self.clouds.get_mut(&provider)
             {
-                cloud.announce(
+                cloud.announce_termination(
                     &id,
-                    EndNotice { at, reason: "spot interruption".to_owned(), is_request: false },
+                    TerminationNotice { at, reason: "spot interruption".to_owned(), is_request: false },
                 );
             }
         }
@@ -204,9 +204,10 @@ impl World {
         self.refresh_machines();
         let offerings = self.matching_offerings(workload, pool, labels);
 
-        let machines = self.sites.get(workload).into_iter().flat_map(|workload_env| &workload_env.machines);
+        let machines =
+            self.workloads.get(workload).into_iter().flat_map(|workload_env| &workload_env.machines);
         let mut running: Vec<CloudInstance> = machines
-            .filter(|machine| offerings.contains(&machine.pool) && machine.phase == CloudPhase::Running)
+            .filter(|machine| offerings.contains(&machine.offering) && machine.phase == CloudPhase::Running)
             .cloned()
             .collect();
         running.sort_by_key(|machine| (machine.created_at, machine.id.clone()));
@@ -214,7 +215,7 @@ impl World {
     }
 
     /// Ends all injected faults. The demand is not changed.
-    pub fn heal(&mut self) {
+    pub fn clear_faults(&mut self) {
         let now = self.now;
         self.refused_launches.clear();
         self.outage_until.clear();
@@ -222,12 +223,12 @@ impl World {
         for suspension in self.suspended.values_mut() {
             suspension.until = now;
         }
-        self.stores.clear_fault();
+        self.store.clear_fault();
         for cloud in self.clouds.values_mut() {
             cloud.cancel_faults();
         }
-        for workload_env in self.sites.values_mut() {
-            workload_env.cluster.heal(now);
+        for workload_env in self.workloads.values_mut() {
+            workload_env.cluster.clear_faults(now);
         }
         self.faults_until = now;
     }
@@ -238,7 +239,7 @@ impl World {
     }
 }
 
-impl Site {
+impl WorkloadEnv {
     /// Applies a `bounds`, `outdate` or `remove_pool` event to the configured offerings.
     fn change_offerings(&mut self, event: &Event) {
         match event {
@@ -259,7 +260,7 @@ impl Site {
                 self.outdated.push(pool);
             }
             Event::RemovePool(RemovePool { pool, rename, .. }) => {
-                self.removed_offerings.extend(self.pool(&pool.as_str().into()).cloned());
+                self.removed_offerings.extend(self.offering(&pool.as_str().into()).cloned());
                 match rename {
                     Some(new_name) => self.rename_offering(pool, new_name),
                     None => self.setup.offerings.retain(|offering| offering.id.as_str() != pool),
@@ -275,8 +276,8 @@ impl Site {
 
     fn rename_offering(&mut self, old_name: &str, new_name: &str) {
         for offering in self.setup.offerings.iter_mut().filter(|offering| offering.id.as_str() == old_name) {
-            if let Some(behaviour) = self.habits.get(&offering.id).cloned() {
-                self.habits.insert(OfferingId::from(new_name), behaviour);
+            if let Some(behaviour) = self.behaviours.get(&offering.id).cloned() {
+                self.behaviours.insert(OfferingId::from(new_name), behaviour);
             }
             offering.rename(new_name);
         }

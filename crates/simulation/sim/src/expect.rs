@@ -1,6 +1,6 @@
 //! Compares the result of a run with the `expect` section of its scenario.
 
-use crate::final_state::End;
+use crate::final_state::FinalState;
 use crate::score::Score;
 use crate::simulation::Simulation;
 use ostler_config::scenario::Expect;
@@ -9,9 +9,9 @@ use std::fmt::Display;
 
 impl Simulation {
     /// Returns a message for each expectation of the scenario that the run does not meet.
-    pub fn unmet(&self) -> Vec<String> {
-        let score = Score::of(&self.world);
-        let final_state = End::of(&self.world);
+    pub fn unmet_expectations(&self) -> Vec<String> {
+        let score = Score::from_environment(&self.env);
+        let final_state = FinalState::from_environment(&self.env);
         let Expect {
             machines,
             waiting,
@@ -34,19 +34,20 @@ impl Simulation {
                 unmet.push(format!("machines in pool {pool}: {found}, expected {expected}"));
                 // If there are too many, show why Ostler keeps them.
                 if found > u64::from(*expected) {
-                    let groups = self.remaining().into_iter().filter(|group| is_in_pool(&group.pool));
-                    unmet.extend(groups.map(|group| format!("  {}", group.why)));
+                    let groups =
+                        self.remaining_machines().into_iter().filter(|group| is_in_pool(&group.offering));
+                    unmet.extend(groups.map(|group| format!("  {}", group.reason)));
                 }
             }
         }
 
         let attempts_per_offering =
-            self.world.sites.values().flat_map(|workload_env| workload_env.asked.values());
+            self.env.workloads.values().flat_map(|workload_env| workload_env.launch_calls.values());
         let launch_attempts = attempts_per_offering.map(|count| u64::from(*count)).sum();
         unmet.extend(check_at_most("requests waiting", score.waiting, waiting.map(u64::from)));
         unmet.extend(check_at_most(
             "requests failed because of Ostler",
-            score.failures_by_us,
+            score.failures_by_ostler,
             failed.map(u64::from),
         ));
         unmet.extend(check_at_most("machines launched", score.machines, launched.map(u64::from)));
@@ -56,9 +57,12 @@ impl Simulation {
         unmet.extend(check_at_most("evictions", score.evictions, evictions.map(u64::from)));
 
         for (app, least) in available {
-            let clusters = self.world.sites.values().filter_map(|workload_env| workload_env.cluster.kube());
-            let fewest =
-                clusters.filter_map(|cluster| cluster.fewest.get(&**app)).min().copied().unwrap_or(0);
+            let clusters = self.env.workloads.values().filter_map(|workload_env| workload_env.cluster.kube());
+            let fewest = clusters
+                .filter_map(|cluster| cluster.lowest_available.get(&**app))
+                .min()
+                .copied()
+                .unwrap_or(0);
             if fewest < *least as usize {
                 unmet.push(format!("at times only {fewest} pods of {app} ran, expected at least {least}"));
             }

@@ -1,12 +1,12 @@
 //! Creates the machines that already run when Ostler first starts, as after a handover from another autoscaler.
 
-use crate::world::{World, qualified_id};
+use crate::environment::{Environment, qualified_id};
 use ostler_config::scenario::Scenario;
 use ostler_model::{CloudId, InstanceId, LaunchToken, NodeKind, Offering, ProviderId, WorkloadId};
 use ostler_provider::{LaunchSpec, tags};
 use std::collections::BTreeMap;
 
-impl World {
+impl Environment {
     /// Creates the machines that the scenario's `machines` section lists.
     pub(crate) fn inherit_machines(&mut self, scenario: &Scenario) {
         let mut number = 0;
@@ -14,7 +14,7 @@ impl World {
             let offering = &config.offering;
             let count = scenario.machines.get(&offering.id).copied().unwrap_or(0);
             for _ in 0..count {
-                self.inherit(&offering.pool.workload, &offering.pool.provider, offering, number);
+                self.inherit_machine(&offering.pool.workload, &offering.pool.provider, offering, number);
                 number += 1;
             }
         }
@@ -22,7 +22,7 @@ impl World {
 
     /// Creates a running machine with Ostler's tags, so that Ostler adopts it, and returns its id. `number` makes the
     /// id unique.
-    pub(crate) fn inherit(
+    pub(crate) fn inherit_machine(
         &mut self,
         workload: &WorkloadId,
         provider: &ProviderId,
@@ -32,7 +32,7 @@ impl World {
         let name = format!("i{number}");
         let spec = LaunchSpec {
             workload: workload.clone(),
-            pool: offering.id.clone(),
+            offering: offering.id.clone(),
             instance: InstanceId::new(name.as_str()),
             attempt: 0,
             kind: NodeKind::Worker,
@@ -44,8 +44,8 @@ impl World {
             template: serde_json::Value::Null,
             environment: BTreeMap::new(),
         };
-        let tags =
-            tags::write("sim", &spec, &LaunchToken::of(&spec.instance, 0)).expect("it has no tags of a user");
+        let tags = tags::write("sim", &spec, &LaunchToken::from_attempt(&spec.instance, 0))
+            .expect("it has no tags of a user");
 
         let id = CloudId::new(name);
         self.clouds

@@ -1,9 +1,9 @@
 //! Retries and cancels launch calls by the same rules as the daemon, which are in [`LaunchRetry`].
 
-use crate::world::World;
+use crate::environment::Environment;
 use ostler_effective_config::LatestListing;
 use ostler_engine::{LaunchRetry, RetryStep};
-use ostler_lifecycle::{Act, Effect};
+use ostler_lifecycle::{Effect, EffectKind};
 use ostler_model::{EffectOutcome, ProviderId, Timestamp, WorkloadId};
 use ostler_provider::OpenLaunch;
 
@@ -19,12 +19,16 @@ pub(crate) struct Launch {
 
 impl Launch {
     /// Creates the state for a launch effect. Returns `None` for other effects, and if the offering has been removed.
-    pub(crate) fn begin(env: &World, workload: &WorkloadId, effect: &Effect) -> Option<Self> {
-        let Act::Launch { token, .. } = &effect.act else { return None };
-        let workload_env = env.sites.get(workload)?;
+    pub(crate) fn begin(env: &Environment, workload: &WorkloadId, effect: &Effect) -> Option<Self> {
+        let EffectKind::Launch { token, .. } = &effect.kind else { return None };
+        let workload_env = env.workloads.get(workload)?;
         Some(Self {
-            provider: workload_env.pool(&effect.pool)?.pool.provider.clone(),
-            open: OpenLaunch { workload: workload.clone(), pool: effect.pool.clone(), token: token.clone() },
+            provider: workload_env.offering(&effect.offering)?.pool.provider.clone(),
+            open: OpenLaunch {
+                workload: workload.clone(),
+                offering: effect.offering.clone(),
+                token: token.clone(),
+            },
             retry: LaunchRetry::new(workload_env.setup.policy.timeouts.request),
             began_at: env.now,
         })

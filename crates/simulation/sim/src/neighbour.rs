@@ -2,8 +2,8 @@
 //! configuration and timeline, but its own store and clusters. Each sees the other's machines in its listings, and must
 //! leave them alone.
 
-use crate::simulation::{Broken, Simulation};
-use crate::world::{START, World, qualify_machines};
+use crate::environment::{Environment, START, qualify_machines};
+use crate::simulation::{Simulation, Violation};
 use ostler_config::scenario::Scenario;
 use ostler_model::{CloudId, CloudInstance, ClusterMark, Millis, Timestamp};
 
@@ -15,30 +15,30 @@ const TIME_SLICE: Millis = Millis::secs(2);
 const FOREIGN_ID_SUFFIX: &str = "-theirs";
 
 /// Whether the scenario's seed selects it for a run with a neighbour.
-pub fn has_one(scenario: &Scenario) -> bool {
+pub fn has_neighbour(scenario: &Scenario) -> bool {
     scenario.seed % SEEDS_PER_NEIGHBOUR == SEEDS_PER_NEIGHBOUR - 1
 }
 
 /// Runs `first` to the end of its scenario beside a neighbour. The neighbour's last machines stay in the listings
 /// afterwards.
-pub fn run_beside(first: &mut Simulation) -> Result<(), Broken> {
+pub fn run_with_neighbour(first: &mut Simulation) -> Result<(), Violation> {
     let scenario = (*first.scenario).clone();
     let end = START + scenario.end;
     let mut second = Simulation::unchecked(Scenario { seed: !scenario.seed, ..scenario });
-    share_clouds(&mut first.world, "first");
-    share_clouds(&mut second.world, "second");
-    while first.world.now < end {
-        let until = end.min(first.world.now + TIME_SLICE);
-        run_time_slice(first, &second.world, until)?;
-        run_time_slice(&mut second, &first.world, until)?;
+    share_clouds(&mut first.env, "first");
+    share_clouds(&mut second.env, "second");
+    while first.env.now < end {
+        let until = end.min(first.env.now + TIME_SLICE);
+        run_time_slice(first, &second.env, until)?;
+        run_time_slice(&mut second, &first.env, until)?;
     }
     Ok(())
 }
 
 /// Configures every provider as shared, and gives the installation a cluster mark that is derived from `identity`.
-fn share_clouds(env: &mut World, identity: &str) {
-    env.mistakes.mark = Some(ClusterMark::of(identity));
-    for workload_env in env.sites.values_mut() {
+fn share_clouds(env: &mut Environment, identity: &str) {
+    env.mistakes.mark = Some(ClusterMark::from_identity(identity));
+    for workload_env in env.workloads.values_mut() {
         let ownership = &mut workload_env.setup.policy.ownership;
         ownership.shared = env.clouds.keys().cloned().collect();
         ownership.mark = env.mistakes.mark;
@@ -46,26 +46,30 @@ fn share_clouds(env: &mut World, identity: &str) {
 }
 
 /// Copies the machines of `other` into the listings of `simulation`, and runs `simulation` up to `until`.
-fn run_time_slice(simulation: &mut Simulation, other: &World, until: Timestamp) -> Result<(), Broken> {
+fn run_time_slice(
+    simulation: &mut Simulation,
+    other: &Environment,
+    until: Timestamp,
+) -> Result<(), Violation> {
     let with_foreign_id = |machine: CloudInstance| CloudInstance {
         id: CloudId::new(format!("{}{FOREIGN_ID_SUFFIX}", machine.id)),
         ..machine
     };
     for (provider, cloud) in &other.clouds {
         let machines = qualify_machines(provider, cloud.existing()).into_iter().map(with_foreign_id);
-        simulation.world.neighbours.insert(provider.clone(), machines.collect());
+        simulation.env.neighbours.insert(provider.clone(), machines.collect());
     }
     simulation.run_until(until)?;
-    left_alone(&simulation.world)
+    check_neighbour_untouched(&simulation.env)
 }
 
 /// Checks that no instance record has ever named a machine of the other installation. That is sufficient, because
 /// Ostler terminates only machines that have a record.
-pub fn left_alone(env: &World) -> Result<(), Broken> {
-    for (machine, record) in env.sites.values().flat_map(|workload_env| &workload_env.owners) {
+pub fn check_neighbour_untouched(env: &Environment) -> Result<(), Violation> {
+    for (machine, record) in env.workloads.values().flat_map(|workload_env| &workload_env.owners) {
         if machine.as_str().ends_with(FOREIGN_ID_SUFFIX) {
             let message = format!("{record} has taken machine {machine} of the other Ostler");
-            return Err(Broken { at: env.now, check: "neighbour", what: message });
+            return Err(Violation { at: env.now, check: "neighbour", message });
         }
     }
     Ok(())

@@ -4,16 +4,16 @@
 use crate::simulation::Simulation;
 use ostler_config::scenario::{Operate, Operation};
 use ostler_lifecycle::{Instance, StateName};
-use ostler_model::kube::{DrainBudget, KubePolicy, Share};
+use ostler_model::kube::{DrainBudget, KubePolicy, NodeAllowance};
 use ostler_model::{Labels, WorkloadId, WorkloadPolicy};
 use ostler_planner::{Action, Overrides};
 
 impl Simulation {
     /// Applies an `operate` event of the scenario.
     pub(crate) fn apply_operator_action(&mut self, workload: &WorkloadId, event: &Operate) {
-        let until = self.world.now + event.lasts;
-        self.world.operator_actions_until = self.world.operator_actions_until.max(Some(until));
-        self.world.faults_until = self.world.faults_until.max(until);
+        let until = self.env.now + event.lasts;
+        self.env.operator_actions_until = self.env.operator_actions_until.max(Some(until));
+        self.env.faults_until = self.env.faults_until.max(until);
 
         let record = self.target_record(workload, event);
         let id = record.as_ref().map(|record| record.id().clone());
@@ -38,8 +38,8 @@ impl Simulation {
 
     /// Chooses the instance that an action applies to: the oldest running one in the event's pool.
     fn target_record(&self, workload: &WorkloadId, event: &Operate) -> Option<Instance> {
-        let workload_env = self.world.sites.get(workload)?;
-        let offerings = self.world.matching_offerings(workload, &event.pool, &Labels::default());
+        let workload_env = self.env.workloads.get(workload)?;
+        let offerings = self.env.matching_offerings(workload, &event.pool, &Labels::default());
         let oldest_in_state = |state: StateName| {
             workload_env
                 .records
@@ -60,7 +60,7 @@ impl Simulation {
     /// Sets `ostler.dev/do-not-disrupt` on the record's node.
     fn annotate(&mut self, workload: &WorkloadId, record: Option<&Instance>) {
         if let Some(cluster) =
-            self.world.sites.get_mut(workload).and_then(|workload_env| workload_env.cluster.kube_mut())
+            self.env.workloads.get_mut(workload).and_then(|workload_env| workload_env.cluster.kube_mut())
             && let Some(node) = record.and_then(|record| record.state().node())
         {
             cluster.annotated.insert(node.clone());
@@ -69,46 +69,46 @@ impl Simulation {
 
     /// Changes the policy of a Kubernetes workload, and saves the original for [`Self::restore_policies`].
     fn change_policy(&mut self, workload: &WorkloadId, change: fn(&mut KubePolicy)) {
-        let Some(workload_env) = self.world.sites.get_mut(workload) else { return };
+        let Some(workload_env) = self.env.workloads.get_mut(workload) else { return };
         workload_env.original_policy.get_or_insert_with(|| workload_env.setup.policy.workload.clone());
         if let WorkloadPolicy::Kubernetes(policy) = &mut workload_env.setup.policy.workload {
             change(policy);
         }
-        self.reconfigured();
+        self.reload_config();
     }
 
     fn restore_policies(&mut self) {
         let mut has_changed = false;
-        for workload_env in self.world.sites.values_mut() {
+        for workload_env in self.env.workloads.values_mut() {
             if let Some(original) = workload_env.original_policy.take() {
                 workload_env.setup.policy.workload = original;
                 has_changed = true;
             }
         }
         if has_changed {
-            self.reconfigured();
+            self.reload_config();
         }
     }
 
     /// Undoes the operator's actions once they have expired. Runs on every tick.
     pub(crate) fn undo_operator_actions(&mut self) {
-        if self.world.operator_actions_until.is_none_or(|until| self.world.now < until) {
+        if self.env.operator_actions_until.is_none_or(|until| self.env.now < until) {
             return;
         }
-        for cluster in self.world.kube_clusters() {
+        for cluster in self.env.kube_clusters() {
             cluster.annotated.clear();
         }
         self.restore_policies();
 
         // A request may be lost, and a restored backup may bring an override back, so undo whatever the store holds.
         let mut undos = Vec::new();
-        for (workload, workload_env) in &self.world.sites {
+        for (workload, workload_env) in &self.env.workloads {
             if let Some(action) = next_undo(&workload_env.memory.overrides) {
                 undos.push((workload.clone(), action));
             }
         }
         for (workload, action) in undos {
-            self.world.faults_until = self.world.faults_until.max(self.world.now);
+            self.env.faults_until = self.env.faults_until.max(self.env.now);
             self.send_action(&workload, action);
         }
     }
@@ -116,8 +116,8 @@ impl Simulation {
     /// Sends an operator's action to Ostler. The action is lost if Ostler is down or frozen.
     pub(crate) fn send_action(&mut self, workload: &WorkloadId, action: Action) {
         let clock = self.clock();
-        if self.world.now >= self.paused_until
-            && let Some(process) = &mut self.shell
+        if self.env.now >= self.paused_until
+            && let Some(process) = &mut self.process
         {
             let input = process.operator_request(clock, workload, action);
             self.feed_engine(input);
@@ -128,7 +128,7 @@ impl Simulation {
 /// A disruption budget that allows no drains at any time.
 fn zero_budget() -> DrainBudget {
     DrainBudget {
-        nodes: Share::Count(0),
+        nodes: NodeAllowance::Count(0),
         per: None,
         reasons: [].into(),
         windows: Vec::new(),

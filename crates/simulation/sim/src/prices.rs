@@ -1,10 +1,10 @@
 //! Simulates changing prices, and recomputes the offerings of pools with `requirements` when prices or pod selectors
 //! change. The offerings are derived by [`EffectiveConfig`], as in the daemon.
 
-use crate::world::{Site, World};
+use crate::environment::{Environment, WorkloadEnv};
 use ostler_catalogue::Prices;
 use ostler_config::WorkloadConfig;
-use ostler_config::scenario::{Quotes, Scenario};
+use ostler_config::scenario::{PriceChange, Scenario};
 use ostler_effective_config::EffectiveConfig;
 use ostler_kube_sim::random::Random;
 use ostler_model::{Offering, ProviderId};
@@ -34,13 +34,13 @@ impl Market {
     }
 }
 
-impl World {
+impl Environment {
     /// Applies a `prices` event. Returns whether the configuration may have changed.
-    pub(crate) fn change_prices(&mut self, change: &Quotes) -> bool {
+    pub(crate) fn change_prices(&mut self, change: &PriceChange) -> bool {
         for provider in self.matching_providers(change.provider.as_ref()) {
             let market = &mut self.market;
             let table = market.tables.entry(provider.clone()).or_default();
-            if let Some(Ok(new)) = change.table.as_deref().map(Prices::read) {
+            if let Some(Ok(new)) = change.table.as_deref().map(Prices::parse) {
                 *table = new;
             }
 
@@ -59,7 +59,7 @@ impl World {
         let mut has_changed = false;
         for workload in &self.market.workloads {
             let Some(cluster) =
-                self.sites.get(&workload.id).and_then(|workload_env| workload_env.cluster.kube())
+                self.workloads.get(&workload.id).and_then(|workload_env| workload_env.cluster.kube())
             else {
                 continue;
             };
@@ -74,7 +74,7 @@ impl World {
     /// Recomputes the offerings of all pools with `requirements`. Returns whether there are any such pools.
     fn expand_offerings(&mut self) -> bool {
         for workload in &mut self.market.workloads {
-            let Some(workload_env) = self.sites.get_mut(&workload.id) else { continue };
+            let Some(workload_env) = self.workloads.get_mut(&workload.id) else { continue };
             let effective = &mut self.market.effective;
             effective.keep_offerings(workload, workload_env.records.values(), workload_env.machines.iter());
             let previous = workload.clone();
@@ -82,14 +82,14 @@ impl World {
 
             workload_env.replace_offerings(workload);
             self.mistakes.configure(&workload.id, workload_env);
-            workload_env.configured();
+            workload_env.apply_config();
             workload_env.reconfigured_at = self.now;
         }
         !self.market.workloads.is_empty()
     }
 }
 
-impl Site {
+impl WorkloadEnv {
     /// Replaces the offerings of pools with `requirements` by those in `workload`. Other pools keep the changes that
     /// earlier events have made.
     fn replace_offerings(&mut self, workload: &WorkloadConfig) {
@@ -105,10 +105,10 @@ impl Site {
             if !replaced_pools.insert(pool.to_owned()) {
                 continue;
             }
-            let behaviour = self.habits.get(&old.id).cloned().unwrap_or_default();
+            let behaviour = self.behaviours.get(&old.id).cloned().unwrap_or_default();
             let offerings = workload.offerings.iter().map(|config| &config.offering);
             for new in offerings.filter(|new| new.id.presumed_pool() == pool) {
-                self.habits.insert(new.id.clone(), behaviour.clone());
+                self.behaviours.insert(new.id.clone(), behaviour.clone());
 
                 // Each earlier `outdate` event has appended a `+` to the launch hash.
                 let outdate_count = self.outdated.iter().filter(|target| target.selects(new)).count();

@@ -5,12 +5,14 @@
 
 use crate::call::{Call, EffectResult, Reply};
 use crate::codec;
+use crate::environment::Environment;
 use crate::launch::Launch;
 use crate::random::Random;
-use crate::world::World;
-use ostler_drain::Permits;
+use ostler_drain::PermittedDrains;
 use ostler_effective_config::{LatestListing, Restrictions};
-use ostler_engine::{Ask, Declined, Engine, Input, Output, Request, RetryStep, Setup, Source};
+use ostler_engine::{
+    DeclineReason, Engine, Input, Output, Request, RequestKind, RetryStep, Source, WorkloadSetup,
+};
 use ostler_lifecycle::StateName;
 use ostler_model::{
     EffectOutcome, EffectReport, InstanceId, Millis, ProviderId, Scale, ScaleRequest, Timestamp, WorkloadId,
@@ -74,7 +76,7 @@ pub(crate) enum SimAction {
     /// Publish a plan that has taken effect.
     Publish(WorkloadId, Arc<Plan>),
     /// Reply to the scale request of a Polars scheduler.
-    ReplyToScheduler(WorkloadId, Result<(), Declined>),
+    ReplyToScheduler(WorkloadId, Result<(), DeclineReason>),
     /// Report an invariant violation.
     Violation { check: &'static str, message: String },
 }
@@ -103,8 +105,13 @@ impl Reaction {
 
 impl Process {
     /// Acquires the leadership of the store, and starts with an empty engine.
-    pub(crate) fn new(env: &World, now: Timestamp, poll_interval: Millis, seed: u64) -> Result<Self, String> {
-        let mut store = env.stores.connect();
+    pub(crate) fn new(
+        env: &Environment,
+        now: Timestamp,
+        poll_interval: Millis,
+        seed: u64,
+    ) -> Result<Self, String> {
+        let mut store = env.store.connect();
         let term =
             store.acquire("sim", now, Millis::secs(10)).map_err(|error| format!("no term: {error}"))?;
         Ok(Self {
@@ -144,9 +151,9 @@ impl Process {
 
     /// Starts observing every provider and workload. A provider whose last pool was removed is included, since it may
     /// still have machines.
-    pub(crate) fn observe_all(&mut self, now: Timestamp, env: &World) -> Vec<SimAction> {
+    pub(crate) fn observe_all(&mut self, now: Timestamp, env: &Environment) -> Vec<SimAction> {
         let providers = env.clouds.keys().cloned().map(Source::Provider);
-        let workloads = env.sites.keys().cloned().map(Source::Workload);
+        let workloads = env.workloads.keys().cloned().map(Source::Workload);
 
         let mut actions = Vec::new();
         for source in providers.chain(workloads) {
@@ -156,7 +163,7 @@ impl Process {
     }
 
     /// The current configuration, with the restrictions from each provider's latest listing applied.
-    pub(crate) fn setups(&self, env: &World) -> Vec<Setup> {
+    pub(crate) fn setups(&self, env: &Environment) -> Vec<WorkloadSetup> {
         let per_provider = self.listings.values().map(|listing| listing.restrictions().clone());
         let restrictions = per_provider.fold(Restrictions::default(), Restrictions::merged);
 
@@ -167,7 +174,7 @@ impl Process {
         setups
     }
 
-    pub(crate) fn permitted_drains(&self, workload: &WorkloadId) -> Permits {
+    pub(crate) fn permitted_drains(&self, workload: &WorkloadId) -> PermittedDrains {
         self.engine.permitted_drains(workload)
     }
 
@@ -194,7 +201,7 @@ impl Process {
         workload: &WorkloadId,
         scale_to: ScaleRequest,
     ) -> Input {
-        self.request_input(now, workload, Ask::ScaleTo(scale_to))
+        self.request_input(now, workload, RequestKind::ScaleTo(scale_to))
     }
 
     /// Builds the input for an operator's action. The reply is discarded.
@@ -204,17 +211,22 @@ impl Process {
         workload: &WorkloadId,
         action: ostler_planner::Action,
     ) -> Input {
-        self.request_input(now, workload, Ask::Action(action))
+        self.request_input(now, workload, RequestKind::Action(action))
     }
 
-    fn request_input(&mut self, now: Timestamp, workload: &WorkloadId, kind: Ask) -> Input {
+    fn request_input(&mut self, now: Timestamp, workload: &WorkloadId, kind: RequestKind) -> Input {
         self.last_request_id += 1;
-        let request = Request { id: self.last_request_id, ask: kind, give_up_at: now + REQUEST_TIMEOUT };
-        Input::Asked { workload: workload.clone(), request }
+        let request = Request { id: self.last_request_id, kind, deadline: now + REQUEST_TIMEOUT };
+        Input::RequestReceived { workload: workload.clone(), request }
     }
 
     /// Translates one output of the engine into actions.
-    pub(crate) fn handle_output(&mut self, now: Timestamp, output: Output, env: &World) -> Vec<SimAction> {
+    pub(crate) fn handle_output(
+        &mut self,
+        now: Timestamp,
+        output: Output,
+        env: &Environment,
+    ) -> Vec<SimAction> {
         let action = match output {
             Output::Load { workload } => SimAction::send_now(Call::Load(workload)),
             Output::Plan { snapshot } => return run_planner(snapshot),
@@ -230,8 +242,8 @@ impl Process {
                 self.unneeded_launches.insert(workload.clone(), plan.report.unneeded_launches.clone());
                 SimAction::Publish(workload, plan)
             }
-            Output::Look(source) => return self.observe(now, source).into_iter().collect(),
-            Output::Reply { id, answer: result } => match self.pending_requests.remove(&id) {
+            Output::Observe(source) => return self.observe(now, source).into_iter().collect(),
+            Output::Reply { id, result } => match self.pending_requests.remove(&id) {
                 Some(workload) => SimAction::ReplyToScheduler(workload, result),
                 None => return Vec::new(),
             },
@@ -280,7 +292,7 @@ impl Process {
     }
 
     /// Translates the reply to a call into an input for the engine, a retry, or other actions.
-    pub(crate) fn handle_reply(&mut self, now: Timestamp, reply: Reply, env: &World) -> Reaction {
+    pub(crate) fn handle_reply(&mut self, now: Timestamp, reply: Reply, env: &Environment) -> Reaction {
         match reply {
             Reply::Loaded(workload, Ok(records)) => {
                 match codec::decode_records(&records, self.id_seed(&workload)) {
@@ -313,7 +325,7 @@ impl Process {
             }
             Reply::Observed(workload, observation) => {
                 let actions = self.finish_observation(now, Source::Workload(workload.clone()));
-                Reaction { actions, input: Some(Input::Observed { workload, look: observation }) }
+                Reaction { actions, input: Some(Input::Observed { workload, observation }) }
             }
             Reply::Listed { provider, machines, caveats, latest } => {
                 let cached = self.listings.entry(provider.clone()).or_default();
@@ -328,7 +340,7 @@ impl Process {
                 if restrictions_changed {
                     actions.push(SimAction::Reconfigure);
                 }
-                Reaction { actions, input: Some(Input::Listed { provider, look: machines, caveats }) }
+                Reaction { actions, input: Some(Input::Listed { provider, listing: machines, caveats }) }
             }
             Reply::EffectEnded(result) => self.handle_effect_result(now, result, env),
         }
@@ -338,7 +350,7 @@ impl Process {
         &mut self,
         now: Timestamp,
         mut result: Box<EffectResult>,
-        env: &World,
+        env: &Environment,
     ) -> Reaction {
         // A failed launch may have to be retried or cancelled before the engine gets its outcome.
         if let Some(mut launch) = result.launch.take() {

@@ -1,8 +1,8 @@
 //! The statistics of a run that `ostler sim` prints: waiting times, cost, evictions and failures.
 
-use crate::cluster::{AnyCluster, Progress, Request};
+use crate::cluster::{AnyCluster, Progress, RequestStats};
+use crate::environment::{Environment, START};
 use crate::kube::Spending;
-use crate::world::{START, World};
 use ostler_model::{Millis, Price};
 use serde::Serialize;
 use std::collections::BTreeMap;
@@ -42,41 +42,44 @@ pub struct Score {
     /// The evictions by cause: `removal` or `replacement` for consolidation, otherwise the node's removal cause.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub evictions_by_cause: BTreeMap<String, u64>,
-    /// The mean utilization of the machines, in percent. Zero unless [`World::measure_use`] is set.
+    /// The mean utilization of the machines, in percent. Zero unless [`World::measures_utilization`] is set.
     pub utilization: u64,
     /// Requests that failed because Ostler terminated their machine.
     #[serde(rename = "failures_by_us")]
-    pub failures_by_us: u64,
+    pub failures_by_ostler: u64,
     /// Requests that failed for another reason, such as a spot interruption.
     #[serde(rename = "failures_by_world")]
-    pub failures_by_world: u64,
+    pub other_failures: u64,
 }
 
 const MS_PER_HOUR: u128 = 3_600_000;
 
 impl Score {
     /// Computes the statistics of the run so far.
-    pub fn of(env: &World) -> Self {
-        let requests: Vec<Request> =
-            env.sites.values().flat_map(|workload_env| workload_env.cluster.served(env.now)).collect();
+    pub fn from_environment(env: &Environment) -> Self {
+        let requests: Vec<RequestStats> = env
+            .workloads
+            .values()
+            .flat_map(|workload_env| workload_env.cluster.request_stats(env.now))
+            .collect();
         let waiting = requests.iter().filter(|request| request.progress == Progress::Waiting).count() as u64;
         let mut waits: Vec<Millis> = requests.iter().map(|request| request.waited).collect();
         waits.sort_unstable();
 
         let mut failures_by_ostler = 0;
         let mut other_failures = 0;
-        for loss in env.sites.values().flat_map(|workload_env| workload_env.cluster.lost_work()) {
+        for loss in env.workloads.values().flat_map(|workload_env| workload_env.cluster.lost_work()) {
             if loss.ostler_cause.is_some() {
-                failures_by_ostler += loss.work;
+                failures_by_ostler += loss.count;
             } else {
-                other_failures += loss.work;
+                other_failures += loss.count;
             }
         }
 
         let mut timed_out = 0;
         let mut evictions = 0;
         let mut evictions_by_cause = BTreeMap::new();
-        for workload_env in env.sites.values() {
+        for workload_env in env.workloads.values() {
             match &workload_env.cluster {
                 AnyCluster::Polars(polars) => timed_out += polars.timed_out(),
                 AnyCluster::Kube(kube) => {
@@ -91,9 +94,9 @@ impl Score {
 
         let mut floor = None;
         let mut spending = None;
-        if env.sites.values().all(|workload_env| workload_env.cluster.kube().is_some()) {
-            let totals = env.tally.spending_ms;
-            floor = Some(to_cost(env.tally.floor_ms));
+        if env.workloads.values().all(|workload_env| workload_env.cluster.kube().is_some()) {
+            let totals = env.totals.spending_ms;
+            floor = Some(to_cost(env.totals.floor_ms));
             spending = Some(totals.zip_with(totals, |total, _| to_cost(total)));
         }
 
@@ -106,16 +109,16 @@ impl Score {
             wait_p50: percentile(&waits, 50),
             wait_p95: percentile(&waits, 95),
             wait_max: percentile(&waits, 100),
-            machines: env.tally.machines,
-            machine_seconds: env.tally.machine_ms / 1000,
-            cost: to_cost(env.tally.cost_ms),
+            machines: env.totals.machines,
+            machine_seconds: env.totals.machine_ms / 1000,
+            cost: to_cost(env.totals.cost_ms),
             floor,
             spending,
             evictions,
             evictions_by_cause,
-            utilization: env.tally.used / env.tally.machine_ms.max(1) / 10,
-            failures_by_us: failures_by_ostler,
-            failures_by_world: other_failures,
+            utilization: env.totals.used_capacity_ms / env.totals.machine_ms.max(1) / 10,
+            failures_by_ostler,
+            other_failures,
         }
     }
 
@@ -171,6 +174,6 @@ impl fmt::Display for Score {
                 writeln!(f, "by cause   {}", causes.join(", "))?;
             }
         }
-        writeln!(f, "failures   {} by Ostler, {} by others", self.failures_by_us, self.failures_by_world)
+        writeln!(f, "failures   {} by Ostler, {} by others", self.failures_by_ostler, self.other_failures)
     }
 }

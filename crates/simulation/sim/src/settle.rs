@@ -2,12 +2,12 @@
 
 use crate::check;
 use crate::cluster::Progress;
-use crate::simulation::{Broken, QueuedEvent, Simulation};
-use crate::world::Site;
+use crate::environment::WorkloadEnv;
+use crate::simulation::{QueuedEvent, Simulation, Violation};
 use ostler_lifecycle::{Instance, StateName};
-use ostler_model::{EndCause, Millis, NodeId, WorkloadPolicy};
+use ostler_model::{Millis, NodeId, RemovalCause, WorkloadPolicy};
 use ostler_planner::Reason;
-use ostler_scaling::kubernetes::problem::Keep;
+use ostler_scaling::kubernetes::types::KeepReason;
 
 impl Simulation {
     /// Ends all faults and runs until the simulation is quiet. Then withdraws all demand, runs until it is quiet again,
@@ -18,46 +18,46 @@ impl Simulation {
     ///
     /// # Errors
     /// An invariant is violated, or the simulation does not become quiet in time.
-    pub fn settle(&mut self, quiet_period: Millis, timeout: Millis) -> Result<(), Broken> {
+    pub fn settle(&mut self, quiet_period: Millis, timeout: Millis) -> Result<(), Violation> {
         self.crashes.clear();
         self.queue.retain(|_, event| !matches!(event, QueuedEvent::Timeline(_)));
-        self.run_until(self.world.now.max(self.paused_until))?;
+        self.run_until(self.env.now.max(self.paused_until))?;
         self.end_mistake();
-        self.world.heal();
-        self.trace.say(self.world.now, || "all faults end".to_owned());
+        self.env.clear_faults();
+        self.trace.log(self.env.now, || "all faults end".to_owned());
         self.run_until_quiet(quiet_period, timeout)?;
 
-        for workload_env in self.world.sites.values_mut() {
+        for workload_env in self.env.workloads.values_mut() {
             workload_env.cluster.clear_demand();
         }
-        self.trace.say(self.world.now, || "nobody asks for anything any more".to_owned());
+        self.trace.log(self.env.now, || "nobody asks for anything any more".to_owned());
         self.run_until_quiet(quiet_period, timeout)?;
-        check::check_convergence(&self.world, self.clock())
+        check::check_convergence(&self.env, self.clock())
     }
 
-    fn run_until_quiet(&mut self, quiet_period: Millis, timeout: Millis) -> Result<(), Broken> {
-        let mut timer_started_at = self.world.now;
-        let mut last_busy_at = self.world.now;
+    fn run_until_quiet(&mut self, quiet_period: Millis, timeout: Millis) -> Result<(), Violation> {
+        let mut timer_started_at = self.env.now;
+        let mut last_busy_at = self.env.now;
         let mut served = self.served_requests();
 
-        while self.world.now.since(self.changed_at.max(last_busy_at)) < quiet_period {
+        while self.env.now.since(self.changed_at.max(last_busy_at)) < quiet_period {
             if self.has_outstanding_work() {
-                last_busy_at = self.world.now;
+                last_busy_at = self.env.now;
             }
-            if self.world.now.since(timer_started_at) > timeout {
+            if self.env.now.since(timer_started_at) > timeout {
                 // A long queue on a node of a removed pool may outlast the timeout, with nothing for Ostler to do.
                 let served_before = served;
                 served = self.served_requests();
                 let is_only_working_off_queue =
-                    served > served_before && self.world.now.since(self.changed_at) >= Millis(timeout.0 / 2);
+                    served > served_before && self.env.now.since(self.changed_at) >= Millis(timeout.0 / 2);
                 if is_only_working_off_queue || self.stop_expiring_nodes() {
-                    timer_started_at = self.world.now;
+                    timer_started_at = self.env.now;
                     continue;
                 }
                 let message = format!("no quiet {timeout} after all faults have ended");
-                return Err(Broken { at: self.world.now, check: "quiet", what: message });
+                return Err(Violation { at: self.env.now, check: "quiet", message });
             }
-            self.run_until(self.world.now + Millis::secs(5))?;
+            self.run_until(self.env.now + Millis::secs(5))?;
         }
         Ok(())
     }
@@ -68,13 +68,13 @@ impl Simulation {
     /// cluster can then become quiet only without that setting.
     fn stop_expiring_nodes(&mut self) -> bool {
         let mut has_changed = false;
-        for workload_env in self.world.sites.values_mut() {
+        for workload_env in self.env.workloads.values_mut() {
             let WorkloadPolicy::Kubernetes(policy) = &mut workload_env.setup.policy.workload else {
                 continue;
             };
             for (pool, rules) in &mut policy.pools {
                 let records = workload_env.records.values().filter(|record| {
-                    pool.is_either(record.offering(), &record.offering().presumed_pool().into())
+                    pool.names_offering_or_pool(record.offering(), &record.offering().presumed_pool().into())
                 });
                 if rules.max_age.is_some_and(|max_age| expire_on_time(records, max_age)) {
                     rules.max_age = None;
@@ -83,33 +83,36 @@ impl Simulation {
             }
         }
         if has_changed {
-            self.trace.say(self.world.now, || "nodes no longer expire".to_owned());
-            self.reconfigured();
+            self.trace.log(self.env.now, || "nodes no longer expire".to_owned());
+            self.reload_config();
         }
         has_changed
     }
 
     /// The number of requests that are running or done.
     fn served_requests(&self) -> usize {
-        let requests =
-            self.world.sites.values().flat_map(|workload_env| workload_env.cluster.served(self.world.now));
+        let requests = self
+            .env
+            .workloads
+            .values()
+            .flat_map(|workload_env| workload_env.cluster.request_stats(self.env.now));
         requests.filter(|request| request.progress != Progress::Waiting).count()
     }
 
     /// Whether any workload has running work that will finish, a booting machine, an empty node whose drain will be
     /// retried, or a pending request that a new machine could serve.
     fn has_outstanding_work(&self) -> bool {
-        self.world.sites.values().any(|workload_env| {
+        self.env.workloads.values().any(|workload_env| {
             workload_env.cluster.is_busy()
                 || workload_env.records.values().any(|record| record.state().name() == StateName::Allocated)
                 || self.has_empty_node_in_drain_backoff(workload_env)
-                || check::servable_requests(&self.world, workload_env).next().is_some()
+                || check::servable_requests(&self.env, workload_env).next().is_some()
         })
     }
 
     /// The backoff after failed drains can exceed any quiet period. Nodes with pods do not count, because their drains
     /// may never succeed.
-    fn has_empty_node_in_drain_backoff(&self, workload_env: &Site) -> bool {
+    fn has_empty_node_in_drain_backoff(&self, workload_env: &WorkloadEnv) -> bool {
         let Some(cluster) = workload_env.cluster.kube() else { return false };
         workload_env.memory.kube.nodes.iter().any(|(node, memory)| {
             memory.failed_drains.is_some()
@@ -118,9 +121,9 @@ impl Simulation {
         })
     }
 
-    fn is_kept_after_failed_drain(&self, workload_env: &Site, node: &NodeId) -> bool {
+    fn is_kept_after_failed_drain(&self, workload_env: &WorkloadEnv, node: &NodeId) -> bool {
         let Some(plan) = self.plans.get(&workload_env.setup.workload) else { return false };
-        let reason = Some(Reason::NodeKept { why: Keep::DrainFailed });
+        let reason = Some(Reason::NodeKept { why: KeepReason::DrainFailed });
         plan.report
             .instances
             .iter()
@@ -131,7 +134,7 @@ impl Simulation {
 /// Whether at least one of the machines was removed because it expired, and none of them before `max_age`.
 fn expire_on_time<'a>(records: impl Iterator<Item = &'a Instance>, max_age: Millis) -> bool {
     let mut has_expired = false;
-    for record in records.filter(|record| record.state().end_cause() == Some(EndCause::Expired)) {
+    for record in records.filter(|record| record.state().removal_cause() == Some(RemovalCause::Expired)) {
         // Skip adopted machines, whose record is younger than their node.
         let Some(first) = record.history().first().filter(|first| first.state == StateName::Queued) else {
             continue;

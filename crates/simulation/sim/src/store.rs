@@ -44,7 +44,7 @@ impl Default for SimStore {
 impl SimStore {
     /// Opens a handle to the same data for a new Ostler process.
     pub(crate) fn connect(&self) -> MemoryStore {
-        self.store.another()
+        self.store.new_handle()
     }
 
     pub(crate) fn inject_fault(&mut self, fault: StoreFault, until: Timestamp) {

@@ -1,10 +1,10 @@
 //! A detailed log of a run, for debugging a failure. The `event_log` module adds a shorter log for users.
 
 use crate::call::Call;
-use crate::event_log::Line;
-use crate::world::{World, format_elapsed};
-use ostler_engine::{Output, Setup};
-use ostler_lifecycle::{Act, Effect};
+use crate::environment::{Environment, format_elapsed};
+use crate::event_log::LogEntry;
+use ostler_engine::{Output, WorkloadSetup};
+use ostler_lifecycle::{Effect, EffectKind};
 use ostler_model::{EffectOutcome, Timestamp};
 use ostler_planner::{Plan, Vocabulary};
 use std::collections::BTreeSet;
@@ -14,45 +14,45 @@ use std::fmt;
 #[derive(Debug, Default)]
 pub struct Trace {
     /// Whether to collect the debug log, which `Display` prints.
-    pub wanted: bool,
+    pub is_enabled: bool,
     lines: Vec<String>,
     /// Set to `Some` to collect the log for users.
-    pub story: Option<Vec<Line>>,
+    pub event_log: Option<Vec<LogEntry>>,
     /// The reason codes of all steps and notes of published plans. These are always collected.
     pub(crate) reasons: BTreeSet<&'static str>,
 }
 
 impl Trace {
     /// Appends a line to the debug log. `line` is called only if that log is enabled.
-    pub(crate) fn say(&mut self, at: Timestamp, line: impl FnOnce() -> String) {
-        if self.wanted {
+    pub(crate) fn log(&mut self, at: Timestamp, line: impl FnOnce() -> String) {
+        if self.is_enabled {
             self.lines.push(format!("{:>10}  {}", format_elapsed(at), line()));
         }
     }
 
     /// Logs the pools that are suspended in a new configuration.
-    pub(crate) fn log_suspended_pools(&mut self, at: Timestamp, setups: &[Setup]) {
+    pub(crate) fn log_suspended_pools(&mut self, at: Timestamp, setups: &[WorkloadSetup]) {
         let pools =
             setups.iter().filter_map(|setup| setup.policy.kubernetes()).flat_map(|policy| &policy.pools);
         for (pool, _) in pools.filter(|(_, rules)| rules.is_suspended) {
-            self.say(at, || format!("configured with suspended pool {}", pool.as_str()));
+            self.log(at, || format!("configured with suspended pool {}", pool.as_str()));
         }
     }
 
     /// Logs an output of the engine if it is a commit, an effect, a load, or a plan with notes. `number` identifies the
     /// output as a crash point.
-    pub(crate) fn log_output(&mut self, env: &World, number: u64, output: &Output) {
+    pub(crate) fn log_output(&mut self, env: &Environment, number: u64, output: &Output) {
         let at = env.now;
-        let vocabulary = |workload| Vocabulary::of(&env.sites[workload].setup.policy);
+        let vocabulary = |workload| Vocabulary::from_policy(&env.workloads[workload].setup.policy);
         match output {
             Output::Commit { workload, plan, .. } => {
-                self.say(at, || format!("#{number} commit{}", format_steps(plan, vocabulary(workload))))
+                self.log(at, || format!("#{number} commit{}", format_steps(plan, vocabulary(workload))))
             }
-            Output::Run { effect, .. } => self.say(at, || format!("#{number} run {}", format_effect(effect))),
-            Output::Load { workload } => self.say(at, || format!("#{number} load {workload}")),
+            Output::Run { effect, .. } => self.log(at, || format!("#{number} run {}", format_effect(effect))),
+            Output::Load { workload } => self.log(at, || format!("#{number} load {workload}")),
             Output::Publish { workload, plan, .. } => {
                 for note in &plan.notes {
-                    self.say(at, || {
+                    self.log(at, || {
                         format!(
                             "#{number} note {:?}: {}",
                             note.subject,
@@ -70,15 +70,15 @@ impl Trace {
         match call {
             Call::RunEffect(_, effect, launch) => {
                 let tries = launch.as_ref().map_or(0, |launch| launch.retry.failed_calls());
-                self.say(at, || format!("arrives: {} (try {})", format_effect(effect), tries + 1));
+                self.log(at, || format!("arrives: {} (try {})", format_effect(effect), tries + 1));
             }
             Call::Cancel(launch, result) => {
                 let is_unneeded = result.outcome == EffectOutcome::LaunchCancelled;
                 let why = if is_unneeded { "unneeded" } else { "overdue" };
-                self.say(at, || format!("arrives: cancel {why} launch {}", launch.open.token));
+                self.log(at, || format!("arrives: cancel {why} launch {}", launch.open.token));
             }
             Call::Commit(commit, _) => {
-                self.say(at, || format!("arrives: commit of {} by term {}", commit.workload, commit.term));
+                self.log(at, || format!("arrives: commit of {} by term {}", commit.workload, commit.term));
             }
             Call::Load(_) | Call::Observe(..) => {}
         }
@@ -89,7 +89,7 @@ fn format_steps(plan: &Plan, vocabulary: Vocabulary) -> String {
     let step = |step: &ostler_planner::Step| {
         let event = step.event.as_ref().map_or("made", |event| event.code());
         let reason = step.reason.text(vocabulary, plan.report.at);
-        format!("\n              {} of {} {event}: {reason}", step.instance, step.pool)
+        format!("\n              {} of {} {event}: {reason}", step.instance, step.offering)
     };
     let memory = if plan.memory.is_some() { " (memory)" } else { "" };
     format!("{memory}{}", plan.steps.iter().map(step).collect::<String>())
@@ -97,12 +97,12 @@ fn format_steps(plan: &Plan, vocabulary: Vocabulary) -> String {
 
 fn format_effect(effect: &Effect) -> String {
     let id = &effect.instance;
-    match &effect.act {
-        Act::Launch { token, .. } => format!("launch {token} of {}", effect.pool),
-        Act::Install { cloud, .. } => format!("install {cloud} of {id}"),
-        Act::Drain { node, cause, .. } => format!("drain {node} of {id} for {cause}"),
-        Act::Undrain { node } => format!("undrain {node} of {id}"),
-        Act::Terminate { cloud, cause } => format!("terminate {cloud} of {id} for {cause}"),
+    match &effect.kind {
+        EffectKind::Launch { token, .. } => format!("launch {token} of {}", effect.offering),
+        EffectKind::Install { cloud, .. } => format!("install {cloud} of {id}"),
+        EffectKind::Drain { node, cause, .. } => format!("drain {node} of {id} for {cause}"),
+        EffectKind::Undrain { node } => format!("undrain {node} of {id}"),
+        EffectKind::Terminate { cloud, cause } => format!("terminate {cloud} of {id} for {cause}"),
     }
 }
 

@@ -2,8 +2,8 @@
 //! types are available and what they cost.
 
 use crate::ec2;
-use crate::machine::{Label, MachineType, describes_type};
-use crate::prices::{CAPACITY_TYPE, Capacity, Prices};
+use crate::machine::{Label, MachineType, is_instance_type_label};
+use crate::prices::{CAPACITY_TYPE, CapacityType, Prices};
 use crate::requirement::Requirement;
 use ostler_model::kube::ZONE;
 use ostler_model::{Price, Timestamp};
@@ -33,12 +33,12 @@ pub struct Discount {
 
 /// An hourly price, together with its origin.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Priced {
+pub struct SourcedPrice {
     /// The price after the discount.
     pub price: Price,
     pub source: Source,
     /// When a live source last confirmed the price. `None` for other sources.
-    pub at: Option<Timestamp>,
+    pub confirmed_at: Option<Timestamp>,
     /// The discount that was applied, in percent.
     pub discount: u32,
 }
@@ -55,7 +55,7 @@ pub enum Source {
     /// No source has a price for this capacity type, so the on-demand price is used.
     OnDemand,
     /// No source has a price, so it is estimated from the size.
-    Size,
+    Estimated,
 }
 
 impl Source {
@@ -66,32 +66,32 @@ impl Source {
             Self::Live => "live",
             Self::BuiltIn => "built-in",
             Self::OnDemand => "as-on-demand",
-            Self::Size => "estimated",
+            Self::Estimated => "estimated",
         }
     }
 
     /// A phrase that explains the source to users.
-    pub fn meaning(self) -> String {
+    pub fn description(self) -> String {
         match self {
             Self::Own => "your own prices".to_owned(),
             Self::Live => "the provider's live prices".to_owned(),
-            Self::BuiltIn => format!("the {}, in US dollars", ec2::PRICES_OF),
+            Self::BuiltIn => format!("the {}, in US dollars", ec2::PRICES_DESCRIPTION),
             Self::OnDemand => "the on-demand price, because no spot price is known".to_owned(),
-            Self::Size => "an estimate from the size, because no price is known".to_owned(),
+            Self::Estimated => "an estimate from the size, because no price is known".to_owned(),
         }
     }
 }
 
 impl Catalogue {
     /// Looks up an instance type, merging what all layers say about it. An unknown type has a size of zero.
-    pub fn machine(&self, name: &str) -> MachineType {
+    pub fn instance_type(&self, name: &str) -> MachineType {
         let entries = || [&self.live, &self.own].into_iter().filter_map(|prices| prices.entry(name));
         let mut machine = ec2::machine(name).unwrap_or_else(|| MachineType {
             name: entries().next().map_or(name, |entry| &entry.machine.name).to_owned(),
             ..MachineType::default()
         });
         for entry in entries() {
-            machine.correct(&entry.machine);
+            machine.override_with(&entry.machine);
         }
         machine
     }
@@ -102,26 +102,26 @@ impl Catalogue {
     }
 
     /// All instance types whose size is known.
-    pub(crate) fn machines(&self) -> Vec<MachineType> {
+    pub(crate) fn instance_types(&self) -> Vec<MachineType> {
         let mut names: BTreeSet<&str> =
             self.live.entries.keys().chain(self.own.entries.keys()).map(String::as_str).collect();
         if self.is_ec2 {
             names.extend(ec2::names().map(|name| -> &str { name }));
         }
-        names.into_iter().map(|name| self.machine(name)).filter(MachineType::has_size).collect()
+        names.into_iter().map(|name| self.instance_type(name)).filter(MachineType::has_size).collect()
     }
 
     /// The price list that names everything available, if there is one. Live prices take precedence.
-    pub(crate) fn complete(&self) -> Option<&Prices> {
+    pub(crate) fn complete_list(&self) -> Option<&Prices> {
         [&*self.live, &*self.own].into_iter().find(|prices| prices.is_complete)
     }
 
     /// Whether the instance type is available with this capacity type, as far as is known. An empty zone means any.
-    pub(crate) fn sells(&self, machine: &MachineType, capacity: Capacity, zone: &str) -> bool {
-        let is_listed_in = |prices: &Prices, capacity: Option<Capacity>| {
-            prices.entry(&machine.name).is_some_and(|entry| entry.sells(capacity, zone))
+    pub(crate) fn is_available(&self, machine: &MachineType, capacity: CapacityType, zone: &str) -> bool {
+        let is_listed_in = |prices: &Prices, capacity: Option<CapacityType>| {
+            prices.entry(&machine.name).is_some_and(|entry| entry.is_available(capacity, zone))
         };
-        if let Some(complete) = self.complete() {
+        if let Some(complete) = self.complete_list() {
             return is_listed_in(complete, Some(capacity));
         }
 
@@ -131,33 +131,38 @@ impl Catalogue {
         }
 
         // Fall back to the built-in data, and to prices that name no capacity type.
-        let built_in = if self.is_ec2 { machine.facts } else { None };
+        let built_in = if self.is_ec2 { machine.ec2_spec } else { None };
         match (capacity, built_in) {
-            (Capacity::OnDemand, Some(_)) => true,
-            (Capacity::Spot, Some(facts)) => facts.has_spot,
-            (Capacity::OnDemand | Capacity::Spot, None) => is_listed(None),
-            (Capacity::Reserved, _) => false,
+            (CapacityType::OnDemand, Some(_)) => true,
+            (CapacityType::Spot, Some(facts)) => facts.has_spot,
+            (CapacityType::OnDemand | CapacityType::Spot, None) => is_listed(None),
+            (CapacityType::Reserved, _) => false,
         }
     }
 
     /// The hourly price after discounts. It is zero only if the user has set it so. An empty zone means any.
-    pub fn price(&self, machine: &MachineType, capacity: Capacity, zone: &str) -> Priced {
+    pub fn price(&self, machine: &MachineType, capacity: CapacityType, zone: &str) -> SourcedPrice {
         let listed = self.list_price(machine, capacity, zone);
         let matching = self.discounts.iter().find(|discount| discount.matches(machine, capacity, zone));
         let discount = matching.map_or(0, |discount| discount.percent.min(100));
         let price = Price(listed.price.times((100 - discount).into()).0.div_ceil(100));
-        Priced { price, discount, ..listed }
+        SourcedPrice { price, discount, ..listed }
     }
 
     /// The hourly price before discounts, from the best source that has one.
-    pub(crate) fn list_price(&self, machine: &MachineType, capacity: Capacity, zone: &str) -> Priced {
+    pub(crate) fn list_price(
+        &self,
+        machine: &MachineType,
+        capacity: CapacityType,
+        zone: &str,
+    ) -> SourcedPrice {
         let own = |capacity| look_up_price(&self.own, Source::Own, machine, capacity, zone);
         let live = |capacity| look_up_price(&self.live, Source::Live, machine, capacity, zone);
 
         // A price without a capacity type is meant for on-demand machines, so there the user's price beats a live one.
         // For other capacity types it is only a fallback.
         let exact = Some(capacity);
-        let listed = if capacity == Capacity::OnDemand {
+        let listed = if capacity == CapacityType::OnDemand {
             own(exact).or_else(|| own(None)).or_else(|| live(exact))
         } else {
             own(exact).or_else(|| live(exact)).or_else(|| own(None))
@@ -166,16 +171,21 @@ impl Catalogue {
             return listed;
         }
 
-        if capacity != Capacity::OnDemand {
-            let on_demand = self.list_price(machine, Capacity::OnDemand, zone);
-            return Priced { source: on_demand.source.max(Source::OnDemand), ..on_demand };
+        if capacity != CapacityType::OnDemand {
+            let on_demand = self.list_price(machine, CapacityType::OnDemand, zone);
+            return SourcedPrice { source: on_demand.source.max(Source::OnDemand), ..on_demand };
         }
         if self.is_ec2
             && let Some(price) = ec2::price(&machine.name)
         {
-            return Priced { price, source: Source::BuiltIn, at: None, discount: 0 };
+            return SourcedPrice { price, source: Source::BuiltIn, confirmed_at: None, discount: 0 };
         }
-        Priced { price: machine.estimated_price(), source: Source::Size, at: None, discount: 0 }
+        SourcedPrice {
+            price: machine.estimated_price(),
+            source: Source::Estimated,
+            confirmed_at: None,
+            discount: 0,
+        }
     }
 }
 
@@ -184,26 +194,26 @@ fn look_up_price(
     prices: &Prices,
     source: Source,
     machine: &MachineType,
-    capacity: Option<Capacity>,
+    capacity: Option<CapacityType>,
     zone: &str,
-) -> Option<Priced> {
+) -> Option<SourcedPrice> {
     let (price, at) = prices.entry(&machine.name)?.price(capacity, zone)?;
-    Some(Priced { price, source, at, discount: 0 })
+    Some(SourcedPrice { price, source, confirmed_at: at, discount: 0 })
 }
 
 impl Discount {
     /// Whether the discount applies. A requirement on a label whose value is unknown counts as not met.
-    fn matches(&self, machine: &MachineType, capacity: Capacity, zone: &str) -> bool {
+    fn matches(&self, machine: &MachineType, capacity: CapacityType, zone: &str) -> bool {
         let names_capacity_type =
             self.requirements.iter().any(|requirement| requirement.key == CAPACITY_TYPE);
-        if capacity != Capacity::OnDemand && !names_capacity_type {
+        if capacity != CapacityType::OnDemand && !names_capacity_type {
             return false;
         }
 
         let label = |key: &str| match key {
             CAPACITY_TYPE => Label::Is(capacity.name().to_owned()),
             ZONE if !zone.is_empty() => Label::Is(zone.to_owned()),
-            _ if describes_type(key) => machine.label(key),
+            _ if is_instance_type_label(key) => machine.label(key),
             _ => Label::Unknown,
         };
         self.requirements

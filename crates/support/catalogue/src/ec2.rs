@@ -7,25 +7,25 @@ use std::collections::BTreeMap;
 use std::sync::LazyLock;
 
 /// Describes the built-in prices to users. In other regions, the ratios between prices are nearly the same.
-pub const PRICES_OF: &str = "on-demand prices of us-east-1 in July 2026";
+pub const PRICES_DESCRIPTION: &str = "on-demand prices of us-east-1 in July 2026";
 
 static PRICES: LazyLock<BTreeMap<&str, Price>> = LazyLock::new(|| {
     let price = |line: &'static str| {
         let (name, price) = line.split_once(' ')?;
-        Some((name, crate::prices::price_of(price.parse().ok()?)))
+        Some((name, crate::prices::price_from_amount(price.parse().ok()?)))
     };
     include_str!("../data/ec2-prices.txt").lines().filter_map(price).collect()
 });
 
-static TYPES: LazyLock<BTreeMap<&str, Facts>> = LazyLock::new(|| {
+static TYPES: LazyLock<BTreeMap<&str, Ec2Spec>> = LazyLock::new(|| {
     let lines = include_str!("../data/ec2-types.txt").lines().filter(|line| !line.starts_with('#'));
-    let facts = lines.map(|line| Facts::parse(line).expect("the built-in table is valid"));
+    let facts = lines.map(|line| Ec2Spec::parse(line).expect("the built-in table is valid"));
     facts.map(|facts| (facts.name, facts)).collect()
 });
 
 /// The specification of one EC2 instance type. A text field is `-` if EC2 gives no value for it.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) struct Facts {
+pub(crate) struct Ec2Spec {
     pub(crate) name: &'static str,
     pub(crate) cpus: u32,
     pub(crate) mebibytes: u64,
@@ -66,10 +66,10 @@ pub(crate) struct Devices {
 
 /// Looks up a built-in instance type by its name.
 pub fn machine(name: &str) -> Option<MachineType> {
-    facts(name).map(MachineType::built_in)
+    spec(name).map(MachineType::from_ec2_spec)
 }
 
-pub(crate) fn facts(name: &str) -> Option<&'static Facts> {
+pub(crate) fn spec(name: &str) -> Option<&'static Ec2Spec> {
     TYPES.get(name)
 }
 
@@ -82,7 +82,7 @@ pub(crate) fn names() -> impl Iterator<Item = &'static str> {
     TYPES.keys().copied()
 }
 
-impl Facts {
+impl Ec2Spec {
     /// Parses one line of `data/ec2-types.txt`, whose columns are in the order of the fields.
     fn parse(line: &'static str) -> Option<Self> {
         let mut columns = line.split(' ');

@@ -1,10 +1,10 @@
 //! From the requirements of a pool to its offerings.
 
-use crate::catalogue::{Catalogue, Priced, Source};
+use crate::catalogue::{Catalogue, Source, SourcedPrice};
 use crate::kubelet::Kubelet;
-use crate::machine::{Label, MachineType, Shape, describes_type};
-use crate::prices::{CAPACITY_TYPE, Capacity};
-use crate::requirement::{Operator, Requirement, allow, listed};
+use crate::machine::{Label, MachineType, ResourceModel, is_instance_type_label};
+use crate::prices::{CAPACITY_TYPE, CapacityType};
+use crate::requirement::{Operator, Requirement, listed_values, requirements_allow};
 use ostler_model::Resources;
 use ostler_model::kube::{ARCH, INSTANCE_TYPE, OS, ZONE};
 use std::collections::BTreeSet;
@@ -21,7 +21,7 @@ pub struct Wish {
     pub requirements: Vec<Requirement>,
     /// Each applies unless it would leave no type.
     pub preferences: Vec<Requirement>,
-    pub shape: Shape,
+    pub shape: ResourceModel,
     /// A machine that has more than this of a resource could never be launched.
     pub limits: Resources,
     /// Each zone gets offerings of its own, even if no requirement names one.
@@ -37,7 +37,7 @@ pub struct Wish {
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Identity {
     pub instance_type: String,
-    pub capacity: Capacity,
+    pub capacity: CapacityType,
     /// Empty if the provider chooses.
     pub zone: String,
 }
@@ -49,7 +49,7 @@ pub struct PricedType {
     pub machine: Arc<MachineType>,
     /// What work can use of it. That is empty if nothing describes its type.
     pub resources: Resources,
-    pub priced: Priced,
+    pub priced: SourcedPrice,
     /// If not, it is here only for the machines that it still has.
     pub is_chosen: bool,
     /// If not, the provider has none at the moment.
@@ -92,7 +92,7 @@ impl Catalogue {
 
     /// The requirements on types of which it is not known whether any type meets them.
     pub fn undecided<'w>(&self, wish: &'w Wish) -> Vec<&'w Requirement> {
-        let machines = self.machines();
+        let machines = self.instance_types();
         let is_unknown =
             |one: &&Requirement| machines.iter().all(|machine| machine.label(&one.key) == Label::Unknown);
         wish.on_types().filter(is_unknown).filter(|_| !machines.is_empty()).collect()
@@ -105,9 +105,9 @@ impl Catalogue {
             _ => None,
         };
         let values: BTreeSet<String> = match key {
-            CAPACITY_TYPE => Capacity::ALL.map(|capacity| capacity.name().to_owned()).into(),
+            CAPACITY_TYPE => CapacityType::ALL.map(|capacity| capacity.name().to_owned()).into(),
             ARCH => ["amd64", "arm64"].map(str::to_owned).into(),
-            _ if describes_type(key) => self.machines().iter().filter_map(value).collect(),
+            _ if is_instance_type_label(key) => self.instance_types().iter().filter_map(value).collect(),
             _ => BTreeSet::new(),
         };
         Some(values).filter(|values| !values.is_empty())
@@ -124,15 +124,16 @@ impl Catalogue {
             return Err(Excluded::NoRegion(regions));
         }
 
-        let is_named =
-            |name: &str| listed(&wish.requirements, INSTANCE_TYPE).is_some_and(|all| all.contains(&name));
+        let is_named = |name: &str| {
+            listed_values(&wish.requirements, INSTANCE_TYPE).is_some_and(|all| all.contains(&name))
+        };
         let (mut candidates, mut example) = (Vec::new(), String::new());
         for machine in self.types(wish)?.into_iter().map(Arc::new) {
-            let resources = machine.offers(&wish.shape);
+            let resources = machine.usable_resources(&wish.shape);
             for zone in zones.clone().unwrap_or_else(|| self.zones_of(wish, &machine)) {
-                let is_sold = |&capacity: &Capacity| self.sells(&machine, capacity, zone);
+                let is_sold = |&capacity: &CapacityType| self.is_available(&machine, capacity, zone);
                 for capacity in
-                    Capacity::ALL.into_iter().filter(|&capacity| wish.allows(capacity)).filter(is_sold)
+                    CapacityType::ALL.into_iter().filter(|&capacity| wish.allows(capacity)).filter(is_sold)
                 {
                     let identity =
                         Identity { instance_type: machine.name.clone(), capacity, zone: zone.to_owned() };
@@ -142,7 +143,8 @@ impl Catalogue {
             example.clone_from(&machine.name);
         }
         // A type without a price is probably not sold here.
-        let is_priced = |one: &PricedType| one.priced.source != Source::Size || is_named(&one.machine.name);
+        let is_priced =
+            |one: &PricedType| one.priced.source != Source::Estimated || is_named(&one.machine.name);
         if candidates.iter().any(is_priced) {
             candidates.retain(is_priced);
         }
@@ -159,14 +161,14 @@ impl Catalogue {
     }
 
     fn types(&self, wish: &Wish) -> Result<Vec<MachineType>, Excluded> {
-        let mut left = self.machines();
+        let mut left = self.instance_types();
         let knows_sizes = left.iter().any(MachineType::has_size);
-        left.retain(|machine| has_room(&machine.offers(&wish.shape)));
+        left.retain(|machine| has_room(&machine.usable_resources(&wish.shape)));
         if knows_sizes && left.is_empty() && wish.has_kubelet_settings() {
             return Err(Excluded::AllReserved);
         }
 
-        let windows = (!allow(&wish.requirements, OS, "linux"))
+        let windows = (!requirements_allow(&wish.requirements, OS, "linux"))
             .then(|| Requirement::new(ARCH, Operator::In, ["amd64"]));
         for requirement in wish.on_types().chain(&windows) {
             let example = left.last().ok_or(Excluded::NoTypes)?.name.clone();
@@ -192,8 +194,8 @@ impl Catalogue {
 
     /// The zones of all types; `None` if each has its own.
     fn zones<'a>(&'a self, wish: &'a Wish) -> Option<Vec<&'a str>> {
-        let known = || self.complete().map(|prices| prices.zones()).filter(|zones| !zones.is_empty());
-        let zones = match listed(&wish.requirements, ZONE) {
+        let known = || self.complete_list().map(|prices| prices.zones()).filter(|zones| !zones.is_empty());
+        let zones = match listed_values(&wish.requirements, ZONE) {
             Some(listed) => listed,
             None if !wish.by_zone && wish.requirements.iter().all(|one| one.key != ZONE) => {
                 return Some(vec![""]);
@@ -213,7 +215,8 @@ impl Catalogue {
     }
 
     fn default_zones<'a>(&self, wish: &'a Wish, machine: &MachineType) -> Vec<&'a str> {
-        let is_sold = |zone| Capacity::ALL.into_iter().any(|capacity| self.sells(machine, capacity, zone));
+        let is_sold =
+            |zone| CapacityType::ALL.into_iter().any(|capacity| self.is_available(machine, capacity, zone));
         let all = wish.default_zones.iter().map(String::as_str);
         let usable: Vec<&str> =
             all.filter(|&zone| wish.reaches(zone) && is_sold(zone)).take(ZONES_MAX).collect();
@@ -221,7 +224,7 @@ impl Catalogue {
     }
 
     fn kept(&self, wish: &Wish, identity: &Identity) -> Option<PricedType> {
-        let machine = self.machine(&identity.instance_type);
+        let machine = self.instance_type(&identity.instance_type);
         let is_allowed = wish.on_types().all(|one| one.is_met_by(&machine.label(&one.key)) != Some(false))
             && wish.allows(identity.capacity)
             && wish.reaches(&identity.zone);
@@ -230,14 +233,14 @@ impl Catalogue {
 
     /// An offering that is there only for the machines that it has, whether or not it meets the requirements.
     pub fn of_machines(&self, wish: &Wish, identity: &Identity) -> PricedType {
-        let machine = self.machine(&identity.instance_type);
-        let resources = machine.offers(&wish.shape);
+        let machine = self.instance_type(&identity.instance_type);
+        let resources = machine.usable_resources(&wish.shape);
         PricedType { is_chosen: false, ..self.offering(identity.clone(), machine.into(), resources) }
     }
 
     fn offering(&self, identity: Identity, machine: Arc<MachineType>, resources: Resources) -> PricedType {
         let priced = self.price(&machine, identity.capacity, &identity.zone);
-        let is_sold = self.sells(&machine, identity.capacity, &identity.zone);
+        let is_sold = self.is_available(&machine, identity.capacity, &identity.zone);
         PricedType { identity, machine, resources, priced, is_chosen: true, is_sold }
     }
 }
@@ -249,26 +252,26 @@ fn has_room(offered: &Resources) -> bool {
 
 impl Wish {
     fn has_kubelet_settings(&self) -> bool {
-        matches!(&self.shape, Shape::Node { kubelet, .. } if *kubelet != Kubelet::default())
+        matches!(&self.shape, ResourceModel::Node { kubelet, .. } if *kubelet != Kubelet::default())
     }
 
     fn on_types(&self) -> impl Iterator<Item = &Requirement> {
-        self.requirements.iter().filter(|one| describes_type(&one.key))
+        self.requirements.iter().filter(|one| is_instance_type_label(&one.key))
     }
 
     /// Nobody gets machines that can be taken away without asking for them.
-    fn allows(&self, capacity: Capacity) -> bool {
+    fn allows(&self, capacity: CapacityType) -> bool {
         let is_said = self.requirements.iter().any(|one| one.key == CAPACITY_TYPE);
         if is_said {
-            allow(&self.requirements, CAPACITY_TYPE, capacity.name())
+            requirements_allow(&self.requirements, CAPACITY_TYPE, capacity.name())
         } else {
-            capacity == Capacity::OnDemand
+            capacity == CapacityType::OnDemand
         }
     }
 
     fn reaches(&self, zone: &str) -> bool {
         let is_in_reach = self.reach.as_ref().is_none_or(|reach| reach.contains(zone));
-        zone.is_empty() || is_in_reach && allow(&self.requirements, ZONE, zone)
+        zone.is_empty() || is_in_reach && requirements_allow(&self.requirements, ZONE, zone)
     }
 }
 
@@ -282,7 +285,7 @@ impl PricedType {
 impl Identity {
     /// Reads what [`fmt::Display`] writes.
     pub fn read(name: &str) -> Option<Self> {
-        Capacity::ALL.into_iter().find_map(|capacity| {
+        CapacityType::ALL.into_iter().find_map(|capacity| {
             let (instance_type, zone) = name.split_once(&format!("-{capacity}"))?;
             let zone = if zone.is_empty() { zone } else { zone.strip_prefix('-')? };
             Some(Self { instance_type: instance_type.to_owned(), capacity, zone: zone.to_owned() })

@@ -2,7 +2,7 @@
 //! thresholds.
 
 use crate::machine::{DISK, MIB};
-use ostler_model::kube::quantity::{NANO, nanos};
+use ostler_model::kube::quantity::{NANO, parse_nanos};
 
 const MILLION: u64 = 1_000_000;
 
@@ -80,12 +80,12 @@ impl Reserved {
 
 impl Threshold {
     /// Parses a quantity such as `500Mi`, or a percentage such as `5%`.
-    pub fn read(text: &str) -> Option<Self> {
+    pub fn parse(text: &str) -> Option<Self> {
         let Some(percent) = text.strip_suffix('%') else {
-            return u64::try_from(nanos(text).ok()? / NANO).ok().map(Self::Bytes);
+            return u64::try_from(parse_nanos(text).ok()? / NANO).ok().map(Self::Bytes);
         };
 
-        match u64::try_from(nanos(percent).ok()? / (NANO / 10_000)).ok()? {
+        match u64::try_from(parse_nanos(percent).ok()? / (NANO / 10_000)).ok()? {
             share @ ..MILLION => Some(Self::Millionths(share)),
             // The kubelet takes 100% to mean that there is no threshold.
             MILLION => Some(Self::Bytes(0)),

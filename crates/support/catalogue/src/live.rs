@@ -3,7 +3,7 @@
 
 use crate::average::MovingAverage;
 use crate::ec2;
-use crate::prices::{Capacity, Entry, Prices, Quote};
+use crate::prices::{CapacityType, Entry, Prices, Quote};
 use ostler_model::{Price, Timestamp};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -16,11 +16,11 @@ const PLAUSIBLE_FACTOR_FOR_ESTIMATES: u64 = 10_000;
 
 /// The current state of one live price source.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct Live {
+pub struct LiveSource {
     /// The last good prices.
     pub prices: Arc<Prices>,
     /// When the source last returned usable prices. `None` if it never has.
-    pub at: Option<Timestamp>,
+    pub updated_at: Option<Timestamp>,
     /// The error or warning of the last update, if it had one.
     pub problem: Option<String>,
     /// The status of each node class. The key is the JSON of the `node_class` in a pool's template.
@@ -47,7 +47,7 @@ struct Plausibility {
     example: Option<String>,
 }
 
-impl Live {
+impl LiveSource {
     /// Applies the result of polling the source.
     pub fn update(&mut self, response: Result<Prices, String>, now: Timestamp) {
         let mut new_prices = match response {
@@ -69,8 +69,8 @@ impl Live {
         };
 
         if implausible <= plausible {
-            self.at = Some(now);
-        } else if self.at.is_some() {
+            self.updated_at = Some(now);
+        } else if self.updated_at.is_some() {
             // If most prices are implausible, the rest of the response is suspect too, so keep the last good one.
             return;
         }
@@ -91,16 +91,20 @@ impl Live {
                     .unwrap_or(Quote::new(None));
 
                 // Karpenter prices reserved capacity near zero so that it is used first, so it has no lower bound.
-                let is_reserved = market.capacity == Some(Capacity::Reserved);
+                let is_reserved = market.capacity == Some(CapacityType::Reserved);
                 if range.contains(&price) || (is_reserved && price <= *range.end()) {
                     let average = previous
                         .average
                         .map_or(MovingAverage::new(price), |average| average.with_sample(price));
-                    *quote =
-                        Quote { price: Some(average.price), at: Some(now), average: Some(average), ..*quote };
+                    *quote = Quote {
+                        price: Some(average.price),
+                        confirmed_at: Some(now),
+                        average: Some(average),
+                        ..*quote
+                    };
                     result.plausible += 1;
                 } else {
-                    *quote = Quote { is_sold: quote.is_sold, ..previous };
+                    *quote = Quote { is_available: quote.is_available, ..previous };
                     result.example.get_or_insert_with(|| format!("{price} for {}", entry.machine.name));
                     result.implausible += 1;
                 }

@@ -1,17 +1,17 @@
 //! Describes one instance type: the values of its well-known labels, and the resources that a Kubernetes node or a Ray
 //! worker of that type has.
 
-use crate::ec2::{self, Facts};
+use crate::ec2::{self, Ec2Spec};
 use crate::kubelet::Kubelet;
 use ostler_model::kube::{ARCH, INSTANCE_TYPE, NEURON_CORE, POD_ENI, PODS, architecture};
 use ostler_model::{Labels, Price, Quantity, Resources};
 
 /// The label domains of Karpenter's provider for AWS, and of EKS Auto Mode.
-pub const AWS: [&str; 2] = ["karpenter.k8s.aws", "eks.amazonaws.com"];
+pub const AWS_LABEL_DOMAINS: [&str; 2] = ["karpenter.k8s.aws", "eks.amazonaws.com"];
 /// The label domain of Karpenter's provider for Azure.
-pub const AZURE: &str = "karpenter.azure.com";
+pub const AZURE_LABEL_DOMAIN: &str = "karpenter.azure.com";
 /// The label domain of Karpenter's provider for Google Cloud.
-pub const GOOGLE: &str = "karpenter.k8s.gcp";
+pub const GOOGLE_LABEL_DOMAIN: &str = "karpenter.k8s.gcp";
 /// The Kubernetes resource for a node's disk space.
 pub const DISK: &str = "ephemeral-storage";
 pub(crate) const MIB: u64 = 1 << 20;
@@ -48,7 +48,7 @@ pub struct MachineType {
     /// The labels that a price table sets.
     pub labels: Labels,
     /// The built-in specification, if this is an EC2 type.
-    pub(crate) facts: Option<&'static Facts>,
+    pub(crate) ec2_spec: Option<&'static Ec2Spec>,
 }
 
 /// The value of one label for an instance type.
@@ -64,7 +64,7 @@ pub enum Label {
 
 /// How the usable resources of a machine are computed, which depends on the kind of workload.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub enum Shape {
+pub enum ResourceModel {
     /// The allocatable resources of a Kubernetes node.
     Node {
         /// Resources that the pool sets for every node, regardless of its type.
@@ -78,17 +78,17 @@ pub enum Shape {
     Worker,
 }
 
-impl Shape {
+impl ResourceModel {
     /// A Kubernetes node with default settings.
-    pub fn usual_node() -> Self {
+    pub fn default_node() -> Self {
         Self::Node { fixed: Resources::default(), local_disks: false, kubelet: Kubelet::default() }
     }
 }
 
 /// Whether the value of a label depends on the instance type.
-pub fn describes_type(key: &str) -> bool {
+pub fn is_instance_type_label(key: &str) -> bool {
     let (domain, name) = key.split_once('/').unwrap_or_default();
-    let is_cloud_domain = domain.starts_with("karpenter.") || AWS.contains(&domain);
+    let is_cloud_domain = domain.starts_with("karpenter.") || AWS_LABEL_DOMAINS.contains(&domain);
     let is_type_label =
         (name.starts_with("instance-") && name != "instance-tenancy") || name.starts_with("sku-");
     [ARCH, INSTANCE_TYPE].contains(&key) || (is_cloud_domain && is_type_label)
@@ -112,18 +112,18 @@ fn millis(amount: u64) -> Quantity {
 }
 
 impl MachineType {
-    pub(crate) fn built_in(facts: &'static Facts) -> Self {
+    pub(crate) fn from_ec2_spec(facts: &'static Ec2Spec) -> Self {
         Self {
             name: facts.name.to_owned(),
             millicpus: u64::from(facts.cpus) * 1000,
             memory: facts.mebibytes * MIB,
-            facts: Some(facts),
+            ec2_spec: Some(facts),
             ..Self::default()
         }
     }
 
     /// Overrides this type's size, resources and labels with those that another source specifies for it.
-    pub(crate) fn correct(&mut self, other: &Self) {
+    pub(crate) fn override_with(&mut self, other: &Self) {
         if other.has_size() {
             self.millicpus = other.millicpus;
             self.memory = other.memory;
@@ -139,7 +139,7 @@ impl MachineType {
 
     /// The number of pods for which the network interfaces have IP addresses. `None` unless this is an EC2 type.
     pub fn pod_limit(&self) -> Option<u32> {
-        self.facts.map(|facts| facts.pods)
+        self.ec2_spec.map(|facts| facts.pods)
     }
 
     /// The number of IP addresses for Windows pods, which use only the first network interface. `None` unless this is
@@ -153,7 +153,7 @@ impl MachineType {
 
     /// The maximum number of Elastic Fabric Adapters.
     pub fn efas(&self) -> u32 {
-        self.facts.map_or(0, |facts| facts.efas)
+        self.ec2_spec.map_or(0, |facts| facts.efas)
     }
 
     /// The value of a label on nodes of this type. A price table's labels take precedence over the built-in
@@ -174,11 +174,13 @@ impl MachineType {
             (_, "instance-memory" | "sku-memory") if self.has_size() => {
                 Some(((self.memory + MIB / 2) / MIB).to_string())
             }
-            (AZURE, name) => self.azure_label(name),
-            (GOOGLE, "instance-family") => self.name.split_once('-').map(|(family, _)| family.to_owned()),
-            (domain, name) if AWS.contains(&domain) => {
+            (AZURE_LABEL_DOMAIN, name) => self.azure_label(name),
+            (GOOGLE_LABEL_DOMAIN, "instance-family") => {
+                self.name.split_once('-').map(|(family, _)| family.to_owned())
+            }
+            (domain, name) if AWS_LABEL_DOMAINS.contains(&domain) => {
                 let name = name.strip_prefix("instance-").unwrap_or_default();
-                match (ec2::label_in_name(&self.name, name), self.facts) {
+                match (ec2::label_in_name(&self.name, name), self.ec2_spec) {
                     (None, Some(facts)) => return facts.label(name),
                     (value, _) => value.map(str::to_owned),
                 }
@@ -190,7 +192,7 @@ impl MachineType {
 
     fn architecture(&self) -> &'static str {
         let fallback = if self.name.contains("arm64") { "arm64" } else { "amd64" };
-        self.facts.map(|facts| facts.architecture).or_else(|| architecture(&self.name)).unwrap_or(fallback)
+        self.ec2_spec.map(|facts| facts.architecture).or_else(|| architecture(&self.name)).unwrap_or(fallback)
     }
 
     /// Derives a label from the name of an Azure size. For example, `Standard_D4s_v5` has family `D` and version `5`.
@@ -218,7 +220,7 @@ impl MachineType {
 
     /// The extended resources, such as `nvidia.com/gpu`. A price table overrides the built-in specification.
     pub fn devices(&self) -> Resources {
-        let built_in = self.facts.and_then(|facts| facts.devices.as_ref());
+        let built_in = self.ec2_spec.and_then(|facts| facts.devices.as_ref());
         let built_in = built_in.and_then(|devices| Some((devices.resource()?, units(devices.count.into()))));
         let added = self.resources.iter().filter(|(name, _)| name.contains('/'));
         let mut devices: Resources = built_in.into_iter().collect();
@@ -237,21 +239,23 @@ impl MachineType {
         let category = ec2::label_in_name(&self.name, "category").unwrap_or_default();
         let is_accelerated =
             ["g", "gr", "p", "inf", "trn", "dl"].contains(&category) || self.name.starts_with("Standard_N");
-        is_accelerated && self.facts.is_none() && self.devices().0.is_empty()
+        is_accelerated && self.ec2_spec.is_none() && self.devices().0.is_empty()
     }
 
     /// The resources that a workload can use on a machine of this type. The result is empty if the size is unknown.
-    pub fn offers(&self, shape: &Shape) -> Resources {
+    pub fn usable_resources(&self, shape: &ResourceModel) -> Resources {
         if !self.has_size() {
             return Resources::default();
         }
 
         match shape {
-            Shape::Node { fixed, local_disks, kubelet } => self.allocatable(fixed, *local_disks, kubelet),
-            Shape::Worker => {
+            ResourceModel::Node { fixed, local_disks, kubelet } => {
+                self.allocatable(fixed, *local_disks, kubelet)
+            }
+            ResourceModel::Worker => {
                 let cpus = u32::try_from(self.millicpus / 1000).unwrap_or(u32::MAX);
                 let gpus = self.gpus();
-                let gpu_model = match self.facts.and_then(|facts| facts.devices.as_ref()) {
+                let gpu_model = match self.ec2_spec.and_then(|facts| facts.devices.as_ref()) {
                     Some(devices) if gpus > 0 => Some(devices.model),
                     _ => None,
                 };
@@ -265,10 +269,10 @@ impl MachineType {
         // Start with the defaults. A disk is assumed only for the types of clouds that are recognized.
         let mut resources = self.devices();
         resources.0.insert(PODS.into(), units(self.pod_limit().unwrap_or(DEFAULT_MAX_PODS).into()));
-        if self.facts.is_some() || architecture(&self.name).is_some() {
+        if self.ec2_spec.is_some() || architecture(&self.name).is_some() {
             resources.0.insert(DISK.into(), units(kubelet.usable_disk(DEFAULT_DISK_BYTES)));
         }
-        if let Some(facts) = self.facts {
+        if let Some(facts) = self.ec2_spec {
             for (name, count) in [(POD_ENI, facts.branch_interfaces), (NEURON_CORE, facts.neuron_cores)] {
                 if count > 0 {
                     resources.0.insert(name.into(), units(count.into()));
@@ -280,7 +284,7 @@ impl MachineType {
         resources.overwrite(&self.resources);
         resources.overwrite(fixed);
         if local_disks
-            && let Some(gigabytes) = self.facts.and_then(|facts| facts.nvme_gigabytes.parse::<u64>().ok())
+            && let Some(gigabytes) = self.ec2_spec.and_then(|facts| facts.nvme_gigabytes.parse::<u64>().ok())
         {
             resources.0.insert(DISK.into(), units(kubelet.usable_disk(gigabytes * 1_000_000_000)));
         }
@@ -302,7 +306,7 @@ impl MachineType {
     /// Estimates the node's memory capacity in bytes, after the overhead of the hypervisor and the kernel. The overhead
     /// is 7.5% on EC2, after another 64 MiB on arm64, and 10% elsewhere.
     fn visible_memory(&self) -> u64 {
-        let Some(facts) = self.facts else { return self.memory / MIB * 9 / 10 * MIB };
+        let Some(facts) = self.ec2_spec else { return self.memory / MIB * 9 / 10 * MIB };
 
         let mebibytes =
             (self.memory / MIB).saturating_sub(if facts.architecture == "arm64" { 64 } else { 0 });
@@ -311,7 +315,7 @@ impl MachineType {
 
     /// The default CPU of `kubeReserved`: [`RESERVED_CPU_TIERS`] on EC2, and 4% elsewhere.
     fn default_reserved_millicpus(&self) -> u64 {
-        if self.facts.is_none() {
+        if self.ec2_spec.is_none() {
             return (self.millicpus * 4).div_ceil(100);
         }
 
@@ -325,7 +329,7 @@ impl MachineType {
 
     /// The default memory of `kubeReserved` in bytes: 255 MiB plus 11 MiB per pod on EC2, and 500 MiB elsewhere.
     fn default_reserved_memory(&self, pods: u64) -> u64 {
-        let Some(facts) = self.facts else { return 500 * MIB };
+        let Some(facts) = self.ec2_spec else { return 500 * MIB };
 
         // Some images reserve memory by the kubelet's pod limit, and others by the number of IP addresses. Assume the
         // larger one.

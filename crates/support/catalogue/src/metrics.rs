@@ -1,6 +1,6 @@
 //! Reads instance types and prices from the Prometheus metrics that Karpenter exports.
 
-use crate::prices::{Capacity, Market, Prices};
+use crate::prices::{CapacityType, Market, Prices};
 use std::collections::BTreeSet;
 
 /// The prefix of the metrics in which Karpenter's cloud providers describe instance types and offerings.
@@ -32,12 +32,12 @@ pub(crate) fn parse(text: &str) -> Result<Prices, String> {
     for Sample { labels, value, .. } in
         samples_of("offering_price_estimate").filter(|sample| sample.value != 0.0)
     {
-        let Some(capacity) = Capacity::read(labels.capacity_type) else { continue };
-        prices.sell(labels.instance_type, capacity, labels.zone, Some(*value));
+        let Some(capacity) = CapacityType::parse(labels.capacity_type) else { continue };
+        prices.add_offering(labels.instance_type, capacity, labels.zone, Some(*value));
 
         let market = Market { capacity: Some(capacity), zone: labels.zone.to_owned() };
         if let Some(quote) = prices.entry_mut(labels.instance_type).quotes.get_mut(&market) {
-            quote.is_sold = !unavailable.contains(labels);
+            quote.is_available = !unavailable.contains(labels);
         }
     }
 

@@ -24,13 +24,13 @@ pub(crate) const PRICE_MAX: f64 = 1e9;
 
 /// A capacity type, as in Karpenter: the purchase option of a machine.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Capacity {
+pub enum CapacityType {
     OnDemand,
     Spot,
     Reserved,
 }
 
-impl Capacity {
+impl CapacityType {
     pub const ALL: [Self; 3] = [Self::OnDemand, Self::Spot, Self::Reserved];
 
     /// The value of the label [`CAPACITY_TYPE`].
@@ -43,7 +43,7 @@ impl Capacity {
     }
 
     /// Parses a capacity type, ignoring case and separators, so that `Spot` and `ON_DEMAND` are accepted.
-    pub fn read(text: &str) -> Option<Self> {
+    pub fn parse(text: &str) -> Option<Self> {
         match &*text.to_ascii_lowercase().replace(['-', '_', ' '], "") {
             "ondemand" => Some(Self::OnDemand),
             "spot" | "preemptible" => Some(Self::Spot),
@@ -53,7 +53,7 @@ impl Capacity {
     }
 }
 
-impl fmt::Display for Capacity {
+impl fmt::Display for CapacityType {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(self.name())
     }
@@ -83,7 +83,7 @@ pub(crate) struct Entry {
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Default)]
 pub(crate) struct Market {
     /// `None` if the source names no capacity type.
-    pub(crate) capacity: Option<Capacity>,
+    pub(crate) capacity: Option<CapacityType>,
     /// A zone, a region in the form `eu-central-1*`, or empty for all zones.
     pub(crate) zone: String,
 }
@@ -93,21 +93,21 @@ pub(crate) struct Market {
 pub(crate) struct Quote {
     /// The hourly price. `None` if the source reports only the availability.
     pub(crate) price: Option<Price>,
-    pub(crate) is_sold: bool,
+    pub(crate) is_available: bool,
     /// When a live source last confirmed the price.
-    pub(crate) at: Option<Timestamp>,
+    pub(crate) confirmed_at: Option<Timestamp>,
     /// The moving average of the prices so far. `None` unless the source is a live one.
     pub(crate) average: Option<MovingAverage>,
 }
 
 impl Quote {
     pub(crate) const fn new(price: Option<Price>) -> Self {
-        Self { price, is_sold: true, at: None, average: None }
+        Self { price, is_available: true, confirmed_at: None, average: None }
     }
 }
 
 /// Converts an amount of money to a [`Price`], which counts millionths. A positive amount never rounds to zero.
-pub(crate) fn price_of(amount: f64) -> Price {
+pub(crate) fn price_from_amount(amount: f64) -> Price {
     Price(((amount * 1e6).round() as u64).max(u64::from(amount > 0.0)))
 }
 
@@ -117,9 +117,9 @@ impl Prices {
     ///
     /// # Errors
     /// The text has no prices, or an invalid line.
-    pub fn read(text: &str) -> Result<Self, String> {
+    pub fn parse(text: &str) -> Result<Self, String> {
         let text = text.trim_start_matches('\u{feff}');
-        if let Some(table) = export::as_table(&mut text.as_bytes()) {
+        if let Some(table) = export::convert_to_table(&mut text.as_bytes()) {
             return table::parse(&table?);
         }
         if text.lines().nth(LINES_MAX).is_some() {
@@ -130,8 +130,9 @@ impl Prices {
 
     /// Records that an instance type is available, with its hourly price if that is known. An invalid amount is stored
     /// as zero, which [`Live`](crate::Live) rejects as implausible.
-    pub fn sell(&mut self, name: &str, capacity: Capacity, zone: &str, amount: Option<f64>) {
-        let price = amount.map(|amount| if amount < PRICE_MAX { price_of(amount) } else { Price::ZERO });
+    pub fn add_offering(&mut self, name: &str, capacity: CapacityType, zone: &str, amount: Option<f64>) {
+        let price =
+            amount.map(|amount| if amount < PRICE_MAX { price_from_amount(amount) } else { Price::ZERO });
         let market = Market { capacity: Some(capacity), zone: zone.to_owned() };
         self.entry_mut(name).quotes.insert(market, Quote::new(price));
     }
@@ -150,7 +151,7 @@ impl Prices {
     pub fn with_spot_scaled(&self, mut thousandths: impl FnMut() -> u64) -> Self {
         let mut scaled = self.clone();
         for (market, quote) in scaled.entries.values_mut().flat_map(|entry| &mut entry.quotes) {
-            if market.capacity == Some(Capacity::Spot)
+            if market.capacity == Some(CapacityType::Spot)
                 && let Some(price) = &mut quote.price
             {
                 *price = Price(price.times(thousandths()).0 / 1000);
@@ -161,7 +162,7 @@ impl Prices {
 
     /// Whether any instance type is available as spot.
     pub fn has_spot(&self) -> bool {
-        self.entries.values().any(|entry| entry.sells(Some(Capacity::Spot), ""))
+        self.entries.values().any(|entry| entry.is_available(Some(CapacityType::Spot), ""))
     }
 
     /// The zones in which any instance type is available.
@@ -177,7 +178,7 @@ impl Prices {
     /// Looks up an instance type, and adds it if it is missing. An EC2 type gets EC2's spelling of its name.
     pub(crate) fn entry_mut(&mut self, name: &str) -> &mut Entry {
         self.entries.entry(name.to_ascii_lowercase()).or_insert_with_key(|lower| {
-            let name = ec2::facts(lower).map_or(name, |facts| facts.name).to_owned();
+            let name = ec2::spec(lower).map_or(name, |facts| facts.name).to_owned();
             Entry { machine: MachineType { name, ..MachineType::default() }, quotes: BTreeMap::new() }
         })
     }
@@ -192,32 +193,43 @@ impl fmt::Debug for Prices {
 impl Entry {
     /// The zones in which the type is available. A region-wide or global quote yields an empty string.
     pub(crate) fn zones(&self) -> impl Iterator<Item = &str> {
-        let zones =
-            self.quotes.iter().filter(|(_, quote)| quote.is_sold).map(|(market, _)| market.zone.as_str());
+        let zones = self
+            .quotes
+            .iter()
+            .filter(|(_, quote)| quote.is_available)
+            .map(|(market, _)| market.zone.as_str());
         zones.map(|zone| if region::region_name(zone).is_some() { "" } else { zone })
     }
 
     /// The quotes with exactly this capacity type that apply in `zone`, or in any zone if `zone` is empty.
-    fn quotes_in(&self, capacity: Option<Capacity>, zone: &str) -> impl Iterator<Item = (&Market, &Quote)> {
+    fn quotes_in(
+        &self,
+        capacity: Option<CapacityType>,
+        zone: &str,
+    ) -> impl Iterator<Item = (&Market, &Quote)> {
         self.quotes
             .iter()
             .filter(move |(market, _)| market.capacity == capacity && region::covers(&market.zone, zone))
     }
 
     /// Whether the type is available with this capacity type in `zone`, or in any zone if `zone` is empty.
-    pub(crate) fn sells(&self, capacity: Option<Capacity>, zone: &str) -> bool {
-        self.quotes_in(capacity, zone).any(|(_, quote)| quote.is_sold)
+    pub(crate) fn is_available(&self, capacity: Option<CapacityType>, zone: &str) -> bool {
+        self.quotes_in(capacity, zone).any(|(_, quote)| quote.is_available)
     }
 
     /// Returns the price in `zone`, and when a live source last confirmed it.
     ///
     /// The zone's own price takes precedence over its region's, and that over a global one. Among several candidates,
     /// as for an empty `zone`, the highest available price applies, since the machine may be launched in any of them.
-    pub(crate) fn price(&self, capacity: Option<Capacity>, zone: &str) -> Option<(Price, Option<Timestamp>)> {
+    pub(crate) fn price(
+        &self,
+        capacity: Option<CapacityType>,
+        zone: &str,
+    ) -> Option<(Price, Option<Timestamp>)> {
         let priced = self.quotes_in(capacity, zone).filter(|(_, quote)| quote.price.is_some());
         let (_, quote) = priced.max_by_key(|(market, quote)| {
-            (market.zone == zone, !market.zone.is_empty(), quote.is_sold, quote.price)
+            (market.zone == zone, !market.zone.is_empty(), quote.is_available, quote.price)
         })?;
-        Some((quote.price?, quote.at))
+        Some((quote.price?, quote.confirmed_at))
     }
 }

@@ -1,7 +1,7 @@
 //! Determines which offerings share a cloud quota, so that all of them back off when one launch exceeds it.
 
 use ostler_model::kube::INSTANCE_TYPE;
-use ostler_model::{Labels, Resources, Scope};
+use ostler_model::{FailureScope, Labels, Resources};
 
 /// The groups of EC2 instance categories that share a vCPU quota, separately for spot and on-demand. Every other
 /// category has its own quota.
@@ -13,10 +13,11 @@ const SHARED_QUOTA_CATEGORIES: [&[&str]; 2] =
 ///
 /// For EC2's on-demand quotas, machines with fewer vCPUs stay eligible. Smaller spot machines do not, because trying
 /// them would delay the fallback to on-demand.
-pub fn quota_scope(instance_type: &str, resources: &Resources, capacity_type: Labels) -> Scope {
+pub fn quota_scope(instance_type: &str, resources: &Resources, capacity_type: Labels) -> FailureScope {
     let is_spot = capacity_type.values().any(|value| value.eq_ignore_ascii_case("spot"));
     let quota = if is_spot { "spot instances" } else { "vCPUs of on-demand instances" };
-    let mut scope = Scope { labels: capacity_type, quota: Some(quota.to_owned()), ..Scope::default() };
+    let mut scope =
+        FailureScope { labels: capacity_type, quota: Some(quota.to_owned()), ..FailureScope::default() };
 
     if crate::ec2::label_in_name(instance_type, "category").is_none() {
         // Other clouds have one quota for spot, and one on-demand quota per family. The other types of the family are
@@ -27,7 +28,7 @@ pub fn quota_scope(instance_type: &str, resources: &Resources, capacity_type: La
         return scope;
     }
 
-    let category = [Scope::category(instance_type)];
+    let category = [FailureScope::category(instance_type)];
     let categories =
         SHARED_QUOTA_CATEGORIES.into_iter().find(|group| group.contains(&category[0])).unwrap_or(&category);
     scope.categories = categories.iter().map(ToString::to_string).collect();

@@ -71,7 +71,7 @@ impl Requirement {
     }
 
     /// Validates `values` for the operator. If they are invalid, returns a description of what the operator expects.
-    pub fn lacks(&self) -> Option<&'static str> {
+    pub fn expected_values(&self) -> Option<&'static str> {
         match self.operator {
             Operator::In if self.values.is_empty() => Some("a value"),
             Operator::In | Operator::NotIn | Operator::Exists | Operator::DoesNotExist => None,
@@ -109,7 +109,7 @@ impl Requirement {
 }
 
 /// Whether `value` meets all the requirements on the label `key`.
-pub fn allow(requirements: &[Requirement], key: &str, value: &str) -> bool {
+pub fn requirements_allow(requirements: &[Requirement], key: &str, value: &str) -> bool {
     requirements
         .iter()
         .filter(|requirement| requirement.key == key)
@@ -118,12 +118,18 @@ pub fn allow(requirements: &[Requirement], key: &str, value: &str) -> bool {
 
 /// The values of the first `In` requirement on `key` that also meet all the other requirements on it. Returns `None`
 /// if there is no `In` requirement on `key`.
-pub fn listed<'a>(requirements: &'a [Requirement], key: &str) -> Option<Vec<&'a str>> {
+pub fn listed_values<'a>(requirements: &'a [Requirement], key: &str) -> Option<Vec<&'a str>> {
     let values = &requirements
         .iter()
         .find(|requirement| requirement.key == key && requirement.operator == Operator::In)?
         .values;
-    Some(values.iter().map(String::as_str).filter(|value| allow(requirements, key, value)).collect())
+    Some(
+        values
+            .iter()
+            .map(String::as_str)
+            .filter(|value| requirements_allow(requirements, key, value))
+            .collect(),
+    )
 }
 
 impl fmt::Display for Requirement {

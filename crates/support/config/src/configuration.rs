@@ -25,7 +25,7 @@ pub struct Configuration {
     pub call_limits: BTreeMap<ProviderId, CallLimits>,
     /// The providers whose `site` (the tag that marks this Ostler's machines) differs from the default. A default site
     /// is no proof of ownership, because other clusters may use it too.
-    pub chosen_sites: BTreeSet<ProviderId>,
+    pub providers_with_custom_site: BTreeSet<ProviderId>,
     pub store: StoreConfig,
     pub api: ApiConfig,
     /// The timeouts of calls to workloads and providers.
@@ -121,7 +121,7 @@ pub struct Overrides {
     /// `--policy`: how Ray node types are scored, for every Ray workload.
     pub scoring: Option<Scoring>,
     /// The command only observes the cluster, so the `provider` of a Ray cluster file is ignored and may have any type.
-    pub look_only: bool,
+    pub observe_only: bool,
     /// The command only validates the file, possibly on a different host from the one where it will be used.
     pub check_only: bool,
     /// `--shadow`: only report what would be done, for every workload.

@@ -199,7 +199,7 @@ fn node_limit(offering: &Offering, policy: &Policy) -> NodeLimit {
         }
 
         let hourly_limits =
-            [("per_hour", limits.per_hour), ("per_month", limits.monthly_rate(None, Timestamp(0)))];
+            [("per_hour", limits.per_hour), ("per_month", limits.max_hourly_price(None, Timestamp(0)))];
         for (key, max) in hourly_limits {
             if let Some(nodes) = max.and_then(|max| max.0.checked_div(offering.price.0)) {
                 bounds.push(NodeLimit { nodes: nodes.into(), setting: format!("`limits.{key}`") });

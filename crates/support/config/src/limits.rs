@@ -5,12 +5,12 @@ use crate::reader::cursor::Cursor;
 use crate::reader::diagnostic::{Code, suggest};
 use crate::reader::settings::settings;
 use crate::service::{DAY, SECOND};
-use ostler_model::{Millis, Offering, Policy, PoolKind, Pools, Price, Resources, Timestamp, Totals};
+use ostler_model::{Millis, Offering, Policy, PoolKind, Pools, Price, Resources, Timestamp, WorkloadLimits};
 
 settings! {
     /// Limits on all pools together. A machine counts from its launch until it is gone. Limits stop launches; they
     /// never remove a machine.
-    impl Totals("workloads.NAME.limits") {
+    impl WorkloadLimits("workloads.NAME.limits") {
         /// Totals of the pools' `resources`, such as `{cpu: 2000, memory: 8Ti}`. Use it to stay within a quota or a
         /// licence.
         resources: Resources = ("no limit");
@@ -59,7 +59,7 @@ pub(crate) fn check(policy: &Policy, workload: &Cursor<'_>, offerings: &[Offerin
     }
 
     let hourly_limits =
-        [("per_hour", limits.per_hour), ("per_month", limits.monthly_rate(None, Timestamp(0)))];
+        [("per_hour", limits.per_hour), ("per_month", limits.max_hourly_price(None, Timestamp(0)))];
     for (key, max) in hourly_limits {
         let Some(max) = max else { continue };
         let cursor = cursor.key(key);
@@ -112,7 +112,7 @@ fn check_minimums_fit(
 ) {
     // A pool with `requirements` can meet its minimum with any offering, so count only the one that uses the least.
     let mut counted: Vec<&Offering> = Vec::new();
-    for (pool, indices) in Pools::of(offerings.iter().map(|offering| &offering.pool)).iter() {
+    for (pool, indices) in Pools::from_offerings(offerings.iter().map(|offering| &offering.pool)).iter() {
         let members = indices.iter().map(|&index| offerings[index]);
         match pool.kind {
             PoolKind::Catalogue => counted.extend(members.min_by_key(|offering| per_machine(offering))),

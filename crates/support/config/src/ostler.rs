@@ -105,7 +105,7 @@ pub(crate) fn read(root: &Cursor<'_>, read_file: ReadFile<'_>) -> Option<Configu
         workloads,
         providers,
         call_limits,
-        chosen_sites,
+        providers_with_custom_site: chosen_sites,
         store,
         api,
         deadlines: settings.deadlines,
@@ -163,7 +163,7 @@ fn workload_from_cluster_file(
     };
     options.apply(cursor, &mut workload.policy, &mut workload.offerings, &mut Default::default());
     if settings.shadow {
-        workload.policy.make_shadow();
+        workload.policy.enable_shadow_mode();
     }
     providers.extend(provider);
     Some(workload)

@@ -14,8 +14,8 @@ use crate::schedule::{self, ScheduleEntry};
 use crate::service::DAY;
 use ipnet::IpNet;
 use ostler_model::{
-    Labels, Millis, Offering, PolarsPolicy, Policy, Pool, Price, Resources, Timeouts, Totals, WorkloadId,
-    WorkloadPolicy,
+    Labels, Millis, Offering, PolarsPolicy, Policy, Pool, Price, Resources, Timeouts, WorkloadId,
+    WorkloadLimits, WorkloadPolicy,
 };
 use serde_json::Value as Json;
 use std::collections::BTreeMap;
@@ -131,7 +131,7 @@ settings! {
         /// How long a terminated machine may still be listed before it is terminated again.
         terminate_timeout: Millis = "5min";
         /// Limits on the resources and the cost of all machines together.
-        limits: Option<Totals> = ("no limits"), common;
+        limits: Option<WorkloadLimits> = ("no limits"), common;
         /// The largest percentage of a pool's cores that one instance type in one zone gets as spot machines. With
         /// `100`, only prices decide.
         max_spot_share: Option<u32> [5..=100] = ("a third");
@@ -265,7 +265,7 @@ pub(crate) fn build_workload_without_service(
             price: pool.price,
             launch_hash,
             instance_type: pool.instance_type.unwrap_or_default(),
-            ..Offering::only_one_of(Pool::new(name.into(), id.clone(), provider))
+            ..Offering::from_plain_pool(Pool::new(name.into(), id.clone(), provider))
         };
         offerings.push(OfferingConfig {
             offering,

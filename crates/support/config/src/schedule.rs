@@ -7,7 +7,7 @@ use crate::reader::diagnostic::Code;
 use crate::reader::settings::settings;
 use crate::reader::value::{Named, Text, choices, text_values};
 use crate::service::{DAY, SECOND};
-use ostler_model::calendar::{DAYS, Window, time_of_day};
+use ostler_model::calendar::{DAYS, Window, parse_time_of_day};
 use ostler_model::time_zone::{ClockChange, TimeZone};
 use ostler_model::{Millis, Offering, ScheduledMin};
 use std::collections::BTreeSet;
@@ -47,7 +47,7 @@ impl Text for TimeOfDay {
     const EXAMPLE: &'static str = "22:30";
 
     fn parse(text: &str) -> Option<Self> {
-        time_of_day(text).map(Self)
+        parse_time_of_day(text).map(Self)
     }
 }
 
@@ -56,7 +56,7 @@ impl Text for TimeZone {
     const EXAMPLE: &'static str = "Europe/Berlin";
 
     fn parse(text: &str) -> Option<Self> {
-        Self::named(text)
+        Self::from_name(text)
     }
 }
 
@@ -70,7 +70,7 @@ pub(crate) fn window(
     Window {
         days: days.iter().map(|day| day.0).collect(),
         from: from.map_or(Millis(0), |time| time.0),
-        lasts,
+        duration: lasts,
         zone: zone.cloned(),
     }
 }

@@ -15,7 +15,7 @@ impl Configuration {
 
     /// The store that `ostler run` opens.
     pub fn store_to_run(&self) -> StoreConfig {
-        if self.is_shadow() { self.store.of_shadow() } else { self.store.clone() }
+        if self.is_shadow() { self.store.for_shadow_mode() } else { self.store.clone() }
     }
 
     /// Whether Ostler may write to a provider. It is read-only if all workloads that use it are in shadow mode. A
@@ -43,14 +43,14 @@ impl StoreConfig {
     /// The store for shadow mode. It is a separate file, so that a live Ostler with the same settings never reads its
     /// records.
     #[must_use]
-    pub fn of_shadow(&self) -> Self {
-        Self { path: shadow_store(&self.path), kubernetes: None, ..self.clone() }
+    pub fn for_shadow_mode(&self) -> Self {
+        Self { path: shadow_store_path(&self.path), kubernetes: None, ..self.clone() }
     }
 }
 
 /// The path of the shadow store: `NAME.shadow.db` for `NAME.db`. A path that already has this form is returned
 /// unchanged.
-pub fn shadow_store(path: &Path) -> PathBuf {
+pub fn shadow_store_path(path: &Path) -> PathBuf {
     if path.to_string_lossy().ends_with(&format!(".{SHADOW_EXTENSION}")) {
         return path.to_owned();
     }

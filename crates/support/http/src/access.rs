@@ -1,6 +1,6 @@
 //! Access control for HTTP requests: by TLS level, client address, origin, host name and bearer token.
 
-use crate::reload::{FileError, Followed};
+use crate::reload::{FileError, Reloadable};
 use axum::http::uri::Authority;
 use axum::http::{HeaderMap, HeaderValue, Request, header};
 use ipnet::IpNet;
@@ -19,12 +19,12 @@ pub const TOKEN_HEADER: &str = "ostler-token";
 pub struct Caller {
     /// The IP address of the connection's peer.
     pub address: IpAddr,
-    pub secured: Secured,
+    pub security: SecurityLevel,
 }
 
 /// How a connection is secured. Each level includes the ones before it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Secured {
+pub enum SecurityLevel {
     /// No TLS.
     Plain,
     /// TLS without a client certificate.
@@ -37,11 +37,11 @@ pub enum Secured {
 #[derive(Debug, Clone)]
 pub struct Access {
     /// The token that must be sent as `Authorization: Bearer TOKEN` or in [`TOKEN_HEADER`]. `None` requires no token.
-    pub token: Option<Arc<Followed<Token>>>,
+    pub token: Option<Arc<Reloadable<Token>>>,
     /// The networks from which clients may connect. Empty means any address.
     pub networks: Vec<IpNet>,
     /// The minimum security level. A connection that was opened under an earlier configuration may be below it.
-    pub secured: Secured,
+    pub min_security: SecurityLevel,
     /// The host names that a request may be addressed to, besides IP addresses and `localhost`. `None` allows any name.
     /// The name is not checked if a token or a client certificate is required.
     ///
@@ -72,7 +72,7 @@ impl Access {
     /// The first requirement that the request does not meet.
     pub fn check<B>(&self, request: &Request<B>) -> Result<(), Refusal> {
         let Some(caller) = request.extensions().get::<Caller>() else { return Err(Refusal::Insecure) };
-        if caller.secured < self.secured {
+        if caller.security < self.min_security {
             return Err(Refusal::Insecure);
         }
         if !self.networks.is_empty() && !self.networks.iter().any(|net| net.contains(&caller.address)) {
@@ -89,7 +89,7 @@ impl Access {
 
         // Without a token or a client certificate, only the host name protects against DNS rebinding.
         if let Some(names) = &self.host_names
-            && self.secured < Secured::Authenticated
+            && self.min_security < SecurityLevel::Authenticated
             && !is_allowed_host(&authority, names)
         {
             let host = authority.map(|authority| authority.host().to_owned());
@@ -152,8 +152,8 @@ impl Token {
     ///
     /// # Errors
     /// The file cannot be read or is empty.
-    pub fn follow(file: PathBuf) -> Result<Arc<Followed<Self>>, FileError> {
-        Followed::start(vec![file.clone()], move |contents| {
+    pub fn from_file(file: PathBuf) -> Result<Arc<Reloadable<Self>>, FileError> {
+        Reloadable::from_files(vec![file.clone()], move |contents| {
             let text = contents.first().map(|content| String::from_utf8_lossy(content)).unwrap_or_default();
             Self::new(&text).ok_or_else(|| FileError::new(&file, "it is empty"))
         })
@@ -177,15 +177,15 @@ mod tests {
 
     fn access(token: Option<&str>, names: &[&str]) -> Access {
         Access {
-            token: token.and_then(Token::new).map(Followed::fixed),
+            token: token.and_then(Token::new).map(Reloadable::fixed),
             networks: Vec::new(),
-            secured: Secured::Plain,
+            min_security: SecurityLevel::Plain,
             host_names: Some(names.iter().map(|name| (*name).to_owned()).collect()),
         }
     }
 
     fn check(access: &Access, address: &str, fields: &[(&str, &str)]) -> Result<(), Refusal> {
-        let caller = Caller { address: address.parse().expect("an address"), secured: Secured::Plain };
+        let caller = Caller { address: address.parse().expect("an address"), security: SecurityLevel::Plain };
         let mut request = Request::builder().extension(caller);
         for (name, value) in fields {
             request = request.header(*name, *value);
@@ -251,7 +251,7 @@ mod tests {
         let access = Access { networks, ..access(None, &[]) };
         let from = |address| check(&access, address, &[("host", "localhost")]);
         assert_eq!((from("10.1.200.3"), from("10.2.0.1")), (Ok(()), Err(Refusal::Network)));
-        let access = Access { secured: Secured::Encrypted, ..access };
+        let access = Access { min_security: SecurityLevel::Encrypted, ..access };
         assert_eq!(check(&access, "10.1.0.1", &[("host", "localhost")]), Err(Refusal::Insecure));
     }
 }

@@ -30,7 +30,7 @@ impl FileError {
 type Parser<T> = Box<dyn Fn(&[Vec<u8>]) -> Result<T, FileError> + Send + Sync>;
 
 /// A value that is parsed from files, and is kept up to date by a background task.
-pub struct Followed<T> {
+pub struct Reloadable<T> {
     files: Vec<PathBuf>,
     parse: Parser<T>,
     current: Mutex<Loaded<T>>,
@@ -42,14 +42,14 @@ struct Loaded<T> {
     value: Arc<T>,
 }
 
-impl<T> fmt::Debug for Followed<T> {
+impl<T> fmt::Debug for Reloadable<T> {
     /// Omits the value, because it may be secret.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Followed").field("files", &self.files).finish_non_exhaustive()
     }
 }
 
-impl<T: Send + Sync + 'static> Followed<T> {
+impl<T: Send + Sync + 'static> Reloadable<T> {
     /// A value that never changes.
     pub fn fixed(value: T) -> Arc<Self> {
         let parse = Box::new(|_: &[Vec<u8>]| Err(FileError::new("", "there is no file")));
@@ -62,7 +62,7 @@ impl<T: Send + Sync + 'static> Followed<T> {
     ///
     /// # Errors
     /// If a file cannot be read or parsed now.
-    pub fn start(
+    pub fn from_files(
         files: Vec<PathBuf>,
         parse: impl Fn(&[Vec<u8>]) -> Result<T, FileError> + Send + Sync + 'static,
     ) -> Result<Arc<Self>, FileError> {
@@ -92,7 +92,7 @@ impl<T: Send + Sync + 'static> Followed<T> {
 }
 
 /// Reloads the value periodically, until it is dropped.
-async fn poll_files<T: Send + Sync + 'static>(reloadable: Weak<Followed<T>>) {
+async fn poll_files<T: Send + Sync + 'static>(reloadable: Weak<Reloadable<T>>) {
     let mut last_error = None;
     loop {
         tokio::time::sleep(CHECK_INTERVAL).await;

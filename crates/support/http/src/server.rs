@@ -1,6 +1,6 @@
 //! The HTTP server loop. It accepts connections, and serves a router on them with limits against slow and idle clients.
 
-use crate::access::{Caller, Secured};
+use crate::access::{Caller, SecurityLevel};
 use crate::connections::{Connection, ConnectionLimit};
 use crate::problem::Disconnect;
 use crate::stream::Stream;
@@ -96,12 +96,12 @@ async fn serve_stream(
     stop: CancellationToken,
 ) {
     let _ = stream.set_nodelay(true);
-    let caller = |secured| Caller { address: connection.address, secured };
+    let caller = |secured| Caller { address: connection.address, security: secured };
     let Some(tls) = tls else {
-        return serve_http(Stream::new(stream), caller(Secured::Plain), connection, router, stop).await;
+        return serve_http(Stream::new(stream), caller(SecurityLevel::Plain), connection, router, stop).await;
     };
     match timeout(HANDSHAKE_TIMEOUT, tls.accept(stream)).await {
-        Ok(Ok(stream)) => serve_http(stream, caller(tls.secured()), connection, router, stop).await,
+        Ok(Ok(stream)) => serve_http(stream, caller(tls.security()), connection, router, stop).await,
         Ok(Err(error)) => tracing::debug!(peer = %connection.address, %error, "TLS handshake failed"),
         Err(_) => tracing::debug!(peer = %connection.address, "TLS handshake timed out"),
     }

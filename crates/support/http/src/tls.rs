@@ -1,7 +1,7 @@
 //! Server-side TLS with certificates from PEM files, which are reloaded when they change.
 
-use crate::access::Secured;
-use crate::reload::{FileError, Followed};
+use crate::access::SecurityLevel;
+use crate::reload::{FileError, Reloadable};
 use crate::stream::Stream;
 use rustls::crypto::CryptoProvider;
 use rustls::pki_types::pem::PemObject;
@@ -38,8 +38,8 @@ pub struct TlsFiles {
 /// Accepts TLS connections with the most recent certificates.
 #[derive(Debug)]
 pub struct Tls {
-    config: Arc<Followed<ServerConfig>>,
-    secured: Secured,
+    config: Arc<Reloadable<ServerConfig>>,
+    security: SecurityLevel,
 }
 
 impl Tls {
@@ -47,17 +47,18 @@ impl Tls {
     ///
     /// # Errors
     /// If a file cannot be used.
-    pub fn start(files: TlsFiles) -> Result<Arc<Self>, FileError> {
-        let secured = if files.client_ca.is_some() { Secured::Authenticated } else { Secured::Encrypted };
+    pub fn from_files(files: TlsFiles) -> Result<Arc<Self>, FileError> {
+        let secured =
+            if files.client_ca.is_some() { SecurityLevel::Authenticated } else { SecurityLevel::Encrypted };
         let paths = [Some(&files.certificate), Some(&files.key), files.client_ca.as_ref()];
         let paths = paths.into_iter().flatten().cloned().collect();
-        let config = Followed::start(paths, move |contents| server_config(&files, contents))?;
-        Ok(Arc::new(Self { config, secured }))
+        let config = Reloadable::from_files(paths, move |contents| server_config(&files, contents))?;
+        Ok(Arc::new(Self { config, security: secured }))
     }
 
     /// The security level of the connections that this accepts.
-    pub const fn secured(&self) -> Secured {
-        self.secured
+    pub const fn security(&self) -> SecurityLevel {
+        self.security
     }
 
     /// Performs the TLS handshake. A client that sends plain HTTP gets a plain error response that explains the

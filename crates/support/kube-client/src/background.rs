@@ -1,20 +1,20 @@
 //! A Kubernetes client on a dedicated thread, for requests that a busy runtime must not delay, such as Lease renewals.
 
 use crate::connection::Connection;
-use crate::error::{Cause, KubeError};
+use crate::error::{ErrorCause, KubeError};
 use kube::Client;
 use tokio::runtime::{Builder, Handle, Runtime};
 use tokio::task::JoinHandle;
 
 /// A Tokio runtime with one worker thread. Dropping it aborts its tasks.
 #[derive(Debug)]
-pub struct Background {
+pub struct BackgroundRuntime {
     handle: Handle,
     /// `None` only while being dropped.
     runtime: Option<Runtime>,
 }
 
-impl Background {
+impl BackgroundRuntime {
     /// Starts a thread with this name, and returns it with a client for its tasks. Use that client nowhere else,
     /// because a TCP connection is driven by the runtime that has opened it.
     ///
@@ -23,7 +23,7 @@ impl Background {
     pub fn connect(name: &str, connection: &Connection) -> Result<(Self, Client), KubeError> {
         let runtime = Builder::new_multi_thread().worker_threads(1).thread_name(name).enable_all().build();
         let runtime = runtime.map_err(|error| KubeError {
-            cause: Cause::Config,
+            cause: ErrorCause::Config,
             message: format!("cannot start a thread for the connection to Kubernetes: {error}"),
         })?;
         let background = Self { handle: runtime.handle().clone(), runtime: Some(runtime) };
@@ -40,7 +40,7 @@ impl Background {
     }
 }
 
-impl Drop for Background {
+impl Drop for BackgroundRuntime {
     /// A plain drop of a runtime blocks until it has stopped, which panics in an async context.
     fn drop(&mut self) {
         if let Some(runtime) = self.runtime.take() {

@@ -1,6 +1,6 @@
 //! Finds the API server and the credentials in a kubeconfig or a pod's service account, and creates clients from them.
 
-use crate::error::{Cause, KubeError, error_chain};
+use crate::error::{ErrorCause, KubeError, error_chain};
 use crate::session::Session;
 use crate::{proxy, read_only};
 use kube::client::ClientBuilder;
@@ -41,7 +41,7 @@ impl Connection {
 
     /// Returns the same connection with another access level.
     #[must_use]
-    pub fn with(self, access: Access) -> Self {
+    pub fn with_access(self, access: Access) -> Self {
         Self { access, ..self }
     }
 
@@ -125,7 +125,7 @@ fn configured_proxy(file: &Kubeconfig) -> Option<&str> {
 
 fn config_error(source: &str, error: &dyn Display) -> KubeError {
     KubeError {
-        cause: Cause::Config,
+        cause: ErrorCause::Config,
         message: format!("cannot connect to Kubernetes: {source} is unusable: {error}"),
     }
 }

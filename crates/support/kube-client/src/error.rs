@@ -13,14 +13,14 @@ const MESSAGE_CHARS_MAX: usize = 1000;
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{message}")]
 pub struct KubeError {
-    pub cause: Cause,
+    pub cause: ErrorCause,
     /// One sentence for users that says what has failed, why, and what to do.
     pub message: String,
 }
 
 /// Why a Kubernetes operation has failed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Cause {
+pub enum ErrorCause {
     /// The kubeconfig or the service account cannot be used.
     Config,
     /// The credentials are not accepted.
@@ -41,7 +41,7 @@ pub enum Cause {
     Unreachable,
 }
 
-impl Cause {
+impl ErrorCause {
     fn from_error(error: &Error) -> Self {
         let Error::Api(status) = error else { return Self::Unreachable };
         match status.code {
@@ -81,16 +81,16 @@ impl KubeError {
     /// Describes a failed request. `action` completes "cannot …", as in "list the pods of node a". `permissions`
     /// completes "grant Ostler …", as in "the permissions in deploy/rbac.yaml".
     pub fn new(action: &str, error: &Error, permissions: &str) -> Self {
-        let cause = Cause::from_error(error);
+        let cause = ErrorCause::from_error(error);
         let advice = match cause {
-            Cause::Credentials => "; has the token or certificate expired?".to_owned(),
-            Cause::Permission => format!("; grant Ostler {permissions}"),
-            Cause::UnknownKind => {
+            ErrorCause::Credentials => "; has the token or certificate expired?".to_owned(),
+            ErrorCause::Permission => format!("; grant Ostler {permissions}"),
+            ErrorCause::UnknownKind => {
                 "; the cluster does not know this kind of object: is its CRD installed?".to_owned()
             }
             _ => String::new(),
         };
-        Self { cause, message: format!("cannot {action}: {}{advice}", reason(error)) }
+        Self { cause, message: format!("cannot {action}: {}{advice}", error_message(error)) }
     }
 }
 
@@ -124,7 +124,7 @@ impl TransportError {
         } else {
             Remedy::Network
         };
-        Self { route: route.to_owned(), cause: reason(error), remedy }
+        Self { route: route.to_owned(), cause: error_message(error), remedy }
     }
 
     pub(crate) fn timed_out(route: &str, deadline: Duration) -> Self {
@@ -134,7 +134,7 @@ impl TransportError {
 }
 
 /// Whether a request has failed on the network. An HTTP error, a TLS failure or a failed login does not count.
-pub fn is_silence(error: &Error) -> bool {
+pub fn is_network_error(error: &Error) -> bool {
     let Error::Service(inner) = error else { return false };
     inner.downcast_ref::<TransportError>().is_some_and(|error| error.remedy == Remedy::Network)
 }
@@ -153,7 +153,7 @@ fn is_caused_by<E: std::error::Error + 'static>(error: &(dyn std::error::Error +
 }
 
 /// The HTTP status code of the API server's response, or `None` if the error is not such a response.
-pub fn status(error: &Error) -> Option<u16> {
+pub fn status_code(error: &Error) -> Option<u16> {
     match error {
         Error::Api(status) => Some(status.code),
         _ => None,
@@ -161,7 +161,7 @@ pub fn status(error: &Error) -> Option<u16> {
 }
 
 /// The API server's error message, or the reason why there was no response.
-pub fn reason(error: &Error) -> String {
+pub fn error_message(error: &Error) -> String {
     match error {
         Error::Api(status) => status.message.chars().take(MESSAGE_CHARS_MAX).collect(),
         Error::Service(inner) => error_chain(&**inner),
@@ -200,18 +200,18 @@ mod tests {
         let gone = r#"{"code": 404, "reason": "NotFound", "message": "gone", "details": {"name": "a"}}"#;
         let gone: Status = serde_json::from_str(gone).expect("a status");
         let cases = [
-            (error(403, "Forbidden", quota), Cause::Quota, FailureClass::Quota),
-            (error(403, "Forbidden", rbac), Cause::Permission, FailureClass::Denied),
-            (error(403, "Forbidden", policy), Cause::Rejected, FailureClass::Permanent),
-            (Error::Api(Box::new(gone)), Cause::NotFound, FailureClass::Permanent),
-            (error(404, "", "404 page not found"), Cause::UnknownKind, FailureClass::Permanent),
-            (error(500, "", "etcd is busy"), Cause::Unreachable, FailureClass::Transient),
+            (error(403, "Forbidden", quota), ErrorCause::Quota, FailureClass::Quota),
+            (error(403, "Forbidden", rbac), ErrorCause::Permission, FailureClass::Denied),
+            (error(403, "Forbidden", policy), ErrorCause::Rejected, FailureClass::Permanent),
+            (Error::Api(Box::new(gone)), ErrorCause::NotFound, FailureClass::Permanent),
+            (error(404, "", "404 page not found"), ErrorCause::UnknownKind, FailureClass::Permanent),
+            (error(500, "", "etcd is busy"), ErrorCause::Unreachable, FailureClass::Transient),
         ];
         for (error, cause, class) in cases {
             let explained = KubeError::new("list the pods", &error, "these rights");
             assert_eq!((explained.cause, explained.cause.class()), (cause, class), "{explained}");
             let asks_for_permissions = explained.message.ends_with("grant Ostler these rights");
-            assert_eq!(asks_for_permissions, cause == Cause::Permission, "{explained}");
+            assert_eq!(asks_for_permissions, cause == ErrorCause::Permission, "{explained}");
         }
     }
 }

@@ -1,6 +1,6 @@
 //! Support for providers whose machines are Kubernetes objects, such as pods or Karpenter's NodeClaims.
 
-use crate::error::{Cause, KubeError, status};
+use crate::error::{ErrorCause, KubeError, status_code};
 use k8s_openapi::api::core::v1::{Event, EventSource};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use k8s_openapi::jiff::Timestamp as KubeTime;
@@ -13,9 +13,9 @@ use ostler_model::{Millis, Timestamp};
 use std::fmt;
 
 /// The label that identifies the Ostler installation (site) to which an object belongs.
-pub const SITE: &str = "ostler.dev/site";
+pub const SITE_LABEL: &str = "ostler.dev/site";
 /// The node annotation with the name of the object that represents the node's machine. Earlier releases used a label.
-pub const MACHINE: &str = "ostler.dev/machine";
+pub const MACHINE_ANNOTATION: &str = "ostler.dev/machine";
 /// The maximum number of Events that are read for one object.
 const EVENTS_MAX: u32 = 500;
 
@@ -56,7 +56,8 @@ impl Machines {
     /// # Errors
     /// A page cannot be read.
     pub async fn list(&self) -> Result<Vec<DynamicObject>, kube::Error> {
-        crate::list_all(&self.objects, ListParams::default().labels(&format!("{SITE}={}", self.site))).await
+        crate::list_all(&self.objects, ListParams::default().labels(&format!("{SITE_LABEL}={}", self.site)))
+            .await
     }
 
     /// Returns the object with this name, if it exists and belongs to this site.
@@ -64,7 +65,7 @@ impl Machines {
     /// # Errors
     /// The API server rejects a request or does not respond.
     pub async fn get(&self, name: &str) -> Result<Option<DynamicObject>, kube::Error> {
-        let belongs_to_site = |object: &DynamicObject| object.labels().get(SITE) == Some(&self.site);
+        let belongs_to_site = |object: &DynamicObject| object.labels().get(SITE_LABEL) == Some(&self.site);
         Ok(self.objects.get_opt(name).await?.filter(belongs_to_site))
     }
 
@@ -102,9 +103,9 @@ impl Machines {
     /// # Errors
     /// The API server rejects a request or does not respond.
     pub async fn create(&self, mut object: DynamicObject) -> Result<bool, kube::Error> {
-        object.labels_mut().insert(SITE.to_owned(), self.site.clone());
+        object.labels_mut().insert(SITE_LABEL.to_owned(), self.site.clone());
         match self.objects.create(&PostParams::default(), &object).await {
-            Err(error) if status(&error) == Some(409) => {
+            Err(error) if status_code(&error) == Some(409) => {
                 // If no object has this name, the conflict had another cause, such as concurrent updates of a
                 // ResourceQuota.
                 let found = self.objects.get_metadata_opt(&object.name_any()).await?;
@@ -118,7 +119,7 @@ impl Machines {
     ///
     /// # Errors
     /// The API server would reject the object, or does not respond.
-    pub async fn try_out(&self, object: &DynamicObject) -> Result<(), kube::Error> {
+    pub async fn create_dry_run(&self, object: &DynamicObject) -> Result<(), kube::Error> {
         let params = PostParams { dry_run: true, ..PostParams::default() };
         self.objects.create(&params, object).await.map(drop)
     }
@@ -138,7 +139,7 @@ impl Machines {
         let params = DeleteParams::default().preconditions(Preconditions { uid, resource_version: None });
         match self.objects.delete(name, &params).await {
             // The object is already gone, and another one may have its name now.
-            Err(error) if matches!(status(&error), Some(404 | 409)) => Ok(()),
+            Err(error) if matches!(status_code(&error), Some(404 | 409)) => Ok(()),
             deleted => deleted.map(drop),
         }
     }
@@ -154,7 +155,7 @@ impl Machines {
     }
 
     fn belongs_to_site(&self, object: &PartialObjectMeta<DynamicObject>) -> bool {
-        object.labels().get(SITE) == Some(&self.site)
+        object.labels().get(SITE_LABEL) == Some(&self.site)
     }
 
     /// Creates the Event that records a deletion. Only a transient failure is returned, so that the machine can still
@@ -181,9 +182,9 @@ impl Machines {
             ..Event::default()
         };
         match self.events.create(&PostParams::default(), &event).await {
-            Err(error) if status(&error) != Some(409) => {
+            Err(error) if status_code(&error) != Some(409) => {
                 let explained = KubeError::new("record the end of a machine", &error, "to create events");
-                if matches!(explained.cause, Cause::Unreachable | Cause::Throttled) {
+                if matches!(explained.cause, ErrorCause::Unreachable | ErrorCause::Throttled) {
                     return Err(error);
                 }
                 tracing::warn!(name, error = %explained, "cannot record that this machine was terminated; a repeated launch could create it again");

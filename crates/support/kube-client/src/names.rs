@@ -32,13 +32,13 @@ pub fn is_label_value(text: &str) -> bool {
 
 /// Converts machine tags to annotations. A key with a domain prefix is kept. Any other key is sanitized like a label
 /// value, which allows the same characters.
-pub fn annotations(tags: BTreeMap<String, String>) -> BTreeMap<String, String> {
+pub fn tags_to_annotations(tags: BTreeMap<String, String>) -> BTreeMap<String, String> {
     let name = |tag: String| if tag.contains('/') { tag } else { label_value(&tag) };
     tags.into_iter().map(|(tag, value)| (name(tag), value)).collect()
 }
 
 /// Parses a taint in the form `KEY=VALUE:Effect` or `KEY:Effect`.
-pub fn taint(text: &str) -> Option<Taint> {
+pub fn parse_taint(text: &str) -> Option<Taint> {
     let (name, effect) = text.rsplit_once(':')?;
     let (key, value) = name.split_once('=').unwrap_or((name, ""));
     let is_known = ["NoSchedule", "PreferNoSchedule", "NoExecute"].contains(&effect);

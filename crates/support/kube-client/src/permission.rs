@@ -1,6 +1,6 @@
 //! Checks in advance whether the API server would allow a request, with access reviews and dry runs.
 
-use crate::error::{Cause, KubeError, status};
+use crate::error::{ErrorCause, KubeError, status_code};
 use k8s_openapi::NamespaceResourceScope;
 use k8s_openapi::api::authorization::v1::{
     ResourceAttributes, SelfSubjectAccessReview, SelfSubjectAccessReviewSpec,
@@ -61,7 +61,11 @@ impl Permission {
 ///
 /// # Errors
 /// Some permissions are missing, and the message lists all of them. Fails also if a review cannot be created.
-pub async fn require(client: &Client, permissions: Vec<Permission>, source: &str) -> Result<(), KubeError> {
+pub async fn require_permissions(
+    client: &Client,
+    permissions: Vec<Permission>,
+    source: &str,
+) -> Result<(), KubeError> {
     let reviews: Api<SelfSubjectAccessReview> = Api::all(client.clone());
     let mut denied = Vec::new();
     for permission in permissions {
@@ -76,7 +80,7 @@ pub async fn require(client: &Client, permissions: Vec<Permission>, source: &str
         return Ok(());
     }
     let message = format!("Ostler may not {}; grant it the permissions in {source}", denied.join(", "));
-    Err(KubeError { cause: Cause::Permission, message })
+    Err(KubeError { cause: ErrorCause::Permission, message })
 }
 
 /// Creates an empty object as a dry run. Unlike an access review, this also finds a missing namespace, an exhausted
@@ -97,7 +101,7 @@ where
     object.meta_mut().name = Some(name.to_owned());
     let params = PostParams { dry_run: true, ..PostParams::default() };
     match Api::<K>::namespaced(client.clone(), namespace).create(&params, &object).await {
-        Err(error) if status(&error) != Some(409) => Err(error),
+        Err(error) if status_code(&error) != Some(409) => Err(error),
         _ => Ok(()),
     }
 }

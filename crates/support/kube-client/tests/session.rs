@@ -4,7 +4,7 @@ use axum::Router;
 use axum::http::{HeaderMap, Request, StatusCode};
 use axum::routing::get;
 use kube::Client;
-use ostler_kube_client::{Connection, is_silence, reason, retry_after, status};
+use ostler_kube_client::{Connection, error_message, is_network_error, retry_after, status_code};
 use serde_json::{Value, json};
 use std::fs;
 use std::time::Duration;
@@ -96,7 +96,7 @@ async fn a_renewal_keeps_the_context_and_the_server() {
         let client = home.connect(&server, &json!({"token": "old"}));
         home.configure(then_server, &json!({"token": then_token}), then_context);
 
-        let refusal = ask(&client, "/").await.err().map(|error| status(&error).expect("an answer"));
+        let refusal = ask(&client, "/").await.err().map(|error| status_code(&error).expect("an answer"));
         assert_eq!(refusal, expected, "{then_token} {then_context}");
     }
 }
@@ -107,18 +107,18 @@ async fn an_unanswered_request_fails_and_names_the_server() {
     let error = failure_of(&server, "/hang").await;
 
     let expected = format!("{} failed: no answer within 65 s", server.trim_start_matches("http://"));
-    assert!(is_silence(&error) && reason(&error).contains(&expected), "{error}");
+    assert!(is_network_error(&error) && error_message(&error).contains(&expected), "{error}");
 }
 
 #[tokio::test]
 async fn a_failed_handshake_is_no_silence() {
     let error = failure_of(&start_server().await.replace("http", "https"), "/").await;
-    assert!(!is_silence(&error) && reason(&error).contains("check the certificate"), "{error}");
+    assert!(!is_network_error(&error) && error_message(&error).contains("check the certificate"), "{error}");
 }
 
 #[tokio::test]
 async fn a_refusal_in_plain_text_keeps_its_retry_after() {
     let error = failure_of(&start_server().await, "/busy").await;
-    assert_eq!((status(&error), retry_after(&error)), (Some(429), Some(Duration::from_secs(8))));
-    assert_eq!(reason(&error), "slow down");
+    assert_eq!((status_code(&error), retry_after(&error)), (Some(429), Some(Duration::from_secs(8))));
+    assert_eq!(error_message(&error), "slow down");
 }

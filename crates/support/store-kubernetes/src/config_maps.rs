@@ -2,7 +2,7 @@
 
 use k8s_openapi::api::core::v1::ConfigMap;
 use kube::api::{Api, PostParams};
-use ostler_kube_client::{Background, Cause, Connection, KubeError, status};
+use ostler_kube_client::{BackgroundRuntime, Connection, ErrorCause, KubeError, status_code};
 use std::sync::{Arc, mpsc};
 use std::time::Duration;
 use tokio::runtime::{Handle, RuntimeFlavor};
@@ -17,12 +17,12 @@ const REQUIRED_PERMISSIONS: &str = "the permissions in deploy/rbac.yaml";
 pub(crate) struct ConfigMaps {
     api: Api<ConfigMap>,
     /// The runtime that executes the requests, so that a caller on any thread can block on them.
-    background: Arc<Background>,
+    background: Arc<BackgroundRuntime>,
 }
 
 impl ConfigMaps {
     pub(crate) fn open(connection: &Connection, namespace: &str) -> Result<Self, KubeError> {
-        let (background, client) = Background::connect("store", connection)?;
+        let (background, client) = BackgroundRuntime::connect("store", connection)?;
         Ok(Self { api: Api::namespaced(client, namespace), background: Arc::new(background) })
     }
 
@@ -45,7 +45,7 @@ impl ConfigMaps {
             };
             match written {
                 // A deletion since the last read is a conflict too.
-                Err(error) if matches!(status(&error), Some(409)) || is_config_map_not_found(&error) => {
+                Err(error) if matches!(status_code(&error), Some(409)) || is_config_map_not_found(&error) => {
                     Ok(None)
                 }
                 written => written.map(Some),
@@ -73,7 +73,7 @@ impl ConfigMaps {
         match response {
             Ok(Ok(result)) => result.map_err(|error| KubeError::new(action, &error, REQUIRED_PERMISSIONS)),
             _ => Err(KubeError {
-                cause: Cause::Unreachable,
+                cause: ErrorCause::Unreachable,
                 message: format!(
                     "cannot {action}: the API server does not answer within {REQUEST_TIMEOUT:?}"
                 ),

@@ -4,7 +4,7 @@ use crate::config_maps::ConfigMaps;
 use crate::format::{BODY_BYTES_MAX, new_config_map, pack, read_body, unpack};
 use crate::store::{KubernetesStore, decode_error, kube_error};
 use k8s_openapi::api::core::v1::ConfigMap;
-use ostler_kube_client::{Cause, KubeError, object_name};
+use ostler_kube_client::{ErrorCause, KubeError, object_name};
 use ostler_store::{LeaderError, StoreError};
 use parking_lot::Mutex;
 use std::path::PathBuf;
@@ -38,7 +38,7 @@ impl Document {
         if let Some(holder) = leader.holder
             && holder != owner
         {
-            return Err(LeaderError::HeldBy { holder, until: leader.until, elsewhere: true });
+            return Err(LeaderError::HeldBy { holder, until: leader.until, is_remote: true });
         }
         Ok(Self {
             name: object_name(&format!("{}-provider-{provider}", store.name())),
@@ -50,7 +50,7 @@ impl Document {
     }
 
     /// The document's location for messages, as `kubernetes:NAMESPACE/CONFIGMAP`.
-    pub fn place(&self) -> PathBuf {
+    pub fn location(&self) -> PathBuf {
         self.store_location.with_file_name(&self.name)
     }
 
@@ -61,10 +61,10 @@ impl Document {
     pub fn load(&self) -> Result<Option<String>, StoreError> {
         let Some(found) = self.get()? else { return Ok(None) };
         *self.version.lock() = found.metadata.resource_version.clone();
-        let packed = read_body(found).map_err(|error| decode_error(self.place(), error))?;
+        let packed = read_body(found).map_err(|error| decode_error(self.location(), error))?;
         // Writing the text back changes the owner and the `resourceVersion`, which fences off the previous leader.
         self.write(packed.clone())?;
-        let texts = unpack(&packed).map_err(|error| decode_error(self.place(), error))?;
+        let texts = unpack(&packed).map_err(|error| decode_error(self.location(), error))?;
         Ok(texts.into_iter().next())
     }
 
@@ -87,7 +87,7 @@ impl Document {
             let version = self.version.lock().clone();
             let mut new = new_config_map(&self.name, version, packed.clone());
             new.data.get_or_insert_default().insert(OWNER_KEY.to_owned(), self.owner.clone());
-            let written = self.config_maps.write(new).map_err(|error| kube_error(&self.place(), error))?;
+            let written = self.config_maps.write(new).map_err(|error| kube_error(&self.location(), error))?;
             if let Some(written) = written {
                 *self.version.lock() = written.metadata.resource_version;
                 return Ok(());
@@ -104,10 +104,10 @@ impl Document {
     }
 
     fn get(&self) -> Result<Option<ConfigMap>, StoreError> {
-        self.config_maps.get(&self.name).map_err(|error| kube_error(&self.place(), error))
+        self.config_maps.get(&self.name).map_err(|error| kube_error(&self.location(), error))
     }
 
     fn rejected_error(&self, message: String) -> StoreError {
-        kube_error(&self.place(), KubeError { cause: Cause::Rejected, message })
+        kube_error(&self.location(), KubeError { cause: ErrorCause::Rejected, message })
     }
 }

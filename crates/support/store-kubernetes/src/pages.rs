@@ -3,7 +3,7 @@
 use crate::config_maps::ConfigMaps;
 use crate::format::{new_config_map, read_body};
 use crate::store::{decode_error, kube_error, location};
-use ostler_kube_client::{Cause, Connection, KubeError};
+use ostler_kube_client::{Connection, ErrorCause, KubeError};
 use ostler_store::{Pages, StoreError};
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -65,6 +65,6 @@ impl Pages for ClusterPages {
         // checks that it is still the leader.
         self.read(number)?;
         let message = format!("ConfigMap {name} has changed");
-        Err(kube_error(&self.location, KubeError { cause: Cause::Unreachable, message }))
+        Err(kube_error(&self.location, KubeError { cause: ErrorCause::Unreachable, message }))
     }
 }

@@ -2,7 +2,7 @@
 
 use crate::store::{PARTS, kube_error, location};
 use k8s_openapi::api::core::v1::ConfigMap;
-use ostler_kube_client::{Connection, KubeError, Permission, object_name, require, try_create};
+use ostler_kube_client::{Connection, KubeError, Permission, object_name, require_permissions, try_create};
 use ostler_store::StoreError;
 
 /// Checks the permissions on the ConfigMaps of the store `name`, and of the `providers` that keep a
@@ -28,7 +28,7 @@ pub async fn check_permissions(
     for object in parts.chain(documents).chain([head.clone()]) {
         required.extend(["get", "update"].map(|verb| permission(verb).named(&object)));
     }
-    require(&client, required, "deploy/rbac.yaml").await.map_err(to_error)?;
+    require_permissions(&client, required, "deploy/rbac.yaml").await.map_err(to_error)?;
 
     // Even with the permissions, a quota or an admission policy may forbid new ConfigMaps.
     let created = try_create::<ConfigMap>(&client, namespace, &head).await;

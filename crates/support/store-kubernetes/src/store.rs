@@ -8,7 +8,7 @@ use crate::format::{
     BODY_BYTES_MAX, DecodeError, Head, Leader, digest, new_config_map, pack, read_body, unpack,
 };
 use k8s_openapi::api::core::v1::ConfigMap;
-use ostler_kube_client::{Cause, Connection, KubeError};
+use ostler_kube_client::{Connection, ErrorCause, KubeError};
 use ostler_model::{Millis, Timestamp, WorkloadId};
 use ostler_store::{
     Commit, CommitError, Contents, ForeignLease, JournalQuery, JournalRecord, LeaderError, Records, Store,
@@ -182,7 +182,7 @@ impl KubernetesStore {
             return Ok(());
         }
         let message = format!("others keep changing ConfigMap {}", self.head_name());
-        Err(self.kube_error(KubeError { cause: Cause::Unreachable, message }).into())
+        Err(self.kube_error(KubeError { cause: ErrorCause::Unreachable, message }).into())
     }
 
     /// Applies `change` to the leader's lease, if `term` is still the current term.
@@ -231,10 +231,10 @@ impl KubernetesStore {
             if packed.len() <= PARTS * BODY_BYTES_MAX {
                 return Ok(packed);
             }
-            if !contents.shorten_journal(contents.journal_len() / 2) {
+            if !contents.truncate_journal(contents.journal_len() / 2) {
                 let message =
                     format!("the records have {} bytes, which is too much for ConfigMaps", packed.len());
-                return Err(self.kube_error(KubeError { cause: Cause::Rejected, message }));
+                return Err(self.kube_error(KubeError { cause: ErrorCause::Rejected, message }));
             }
         }
     }
@@ -280,7 +280,7 @@ pub(crate) fn kube_error(location: &Path, error: KubeError) -> StoreError {
     StoreError::Cluster {
         path: location.to_owned(),
         reason: error.message,
-        may_pass: matches!(error.cause, Cause::Throttled | Cause::Unreachable),
+        is_transient: matches!(error.cause, ErrorCause::Throttled | ErrorCause::Unreachable),
     }
 }
 
@@ -333,9 +333,9 @@ impl Store for KubernetesStore {
             if let Some(other) = &leader.holder
                 && other != holder
             {
-                let until = store.foreign_lease.ends(leader.until, leader.ttl, now);
+                let until = store.foreign_lease.observe_expiry(leader.until, leader.ttl, now);
                 if until > now {
-                    return Err(LeaderError::HeldBy { holder: other.clone(), until, elsewhere: true });
+                    return Err(LeaderError::HeldBy { holder: other.clone(), until, is_remote: true });
                 }
             }
             term = Term(leader.term.0 + 1);

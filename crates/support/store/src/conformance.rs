@@ -9,15 +9,15 @@ use ostler_model::{InstanceId, Millis, Timestamp, WorkloadId};
 
 /// Opens a new handle on one initially empty store, as another process would. Dropping a handle simulates a crash.
 /// The store must retain exactly [`JOURNAL_ENTRIES`] journal entries.
-pub type World = Box<dyn FnMut() -> Box<dyn Store>>;
+pub type StoreOpener = Box<dyn FnMut() -> Box<dyn Store>>;
 
 /// How a store detects that its leader's process has died.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Death {
+pub enum CrashDetection {
     /// Immediately, through a lock that the process held on the same host.
-    Seen,
+    ProcessLock,
     /// Only when the leader's lease expires.
-    Silence,
+    LeaseExpiry,
 }
 
 /// The number of journal entries that the store under test must retain.
@@ -27,8 +27,8 @@ const NOW: Timestamp = Timestamp(1_000_000);
 const TTL: Millis = Millis::secs(15);
 
 /// Runs every check, each on a new store from `new_store`. Panics at the first violation.
-pub fn check(detection: Death, mut new_store: impl FnMut() -> World) {
-    let checks: [fn(World); 9] = [
+pub fn check(detection: CrashDetection, mut new_store: impl FnMut() -> StoreOpener) {
+    let checks: [fn(StoreOpener); 9] = [
         an_unknown_workload_is_empty_at_version_zero,
         a_commit_is_durable_and_visible_to_other_handles,
         a_stale_commit_changes_nothing,
@@ -45,14 +45,14 @@ pub fn check(detection: Death, mut new_store: impl FnMut() -> World) {
     only_a_dead_leader_is_replaced(detection, new_store());
 }
 
-fn an_unknown_workload_is_empty_at_version_zero(mut open: World) {
+fn an_unknown_workload_is_empty_at_version_zero(mut open: StoreOpener) {
     let store = open();
     assert_eq!(store.load(&"nobody".into()).expect("load"), Records::default());
     assert_eq!(store.workloads().expect("workloads"), []);
     assert_eq!(store.journal(&JournalQuery::default()).expect("journal"), []);
 }
 
-fn a_commit_is_durable_and_visible_to_other_handles(mut open: World) {
+fn a_commit_is_durable_and_visible_to_other_handles(mut open: StoreOpener) {
     let mut store = open();
     let term = acquire(&mut *store);
     let first = Commit {
@@ -79,7 +79,7 @@ fn a_commit_is_durable_and_visible_to_other_handles(mut open: World) {
     assert_eq!(open().load(&workload()).expect("load"), expected);
 }
 
-fn a_stale_commit_changes_nothing(mut open: World) {
+fn a_stale_commit_changes_nothing(mut open: StoreOpener) {
     let mut store = open();
     let term = acquire(&mut *store);
     store.commit(&Commit { upserts: vec![record("a", "1")], ..commit(term, 0) }).expect("commit");
@@ -98,7 +98,7 @@ fn a_stale_commit_changes_nothing(mut open: World) {
     assert_eq!(store.journal(&JournalQuery::default()).expect("journal"), []);
 }
 
-fn workloads_have_independent_versions(mut open: World) {
+fn workloads_have_independent_versions(mut open: StoreOpener) {
     let mut store = open();
     let term = acquire(&mut *store);
     let other = || Commit { workload: "other".into(), upserts: vec![record("a", "o")], ..commit(term, 0) };
@@ -112,7 +112,7 @@ fn workloads_have_independent_versions(mut open: World) {
     assert_eq!(store.workloads().expect("workloads"), ["other".into(), workload()]);
 }
 
-fn without_a_term_nothing_is_written(mut open: World) {
+fn without_a_term_nothing_is_written(mut open: StoreOpener) {
     let mut store = open();
     for guess in [0, 1, 2] {
         let refused = store.commit(&commit(Term(guess), 0));
@@ -122,7 +122,7 @@ fn without_a_term_nothing_is_written(mut open: World) {
     assert_eq!(store.load(&workload()).expect("load"), Records::default());
 }
 
-fn an_old_term_is_always_rejected(mut open: World) {
+fn an_old_term_is_always_rejected(mut open: StoreOpener) {
     let mut store = open();
     let old = acquire(&mut *store);
     store.commit(&commit(old, 0)).expect("commit");
@@ -138,7 +138,7 @@ fn an_old_term_is_always_rejected(mut open: World) {
     assert_eq!(store.commit(&commit(new, 1)).expect("commit"), 2);
 }
 
-fn only_a_dead_leader_is_replaced(detection: Death, mut open: World) {
+fn only_a_dead_leader_is_replaced(detection: CrashDetection, mut open: StoreOpener) {
     let mut first = open();
     let mut second = open();
     let term = first.acquire("first", NOW, TTL).expect("acquire");
@@ -147,8 +147,8 @@ fn only_a_dead_leader_is_replaced(detection: Death, mut open: World) {
     // A leader that is known to be alive keeps the store even after its lease has expired. Otherwise, the lease
     // expires one TTL after the candidate first read it.
     let (refused_at, expires_at, free_at): (&[_], _, _) = match detection {
-        Death::Seen => (&[NOW, NOW + Millis::secs(3600)], NOW + TTL + TTL, NOW),
-        Death::Silence => (&[NOW], NOW + TTL, NOW + TTL),
+        CrashDetection::ProcessLock => (&[NOW, NOW + Millis::secs(3600)], NOW + TTL + TTL, NOW),
+        CrashDetection::LeaseExpiry => (&[NOW], NOW + TTL, NOW + TTL),
     };
     for &now in refused_at {
         let refused = second.acquire("second", now, TTL);
@@ -166,7 +166,7 @@ fn only_a_dead_leader_is_replaced(detection: Death, mut open: World) {
     assert_eq!(second.commit(&commit(next, 1)).expect("commit"), 2);
 }
 
-fn release_frees_the_store_and_invalidates_the_term(mut open: World) {
+fn release_frees_the_store_and_invalidates_the_term(mut open: StoreOpener) {
     let mut first = open();
     let mut second = open();
     let term = acquire(&mut *first);
@@ -177,7 +177,7 @@ fn release_frees_the_store_and_invalidates_the_term(mut open: World) {
     assert!(next > term);
 }
 
-fn a_query_for_a_pool_includes_its_offerings_and_instances(mut open: World) {
+fn a_query_for_a_pool_includes_its_offerings_and_instances(mut open: StoreOpener) {
     let mut store = open();
     let term = acquire(&mut *store);
     let instance_entry =
@@ -194,7 +194,7 @@ fn a_query_for_a_pool_includes_its_offerings_and_instances(mut open: World) {
     assert_eq!(found.expect("journal").iter().map(|record| record.seq).collect::<Vec<_>>(), [1, 2, 3, 4]);
 }
 
-fn the_journal_is_bounded_ordered_and_filterable(mut open: World) {
+fn the_journal_is_bounded_ordered_and_filterable(mut open: StoreOpener) {
     let mut store = open();
     let term = acquire(&mut *store);
     for n in 0..9 {

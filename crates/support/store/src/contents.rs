@@ -63,11 +63,11 @@ impl Contents {
                 entry,
             });
         }
-        self.shorten_journal(journal_entries as usize);
+        self.truncate_journal(journal_entries as usize);
     }
 
     /// Keeps only the newest `entries` journal entries. Returns whether any entry was removed.
-    pub fn shorten_journal(&mut self, entries: usize) -> bool {
+    pub fn truncate_journal(&mut self, entries: usize) -> bool {
         let surplus = self.journal.len().saturating_sub(entries);
         self.journal.drain(..surplus);
         surplus > 0

@@ -23,7 +23,7 @@ pub enum StoreError {
         "{} is not a store of Ostler ({found}). It was left as it is: choose another `store.path` [OSTLER-S002]",
         path.display()
     )]
-    NotOurs {
+    NotAStore {
         /// The configured path.
         path: PathBuf,
         /// A description of what is at the path, such as "a directory".
@@ -35,7 +35,7 @@ pub enum StoreError {
          Use that version, or choose another `store.path` [OSTLER-S003]",
         path.display()
     )]
-    Newer {
+    NewerFormat {
         /// The store's file.
         path: PathBuf,
         /// The store's format.
@@ -107,22 +107,22 @@ pub enum StoreError {
         /// The error message, usually from the API server.
         reason: String,
         /// Whether a retry may succeed.
-        may_pass: bool,
+        is_transient: bool,
     },
 }
 
 impl StoreError {
     /// Whether a retry may succeed without reconfiguring or restarting Ostler.
-    pub fn may_pass(&self) -> bool {
-        matches!(self, Self::Full { .. } | Self::Busy { .. } | Self::Cluster { may_pass: true, .. })
+    pub fn is_transient(&self) -> bool {
+        matches!(self, Self::Full { .. } | Self::Busy { .. } | Self::Cluster { is_transient: true, .. })
     }
 
     /// The stable error code.
     pub fn code(&self) -> &'static str {
         match self {
             Self::Open { .. } => "OSTLER-S001",
-            Self::NotOurs { .. } => "OSTLER-S002",
-            Self::Newer { .. } | Self::NewerVersion { .. } => "OSTLER-S003",
+            Self::NotAStore { .. } => "OSTLER-S002",
+            Self::NewerFormat { .. } | Self::NewerVersion { .. } => "OSTLER-S003",
             Self::Corrupt { .. } => "OSTLER-S004",
             Self::ReadOnly { .. } => "OSTLER-S005",
             Self::Full { .. } => "OSTLER-S006",
@@ -177,7 +177,7 @@ pub enum LeaderError {
         /// When the lease expires. A live leader on the same host keeps the store even after that.
         until: Timestamp,
         /// Whether the leader is on another host, where only the expiry of its lease shows that it has died.
-        elsewhere: bool,
+        is_remote: bool,
     },
     /// The caller is no longer the leader, and must stop.
     #[error("another Ostler has taken over this store: its term is {current} [OSTLER-S011]")]

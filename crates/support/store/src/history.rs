@@ -10,7 +10,7 @@ use rusqlite::{Connection, OptionalExtension, params};
 use std::path::{Path, PathBuf};
 
 /// How long samples are retained.
-pub const HISTORY_KEPT: Millis = Millis::secs(30 * 24 * 3600);
+pub const HISTORY_RETENTION: Millis = Millis::secs(30 * 24 * 3600);
 /// The maximum total size of all snapshots. Above it, every second snapshot of the older half is dropped, so the
 /// resolution decreases with age.
 pub const HISTORY_BYTES_MAX: u64 = 64 << 20;
@@ -59,7 +59,7 @@ impl History {
         let insert = "INSERT OR REPLACE INTO moment VALUES (?1, ?2, ?3)";
         transaction.prepare_cached(insert)?.execute(params![at.0 as i64, metrics, snapshot])?;
 
-        let oldest = at - HISTORY_KEPT;
+        let oldest = at - HISTORY_RETENTION;
         transaction.prepare_cached("DELETE FROM moment WHERE at_ms < ?1")?.execute([oldest.0 as i64])?;
 
         // Drop every second snapshot of the older half until the rest fit. The metrics are small, and stay.
@@ -94,7 +94,7 @@ impl History {
     ///
     /// # Errors
     /// If the file cannot be read.
-    pub fn numbers(&self, span: Millis, step: Millis) -> Result<Vec<(Timestamp, String)>, StoreError> {
+    pub fn metrics(&self, span: Millis, step: Millis) -> Result<Vec<(Timestamp, String)>, StoreError> {
         let select = "SELECT max(at_ms), numbers FROM moment
                       WHERE at_ms >= (SELECT max(at_ms) FROM moment) - ?1 GROUP BY at_ms / ?2 ORDER BY at_ms";
         let rows = self.connection.prepare_cached(select).and_then(|mut statement| {
@@ -110,7 +110,7 @@ impl History {
     ///
     /// # Errors
     /// If the file cannot be read.
-    pub fn picture(&self, at: Timestamp) -> Result<Option<Vec<u8>>, StoreError> {
+    pub fn snapshot_at(&self, at: Timestamp) -> Result<Option<Vec<u8>>, StoreError> {
         let select = "SELECT picture FROM moment WHERE at_ms <= ?1 AND picture IS NOT NULL ORDER BY at_ms DESC LIMIT 1";
         let snapshot = self.connection.query_row(select, [at.0 as i64], |row| row.get(0)).optional();
         snapshot.map_err(|error| store_error(&self.path, error))
@@ -131,10 +131,10 @@ mod tests {
         let mut history = History::open(Some(file.path())).expect("opened");
         (1..=10).for_each(|n| history.add(minute(n), &n.to_string(), &[n as u8]).expect("added"));
         let history = History::open(Some(file.path())).expect("opened again");
-        let numbers = history.numbers(Millis::secs(420), Millis::secs(240)).expect("read");
+        let numbers = history.metrics(Millis::secs(420), Millis::secs(240)).expect("read");
         assert_eq!(numbers, [(minute(3), "3".into()), (minute(7), "7".into()), (minute(10), "10".into())]);
-        assert_eq!(history.picture(minute(7) + Millis(5)).expect("read"), Some(vec![7]));
-        assert_eq!(history.picture(Timestamp(5)).expect("read"), None);
+        assert_eq!(history.snapshot_at(minute(7) + Millis(5)).expect("read"), Some(vec![7]));
+        assert_eq!(history.snapshot_at(Timestamp(5)).expect("read"), None);
     }
 
     #[test]
@@ -142,12 +142,16 @@ mod tests {
         let mut history = History { bytes_max: 1000, ..History::open(None).expect("opened") };
         (1..=100).for_each(|n| history.add(minute(n), "", &[n as u8; 100]).expect("added"));
         let known = |n: &u64| {
-            history.picture(minute(*n)).expect("read").is_some_and(|snapshot| snapshot[0] == *n as u8)
+            history.snapshot_at(minute(*n)).expect("read").is_some_and(|snapshot| snapshot[0] == *n as u8)
         };
         let known: Vec<u64> = (1..=100).filter(known).collect();
         assert!(known.len() <= 10 && known.ends_with(&[98, 99, 100]) && known[0] < 90, "{known:?}");
-        assert_eq!(history.numbers(HISTORY_KEPT, Millis(1)).expect("read").len(), 100, "numbers are small");
-        history.add(minute(100) + HISTORY_KEPT, "", &[]).expect("added");
-        assert_eq!(history.numbers(HISTORY_KEPT, Millis(1)).expect("read").len(), 2);
+        assert_eq!(
+            history.metrics(HISTORY_RETENTION, Millis(1)).expect("read").len(),
+            100,
+            "numbers are small"
+        );
+        history.add(minute(100) + HISTORY_RETENTION, "", &[]).expect("added");
+        assert_eq!(history.metrics(HISTORY_RETENTION, Millis(1)).expect("read").len(), 2);
     }
 }

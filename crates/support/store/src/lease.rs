@@ -21,7 +21,7 @@ impl ForeignLease {
     ///
     /// The holder's clock may be off by days. A lease that has not been renewed for a whole `ttl` has therefore
     /// expired, even if `until` is still in the future.
-    pub fn ends(&mut self, until: Timestamp, ttl: Millis, now: Timestamp) -> Timestamp {
+    pub fn observe_expiry(&mut self, until: Timestamp, ttl: Millis, now: Timestamp) -> Timestamp {
         let renewal = match self.last_renewal {
             Some(renewal) if renewal.until == until => renewal,
             _ => Renewal { until, observed_at: now },

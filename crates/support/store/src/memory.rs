@@ -53,7 +53,7 @@ impl MemoryStore {
     }
 
     /// Opens another handle on the same store.
-    pub fn another(&self) -> Self {
+    pub fn new_handle(&self) -> Self {
         let mut shared = self.lock();
         let handle = shared.next_handle;
         shared.next_handle += 1;
@@ -112,7 +112,7 @@ impl Store for MemoryStore {
             return Err(LeaderError::HeldBy {
                 holder: leader.holder.clone(),
                 until: leader.until,
-                elsewhere: false,
+                is_remote: false,
             });
         }
         shared.term = Term(shared.term.0 + 1);

@@ -4,7 +4,7 @@
 //! pages, which form a ring buffer: when the newest page is full, the oldest one is cleared and reused. All pages are
 //! gzipped. The head is one JSON document, and the other pages have one disruption per line.
 
-use crate::{Day, Disruption, WireError};
+use crate::{DailyPoolCost, Disruption, WireError};
 use flate2::Compression;
 use flate2::read::MultiGzDecoder;
 use flate2::write::GzEncoder;
@@ -17,7 +17,7 @@ use std::sync::Arc;
 /// The number of pages, including the head.
 pub const PAGES: usize = 1 + RING_PAGES;
 /// How long disruptions are retained, unless the ring fills up sooner.
-pub const KEPT: Millis = Millis::secs(30 * 24 * 3600);
+pub const RETENTION: Millis = Millis::secs(30 * 24 * 3600);
 /// The maximum size of a page. A page must fit in a ConfigMap, which is limited to 1 MiB.
 pub const PAGE_BYTES_MAX: usize = 900 * 1024;
 
@@ -51,7 +51,7 @@ pub struct Head {
     /// The disruptions that have not moved to the ring yet, oldest first.
     pub recent: Vec<Disruption>,
     /// The daily totals of each pool, oldest first.
-    pub days: Vec<Day>,
+    pub days: Vec<DailyPoolCost>,
     /// The hourly cost of each workload when the daily totals were last updated.
     pub rates: BTreeMap<WorkloadId, Rates>,
 }
@@ -113,7 +113,7 @@ impl Archive {
     /// Moves finished disruptions from the head to the ring, if they fill a batch. With `move_all`, moves every
     /// disruption, even unfinished ones. Returns the changed pages, which must be stored before the head.
     pub fn seal(&mut self, move_all: bool) -> Vec<Page> {
-        let should_move = |disruption: &Disruption| move_all || !disruption.is_open();
+        let should_move = |disruption: &Disruption| move_all || !disruption.is_in_progress();
         let total_size: usize =
             self.head.recent.iter().filter(|disruption| should_move(disruption)).map(Disruption::size).sum();
         if total_size < BATCH_SIZE && !move_all {
@@ -153,12 +153,12 @@ impl Archive {
     }
 
     /// The time since which the archive has every disruption.
-    pub fn reach(&self, now: Timestamp) -> Timestamp {
-        self.head.since.max(now - KEPT)
+    pub fn complete_since(&self, now: Timestamp) -> Timestamp {
+        self.head.since.max(now - RETENTION)
     }
 
     /// The disruptions whose JSON contains `text`, roughly newest first. Pages are decompressed lazily.
-    pub fn containing<'a>(&'a self, text: &'a str, now: Timestamp) -> impl Iterator<Item = Disruption> + 'a {
+    pub fn search<'a>(&'a self, text: &'a str, now: Timestamp) -> impl Iterator<Item = Disruption> + 'a {
         let has_text = move |disruption: &&Disruption| {
             serde_json::to_string(disruption).is_ok_and(|json| json.contains(text))
         };
@@ -169,7 +169,7 @@ impl Archive {
 
         // Skip duplicates: a crash between the writes of a page and of the head leaves a disruption in both.
         let mut seen = BTreeSet::new();
-        all.filter(move |disruption| disruption.began_at >= now - KEPT && seen.insert(disruption.key()))
+        all.filter(move |disruption| disruption.began_at >= now - RETENTION && seen.insert(disruption.key()))
     }
 }
 

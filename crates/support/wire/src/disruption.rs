@@ -1,6 +1,6 @@
 //! The archived record of a disruption: Kubernetes nodes that Ostler drained together, and the pods that it evicted.
 
-use ostler_model::{EndCause, InstanceId, NodeId, OfferingId, Price, Timestamp, WorkloadId};
+use ostler_model::{InstanceId, NodeId, OfferingId, Price, RemovalCause, Timestamp, WorkloadId};
 use serde::{Deserialize, Serialize};
 
 /// Nodes that Ostler drained for one reason, with their pods and what replaced them.
@@ -11,7 +11,7 @@ pub struct Disruption {
     /// When the first drain began.
     pub began_at: Timestamp,
     /// Why the nodes were drained.
-    pub reason: EndCause,
+    pub reason: RemovalCause,
     /// The affected nodes, beginning with the one that was drained first.
     pub nodes: Vec<DisruptedNode>,
     /// The machines that were launched for the evicted pods.
@@ -83,7 +83,7 @@ pub struct Replacement {
 
 impl Disruption {
     /// Whether the disruption is still in progress.
-    pub fn is_open(&self) -> bool {
+    pub fn is_in_progress(&self) -> bool {
         self.nodes.iter().any(|node| matches!(node.outcome, NodeOutcome::Waiting | NodeOutcome::Draining))
     }
 

@@ -216,8 +216,8 @@ mod tests {
             request: ScaleRequest::default(),
             seq: 1,
             accepted_at: Timestamp(5),
-            fewer: false,
-            is_in_doubt: false,
+            is_scale_down: false,
+            reply_may_be_lost: false,
         };
         let mut memory = Memory::default();
         memory.polars.target = Some(target);

@@ -27,10 +27,10 @@ impl Recording {
     }
 
     /// The number of leading bytes that [`Self::has_recording_prefix`] needs.
-    pub const START_BYTES: u64 = 64;
+    pub const PREFIX_BYTES: u64 = 64;
 
     /// Whether `start` is the beginning of a recording, of any format number.
-    pub fn begins(start: &[u8]) -> bool {
+    pub fn has_recording_prefix(start: &[u8]) -> bool {
         let rest = start.strip_prefix(b"{\n  \"format\": ").unwrap_or_default();
         let digits = rest.iter().take_while(|byte| byte.is_ascii_digit()).count();
         digits > 0 && rest[digits..].starts_with(b",\n  \"snapshot\": {")

@@ -33,12 +33,12 @@ pub struct Status {
     pub providers: Vec<ProviderStatus>,
     /// The cost and evictions of each pool on recent days, oldest first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub days: Vec<Day>,
+    pub days: Vec<DailyPoolCost>,
 }
 
 /// What one pool cost on one day, and how many pods Ostler evicted from its nodes.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Day {
+pub struct DailyPoolCost {
     /// The start of the day, at midnight UTC.
     pub day: Timestamp,
     /// The workload that the pool belongs to.
@@ -143,13 +143,13 @@ impl Status {
 
 impl WorkloadStatus {
     /// Fills in the pods, their specs, and which nodes are cordoned. `report` and `nodes` must already be set.
-    pub fn take_over(&mut self, cluster: &Cluster) {
+    pub fn fill_from_cluster(&mut self, cluster: &Cluster) {
         // The offering of the new node that the latest plan has for each pending pod, by the pod's UID.
         let mut planned_offerings = BTreeMap::<&str, &OfferingId>::new();
         if let Some(report) = &self.report
             && let Some(pods) = &report.pods
         {
-            for (uid, offering) in &pods.bring_nodes {
+            for (uid, offering) in &pods.triggering_scale_up {
                 planned_offerings.insert(uid.as_str(), offering);
             }
         }

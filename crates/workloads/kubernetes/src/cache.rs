@@ -5,10 +5,10 @@
 use crate::counts::Counts;
 use crate::freshness::Freshness;
 use crate::map::{
-    Facts, Key, NodeFacts, PodFacts, Release, RequestFacts, ScalableFacts, ScalableRef, Shared,
+    Facts, Interner, Key, NodeFacts, PodFacts, Release, RequestFacts, ScalableFacts, ScalableRef,
 };
 use crate::object::{NODES, POD_GROUPS, PODS};
-use ostler_drain::{CACHE_AGE_MAX, Permits};
+use ostler_drain::{CACHE_AGE_MAX, PermittedDrains};
 use ostler_model::FailureClass;
 use ostler_workload::{ChangeSignal, WorkloadError};
 use parking_lot::{Mutex, MutexGuard};
@@ -24,10 +24,10 @@ const RELEASE_PSEUDO_KIND: &str = "the API server's version";
 #[derive(Debug)]
 pub(crate) struct Cache {
     state: Mutex<State>,
-    interner: Mutex<Shared>,
+    interner: Mutex<Interner>,
     counts: Mutex<Counts>,
     /// The drains that the daemon allows to evict pods.
-    permits: Mutex<Permits>,
+    permits: Mutex<PermittedDrains>,
     /// The Ray workers and single-replica pods that a drain wants to move without an eviction.
     move_requests: Mutex<BTreeSet<Key>>,
     /// The Kubernetes release by whose scheduling rules objects are parsed.
@@ -120,7 +120,7 @@ impl Cache {
 
     /// Makes the pod share its spec and owner with equal pods, to save memory.
     pub(crate) fn intern(&self, pod: PodFacts) -> PodFacts {
-        self.interner.lock().pod(pod)
+        self.interner.lock().intern_pod(pod)
     }
 
     pub(crate) fn counts(&self) -> MutexGuard<'_, Counts> {
@@ -128,11 +128,11 @@ impl Cache {
     }
 
     pub(crate) fn provisioning_requests(&self) -> BTreeMap<Key, Arc<RequestFacts>> {
-        BTreeMap::clone(&self.lock().facts.requests.good)
+        BTreeMap::clone(&self.lock().facts.provisioning_requests.parsed)
     }
 
     pub(crate) fn nodes(&self) -> Vec<Arc<NodeFacts>> {
-        self.lock().facts.nodes.good.values().cloned().collect()
+        self.lock().facts.nodes.parsed.values().cloned().collect()
     }
 
     /// Calls `read` with the cached objects, or returns `None` until all kinds have synced. This blocks all watches.
@@ -326,7 +326,7 @@ impl Cache {
     /// The workloads that CapacityBuffers name in their `scalableRef`.
     pub(crate) fn scalable_refs(&self) -> BTreeSet<ScalableRef> {
         let state = self.lock();
-        state.facts.buffers.good.values().filter_map(|buffer| buffer.scalable.clone()).collect()
+        state.facts.buffers.parsed.values().filter_map(|buffer| buffer.scalable.clone()).collect()
     }
 
     /// The workload that a `scalableRef` names, as it was last read.
@@ -334,11 +334,11 @@ impl Cache {
         self.lock().facts.scalables.get(reference).cloned()
     }
 
-    pub(crate) fn permits(&self) -> Permits {
+    pub(crate) fn permits(&self) -> PermittedDrains {
         self.permits.lock().clone()
     }
 
-    pub(crate) fn set_permits(&self, nodes: Permits) {
+    pub(crate) fn set_permits(&self, nodes: PermittedDrains) {
         let mut permits = self.permits.lock();
         if *permits != nodes {
             *permits = nodes;

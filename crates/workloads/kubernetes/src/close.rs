@@ -9,7 +9,7 @@ use crate::cache::Cache;
 use crate::nodes::NodeWriter;
 use crate::retries::Retries;
 use ostler_model::{CloudId, NodeId};
-use ostler_workload::Closing;
+use ostler_workload::ScaleDownTaints;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
@@ -27,7 +27,7 @@ pub(crate) struct NodeCloser {
     nodes: NodeWriter,
     cache: Arc<Cache>,
     /// The taints that the last plan wants on each machine's node.
-    desired: tokio::sync::watch::Sender<Vec<Closing>>,
+    desired: tokio::sync::watch::Sender<Vec<ScaleDownTaints>>,
     /// Set by [`Self::shut_down`]. The lock is held during each patch, so that no node is closed after the shutdown.
     is_shut_down: Mutex<bool>,
 }
@@ -45,7 +45,7 @@ impl NodeCloser {
     }
 
     /// Stores the taints of a new plan, and wakes the task if they have changed.
-    pub(crate) fn set_desired(&self, closing: &[Closing]) {
+    pub(crate) fn set_desired(&self, closing: &[ScaleDownTaints]) {
         if *self.desired.borrow() != closing {
             self.desired.send_replace(closing.to_vec());
             self.cache.wake_closer.notify_one();
@@ -101,11 +101,14 @@ impl NodeCloser {
     }
 
     /// Returns the nodes in the plan whose cached taints differ from what `target_taints` returns for them.
-    fn needed_updates(&self, target_taints: fn(&Closing) -> &'static [&'static str]) -> Vec<TaintUpdate> {
+    fn needed_updates(
+        &self,
+        target_taints: fn(&ScaleDownTaints) -> &'static [&'static str],
+    ) -> Vec<TaintUpdate> {
         let desired = self.desired.borrow();
-        let by_node: BTreeMap<&NodeId, &Closing> =
+        let by_node: BTreeMap<&NodeId, &ScaleDownTaints> =
             desired.iter().filter_map(|closing| Some((closing.node.as_ref()?, closing))).collect();
-        let by_machine: BTreeMap<&CloudId, &Closing> =
+        let by_machine: BTreeMap<&CloudId, &ScaleDownTaints> =
             desired.iter().map(|closing| (&closing.cloud, closing)).collect();
 
         let mut updates = Vec::new();
@@ -119,7 +122,7 @@ impl NodeCloser {
             let Some(closing) = closing else { continue };
 
             let taints = target_taints(closing);
-            if facts.closed != taints {
+            if facts.closing_taints != taints {
                 updates.push(TaintUpdate { node: facts.node.id.clone(), taints });
             }
         }

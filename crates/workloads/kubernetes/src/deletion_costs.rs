@@ -10,7 +10,7 @@ use crate::map::{DELETION_COST, Facts, Key, OWN_DELETION_COST, PodFacts};
 use crate::now;
 use kube::Client;
 use kube::api::{Patch, PatchParams};
-use ostler_kube_client::{annotate_pod, status, would_change_spec};
+use ostler_kube_client::{annotate_pod, status_code, would_change_spec};
 use ostler_model::kube::deletion_costs::{NodeOrder, Replica, WriteBudget};
 use ostler_model::{Backoff, Millis};
 use parking_lot::Mutex;
@@ -29,7 +29,7 @@ const PAUSE_BETWEEN_BATCHES: Duration = Duration::from_secs(1);
 const PAUSE_PER_POD: Duration = Duration::from_micros(300);
 const FORBIDDEN_WARNING: &str = "deletion costs are not set, because Ostler may not patch pods. Allow that for fewer evictions, or set `scale_down.deletion_costs: false`";
 /// The backoff after a pass with a failure. All pods share it, because there can be thousands and no cost is urgent.
-const BACKOFF: Backoff = Backoff { first: Millis::secs(10), most: Millis::secs(120) };
+const BACKOFF: Backoff = Backoff { initial: Millis::secs(10), max: Millis::secs(120) };
 /// An apply removes the other fields of its field manager, so no other write may use this name.
 const FIELD_MANAGER: &str = "ostler-deletion-cost";
 
@@ -102,7 +102,7 @@ impl DeletionCostWriter {
             let Some(order) = self.order.lock().clone() else { continue };
             let Ok(snapshot) = self.cache.snapshot().await else { continue };
 
-            self.skipped_pods.lock().retain(|pod| snapshot.facts.pods.good.contains_key(pod));
+            self.skipped_pods.lock().retain(|pod| snapshot.facts.pods.parsed.contains_key(pod));
             let skipped_pods = self.skipped_pods.lock().clone();
             let writes = match self.unneeded {
                 Some(unneeded) => {
@@ -110,7 +110,7 @@ impl DeletionCostWriter {
                 }
                 None => removals(&snapshot.facts, &skipped_pods),
             };
-            let pause = PAUSE_PER_POD * snapshot.facts.pods.good.len() as u32 + PAUSE_BETWEEN_BATCHES;
+            let pause = PAUSE_PER_POD * snapshot.facts.pods.parsed.len() as u32 + PAUSE_BETWEEN_BATCHES;
             drop(snapshot);
 
             let failure = self.write_rate_limited(&writes).await.err();
@@ -125,7 +125,7 @@ impl DeletionCostWriter {
             if failures > 0 || !until_allowed.is_zero() {
                 self.cache.wake_deletion_costs.notify_one();
             }
-            tokio::time::sleep(BACKOFF.pause(failures).max(until_allowed).max(pause)).await;
+            tokio::time::sleep(BACKOFF.duration_after(failures).max(until_allowed).max(pause)).await;
         }
     }
 
@@ -187,10 +187,10 @@ impl DeletionCostWriter {
                 Ok(())
             }
             // Admission policies also respond with 403, but their messages contain "denied".
-            Err(error) if status(&error) == Some(403) && !error.to_string().contains("denied") => {
+            Err(error) if status_code(&error) == Some(403) && !error.to_string().contains("denied") => {
                 Err(FORBIDDEN_WARNING.to_owned())
             }
-            Err(error) if !matches!(status(&error), Some(404 | 409)) => {
+            Err(error) if !matches!(status_code(&error), Some(404 | 409)) => {
                 let error = request_error(&format!("annotate pod {namespace}/{name}"), &error);
                 Err(format!("deletion costs are not up to date: {error}"))
             }
@@ -203,7 +203,7 @@ impl DeletionCostWriter {
 /// Groups the scheduled pods by ReplicaSet. Pods on draining nodes are left out, because the drain removes them anyway.
 fn replica_sets<'f>(facts: &'f Facts, skipped_pods: &BTreeSet<Key>) -> Vec<Vec<Replica<'f, Arc<PodFacts>>>> {
     let mut sets: BTreeMap<_, Vec<_>> = BTreeMap::new();
-    for (key, pod) in facts.pods.good.iter().filter(|(_, pod)| pod.gone_by.is_none()) {
+    for (key, pod) in facts.pods.parsed.iter().filter(|(_, pod)| pod.deletion_timestamp.is_none()) {
         if let Some(owner) = pod.owner.as_ref().filter(|owner| &*owner.kind == "ReplicaSet")
             && let Some(node) = &pod.node
             && let Some(host) = facts.nodes.get("", node.as_str()).filter(|host| host.drain.is_none())
@@ -230,9 +230,9 @@ fn replica_sets<'f>(facts: &'f Facts, skipped_pods: &BTreeSet<Key>) -> Vec<Vec<R
 /// The updates that remove all costs that Ostler has set.
 fn removals(facts: &Facts, skipped_pods: &BTreeSet<Key>) -> Vec<CostUpdate> {
     let mut updates = Vec::new();
-    for (key, pod) in facts.pods.good.iter() {
+    for (key, pod) in facts.pods.parsed.iter() {
         let has_ostler_cost = pod.deletion_cost.is_some_and(|cost| cost != 0);
-        if has_ostler_cost && pod.gone_by.is_none() && !skipped_pods.contains(key) {
+        if has_ostler_cost && pod.deletion_timestamp.is_none() && !skipped_pods.contains(key) {
             updates.push((pod.clone(), 0));
         }
     }

@@ -21,7 +21,7 @@ use kube::api::{Api, ListParams};
 use ostler_drain::Settings;
 use ostler_model::NodeId;
 use ostler_model::kube::moves::Surge;
-use ostler_workload::{DrainAnswer, DrainCause, DrainRequest, WorkloadError};
+use ostler_workload::{DrainCause, DrainRequest, DrainResponse, WorkloadError};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -49,7 +49,7 @@ impl Drainer {
         &self,
         node: &NodeId,
         request: &DrainRequest,
-    ) -> Result<DrainAnswer, WorkloadError> {
+    ) -> Result<DrainResponse, WorkloadError> {
         let write_error = |error: kube::Error| request_error(&format!("taint node {node}"), &error);
 
         let node_before_taint = self
@@ -59,7 +59,7 @@ impl Drainer {
             .map_err(write_error)?;
         let Some(node_before_taint) = node_before_taint else {
             // The node no longer exists, so there is nothing to drain.
-            return Ok(DrainAnswer::Accepted);
+            return Ok(DrainResponse::Accepted);
         };
 
         // A repeated request can only change the deadline, for example after a spot interruption notice.
@@ -67,7 +67,7 @@ impl Drainer {
             if request.deadline.is_some() {
                 self.start_evictions(node, request).await.map_err(write_error)?;
             }
-            return Ok(DrainAnswer::Accepted);
+            return Ok(DrainResponse::Accepted);
         }
 
         // The scheduler may still bind pods to the node until it has seen the taint.
@@ -76,16 +76,16 @@ impl Drainer {
 
         if let Some(reason) = self.reason_not_to_drain(node, request.cause).await? {
             self.nodes.clear_drain(node).await.map_err(write_error)?;
-            return Ok(DrainAnswer::Rejected(reason));
+            return Ok(DrainResponse::Rejected(reason));
         }
 
         match self.start_evictions(node, request).await.map_err(write_error)? {
             StartOutcome::TaintRemoved => {
-                Ok(DrainAnswer::Rejected(format!("the drain of node {node} was cancelled")))
+                Ok(DrainResponse::Rejected(format!("the drain of node {node} was cancelled")))
             }
             StartOutcome::Started | StartOutcome::NodeDeleted => {
                 self.cache.wake_evictor.notify_one();
-                Ok(DrainAnswer::Accepted)
+                Ok(DrainResponse::Accepted)
             }
         }
     }
@@ -104,7 +104,7 @@ impl Drainer {
         node: &NodeId,
         request: &DrainRequest,
     ) -> Result<StartOutcome, kube::Error> {
-        let annotations = request.marks(self.settings.timeout, now());
+        let annotations = request.annotations(self.settings.timeout, now());
         self.nodes.set_eviction_deadline(node, &annotations).await
     }
 
@@ -130,7 +130,7 @@ impl Drainer {
         let listed_at = now();
         for object in pods.items {
             let (namespace, name) = object.key();
-            let pod = match map::pod(object.value, self.cache.release()) {
+            let pod = match map::parse_pod(object.value, self.cache.release()) {
                 Ok(Some(pod)) => pod,
                 // The pod has already succeeded or failed.
                 Ok(None) => continue,
@@ -139,9 +139,9 @@ impl Drainer {
 
             // If the pod requests a surge and its Deployment has not been read yet, assume that it cannot surge.
             let surge = self.cache.read(|facts| facts.surge_state(&pod, Surge::Impossible)).flatten();
-            let pod = pod.for_a_drain(surge);
+            let pod = pod.to_drain_pod(surge);
             if let Some(reason) =
-                self.settings.objection(&pod, cause.motive(), cause.must_be_empty(), listed_at)
+                self.settings.reason_not_to_drain(&pod, cause.motive(), cause.must_be_empty(), listed_at)
             {
                 return Ok(Some(reason));
             }

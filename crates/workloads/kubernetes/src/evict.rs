@@ -13,9 +13,9 @@ use crate::now;
 use crate::publish::{EventMessage, EventObject, EventRecorder};
 use kube::Client;
 use kube::api::Api;
-use ostler_drain::{Answer, DrainPod, Evictor, Permits, Step};
-use ostler_kube_client::{evict, reason, retry_after, status};
-use ostler_model::{EndCause, Millis, NodeId};
+use ostler_drain::{ApiResponse, DrainPod, Evictor, PermittedDrains, Step};
+use ostler_kube_client::{error_message, evict, retry_after, status_code};
+use ostler_model::{Millis, NodeId, RemovalCause};
 use ostler_workload::Eviction;
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -42,13 +42,13 @@ pub(crate) async fn run(client: Client, cache: Arc<Cache>, events: EventRecorder
         let mut pods_to_move = BTreeSet::new();
         for step in steps.unwrap_or_default() {
             match step {
-                Step::AskToLeave { pod, .. } => {
+                Step::RequestMove { pod, .. } => {
                     pods_to_move.insert((pod.spec.namespace.clone(), pod.pod.name));
                 }
                 Step::Evict { ref node, .. }
-                | Step::Mark { ref node, .. }
+                | Step::Annotate { ref node, .. }
                 | Step::Cancel { ref node, .. } => {
-                    let cause = permits.get(node).copied().unwrap_or(EndCause::Asked);
+                    let cause = permits.get(node).copied().unwrap_or(RemovalCause::Asked);
                     in_flight.spawn(executor.clone().execute(step, cause));
                 }
             }
@@ -57,14 +57,14 @@ pub(crate) async fn run(client: Client, cache: Arc<Cache>, events: EventRecorder
 
         tokio::select! {
             () = cache.wake_evictor.notified() => {}
-            Some(Ok((step, response))) = in_flight.join_next() => evictor.note(&step, response, now()),
+            Some(Ok((step, response))) = in_flight.join_next() => evictor.record_response(&step, response, now()),
             () = tokio::time::sleep(POLL_INTERVAL), if is_draining => {}
         }
 
         // Let more responses arrive, so that the next run handles them together.
         tokio::time::sleep(PAUSE_BETWEEN_RUNS).await;
         while let Some(Ok((step, response))) = in_flight.try_join_next() {
-            evictor.note(&step, response, now());
+            evictor.record_response(&step, response, now());
         }
     }
 }
@@ -76,14 +76,14 @@ fn next_steps(
     evictor: &mut Evictor,
     cache: &Cache,
     config: &Config,
-    permits: &mut Permits,
+    permits: &mut PermittedDrains,
 ) -> Option<Vec<Step>> {
     let is_cache_fresh = cache.is_current_enough_to_evict();
 
     cache.read(|facts| {
-        let drains = facts.drains(facts.pods.good.values());
+        let drains = facts.drains(facts.pods.parsed.values());
         if !config.needs_permits {
-            permits.extend(drains.iter().map(|drain| (drain.node.clone(), EndCause::Asked)));
+            permits.extend(drains.iter().map(|drain| (drain.node.clone(), RemovalCause::Asked)));
         }
 
         // The evictor also runs without drains, so that it forgets the ones that have ended.
@@ -104,31 +104,31 @@ struct StepExecutor {
 
 impl StepExecutor {
     /// Sends one step, and returns it with the response. `cause` is why the step's node is being removed.
-    async fn execute(self, step: Step, cause: EndCause) -> (Step, Answer) {
+    async fn execute(self, step: Step, cause: RemovalCause) -> (Step, ApiResponse) {
         let result = match &step {
             Step::Evict { node, pod } => self.evict(node, pod, cause).await,
-            Step::Mark { node, marks: annotations } => {
+            Step::Annotate { node, annotations } => {
                 self.nodes.update_drain_progress(node, annotations).await.inspect_err(|error| {
                     tracing::warn!(%node, %error, "cannot note the drain's progress on the node, trying again later");
                 })
             }
-            Step::Cancel { node, why: reason } => self.cancel_drain(node, reason).await,
+            Step::Cancel { node, reason } => self.cancel_drain(node, reason).await,
             // `run` handles this step itself.
-            Step::AskToLeave { .. } => Ok(()),
+            Step::RequestMove { .. } => Ok(()),
         };
 
         let response = match result {
-            Ok(()) => Answer::Accepted,
+            Ok(()) => ApiResponse::Accepted,
             Err(error) => classify_error(&error),
         };
         (step, response)
     }
 
     /// Evicts a pod through the Eviction API, and counts the outcome.
-    async fn evict(&self, node: &NodeId, pod: &DrainPod, cause: EndCause) -> Result<(), kube::Error> {
+    async fn evict(&self, node: &NodeId, pod: &DrainPod, cause: RemovalCause) -> Result<(), kube::Error> {
         let pods = Api::namespaced(self.client.clone(), &pod.spec.namespace);
         let result = evict(&pods, &pod.pod.name, &pod.pod.uid).await;
-        match result.as_ref().map_err(status) {
+        match result.as_ref().map_err(status_code) {
             Ok(()) => self.report_eviction(node, pod, cause),
             // A request without a response, or for a pod that is already gone, does not count as refused.
             Err(None | Some(404 | 409)) => {}
@@ -138,7 +138,7 @@ impl StepExecutor {
     }
 
     /// Records an accepted eviction for the daemon, and writes an Event on the pod.
-    fn report_eviction(&self, node: &NodeId, DrainPod { pod, spec, .. }: &DrainPod, cause: EndCause) {
+    fn report_eviction(&self, node: &NodeId, DrainPod { pod, spec, .. }: &DrainPod, cause: RemovalCause) {
         let name = format!("{}/{}", spec.namespace, pod.name);
         let owner = pod.owner.as_ref().map(|owner| format!("{}/{}", owner.kind, owner.name));
         let text = format!(
@@ -174,15 +174,15 @@ impl StepExecutor {
 }
 
 /// Converts a failed request to the response that the evictor bases its retry on.
-fn classify_error(error: &kube::Error) -> Answer {
+fn classify_error(error: &kube::Error) -> ApiResponse {
     let message = detailed_message(error);
-    match status(error) {
+    match status_code(error) {
         // An eviction has the pod's UID as a precondition, so a conflict means that another pod has its name now.
-        Some(404 | 409) => Answer::Gone,
+        Some(404 | 409) => ApiResponse::Gone,
         // After a network error or a gateway error, the request may or may not have taken effect.
-        None | Some(502 | 504) => Answer::Lost { why: message },
-        Some(_) => Answer::Refused {
-            why: message,
+        None | Some(502 | 504) => ApiResponse::Lost { message },
+        Some(_) => ApiResponse::Refused {
+            message,
             retry_after: retry_after(error).map(|delay| Millis::secs(delay.as_secs())),
         },
     }
@@ -190,7 +190,7 @@ fn classify_error(error: &kube::Error) -> Answer {
 
 /// The most specific message of an error. For a refused eviction, only the causes name the PodDisruptionBudget.
 fn detailed_message(error: &kube::Error) -> String {
-    let kube::Error::Api(status) = error else { return reason(error) };
+    let kube::Error::Api(status) = error else { return error_message(error) };
     let causes = status.details.iter().flat_map(|details| &details.causes);
     let causes: Vec<_> = causes.map(|cause| cause.message.as_str()).filter(|text| !text.is_empty()).collect();
     if causes.is_empty() { status.message.clone() } else { causes.join("; ") }

@@ -10,7 +10,7 @@ use k8s_openapi::api::core::v1::Namespace;
 use k8s_openapi::jiff::Timestamp;
 use kube::api::{Api, ListParams};
 use kube::{Client, ResourceExt};
-use ostler_kube_client::{is_silence, status};
+use ostler_kube_client::{is_network_error, status_code};
 use ostler_workload::WorkloadError;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -55,7 +55,7 @@ pub async fn cluster_id(
             Ok(Err(error)) => error,
             Err(_) => continue,
         };
-        if !is_silence(&error) {
+        if !is_network_error(&error) {
             refusal = Some(request_error("list namespaces", &error));
         }
         if attempt < attempts {
@@ -70,7 +70,10 @@ pub async fn cluster_id(
 ///
 /// # Errors
 /// The Leases cannot be read.
-pub async fn live_ostler(config: &Config, own_lease: Option<&str>) -> Result<Option<String>, WorkloadError> {
+pub async fn find_running_ostler(
+    config: &Config,
+    own_lease: Option<&str>,
+) -> Result<Option<String>, WorkloadError> {
     let client = config.connection.client().map_err(to_workload_error)?;
     let read_error = |error| request_error("read the Leases", &error);
     let is_own = |lease: &Lease| {
@@ -80,7 +83,7 @@ pub async fn live_ostler(config: &Config, own_lease: Option<&str>) -> Result<Opt
 
     let mut leases = match list_leases(&client, &config.namespace).await {
         // The account may be limited to its own Lease, which the caller is about to take.
-        Err(error) if status(&error) == Some(403) && own_lease.is_some() => Vec::new(),
+        Err(error) if status_code(&error) == Some(403) && own_lease.is_some() => Vec::new(),
         found => found.map_err(read_error)?,
     };
     leases.retain(|lease| is_held_by_ostler(lease) && !is_own(lease) && !has_expired(lease, CLOCK_SKEW_MAX));
@@ -100,7 +103,7 @@ pub async fn live_ostler(config: &Config, own_lease: Option<&str>) -> Result<Opt
 async fn list_leases(client: &Client, namespace: &str) -> Result<Vec<Lease>, kube::Error> {
     let except_node_leases = ListParams::default().fields("metadata.namespace!=kube-node-lease");
     match Api::<Lease>::all(client.clone()).list(&except_node_leases).await {
-        Err(error) if status(&error) == Some(403) => {}
+        Err(error) if status_code(&error) == Some(403) => {}
         listed => return listed.map(|list| list.items),
     }
     Api::<Lease>::namespaced(client.clone(), namespace).get_opt(DEFAULT_LEASE_NAME).await.map(Vec::from_iter)

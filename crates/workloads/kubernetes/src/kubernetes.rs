@@ -16,11 +16,11 @@ use crate::workers::WorkerNotifier;
 use crate::{evict, requests, watch};
 use async_trait::async_trait;
 use kube::Client;
-use ostler_drain::Permits;
+use ostler_drain::PermittedDrains;
 use ostler_model::kube::PodCounts;
 use ostler_model::{NodeId, WorkloadState};
 use ostler_workload::{
-    Capabilities, ChangeSignal, DrainAnswer, DrainRequest, Eviction, Published, Workload, WorkloadError,
+    Capabilities, ChangeSignal, DrainRequest, DrainResponse, Eviction, StatusUpdate, Workload, WorkloadError,
 };
 use parking_lot::Mutex;
 use std::fmt;
@@ -60,11 +60,11 @@ impl KubernetesWorkload {
         let client = config.connection.client().map_err(to_workload_error)?;
         // A read-only client would reject every eviction and node update, so it implies shadow mode.
         let shadow = config.shadow || !config.connection.access.may_write();
-        Ok(Self::with(client, Config { shadow, ..config }))
+        Ok(Self::from_client(client, Config { shadow, ..config }))
     }
 
     /// Like [`Self::start`], but with an existing client.
-    pub fn with(client: Client, config: Config) -> Self {
+    pub fn from_client(client: Client, config: Config) -> Self {
         let cache = Arc::new(Cache::new(watch::kinds(), config.outage));
         let publisher = Publisher::new(client.clone(), &config);
         let mut tasks = watch::start(&client, &cache, &config);
@@ -121,7 +121,7 @@ impl Workload for KubernetesWorkload {
         Ok(WorkloadState { refuses_deletion_costs: self.deletion_costs.are_forbidden(), ..state })
     }
 
-    async fn drain(&self, node: &NodeId, request: &DrainRequest) -> Result<DrainAnswer, WorkloadError> {
+    async fn drain(&self, node: &NodeId, request: &DrainRequest) -> Result<DrainResponse, WorkloadError> {
         self.drainer.drain(node, request).await
     }
 
@@ -129,30 +129,39 @@ impl Workload for KubernetesWorkload {
         self.drainer.undrain(node).await
     }
 
-    fn permit_drains(&self, nodes: Permits) {
+    fn permit_drains(&self, nodes: PermittedDrains) {
         self.cache.set_permits(nodes);
     }
 
-    async fn publish(&self, status: &Published) -> Result<(), WorkloadError> {
+    async fn publish(&self, status: &StatusUpdate) -> Result<(), WorkloadError> {
         if let Some(closer) = &self.closer {
-            closer.set_desired(&status.closing);
+            closer.set_desired(&status.scale_down_taints);
         }
-        self.deletion_costs.set_node_order(&status.emptying);
+        self.deletion_costs.set_node_order(&status.emptying_order);
         self.workers.set_pod_notices(&status.pods);
 
-        let requests_result =
-            requests::update_statuses(&self.client, &self.cache, &status.requests, &self.request_retries)
-                .await;
+        let requests_result = requests::update_statuses(
+            &self.client,
+            &self.cache,
+            &status.provisioning_requests,
+            &self.request_retries,
+        )
+        .await;
         self.publisher.publish(status).await.and(requests_result)
     }
 
-    async fn answer(&self, node: &NodeId, request_id: &str, response: &str) -> Result<(), WorkloadError> {
+    async fn respond_to_handover(
+        &self,
+        node: &NodeId,
+        request_id: &str,
+        response: &str,
+    ) -> Result<(), WorkloadError> {
         let result =
             NodeWriter::new(self.client.clone()).write_handover_response(node, request_id, response).await;
         result.map_err(|error| request_error(&format!("annotate node {node}"), &error))
     }
 
-    async fn leave(&self) {
+    async fn shut_down(&self) {
         if let Some(closer) = &self.closer {
             tokio::join!(closer.shut_down(), self.deletion_costs.shut_down());
         }
@@ -166,7 +175,7 @@ impl Workload for KubernetesWorkload {
         std::mem::take(&mut self.cache.counts().evictions)
     }
 
-    fn ages(&self) -> Vec<(&'static str, Duration)> {
+    fn cache_ages(&self) -> Vec<(&'static str, Duration)> {
         watch::kinds().map(|kind| (kind, self.cache.age(kind))).collect()
     }
 
@@ -185,7 +194,7 @@ impl Workload for KubernetesWorkload {
         warnings
     }
 
-    fn changes(&self) -> Option<Arc<ChangeSignal>> {
+    fn change_signal(&self) -> Option<Arc<ChangeSignal>> {
         Some(self.cache.changes.clone())
     }
 }

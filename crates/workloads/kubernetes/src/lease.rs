@@ -14,7 +14,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::{MicroTime, ObjectMeta};
 use k8s_openapi::jiff;
 use kube::ResourceExt;
 use kube::api::{Api, PostParams};
-use ostler_kube_client::{Background, reason, retry_after, status};
+use ostler_kube_client::{BackgroundRuntime, error_message, retry_after, status_code};
 use ostler_model::FailureClass;
 use ostler_workload::WorkloadError;
 use rustix::time::{ClockId, clock_gettime};
@@ -47,7 +47,7 @@ pub struct Lease {
     /// The holder identity. It must be unique among running processes, such as a pod name with a process id.
     pub holder: String,
     /// How long the Lease is valid without a renewal, in whole seconds.
-    pub lasts: Duration,
+    pub duration: Duration,
     /// The Helm release of which the holder is a replica, if known. A Lease never passes to another release, which
     /// would have other instance records and other pools.
     pub release: Option<String>,
@@ -56,7 +56,7 @@ pub struct Lease {
 }
 
 /// The time since boot until which the Lease is safely held without another renewal, or how it was lost.
-type ValidUntil = Result<Duration, Loss>;
+type ValidUntil = Result<Duration, LeaseLoss>;
 
 /// Reads `CLOCK_BOOTTIME`. Unlike the monotonic clock, it advances while the host is suspended, as the Lease does.
 fn since_boot() -> Duration {
@@ -81,7 +81,7 @@ impl SentAt {
 
 /// How a Lease was lost.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Loss {
+pub enum LeaseLoss {
     /// Another process has taken over or deleted the Lease.
     Taken,
     /// The Lease could not be renewed in time. It may have no holder now.
@@ -90,7 +90,7 @@ pub enum Loss {
 
 /// Why a Lease has not been acquired yet.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Wait {
+pub enum WaitReason {
     /// Another process holds the Lease. `api` is the address of its API, if it has published one.
     Holder { name: String, api: Option<SocketAddr> },
     /// A request to the API server has failed with this message.
@@ -99,28 +99,28 @@ pub enum Wait {
 
 /// A handle for checking, by the local clock, that this process still holds the Lease.
 #[derive(Debug, Clone)]
-pub struct Claim(watch::Receiver<ValidUntil>);
+pub struct LeaseValidity(watch::Receiver<ValidUntil>);
 
-impl Claim {
+impl LeaseValidity {
     /// Returns false as soon as another process may have taken over. That includes the first moment after a long
     /// suspension, before any renewal has failed.
-    pub fn holds(&self) -> bool {
+    pub fn is_held(&self) -> bool {
         self.0.borrow().is_ok_and(|until| since_boot() < until)
     }
 }
 
 /// A Lease that this process holds. Dropping it stops the renewals, and [`HeldLease::release`] frees it at once.
 #[derive(Debug)]
-pub struct Held {
+pub struct HeldLease {
     term: u64,
-    validity: Claim,
+    validity: LeaseValidity,
     stop: oneshot::Sender<()>,
     renewal_task: JoinHandle<()>,
     /// Renewals have their own thread, because on a busy runtime they could miss their deadline.
-    _thread: Background,
+    _thread: BackgroundRuntime,
 }
 
-impl Held {
+impl HeldLease {
     /// The fencing token. It is higher than that of every earlier leader, unless the Lease was deleted in between.
     pub fn term(&self) -> u64 {
         self.term
@@ -128,15 +128,15 @@ impl Held {
 
     /// Waits until another process takes the Lease over, or until it has not been renewed for two thirds of its
     /// duration. The last third lets this leader stop before the next one may start.
-    pub async fn lost(&self) -> Loss {
+    pub async fn lost(&self) -> LeaseLoss {
         let mut valid_until = self.validity.0.clone();
         let loss = valid_until.wait_for(Result::is_err).await.ok().and_then(|until| until.err());
         // The channel closes without a loss if the renewal task has been aborted or has panicked.
-        loss.unwrap_or(Loss::NotRenewed)
+        loss.unwrap_or(LeaseLoss::NotRenewed)
     }
 
     /// Returns a handle to check before each action that only the leader may take.
-    pub fn claim(&self) -> Claim {
+    pub fn validity(&self) -> LeaseValidity {
         self.validity.clone()
     }
 
@@ -160,13 +160,14 @@ struct ObservedLease {
 impl Lease {
     /// Waits until the Lease is acquired, and then renews it for as long as `is_alive` returns true. `on_wait` is
     /// called whenever the reason for waiting changes. Transient errors are retried, and permanent ones are returned.
-    pub async fn hold(
+    pub async fn acquire(
         &self,
         config: &Config,
-        on_wait: impl Fn(Wait) + Send + 'static,
+        on_wait: impl Fn(WaitReason) + Send + 'static,
         is_alive: impl Fn() -> bool + Send + 'static,
-    ) -> Result<Held, WorkloadError> {
-        let (thread, client) = Background::connect("lease", &config.connection).map_err(to_workload_error)?;
+    ) -> Result<HeldLease, WorkloadError> {
+        let (thread, client) =
+            BackgroundRuntime::connect("lease", &config.connection).map_err(to_workload_error)?;
         let leases = Api::namespaced(client, &config.namespace);
 
         let acquiring =
@@ -180,7 +181,7 @@ impl Lease {
         self,
         leases: Api<LeaseObject>,
         namespace: String,
-        on_wait: impl Fn(Wait),
+        on_wait: impl Fn(WaitReason),
     ) -> Result<(LeaseObject, SentAt), WorkloadError> {
         let action = format!("use Lease {} in namespace {namespace}", self.name);
         let mut observed: Option<ObservedLease> = None;
@@ -202,17 +203,17 @@ impl Lease {
                 Ok(Some(object)) => return Ok((object, sent_at)),
                 Ok(None) => {
                     if let Some(lease) = &observed {
-                        let wait = Wait::Holder { name: lease.holder.clone(), api: lease.api };
+                        let wait = WaitReason::Holder { name: lease.holder.clone(), api: lease.api };
                         report_if_changed(wait, &mut last_reported, &on_wait);
                     }
                 }
                 // Retrying does not fix bad credentials, a missing permission or namespace, or an invalid object.
-                Err(error) if matches!(status(&error), Some(401 | 403 | 404 | 422)) => {
+                Err(error) if matches!(status_code(&error), Some(401 | 403 | 404 | 422)) => {
                     return Err(request_error(&action, &error));
                 }
                 Err(error) => {
                     report_if_changed(
-                        Wait::Failure(request_error(&action, &error).message),
+                        WaitReason::Failure(request_error(&action, &error).message),
                         &mut last_reported,
                         &on_wait,
                     );
@@ -226,7 +227,7 @@ impl Lease {
                 Some(lease) => lease.expires_at.saturating_duration_since(Instant::now()),
                 None => POLL_INTERVAL,
             };
-            tokio::time::sleep(until_expiry.clamp(POLL_INTERVAL / 10, POLL_INTERVAL.min(self.lasts / 4)))
+            tokio::time::sleep(until_expiry.clamp(POLL_INTERVAL / 10, POLL_INTERVAL.min(self.duration / 4)))
                 .await;
         }
     }
@@ -304,7 +305,7 @@ impl Lease {
         let now = MicroTime(jiff::Timestamp::now());
         LeaseSpec {
             holder_identity: Some(self.holder.clone()),
-            lease_duration_seconds: Some(i32::try_from(self.lasts.as_secs().max(1)).unwrap_or(i32::MAX)),
+            lease_duration_seconds: Some(i32::try_from(self.duration.as_secs().max(1)).unwrap_or(i32::MAX)),
             acquire_time: Some(now.clone()),
             renew_time: Some(now),
             lease_transitions: Some(term),
@@ -314,12 +315,12 @@ impl Lease {
 
     fn start_renewing(
         &self,
-        thread: Background,
+        thread: BackgroundRuntime,
         leases: Api<LeaseObject>,
         object: LeaseObject,
         sent_at: SentAt,
         is_alive: impl Fn() -> bool + Send + 'static,
-    ) -> Held {
+    ) -> HeldLease {
         let term = object.spec.as_ref().and_then(|spec| spec.lease_transitions).unwrap_or(0);
         let term = u64::try_from(term).unwrap_or(0);
         tracing::info!(lease = self.name, holder = self.holder, term, "acquired the Lease");
@@ -331,11 +332,15 @@ impl Lease {
             let loss = renewer.run(stopped, &valid_until, is_alive).await;
             valid_until.send_modify(|until| *until = Err(loss));
         });
-        Held { term, validity: Claim(validity), stop, renewal_task, _thread: thread }
+        HeldLease { term, validity: LeaseValidity(validity), stop, renewal_task, _thread: thread }
     }
 }
 
-fn report_if_changed(wait: Wait, last_reported: &mut Option<Wait>, on_wait: &impl Fn(Wait)) {
+fn report_if_changed(
+    wait: WaitReason,
+    last_reported: &mut Option<WaitReason>,
+    on_wait: &impl Fn(WaitReason),
+) {
     if last_reported.as_ref() != Some(&wait) {
         *last_reported = Some(wait.clone());
         on_wait(wait);
@@ -352,7 +357,7 @@ fn holder_api_address(lease: &LeaseObject) -> Option<SocketAddr> {
 /// A conflict is no error here. It means that another process has written the Lease first.
 fn none_on_conflict(result: Result<LeaseObject, kube::Error>) -> Result<Option<LeaseObject>, kube::Error> {
     match result {
-        Err(error) if status(&error) == Some(409) => Ok(None),
+        Err(error) if status_code(&error) == Some(409) => Ok(None),
         result => result.map(Some),
     }
 }
@@ -370,17 +375,17 @@ struct Renewer {
 impl Renewer {
     /// When the Lease counts as lost unless it has been renewed.
     fn renew_deadline(&self) -> Instant {
-        self.renewed_at.instant + self.lease.lasts * 2 / 3
+        self.renewed_at.instant + self.lease.duration * 2 / 3
     }
 
     /// Counts from when the last renewal was sent, so that a slow response does not shorten the time for the next one.
     fn next_renewal(&self) -> Instant {
-        self.renewed_at.instant + self.lease.lasts / RENEWALS_PER_DURATION
+        self.renewed_at.instant + self.lease.duration / RENEWALS_PER_DURATION
     }
 
     /// [`Self::renew_deadline`] as a time since boot.
     fn valid_until(&self) -> ValidUntil {
-        Ok(self.renewed_at.since_boot + self.lease.lasts * 2 / 3)
+        Ok(self.renewed_at.since_boot + self.lease.duration * 2 / 3)
     }
 
     /// Renews the Lease until it is lost or released, and publishes each new deadline to `valid_until`.
@@ -389,7 +394,7 @@ impl Renewer {
         mut stopped: oneshot::Receiver<()>,
         valid_until: &watch::Sender<ValidUntil>,
         is_alive: impl Fn() -> bool,
-    ) -> Loss {
+    ) -> LeaseLoss {
         let mut next_try = self.next_renewal();
         loop {
             tokio::select! {
@@ -398,7 +403,7 @@ impl Renewer {
                     if signal.is_ok() {
                         self.release().await;
                     }
-                    return Loss::NotRenewed;
+                    return LeaseLoss::NotRenewed;
                 }
                 () = tokio::time::sleep_until(next_try) => {}
             }
@@ -411,7 +416,7 @@ impl Renewer {
                         lease = self.lease.name,
                         "the task that renews the Lease hangs; giving up the Lease"
                     );
-                    return Loss::NotRenewed;
+                    return LeaseLoss::NotRenewed;
                 }
                 next_try = deadline.min(Instant::now() + RENEW_RETRY_DELAY);
                 continue;
@@ -422,7 +427,7 @@ impl Renewer {
                     lease = self.lease.name,
                     "the Lease could not be renewed in time; it is lost"
                 );
-                return Loss::NotRenewed;
+                return LeaseLoss::NotRenewed;
             };
             match result {
                 Ok(true) => {
@@ -431,12 +436,12 @@ impl Renewer {
                 }
                 Ok(false) => {
                     tracing::error!(lease = self.lease.name, "lost the Lease to another holder");
-                    return Loss::Taken;
+                    return LeaseLoss::Taken;
                 }
                 Err(error) => {
                     tracing::warn!(
                         lease = self.lease.name,
-                        error = reason(&error),
+                        error = error_message(&error),
                         "cannot renew the Lease, trying again"
                     );
                     next_try = deadline.min(Instant::now() + RENEW_RETRY_DELAY);
@@ -459,7 +464,7 @@ impl Renewer {
             }
             // A conflict can also mean that the response to an earlier renewal was lost. If holder and term are
             // unchanged, the caller retries with the current resource version.
-            Err(error) if status(&error) == Some(409) => {
+            Err(error) if status_code(&error) == Some(409) => {
                 let Some(current) = self.leases.get_opt(&self.lease.name).await? else { return Ok(false) };
                 let holder_and_term = |object: &LeaseObject| {
                     object.spec.as_ref().map(|spec| (spec.holder_identity.clone(), spec.lease_transitions))
@@ -470,7 +475,7 @@ impl Renewer {
                 self.object = current;
                 Err(error)
             }
-            Err(error) if status(&error) == Some(404) => Ok(false),
+            Err(error) if status_code(&error) == Some(404) => Ok(false),
             Err(error) => Err(error),
         }
     }
@@ -484,6 +489,6 @@ impl Renewer {
         let params = PostParams::default();
         let replace = self.leases.replace(&self.lease.name, &params, &self.object);
         // If this write fails, the Lease simply expires.
-        let _ = tokio::time::timeout(self.lease.lasts, replace).await;
+        let _ = tokio::time::timeout(self.lease.duration, replace).await;
     }
 }

@@ -5,7 +5,7 @@ use crate::nodes::NodeWriter;
 use k8s_openapi::api::core::v1::{Node, Pod, Taint};
 use kube::api::{Api, ListParams, Patch, PatchParams};
 use kube::{Client, ResourceExt};
-use ostler_kube_client::{annotate_pod, for_each_object, status, would_change_spec};
+use ostler_kube_client::{annotate_pod, for_each_object, status_code, would_change_spec};
 use ostler_model::NodeId;
 use serde::de::IgnoredAny;
 use serde_json::json;
@@ -39,7 +39,7 @@ pub async fn remove_leftovers(
 
     match remove_deletion_costs(client, is_released).await {
         // Ostler may lack the permission to patch pods. Leftover costs only affect which pod is deleted first.
-        Err(error) if status(&error) == Some(403) => Ok(()),
+        Err(error) if status_code(&error) == Some(403) => Ok(()),
         removed => removed,
     }
 }
@@ -67,7 +67,7 @@ async fn remove_deletion_costs(
             annotate_pod::<IgnoredAny>(client, &namespace, &name, &PatchParams::default(), &patch).await;
         // Skip pods that are gone or have changed, and pods whose spec an admission policy would rewrite.
         if let Err(error) = result
-            && !matches!(status(&error), Some(404 | 409))
+            && !matches!(status_code(&error), Some(404 | 409))
             && !would_change_spec(&error)
         {
             return Err(error);

@@ -4,8 +4,8 @@
 //! it was read, so it cannot overwrite a concurrent change.
 
 use crate::map::{
-    self, DRAIN_BEGAN, DRAIN_PODS, DRAIN_REASON, DRAIN_RENEWAL, DRAIN_SAVING, DRAIN_TAINT, EVICT_UNTIL,
-    EXCLUDED_AT, GOES_FIRST, NO_LOAD_BALANCERS, OURS,
+    self, DRAIN_BEGAN, DRAIN_FIRST, DRAIN_PODS, DRAIN_REASON, DRAIN_RENEWAL, DRAIN_SAVING, DRAIN_TAINT,
+    EVICT_UNTIL, EXCLUDED_AT, NO_LOAD_BALANCERS, SET_BY_OSTLER,
 };
 use crate::now;
 use crate::object::{self, Object};
@@ -13,10 +13,10 @@ use crate::publish::truncate;
 use k8s_openapi::jiff;
 use kube::Client;
 use kube::api::{Api, Patch, PatchParams};
-use ostler_drain::Marks;
-use ostler_kube_client::status;
-use ostler_model::kube::{HANDOVER_ANSWER, HANDOVER_QUESTION, HandoverQuestion};
-use ostler_model::{Motive, NodeId, Timestamp};
+use ostler_drain::DrainAnnotations;
+use ostler_kube_client::status_code;
+use ostler_model::kube::{HANDOVER_REQUEST, HANDOVER_RESPONSE, HandoverRequest};
+use ostler_model::{DrainMotive, NodeId, Timestamp};
 use ostler_workload::{DrainCause, DrainRequest};
 use serde_json::{Map, Value, json};
 use std::time::Duration;
@@ -61,8 +61,8 @@ impl NodeWriter {
 
             match self.0.patch(node.as_str(), &PatchParams::default(), &Patch::Merge(&patch)).await {
                 Ok(_) => return Ok(Some(object)),
-                Err(error) if status(&error) == Some(404) => return Ok(None),
-                Err(error) if status(&error) == Some(409) && conflicts < CONFLICT_RETRIES_MAX => {
+                Err(error) if status_code(&error) == Some(404) => return Ok(None),
+                Err(error) if status_code(&error) == Some(409) && conflicts < CONFLICT_RETRIES_MAX => {
                     conflicts += 1;
                     tokio::time::sleep(Duration::from_millis(20 * u64::from(conflicts))).await;
                 }
@@ -80,9 +80,11 @@ impl NodeWriter {
         soft_taints: &[&str],
     ) -> Result<Option<Object>, kube::Error> {
         let cause = request.cause.taint_value();
-        let saving = if request.cause.motive() == Motive::Saving { Some("true") } else { None };
+        let saving = if request.cause.motive() == DrainMotive::Saving { Some("true") } else { None };
         let renewal = match request.cause {
-            DrainCause::Renewal { goes_first } => Some(if goes_first { GOES_FIRST } else { "true" }),
+            DrainCause::Renewal { drain_first: goes_first } => {
+                Some(if goes_first { DRAIN_FIRST } else { "true" })
+            }
             _ => None,
         };
         let reason = truncate(&request.message, REASON_BYTES_MAX);
@@ -107,13 +109,13 @@ impl NodeWriter {
     pub(crate) async fn set_eviction_deadline(
         &self,
         node: &NodeId,
-        drain: &Marks,
+        drain: &DrainAnnotations,
     ) -> Result<StartOutcome, kube::Error> {
         let make_patch = |object: &Object| {
             let mut metadata = load_balancer_exclusion_patch(object, drain);
-            metadata["annotations"][EVICT_UNTIL] = format_time(drain.until).into();
+            metadata["annotations"][EVICT_UNTIL] = format_time(drain.deadline).into();
             if annotation(object, DRAIN_BEGAN).is_none() {
-                metadata["annotations"][DRAIN_BEGAN] = drain.began.map(format_time).into();
+                metadata["annotations"][DRAIN_BEGAN] = drain.started_at.map(format_time).into();
             }
             has_drain_taint(object).then(|| json!({ "metadata": metadata }))
         };
@@ -128,13 +130,13 @@ impl NodeWriter {
     pub(crate) async fn update_drain_progress(
         &self,
         node: &NodeId,
-        drain: &Marks,
+        drain: &DrainAnnotations,
     ) -> Result<(), kube::Error> {
         let make_patch = |object: &Object| {
             let mut metadata = load_balancer_exclusion_patch(object, drain);
             metadata["annotations"][DRAIN_PODS] = drain.roster.to_string().into();
 
-            let is_same_drain = annotation(object, DRAIN_BEGAN).and_then(map::parse_time) == drain.began;
+            let is_same_drain = annotation(object, DRAIN_BEGAN).and_then(map::parse_time) == drain.started_at;
             (is_draining(object) && is_same_drain).then(|| json!({ "metadata": metadata }))
         };
         self.update(node, make_patch).await.map(drop)
@@ -159,9 +161,9 @@ impl NodeWriter {
         response: &str,
     ) -> Result<(), kube::Error> {
         let make_patch = |object: &Object| {
-            let request: HandoverQuestion =
-                serde_json::from_str(annotation(object, HANDOVER_QUESTION)?).ok()?;
-            let annotations = json!({ HANDOVER_ANSWER: response });
+            let request: HandoverRequest =
+                serde_json::from_str(annotation(object, HANDOVER_REQUEST)?).ok()?;
+            let annotations = json!({ HANDOVER_RESPONSE: response });
             (request.id == request_id).then(|| json!({"metadata": {"annotations": annotations}}))
         };
         self.update(node, make_patch).await.map(drop)
@@ -178,7 +180,7 @@ impl NodeWriter {
 /// The patch that removes all traces of a drain from a node, or `None` if there are none.
 fn clear_drain_patch(object: &Object) -> Option<Value> {
     let has_annotations = DRAIN_ANNOTATIONS.iter().any(|name| annotation(object, name).is_some());
-    let is_excluded_by_ostler = label(object, NO_LOAD_BALANCERS) == Some(OURS);
+    let is_excluded_by_ostler = label(object, NO_LOAD_BALANCERS) == Some(SET_BY_OSTLER);
     if !has_annotations && !is_excluded_by_ostler && !has_drain_taint(object) {
         return None;
     }
@@ -216,11 +218,11 @@ fn replace_closing_taints(object: &Object, keys: &[&str]) -> Vec<Value> {
 
 /// The metadata patch that excludes the node from external load balancers. It is empty if the drain does not want that
 /// yet, or if the node is already excluded.
-fn load_balancer_exclusion_patch(object: &Object, drain: &Marks) -> Value {
+fn load_balancer_exclusion_patch(object: &Object, drain: &DrainAnnotations) -> Value {
     if drain.excluded_at.is_none() || label(object, NO_LOAD_BALANCERS).is_some() {
         return json!({});
     }
-    json!({"labels": {NO_LOAD_BALANCERS: OURS}, "annotations": {EXCLUDED_AT: format_time(now())}})
+    json!({"labels": {NO_LOAD_BALANCERS: SET_BY_OSTLER}, "annotations": {EXCLUDED_AT: format_time(now())}})
 }
 
 /// Whether the node has both the drain taint and an eviction deadline.

@@ -2,7 +2,7 @@
 //! time makes it outdated.
 
 use crate::cache::{Cache, CacheSnapshot};
-use crate::map::Joiner;
+use crate::map::StateBuilder;
 use crate::now;
 use ostler_drain::Settings;
 use ostler_model::{FailureClass, Millis, Node, NodeId, NodeStatus, Timestamp, WorkloadState};
@@ -20,7 +20,7 @@ pub(crate) struct Observer(Arc<Mutex<ObserverState>>);
 
 #[derive(Debug, Default)]
 struct ObserverState {
-    builder: Joiner,
+    builder: StateBuilder,
     /// The last observation.
     last: Option<WorkloadState>,
     /// The version of the cache from which `last` was built.
@@ -35,7 +35,7 @@ struct ObserverState {
 
 impl Observer {
     pub(crate) fn new(drain: Settings) -> Self {
-        let state = ObserverState { builder: Joiner::new(drain), ..ObserverState::default() };
+        let state = ObserverState { builder: StateBuilder::new(drain), ..ObserverState::default() };
         Self(Arc::new(Mutex::new(state)))
     }
 
@@ -56,7 +56,7 @@ impl ObserverState {
     fn observe(&mut self, snapshot: &CacheSnapshot, now: Timestamp) -> WorkloadState {
         // Reuse the last observation if it is still accurate.
         let is_cache_unchanged = self.cache_version == snapshot.version;
-        let next_deadline = self.builder.next();
+        let next_deadline = self.builder.next_change_at();
         let has_deadline_passed = is_cache_unchanged && next_deadline.is_some_and(|deadline| deadline <= now);
         let has_durations = next_deadline.is_some() || !self.idle_since.is_empty();
         let needs_refresh = has_durations && now.since(self.built_at) >= REFRESH_INTERVAL;
@@ -70,9 +70,9 @@ impl ObserverState {
         self.timed_changes += i64::from(has_deadline_passed);
 
         // Take the builder out while it runs, so that a panic leaves an empty one instead of a half-updated one.
-        let empty_builder = Joiner::new(self.builder.settings());
+        let empty_builder = StateBuilder::new(self.builder.settings());
         let mut builder = std::mem::replace(&mut self.builder, empty_builder);
-        let state = builder.join(&snapshot.facts, &self.idle_since, now);
+        let state = builder.build(&snapshot.facts, &self.idle_since, now);
         self.builder = builder;
         self.update_idle_since(&state, now);
 
@@ -106,7 +106,7 @@ fn is_empty(node: &Node) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::map::{Facts, Key, Release, node, pod};
+    use crate::map::{Facts, Key, Release, parse_node, parse_pod};
     use serde_json::json;
 
     const NOW: Timestamp = Timestamp(1_767_226_200_000);
@@ -120,8 +120,8 @@ mod tests {
             "metadata": {"namespace": "a", "name": "p", "creationTimestamp": "2026-01-01T00:10:00Z",
                 "annotations": {"ostler.dev/pod-scale-up-delay": "60s"}}});
         let key = |namespace: &str, name: &str| -> Key { (namespace.into(), name.into()) };
-        facts.nodes.set(key("", "n"), Ok(Some(node(ready).expect("a node"))));
-        facts.pods.set(key("a", "p"), Ok(pod(delayed, Release::NEWEST).expect("a pod")));
+        facts.nodes.set(key("", "n"), Ok(Some(parse_node(ready).expect("a node"))));
+        facts.pods.set(key("a", "p"), Ok(parse_pod(delayed, Release::NEWEST).expect("a pod")));
         CacheSnapshot { facts: facts.into(), version, session: "s".to_owned() }
     }
 

@@ -6,7 +6,7 @@ use crate::object::{self, Kind};
 use crate::publish::STATUS_CONFIG_MAP;
 use crate::watch::{KINDS, served_version};
 use k8s_openapi::api::coordination::v1::Lease;
-use ostler_kube_client::{Permission, require, try_create};
+use ostler_kube_client::{Permission, require_permissions, try_create};
 use ostler_workload::WorkloadError;
 
 /// Checks the permissions for this configuration. `lease` is the name of the Lease, if leader election uses one.
@@ -57,7 +57,7 @@ pub async fn check_permissions(config: &Config, lease: Option<&str>) -> Result<(
             ["get", "update"].map(|verb| namespaced(verb, "coordination.k8s.io", "leases").named(name)),
         );
     }
-    require(&client, required, "deploy/rbac.yaml").await.map_err(to_workload_error)?;
+    require_permissions(&client, required, "deploy/rbac.yaml").await.map_err(to_workload_error)?;
 
     // A dry run also finds a missing namespace, a quota or an admission rule that would block the Lease.
     let Some(name) = lease else { return Ok(()) };

@@ -12,9 +12,11 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::{MicroTime, ObjectMeta};
 use k8s_openapi::jiff;
 use kube::Client;
 use kube::api::{Api, Patch, PatchParams, PostParams};
-use ostler_kube_client::status;
+use ostler_kube_client::status_code;
 use ostler_model::NodeId;
-use ostler_workload::{NodeNews, NodeNotice, PodNews, PodNotice, Published, Severity, WorkloadError};
+use ostler_workload::{
+    NodeNotice, NodeNoticeReason, PodNotice, PodNoticeReason, Severity, StatusUpdate, WorkloadError,
+};
 use parking_lot::Mutex;
 use serde_json::json;
 use std::collections::{BTreeMap, BTreeSet};
@@ -203,11 +205,11 @@ impl Publisher {
     }
 
     /// Updates the status ConfigMap, and writes the Events that are due.
-    pub(crate) async fn publish(&self, status: &Published) -> Result<(), WorkloadError> {
+    pub(crate) async fn publish(&self, status: &StatusUpdate) -> Result<(), WorkloadError> {
         if status.generation < self.generation.fetch_max(status.generation, Ordering::Relaxed) {
             return Ok(());
         }
-        self.write_status(&status.status).await?;
+        self.write_status(&status.status_text).await?;
         for PendingEvent { object, message, key } in self.due_events(status) {
             if self.record(&object, &message).await
                 && let Some(key) = key
@@ -261,7 +263,7 @@ impl Publisher {
             }
             // An apply creates a missing object, so a 404 means that the namespace is missing. Events can still be
             // written.
-            Err(error) if status(&error) == Some(404) => {
+            Err(error) if status_code(&error) == Some(404) => {
                 self.warn_of_missing_namespace();
                 Ok(())
             }
@@ -281,7 +283,7 @@ impl Publisher {
     }
 
     /// Returns the Events to write now: the update's one-off Events, and then its new or changed notices.
-    fn due_events(&self, status: &Published) -> Vec<PendingEvent> {
+    fn due_events(&self, status: &StatusUpdate) -> Vec<PendingEvent> {
         let mut sent_notices = self.sent_notices.lock();
         let notices: Vec<_> =
             status.pods.iter().map(pod_event).chain(status.nodes.iter().map(node_event)).collect();
@@ -326,9 +328,9 @@ impl Publisher {
 }
 
 fn pod_event(notice: &PodNotice) -> PendingEvent {
-    let reason = match notice.news {
-        PodNews::TriggeredScaleUp => TRIGGERED_SCALE_UP,
-        PodNews::NotTriggerScaleUp => "NotTriggerScaleUp",
+    let reason = match notice.reason {
+        PodNoticeReason::TriggeredScaleUp => TRIGGERED_SCALE_UP,
+        PodNoticeReason::NotTriggerScaleUp => "NotTriggerScaleUp",
     };
     PendingEvent {
         object: EventObject::Pod {
@@ -342,9 +344,9 @@ fn pod_event(notice: &PodNotice) -> PendingEvent {
 }
 
 fn node_event(notice: &NodeNotice) -> PendingEvent {
-    let message = match notice.news {
-        NodeNews::ScaleDown => EventMessage::normal("ScaleDown", notice.text.clone()),
-        NodeNews::ScaleDownFailed => EventMessage::warning("ScaleDownFailed", notice.text.clone()),
+    let message = match notice.reason {
+        NodeNoticeReason::ScaleDown => EventMessage::normal("ScaleDown", notice.text.clone()),
+        NodeNoticeReason::ScaleDownFailed => EventMessage::warning("ScaleDownFailed", notice.text.clone()),
     };
     let key = NoticeKey { object_id: notice.node.as_str().into(), reason: message.reason };
     PendingEvent { object: EventObject::Node(notice.node.clone()), message, key: Some(key) }

@@ -5,11 +5,11 @@
 
 use crate::cache::Cache;
 use crate::error::request_error;
-use crate::map::{Facts, Key, Named, Odd, Release};
+use crate::map::{Facts, InvalidObject, Key, ObjectStore, Release};
 use crate::object::{self, Kind, Object};
 use kube::api::{Api, ListParams, WatchEvent, WatchParams};
 use kube::{Client, ResourceExt};
-use ostler_kube_client::{retry_after, status};
+use ostler_kube_client::{retry_after, status_code};
 use ostler_model::{Backoff, Millis, NodeId};
 use serde_json::Value;
 use std::sync::Arc;
@@ -35,9 +35,9 @@ const WATCH_MARGIN: Duration = Duration::from_secs(5);
 /// The time that a new watch gets to deliver the missed events, or an error if its resource version has expired.
 const CATCH_UP_TIME: Duration = Duration::from_secs(1);
 
-const FAILURE_BACKOFF: Backoff = Backoff { first: Millis(200), most: Millis::secs(5) };
+const FAILURE_BACKOFF: Backoff = Backoff { initial: Millis(200), max: Millis::secs(5) };
 /// The backoff after a 429. It is longer, because each retry adds to the load of the server.
-const THROTTLING_BACKOFF: Backoff = Backoff { first: Millis::secs(1), most: Millis::secs(20) };
+const THROTTLING_BACKOFF: Backoff = Backoff { initial: Millis::secs(1), max: Millis::secs(20) };
 
 /// Parses an object. `Ok(None)` means that the object is irrelevant and is not cached.
 type Parser<T> = Arc<dyn Fn(Value, Release) -> Result<Option<T>, String> + Send + Sync>;
@@ -47,7 +47,7 @@ pub(crate) struct WatchedKind<T> {
     pub(crate) kind: Kind,
     pub(crate) parse: Parser<T>,
     /// Selects the field of [`Facts`] that holds this kind.
-    pub(crate) store: fn(&mut Facts) -> &mut Named<T>,
+    pub(crate) store: fn(&mut Facts) -> &mut ObjectStore<T>,
 }
 
 impl<T: PartialEq + Send + Sync + 'static> WatchedKind<T> {
@@ -92,7 +92,7 @@ impl<T: PartialEq + Send + Sync + 'static> Reflector<'_, T> {
             let Err(error) = result else { continue };
 
             self.back_off(&error).await;
-            if status(&error) == Some(404) {
+            if status_code(&error) == Some(404) {
                 return;
             }
             if is_resource_version_invalid(&error) {
@@ -127,13 +127,13 @@ impl<T: PartialEq + Send + Sync + 'static> Reflector<'_, T> {
         }
 
         let started_at = Instant::now();
-        let mut listed = Named::default();
+        let mut listed = ObjectStore::default();
         let mut params = ListParams::default().limit(PAGE_SIZE);
         params.field_selector = self.field_selector();
         let version = loop {
             let page = match with_timeout(self.api.list(&params)).await {
                 // Retry only this page. A long list would never finish if each 429 restarted it.
-                Err(error) if status(&error) == Some(429) && params.continue_token.is_some() => {
+                Err(error) if status_code(&error) == Some(429) && params.continue_token.is_some() => {
                     self.back_off(&error).await;
                     continue;
                 }
@@ -238,7 +238,7 @@ impl<T: PartialEq + Send + Sync + 'static> Reflector<'_, T> {
     }
 
     /// Parses an object, and updates the pod statistics. An error includes the node that the object is bound to.
-    fn parse(&self, object: Object) -> (Key, Result<Option<T>, Odd>) {
+    fn parse(&self, object: Object) -> (Key, Result<Option<T>, InvalidObject>) {
         if self.kind == object::PODS {
             self.cache.counts().on_pod_changed(&object, crate::now());
         }
@@ -248,7 +248,7 @@ impl<T: PartialEq + Send + Sync + 'static> Reflector<'_, T> {
         (key, (self.watched.parse)(object.value, self.release).map_err(|error| (error.into(), node)))
     }
 
-    fn replace_all(&self, listed: Named<T>) {
+    fn replace_all(&self, listed: ObjectStore<T>) {
         self.update_store(|store| {
             // Keep the old allocations if nothing has changed, because observations compare objects by address.
             let has_changed = *store != listed;
@@ -260,7 +260,7 @@ impl<T: PartialEq + Send + Sync + 'static> Reflector<'_, T> {
     }
 
     /// Modifies the cached objects of this kind. `modify` returns whether it has changed anything.
-    fn update_store(&self, modify: impl FnOnce(&mut Named<T>) -> bool) {
+    fn update_store(&self, modify: impl FnOnce(&mut ObjectStore<T>) -> bool) {
         self.cache.update(|facts| modify((self.watched.store)(facts)));
         if self.kind.plural == object::CAPACITY_BUFFERS[0].plural {
             self.cache.wake_scalables.notify_one();
@@ -270,8 +270,8 @@ impl<T: PartialEq + Send + Sync + 'static> Reflector<'_, T> {
 
 /// The time to wait after `failures` consecutive failed reads, the last of which has returned `error`.
 pub(crate) fn retry_delay(error: &kube::Error, failures: u32) -> Duration {
-    let backoff = if status(error) == Some(429) { THROTTLING_BACKOFF } else { FAILURE_BACKOFF };
-    backoff.pause(failures).max(retry_after(error).unwrap_or_default())
+    let backoff = if status_code(error) == Some(429) { THROTTLING_BACKOFF } else { FAILURE_BACKOFF };
+    backoff.duration_after(failures).max(retry_after(error).unwrap_or_default())
 }
 
 /// Whether a watch cannot resume: its resource version is too old, or too new because etcd was restored from a backup.

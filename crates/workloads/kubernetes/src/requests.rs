@@ -8,7 +8,7 @@ use crate::object::{self, Object};
 use crate::retries::Retries;
 use kube::Client;
 use kube::api::{Api, Patch, PatchParams};
-use ostler_model::kube::Provisioning;
+use ostler_model::kube::ProvisioningStatus;
 use ostler_workload::WorkloadError;
 use parking_lot::Mutex;
 use std::sync::Arc;
@@ -18,7 +18,7 @@ use std::sync::Arc;
 pub(crate) async fn update_statuses(
     client: &Client,
     cache: &Cache,
-    statuses: &[(String, Provisioning)],
+    statuses: &[(String, ProvisioningStatus)],
     retries: &Mutex<Retries<Arc<str>>>,
 ) -> Result<(), WorkloadError> {
     retries.lock().retain(|failed_uid| statuses.iter().any(|(uid, _)| **uid == **failed_uid));

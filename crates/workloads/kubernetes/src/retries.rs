@@ -6,7 +6,7 @@ use tokio::sync::Notify;
 use tokio::time::Instant;
 
 /// Writes are retried slowly, because a missing permission or an admission rule stays until somebody fixes it.
-const BACKOFF: Backoff = Backoff { first: Millis::secs(5), most: Millis::secs(120) };
+const BACKOFF: Backoff = Backoff { initial: Millis::secs(5), max: Millis::secs(120) };
 
 /// The backoff of each object whose last write has failed.
 #[derive(Debug)]
@@ -41,7 +41,10 @@ impl<K: Ord> Retries<K> {
             let consecutive_failures = previous_failures.saturating_add(1);
             self.0.insert(
                 key,
-                Retry { consecutive_failures, due_at: Instant::now() + BACKOFF.pause(consecutive_failures) },
+                Retry {
+                    consecutive_failures,
+                    due_at: Instant::now() + BACKOFF.duration_after(consecutive_failures),
+                },
             );
         }
     }

@@ -4,12 +4,12 @@
 use crate::cache::Cache;
 use crate::config::Config;
 use crate::error::request_error;
-use crate::map::{self, Facts, Named, Release, ScalableFacts, ScalableRef};
+use crate::map::{self, Facts, ObjectStore, Release, ScalableFacts, ScalableRef};
 use crate::object::{self, Kind, Object};
 use crate::reflector::{RELEASE_DEPENDENT_KINDS, WatchedKind, retry_delay};
 use kube::Client;
 use kube::api::Api;
-use ostler_kube_client::{reason, retry_after, status};
+use ostler_kube_client::{error_message, retry_after, status_code};
 use serde_json::Value;
 use std::sync::Arc;
 use std::time::Duration;
@@ -62,13 +62,14 @@ pub(crate) fn start(client: &Client, cache: &Arc<Cache>, config: &Config) -> Tas
     let mut spawner = WatchSpawner { client, cache, tasks: &mut tasks };
 
     let pod_cache = cache.clone();
-    let read_pod = move |object, release| Ok(map::pod(object, release)?.map(|pod| pod_cache.intern(pod)));
+    let read_pod =
+        move |object, release| Ok(map::parse_pod(object, release)?.map(|pod| pod_cache.intern(pod)));
     spawner.watch(object::PODS, read_pod, |facts| &mut facts.pods);
 
     // Keep only the conditions that mark a node as broken, so that changes of the others wake nobody.
     let broken_conditions = config.conditions.clone();
     let read_node = move |object, _| {
-        let mut node = map::node(object)?;
+        let mut node = map::parse_node(object)?;
         node.conditions.retain(|condition| broken_conditions.contains(condition));
         Ok(Some(node))
     };
@@ -81,50 +82,62 @@ pub(crate) fn start(client: &Client, cache: &Arc<Cache>, config: &Config) -> Tas
         if text("/metadata/name") == Some("kube-system") {
             namespace_cache.set_session(text("/metadata/uid").unwrap_or_default());
         }
-        map::namespace(object).map(Some)
+        map::parse_namespace(object).map(Some)
     };
     spawner.watch(object::NAMESPACES, read_namespace, |facts| &mut facts.namespaces);
 
     spawner.watch(
         object::VOLUME_CLAIMS,
-        |object, _| map::volume_claim(object).map(Some),
+        |object, _| map::parse_volume_claim(object).map(Some),
         |facts| &mut facts.claims,
     );
     spawner.watch(
         object::VOLUMES,
-        |object, _| map::persistent_volume(object).map(Some),
+        |object, _| map::parse_volume(object).map(Some),
         |facts| &mut facts.volumes,
     );
     spawner.watch(
         object::STORAGE_CLASSES,
-        |object, _| map::class(object).map(Some),
-        |facts| &mut facts.classes,
+        |object, _| map::parse_storage_class(object).map(Some),
+        |facts| &mut facts.storage_classes,
     );
     spawner.watch(
         object::CSI_NODES,
-        |object, _| map::csi_node(object).map(Some),
+        |object, _| map::parse_csi_node(object).map(Some),
         |facts| &mut facts.csi_nodes,
     );
     spawner.watch(
         object::ATTACHMENTS,
-        |object, _| map::attachment(object).map(Some),
+        |object, _| map::parse_attachment(object).map(Some),
         |facts| &mut facts.attachments,
     );
-    spawner.watch(object::DAEMON_SETS, map::daemon, |facts| &mut facts.daemons);
-    spawner.watch(object::BUDGETS, |object, _| map::budget(object).map(Some), |facts| &mut facts.budgets);
-    let read_template = |object, release| map::template(object, release).map(Some);
+    spawner.watch(object::DAEMON_SETS, map::parse_daemon_set, |facts| &mut facts.daemon_sets);
+    spawner.watch(
+        object::BUDGETS,
+        |object, _| map::parse_budget(object).map(Some),
+        |facts| &mut facts.budgets,
+    );
+    let read_template = |object, release| map::parse_pod_template(object, release).map(Some);
     spawner.watch(object::POD_TEMPLATES, read_template, |facts| &mut facts.templates);
-    spawner.watch(object::CSI_DRIVERS, |object, _| map::csi_driver(object), |facts| &mut facts.drivers);
-    spawner.watch(object::CAPACITIES, |object, _| map::capacity(object), |facts| &mut facts.capacities);
+    spawner.watch(object::CSI_DRIVERS, |object, _| map::parse_csi_driver(object), |facts| &mut facts.drivers);
+    spawner.watch(object::CAPACITIES, |object, _| map::parse_capacity(object), |facts| &mut facts.capacities);
 
     // These kinds need a CRD, a feature gate or a recent release.
-    spawner.watch_optional(&object::CAPACITY_BUFFERS, map::buffer, |facts| &mut facts.buffers);
-    spawner.watch_optional(&[object::PROVISIONING_REQUESTS], map::request, |facts| &mut facts.requests);
-    spawner.watch_optional(&object::POD_GROUPS, map::pod_group, |facts| &mut facts.groups);
-    spawner.watch_optional(&[object::DEVICE_CLASSES], map::device_class, |facts| &mut facts.devices.classes);
-    spawner.watch_optional(&[object::RESOURCE_SLICES], map::slice, |facts| &mut facts.devices.slices);
-    spawner.watch_optional(&[object::RESOURCE_CLAIMS], map::device_claim, |facts| &mut facts.devices.claims);
-    spawner.watch_optional(&[object::CLAIM_TEMPLATES], map::claim_template, |facts| {
+    spawner.watch_optional(&object::CAPACITY_BUFFERS, map::parse_buffer, |facts| &mut facts.buffers);
+    spawner.watch_optional(&[object::PROVISIONING_REQUESTS], map::parse_provisioning_request, |facts| {
+        &mut facts.provisioning_requests
+    });
+    spawner.watch_optional(&object::POD_GROUPS, map::parse_pod_group, |facts| &mut facts.pod_groups);
+    spawner.watch_optional(&[object::DEVICE_CLASSES], map::parse_device_class, |facts| {
+        &mut facts.devices.classes
+    });
+    spawner.watch_optional(&[object::RESOURCE_SLICES], map::parse_resource_slice, |facts| {
+        &mut facts.devices.slices
+    });
+    spawner.watch_optional(&[object::RESOURCE_CLAIMS], map::parse_resource_claim, |facts| {
+        &mut facts.devices.claims
+    });
+    spawner.watch_optional(&[object::CLAIM_TEMPLATES], map::parse_claim_template, |facts| {
         &mut facts.devices.templates
     });
 
@@ -147,7 +160,7 @@ impl WatchSpawner<'_> {
         &mut self,
         versions: &'static [Kind],
         parse: fn(Value) -> Result<Option<T>, String>,
-        store: fn(&mut Facts) -> &mut Named<T>,
+        store: fn(&mut Facts) -> &mut ObjectStore<T>,
     ) {
         let watched =
             WatchedKind { kind: versions[0], parse: Arc::new(move |object, _| parse(object)), store };
@@ -159,7 +172,7 @@ impl WatchSpawner<'_> {
         &mut self,
         kind: Kind,
         parse: impl Fn(Value, Release) -> Result<Option<T>, String> + Send + Sync + 'static,
-        store: fn(&mut Facts) -> &mut Named<T>,
+        store: fn(&mut Facts) -> &mut ObjectStore<T>,
     ) {
         let watched = WatchedKind { kind, parse: Arc::new(parse), store };
         let client = self.client.clone();
@@ -200,7 +213,7 @@ async fn watch_while_served<T: PartialEq + Send + Sync + 'static>(
             }
             // Clear the objects only here. After a 404 alone, another API version may still serve them.
             Ok(None) => {
-                cache.update(|facts| std::mem::take((watched.store)(facts)) != Named::default());
+                cache.update(|facts| std::mem::take((watched.store)(facts)) != ObjectStore::default());
                 cache.mark_synced(watched.kind.name, None);
                 DISCOVERY_INTERVAL
             }
@@ -221,7 +234,7 @@ pub(crate) async fn served_version(client: &Client, versions: &[Kind]) -> Result
                 return Ok(Some(kind));
             }
             Ok(_) => {}
-            Err(error) if status(&error) == Some(404) => {}
+            Err(error) if status_code(&error) == Some(404) => {}
             Err(error) => return Err(error),
         }
     }
@@ -267,13 +280,13 @@ async fn fetch_scalable(
 
     let api: Api<Object> = Api::namespaced_with(client.clone(), &reference.namespace, &kind.resource());
     match api.get_opt(&reference.name).await {
-        Ok(Some(object)) => Ok(Some(Arc::new(map::scalable(object.value, cache.release())?))),
+        Ok(Some(object)) => Ok(Some(Arc::new(map::parse_scalable(object.value, cache.release())?))),
         Ok(None) => Ok(None),
         // Keep the cached value after a transient error. Without it, the buffer's nodes would seem unneeded.
-        Err(error) if matches!(status(&error), None | Some(429 | 500..)) => {
-            cache.scalable(reference).map(Some).ok_or_else(|| reason(&error))
+        Err(error) if matches!(status_code(&error), None | Some(429 | 500..)) => {
+            cache.scalable(reference).map(Some).ok_or_else(|| error_message(&error))
         }
-        Err(error) => Err(reason(&error)),
+        Err(error) => Err(error_message(&error)),
     }
 }
 
@@ -286,7 +299,7 @@ async fn heartbeat(client: Client, cache: Arc<Cache>) {
         match response {
             Ok(Ok(version)) => {
                 cache.record_response();
-                cache.set_release(Release::of(&version.minor), RELEASE_DEPENDENT_KINDS);
+                cache.set_release(Release::parse(&version.minor), RELEASE_DEPENDENT_KINDS);
             }
             // The server responds but does not reveal its version, so continue with the assumed release.
             Ok(Err(kube::Error::Api(status))) if status.code < 500 => cache.set_release(cache.release(), []),

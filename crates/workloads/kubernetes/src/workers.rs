@@ -13,9 +13,9 @@ use crate::nodes::format_time;
 use crate::retries::Retries;
 use kube::Client;
 use kube::api::{Patch, PatchParams};
-use ostler_kube_client::{annotate_pod, status};
-use ostler_model::kube::moves::{LEAVE, LEAVE_BY, NO_NODE, NODE_COMING};
-use ostler_workload::{PodNews, PodNotice};
+use ostler_kube_client::{annotate_pod, status_code};
+use ostler_model::kube::moves::{LEAVE, LEAVE_BY, NO_NODE, NODE_STARTING};
+use ostler_workload::{PodNotice, PodNoticeReason};
 use parking_lot::Mutex;
 use serde::de::IgnoredAny;
 use serde_json::{Value, json};
@@ -138,7 +138,7 @@ impl WorkerNotifier {
         {
             Ok(_) => Ok(()),
             // The pod was deleted or changed meanwhile. A later pass sees its new state.
-            Err(error) if matches!(status(&error), Some(404 | 409)) => Ok(()),
+            Err(error) if matches!(status_code(&error), Some(404 | 409)) => Ok(()),
             Err(error) => {
                 Err(request_error(&format!("annotate pod {}/{}", pod.spec.namespace, pod.name), &error)
                     .to_string())
@@ -150,13 +150,13 @@ impl WorkerNotifier {
 /// The annotations that request a worker to leave its draining node. `None` if the pod is not a Ray worker on a
 /// draining node, or already has them.
 fn draining_worker_update(facts: &Facts, key: &Key) -> Option<PodUpdate> {
-    let pod = facts.pods.good.get(key)?;
+    let pod = facts.pods.parsed.get(key)?;
     let node = facts.nodes.get("", pod.node.as_ref()?.as_str())?;
-    let deadline = node.drain.as_ref()?.machine_ends_at().map(format_time);
+    let deadline = node.drain.as_ref()?.interruption_at().map(format_time);
 
     // A worker that is already draining is annotated again only to add the deadline of an interruption.
-    let needs_deadline = deadline.is_some() && !pod.knows_its_end;
-    if pod.eviction.worker?.is_leaving && !needs_deadline {
+    let needs_deadline = deadline.is_some() && !pod.has_leave_deadline;
+    if pod.eviction.worker?.is_draining && !needs_deadline {
         return None;
     }
 
@@ -171,14 +171,14 @@ fn draining_worker_update(facts: &Facts, key: &Key) -> Option<PodUpdate> {
 fn pending_worker_update(facts: &Facts, notice: &PodNotice) -> Option<PodUpdate> {
     let pod = facts.pods.get(&notice.namespace, &notice.name)?;
     let is_pending_worker = pod.uid == notice.uid && pod.eviction.worker.is_some() && pod.node.is_none();
-    if !is_pending_worker || pod.told == Some(notice.news) {
+    if !is_pending_worker || pod.scale_up_notice == Some(notice.reason) {
         return None;
     }
 
     let text: String = notice.text.chars().take(NOTICE_CHARS_MAX).collect();
-    let annotations = match notice.news {
-        PodNews::TriggeredScaleUp => json!({ NODE_COMING: text, NO_NODE: null }),
-        PodNews::NotTriggerScaleUp => json!({ NO_NODE: text, NODE_COMING: null }),
+    let annotations = match notice.reason {
+        PodNoticeReason::TriggeredScaleUp => json!({ NODE_STARTING: text, NO_NODE: null }),
+        PodNoticeReason::NotTriggerScaleUp => json!({ NO_NODE: text, NODE_STARTING: null }),
     };
     Some(PodUpdate { pod: pod.clone(), annotations })
 }

@@ -10,7 +10,7 @@ use k8s_openapi::api::policy::v1::Eviction;
 use ostler_kube_client::Connection;
 use ostler_model::kube::Cluster;
 use ostler_model::{FailureClass, WorkloadState};
-use ostler_workload::{PodNews, PodNotice, Published, Workload, WorkloadError};
+use ostler_workload::{PodNotice, PodNoticeReason, StatusUpdate, Workload, WorkloadError};
 use ostler_workload_kubernetes::{Config, KubernetesWorkload};
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
@@ -132,7 +132,7 @@ impl Server {
     }
 
     fn age_of_pods(&self) -> Duration {
-        BTreeMap::from_iter(self.workload.ages())["Pod"]
+        BTreeMap::from_iter(self.workload.cache_ages())["Pod"]
     }
 
     async fn sees(&self, what: &str, is: impl Fn(&Result<WorkloadState, WorkloadError>) -> bool) {
@@ -315,16 +315,20 @@ async fn pods_are_told_without_a_place_for_the_status() {
     let server = Server::start(Vec::new()).await;
     server.sees("a look", Result::is_ok).await;
     server.script().missing.insert("/api/v1/namespaces/ostler/configmaps/ostler-status".to_owned());
-    let news = PodNews::NotTriggerScaleUp;
+    let news = PodNoticeReason::NotTriggerScaleUp;
     let notice = PodNotice {
         namespace: "default".into(),
         name: "a".into(),
         uid: "u".into(),
-        news,
+        reason: news,
         text: "no pool".into(),
     };
-    let published =
-        Published { generation: 1, pods: vec![notice], status: "one pod".into(), ..Published::default() };
+    let published = StatusUpdate {
+        generation: 1,
+        pods: vec![notice],
+        status_text: "one pod".into(),
+        ..StatusUpdate::default()
+    };
     server.workload.publish(&published).await.expect("it is told");
     let events = server.script().listed.get("/apis/events.k8s.io/v1/namespaces/default/events").copied();
     assert_eq!(events, Some(1), "an event is written: {:?}", server.script().listed);

@@ -1,7 +1,7 @@
 //! The settings of a Polars workload: its scaling service's listeners and access rules, and its readiness probe.
 
 use crate::error::PolarsError;
-use ostler_http::{FileError, Followed, IpNet, TlsFiles, Token};
+use ostler_http::{FileError, IpNet, Reloadable, TlsFiles, Token};
 use std::fmt;
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -18,7 +18,7 @@ pub struct Config {
     /// The server's certificate and key. `None` serves plain HTTP.
     pub tls: Option<TlsFiles>,
     /// The bearer token that callers must send, which is reloaded when its file changes.
-    pub token: Option<Arc<Followed<Token>>>,
+    pub token: Option<Arc<Reloadable<Token>>>,
     /// Networks that may connect. Empty means all.
     pub networks: Vec<IpNet>,
     /// Host names of the service. Callers without credentials may use no other names, except for IP addresses and
@@ -38,7 +38,7 @@ pub struct Rest {
     /// The listen address.
     pub listen: SocketAddr,
     /// The base path of the API's routes: empty, or for example `/analytics`.
-    pub path: Arc<Followed<String>>,
+    pub path: Arc<Reloadable<String>>,
     /// Whether the base path is a secret that only the scheduler knows. It then serves as a credential.
     pub secret: bool,
 }
@@ -49,7 +49,7 @@ impl Rest {
     /// # Errors
     /// The file cannot be read, or does not contain a valid path.
     pub fn secret(listen: SocketAddr, file: PathBuf) -> Result<Self, PolarsError> {
-        let path = Followed::start(vec![file.clone()], move |contents| {
+        let path = Reloadable::from_files(vec![file.clone()], move |contents| {
             let text = contents.first().map(|content| String::from_utf8_lossy(content)).unwrap_or_default();
             parse_secret_path(&text)
                 .ok_or_else(|| FileError { file: file.clone(), reason: INVALID_SECRET_PATH.to_owned() })

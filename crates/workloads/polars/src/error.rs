@@ -27,5 +27,5 @@ pub enum PolarsError {
     #[error(
         "the scaling service would listen on {address} and let anyone scale the cluster. Set `access.networks`, `access.token_file`, `tls.client_ca_file` or, for REST, `rest.secret_path_file`. To allow it, set `access.insecure: true` [OSTLER-L003]"
     )]
-    Open { address: SocketAddr },
+    Unprotected { address: SocketAddr },
 }

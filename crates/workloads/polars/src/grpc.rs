@@ -82,7 +82,7 @@ impl ScalingService for Service {
         &self,
         request: Request<ScaleToRequest>,
     ) -> Result<tonic::Response<ScaleToResponse>, Status> {
-        let outcome = self.requests.ask(to_scale_request(request.into_inner())).await;
+        let outcome = self.requests.submit(to_scale_request(request.into_inner())).await;
         problem::check_outcome(outcome).map_err(to_status)?;
         Ok(tonic::Response::new(ScaleToResponse {}))
     }
@@ -95,7 +95,7 @@ impl ScalingService for Service {
         &self,
         _request: Request<ScaleConfigRequest>,
     ) -> Result<tonic::Response<Self::ScaleConfigStream>, Status> {
-        let changes = WatchStream::new(self.requests.shown())
+        let changes = WatchStream::new(self.requests.subscribe())
             .filter_map(|current| current.map(|scale| Ok(to_config_response(scale))));
         Ok(tonic::Response::new(Box::pin(changes)))
     }

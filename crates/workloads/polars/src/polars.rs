@@ -9,7 +9,8 @@ use crate::sockets::{ServiceRegistration, Sockets};
 use async_trait::async_trait;
 use ostler_model::{CloudInstance, NodeId, ProviderId, WorkloadState};
 use ostler_workload::{
-    Capabilities, ChangeSignal, DrainAnswer, DrainRequest, Published, ScaleRequests, Workload, WorkloadError,
+    Capabilities, ChangeSignal, DrainRequest, DrainResponse, ScaleRequests, StatusUpdate, Workload,
+    WorkloadError,
 };
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -57,16 +58,16 @@ impl Workload for PolarsWorkload {
     }
 
     /// Always accepts, because the scheduler has already chosen the removable workers in its scale request.
-    async fn drain(&self, node: &NodeId, _request: &DrainRequest) -> Result<DrainAnswer, WorkloadError> {
+    async fn drain(&self, node: &NodeId, _request: &DrainRequest) -> Result<DrainResponse, WorkloadError> {
         self.prober.mark_draining(node);
-        Ok(DrainAnswer::Accepted)
+        Ok(DrainResponse::Accepted)
     }
 
-    async fn publish(&self, _status: &Published) -> Result<(), WorkloadError> {
+    async fn publish(&self, _status: &StatusUpdate) -> Result<(), WorkloadError> {
         Ok(())
     }
 
-    fn machines(&self, provider: &ProviderId, listed: Option<&[CloudInstance]>) {
+    fn update_machines(&self, provider: &ProviderId, listed: Option<&[CloudInstance]>) {
         self.prober.update_machines(provider, listed);
     }
 
@@ -74,7 +75,7 @@ impl Workload for PolarsWorkload {
         Some(&self.requests)
     }
 
-    fn changes(&self) -> Option<Arc<ChangeSignal>> {
+    fn change_signal(&self) -> Option<Arc<ChangeSignal>> {
         Some(self.changes.clone())
     }
 }

@@ -221,7 +221,7 @@ fn to_node(machine: &CloudInstance, draining: &BTreeSet<NodeId>) -> Node {
     Node {
         id,
         cloud: Some(machine.id.clone()),
-        pool: Some(machine.pool.clone()),
+        offering: Some(machine.offering.clone()),
         head: false,
         status,
         idle: ostler_model::Millis(0),

@@ -8,7 +8,7 @@ use axum::Router;
 use axum::body::Body;
 use axum::http::{HeaderMap, Request, header};
 use axum::response::{IntoResponse, Response};
-use ostler_http::{Access, Followed, Problem, Secured, Tls, disconnect};
+use ostler_http::{Access, Problem, Reloadable, SecurityLevel, Tls, disconnect};
 use ostler_workload::ScaleRequests;
 use std::net::SocketAddr;
 use std::sync::{Arc, Weak};
@@ -18,7 +18,7 @@ use tower::ServiceExt;
 #[derive(Debug)]
 pub(crate) struct Service {
     /// The base path of a REST API. `None` for gRPC.
-    path: Option<Arc<Followed<String>>>,
+    path: Option<Arc<Reloadable<String>>>,
     router: Router,
     access: Access,
     pub(crate) tls: Option<Arc<Tls>>,
@@ -34,8 +34,8 @@ impl Service {
         config: &Config,
         requests: &Arc<ScaleRequests>,
     ) -> Result<Vec<(SocketAddr, Self)>, PolarsError> {
-        let tls = config.tls.clone().map(Tls::start).transpose().map_err(PolarsError::Tls)?;
-        let secured = tls.as_ref().map_or(Secured::Plain, |tls| tls.secured());
+        let tls = config.tls.clone().map(Tls::from_files).transpose().map_err(PolarsError::Tls)?;
+        let secured = tls.as_ref().map_or(SecurityLevel::Plain, |tls| tls.security());
 
         let mut services = Vec::new();
         if let Some(rest) = &config.rest {
@@ -65,18 +65,24 @@ impl Service {
 fn access_rules(
     config: &Config,
     address: SocketAddr,
-    secured: Secured,
+    secured: SecurityLevel,
     has_secret_path: bool,
 ) -> Result<Access, PolarsError> {
-    let has_credentials = config.token.is_some() || secured == Secured::Authenticated || has_secret_path;
+    let has_credentials =
+        config.token.is_some() || secured == SecurityLevel::Authenticated || has_secret_path;
     let is_guarded = has_credentials || !config.networks.is_empty() || config.insecure;
     if !is_guarded && !address.ip().is_loopback() {
-        return Err(PolarsError::Open { address });
+        return Err(PolarsError::Unprotected { address });
     }
 
     // Without credentials, checking the host name protects against DNS rebinding from a browser.
     let host_names = if has_credentials { None } else { Some(config.host_names.clone()) };
-    Ok(Access { token: config.token.clone(), networks: config.networks.clone(), secured, host_names })
+    Ok(Access {
+        token: config.token.clone(),
+        networks: config.networks.clone(),
+        min_security: secured,
+        host_names,
+    })
 }
 
 /// Finds the service that a request on a socket is for, checks its access rules, and calls it.

@@ -70,11 +70,11 @@ pub enum TokenSource {
     /// A file that must exist.
     File(PathBuf),
     /// A file that may be missing, in which case no token is sent.
-    FileIfThere(PathBuf),
+    OptionalFile(PathBuf),
     /// A fixed token.
     Given(Token),
     /// Authentication is disabled.
-    Nowhere,
+    Disabled,
 }
 
 impl TokenSource {
@@ -111,7 +111,7 @@ impl TokenSource {
     pub(crate) fn remedy(&self) -> String {
         match self.file() {
             Some(file) => format!("Put the cluster's token into {}", file.display()),
-            None if *self == Self::Nowhere => {
+            None if *self == Self::Disabled => {
                 "Turn authentication on for Ostler, and set RAY_AUTH_TOKEN to the cluster's token".to_owned()
             }
             None => "Set RAY_AUTH_TOKEN to the cluster's token".to_owned(),
@@ -120,18 +120,18 @@ impl TokenSource {
 
     fn file(&self) -> Option<&Path> {
         match self {
-            Self::File(path) | Self::FileIfThere(path) => Some(path),
-            Self::Environment | Self::Given(_) | Self::Nowhere => None,
+            Self::File(path) | Self::OptionalFile(path) => Some(path),
+            Self::Environment | Self::Given(_) | Self::Disabled => None,
         }
     }
 
     /// Implements [`Self::find`], with access to the environment and to files injected for tests.
     fn find_in(&self, env: GetEnv<'_>, read: ReadFile<'_>) -> Result<Option<Token>, WorkloadError> {
         match self {
-            Self::Nowhere => Ok(None),
+            Self::Disabled => Ok(None),
             Self::Given(token) => Ok(Some(token.clone())),
-            Self::FileIfThere(path) if !path.exists() => Ok(None),
-            Self::File(path) | Self::FileIfThere(path) => from_file(path, read).map(Some),
+            Self::OptionalFile(path) if !path.exists() => Ok(None),
+            Self::File(path) | Self::OptionalFile(path) => from_file(path, read).map(Some),
             Self::Environment => from_environment(env, read),
         }
     }
@@ -177,7 +177,7 @@ mod tests {
     fn workers_get_the_default_token_and_only_the_path_of_another() {
         let home = tempfile::tempdir().expect("a directory");
         let (default, named) = (home.path().join(DEFAULT_FILE), home.path().join("token"));
-        let source = TokenSource::FileIfThere(default.clone());
+        let source = TokenSource::OptionalFile(default.clone());
         assert_eq!(source.variables().into_values().collect::<Vec<_>>(), ["disabled"]);
 
         std::fs::create_dir(home.path().join(".ray")).expect("a directory");

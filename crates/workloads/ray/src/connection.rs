@@ -21,7 +21,7 @@ use tonic::transport::{Certificate, Channel, ClientTlsConfig, Endpoint, Identity
 use tonic::{Request, Response, Status};
 
 /// The delay between attempts to connect to an unreachable GCS.
-const BACKOFF: Backoff = Backoff { first: Millis(250), most: Millis::secs(5) };
+const BACKOFF: Backoff = Backoff { initial: Millis(250), max: Millis::secs(5) };
 
 /// A gRPC channel, together with the headers that every request carries.
 #[derive(Debug, Clone)]
@@ -205,7 +205,8 @@ impl State {
                 1
             }
         };
-        self.outage = Some(Outage { error, retry_at: Instant::now() + BACKOFF.pause(failures), failures });
+        self.outage =
+            Some(Outage { error, retry_at: Instant::now() + BACKOFF.duration_after(failures), failures });
     }
 }
 

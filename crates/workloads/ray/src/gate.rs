@@ -1,7 +1,7 @@
 //! Rechecks a node for actors and placement group bundles just before a voluntary drain. Ray would accept the drain
 //! even if they have arrived since the plan was made, and a Ray drain cannot be cancelled.
 
-use ostler_model::{Motive, Node, NodeId, NodeStatus};
+use ostler_model::{DrainMotive, Node, NodeId, NodeStatus};
 use ostler_workload::WorkloadError;
 use std::collections::BTreeSet;
 use tokio::sync::Mutex;
@@ -46,7 +46,7 @@ impl DrainGate {
 fn stateful_node_ids(nodes: Vec<Node>) -> BTreeSet<NodeId> {
     nodes
         .into_iter()
-        .filter(|node| !Motive::Renewal.may_drain(node) && node.status != NodeStatus::Draining)
+        .filter(|node| !DrainMotive::Renewal.may_drain(node) && node.status != NodeStatus::Draining)
         .map(|node| node.id)
         .collect()
 }

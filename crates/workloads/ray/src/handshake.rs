@@ -16,7 +16,7 @@ use crate::proto::gcs::{
     InternalKvPutRequest, NodeSelector,
 };
 use crate::raylets::NODE_ALIVE;
-use ostler_model::whereabouts::Head;
+use ostler_model::location::Head;
 use ostler_workload::WorkloadError;
 use std::net::SocketAddr;
 use std::path::PathBuf;

@@ -4,7 +4,7 @@
 //! The planner needs the probe to tell the two apart.
 
 use crate::proto::gcs::GcsNodeInfo;
-use ostler_model::whereabouts::{FormerHead, Head, Port};
+use ostler_model::location::{FormerHead, Head, PortState};
 use std::io::ErrorKind;
 use std::net::{IpAddr, SocketAddr, UdpSocket};
 use std::time::Duration;
@@ -29,11 +29,11 @@ pub(crate) fn head_location(info: &GcsNodeInfo) -> Option<Head> {
 }
 
 /// Probes the raylet port of a previous head, by opening a TCP connection and closing it again.
-pub async fn ask_former_head(raylet: &str) -> FormerHead {
+pub async fn probe_former_head(raylet: &str) -> FormerHead {
     let port = match tokio::time::timeout(CONNECT_TIMEOUT, TcpStream::connect(raylet)).await {
-        Ok(Ok(_)) => Port::Open,
-        Ok(Err(error)) if error.kind() == ErrorKind::ConnectionRefused => Port::Closed,
-        Ok(Err(_)) | Err(_) => Port::Silent,
+        Ok(Ok(_)) => PortState::Open,
+        Ok(Err(error)) if error.kind() == ErrorKind::ConnectionRefused => PortState::Closed,
+        Ok(Err(_)) | Err(_) => PortState::Silent,
     };
     FormerHead { raylet: raylet.to_owned(), port }
 }
@@ -46,8 +46,8 @@ mod tests {
     async fn a_raylet_is_gone_once_its_port_is_closed() {
         let listener = std::net::TcpListener::bind("127.0.0.1:0").expect("a free port");
         let raylet = listener.local_addr().expect("it is bound").to_string();
-        assert_eq!(ask_former_head(&raylet).await.port, Port::Open);
+        assert_eq!(probe_former_head(&raylet).await.port, PortState::Open);
         drop(listener);
-        assert_eq!(ask_former_head(&raylet).await.port, Port::Closed);
+        assert_eq!(probe_former_head(&raylet).await.port, PortState::Closed);
     }
 }

@@ -109,7 +109,7 @@ fn convert_node(node: ray::NodeState) -> Result<Node, String> {
         available,
         labels: convert_labels(node.labels.into_iter().chain(node.dynamic_labels)),
         cloud: non_empty(node.instance_id).map(CloudId::from),
-        pool: non_empty(node.ray_node_type_name).map(OfferingId::from),
+        offering: non_empty(node.ray_node_type_name).map(OfferingId::from),
         address: node.node_ip_address,
         instance_type: node.instance_type_name,
         activity: node.node_activity,

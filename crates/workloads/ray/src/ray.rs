@@ -10,7 +10,7 @@ use crate::error::permanent;
 use crate::events;
 use crate::gate::DrainGate;
 use crate::handshake;
-use crate::head::{ask_former_head, head_location};
+use crate::head::{head_location, probe_former_head};
 use crate::map::{self, decode_hex};
 use crate::other_autoscalers::AutoscalerDetector;
 use crate::proto::autoscaler::autoscaler_state_service_client::AutoscalerStateServiceClient as AutoscalerClient;
@@ -23,10 +23,10 @@ use crate::report::autoscaling_state;
 use crate::task_scanner::TaskScanner;
 use crate::transport::Transport;
 use async_trait::async_trait;
-use ostler_model::whereabouts::Head;
+use ostler_model::location::Head;
 use ostler_model::{Node, NodeId, Resources, Timestamp, WorkloadState};
 use ostler_workload::{
-    Capabilities, DrainAnswer, DrainCause, DrainRequest, Published, Workload, WorkloadError,
+    Capabilities, DrainCause, DrainRequest, DrainResponse, StatusUpdate, Workload, WorkloadError,
 };
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
@@ -107,7 +107,7 @@ impl RayWorkload {
         cause: DrainCause,
     ) -> Result<Option<&'static str>, WorkloadError> {
         // Ray checks the drains of idle nodes, and mandatory drains go ahead regardless.
-        if cause.must_be_empty() || !cause.motive().is_choice() {
+        if cause.must_be_empty() || !cause.motive().is_discretionary() {
             return Ok(None);
         }
         if self.gate.rejects(node, self.current_nodes()).await? {
@@ -135,7 +135,7 @@ impl RayWorkload {
     }
 
     /// Sends the state that `ray status` and the dashboard show.
-    async fn report_autoscaling_state(&self, status: &Published) -> Result<(), WorkloadError> {
+    async fn report_autoscaling_state(&self, status: &StatusUpdate) -> Result<(), WorkloadError> {
         let generation = i64::try_from(status.generation).unwrap_or(i64::MAX);
         let send = |session: Arc<Session>| {
             let state = autoscaling_state(status, generation.max(session.gcs.min_report_version));
@@ -188,7 +188,7 @@ impl RayWorkload {
     }
 
     /// Writes the scaling events to Ray's event log, and publishes them to drivers.
-    async fn publish_events(&self, status: &Published) -> Result<(), WorkloadError> {
+    async fn publish_events(&self, status: &StatusUpdate) -> Result<(), WorkloadError> {
         if status.events.is_empty() {
             return Ok(());
         }
@@ -254,17 +254,17 @@ impl Workload for RayWorkload {
 
         let former_head = self.former_head.lock().clone();
         if let Some(raylet) = former_head {
-            state.former_head = Some(ask_former_head(&raylet).await);
+            state.former_head = Some(probe_former_head(&raylet).await);
         }
         Ok(state)
     }
 
     /// Always uses the autoscaler service's `DrainNode`, which lets running work finish until the deadline. Ray's own
     /// autoscaler removes busy nodes through another method, which kills their work immediately.
-    async fn drain(&self, node: &NodeId, request: &DrainRequest) -> Result<DrainAnswer, WorkloadError> {
+    async fn drain(&self, node: &NodeId, request: &DrainRequest) -> Result<DrainResponse, WorkloadError> {
         let message = drain_request(node, request)?;
         if let Some(reason) = self.reason_not_to_drain(node, request.cause).await? {
-            return Ok(DrainAnswer::Rejected(reason.to_owned()));
+            return Ok(DrainResponse::Rejected(reason.to_owned()));
         }
 
         let send = |session: Arc<Session>| {
@@ -273,11 +273,15 @@ impl Workload for RayWorkload {
         };
         let DrainNodeReply { is_accepted, rejection_reason_message } =
             self.connection.call("DrainNode", send).await?;
-        Ok(if is_accepted { DrainAnswer::Accepted } else { DrainAnswer::Rejected(rejection_reason_message) })
+        Ok(if is_accepted {
+            DrainResponse::Accepted
+        } else {
+            DrainResponse::Rejected(rejection_reason_message)
+        })
     }
 
     /// Returns the variables that Ray's own autoscaler passes to the start commands of workers.
-    fn variables(&self) -> BTreeMap<String, String> {
+    fn join_variables(&self) -> BTreeMap<String, String> {
         let mut variables = self.credentials.lock().0.clone();
         let Some(head) = self.head_address.lock().clone() else { return variables };
 
@@ -295,7 +299,7 @@ impl Workload for RayWorkload {
         self.session_name.lock().clone()
     }
 
-    async fn publish(&self, status: &Published) -> Result<(), WorkloadError> {
+    async fn publish(&self, status: &StatusUpdate) -> Result<(), WorkloadError> {
         self.former_head.lock().clone_from(&status.former_head);
         self.set_task_scanner_enabled(status.consolidates_tasks);
         if status.generation < self.last_generation.fetch_max(status.generation, Ordering::Relaxed) {
@@ -303,12 +307,12 @@ impl Workload for RayWorkload {
         }
 
         self.report_autoscaling_state(status).await?;
-        self.report_max_resources(status.ceiling.as_ref()).await;
+        self.report_max_resources(status.max_resources.as_ref()).await;
         self.publish_events(status).await
     }
 
     /// Withdraws the reported maximum size, because the next autoscaler may have other limits.
-    async fn leave(&self) {
+    async fn shut_down(&self) {
         if self.last_generation.load(Ordering::Relaxed) > 0 {
             self.report_max_resources(None).await;
         }

@@ -2,13 +2,13 @@
 
 use crate::proto::autoscaler as ray;
 use ostler_model::{Bundle, Demand, Floor, Gang, Operator, Selector, Shape, Strategy, Task, Timestamp};
-use ostler_workload::{FailedLaunch, PendingInstance, PendingLaunch, Published};
+use ostler_workload::{FailedLaunch, PendingInstance, PendingLaunch, StatusUpdate};
 
 /// How many bundles of a placement group are reported. Ray's message has one entry for each, so it needs a limit.
 const BUNDLES_MAX: u64 = 10_000;
 
 /// Builds the report for the GCS. The GCS drops a report whose `version` is lower than that of the previous one.
-pub fn autoscaling_state(status: &Published, version: i64) -> ray::AutoscalingState {
+pub fn autoscaling_state(status: &StatusUpdate, version: i64) -> ray::AutoscalingState {
     let Demand { tasks, gangs, floors } = &status.infeasible;
     ray::AutoscalingState {
         last_seen_cluster_resource_state_version: status.workload_version,
@@ -34,7 +34,7 @@ fn saturating_i32(count: u32) -> i32 {
 fn pending_launch(launch: &PendingLaunch) -> ray::PendingInstanceRequest {
     ray::PendingInstanceRequest {
         instance_type_name: launch.instance_type.clone(),
-        ray_node_type_name: launch.pool.to_string(),
+        ray_node_type_name: launch.offering.to_string(),
         count: saturating_i32(launch.count),
         request_ts: unix_seconds(launch.since),
     }
@@ -43,7 +43,7 @@ fn pending_launch(launch: &PendingLaunch) -> ray::PendingInstanceRequest {
 fn pending_instance(pending: &PendingInstance) -> ray::PendingInstance {
     ray::PendingInstance {
         instance_type_name: pending.instance_type.clone(),
-        ray_node_type_name: pending.pool.to_string(),
+        ray_node_type_name: pending.offering.to_string(),
         instance_id: pending.instance.to_string(),
         ip_address: pending.address.clone(),
         details: pending.details.clone(),
@@ -53,7 +53,7 @@ fn pending_instance(pending: &PendingInstance) -> ray::PendingInstance {
 fn failed_launch(launch: &FailedLaunch) -> ray::FailedInstanceRequest {
     ray::FailedInstanceRequest {
         instance_type_name: launch.instance_type.clone(),
-        ray_node_type_name: launch.pool.to_string(),
+        ray_node_type_name: launch.offering.to_string(),
         count: saturating_i32(launch.count),
         reason: launch.reason.clone(),
         start_ts: unix_seconds(launch.started),

@@ -1,7 +1,7 @@
 //! The request and response types of [`Workload::drain`](crate::Workload::drain).
 
-use ostler_drain::Marks;
-use ostler_model::{EndCause, Millis, Motive, NodeId, OfferingId, Policy, Timestamp};
+use ostler_drain::DrainAnnotations;
+use ostler_model::{DrainMotive, Millis, NodeId, OfferingId, Policy, RemovalCause, Timestamp};
 
 /// The reason and the deadline for draining a node.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -16,16 +16,16 @@ pub struct DrainRequest {
 
 impl DrainRequest {
     /// The annotations for a Kubernetes node whose drain begins at `now`. `timeout` applies if there is no deadline.
-    pub fn marks(&self, timeout: Millis, now: Timestamp) -> Marks {
+    pub fn annotations(&self, timeout: Millis, now: Timestamp) -> DrainAnnotations {
         // Empty nodes and interrupted machines are excluded from load balancers right away.
         let is_excluded = self.cause.must_be_empty() || self.cause == DrainCause::Reclaimed;
-        Marks {
+        DrainAnnotations {
             motive: self.cause.motive(),
-            goes_first: self.cause == DrainCause::Renewal { goes_first: true },
-            began: Some(now),
-            until: self.deadline.unwrap_or(now + timeout),
+            drain_first: self.cause == DrainCause::Renewal { drain_first: true },
+            started_at: Some(now),
+            deadline: self.deadline.unwrap_or(now + timeout),
             excluded_at: if is_excluded { Some(now) } else { None },
-            ..Marks::default()
+            ..DrainAnnotations::default()
         }
     }
 }
@@ -46,7 +46,7 @@ pub enum DrainCause {
     /// The node is expired, outdated or above a maximum. Replicas and the timeout are handled as for [`Self::Saving`].
     Renewal {
         /// The pool has `drain_first` set, so the last ready replica does not wait for unschedulable replacements.
-        goes_first: bool,
+        drain_first: bool,
     },
     /// The provider is going to take the machine away regardless of its work. Everything that can be moved is moved.
     Reclaimed,
@@ -54,20 +54,25 @@ pub enum DrainCause {
 
 impl DrainCause {
     /// Chooses how to drain a machine of `offering` that is removed for `cause`. `unused` is its node's idle time.
-    pub fn of(cause: EndCause, policy: &Policy, offering: &OfferingId, unused: Millis) -> Self {
+    pub fn from_removal_cause(
+        cause: RemovalCause,
+        policy: &Policy,
+        offering: &OfferingId,
+        unused: Millis,
+    ) -> Self {
         // A node that is removed for never starting counts as idle: if it gets a pod meanwhile, it did start and stays.
-        if cause.is_idle() || matches!(cause, EndCause::NeverJoined | EndCause::PendingIdle) {
+        if cause.is_idle() || matches!(cause, RemovalCause::NeverJoined | RemovalCause::PendingIdle) {
             return Self::Idle { unused };
         }
 
-        match Motive::of(cause) {
-            Motive::Saving => Self::Saving,
-            Motive::Renewal => {
+        match DrainMotive::from_cause(cause) {
+            DrainMotive::Saving => Self::Saving,
+            DrainMotive::Renewal => {
                 let rules = policy.kubernetes().and_then(|policy| policy.rules(offering));
-                Self::Renewal { goes_first: rules.is_some_and(|rules| rules.drain_first) }
+                Self::Renewal { drain_first: rules.is_some_and(|rules| rules.drain_first) }
             }
-            Motive::Order => Self::Preemption,
-            Motive::Notice => Self::Reclaimed,
+            DrainMotive::Mandatory => Self::Preemption,
+            DrainMotive::Interruption => Self::Reclaimed,
         }
     }
 
@@ -86,19 +91,19 @@ impl DrainCause {
     }
 
     /// The motive of the drain, which determines what work it may disrupt.
-    pub const fn motive(self) -> Motive {
+    pub const fn motive(self) -> DrainMotive {
         match self {
-            Self::Idle { .. } | Self::Saving => Motive::Saving,
-            Self::Renewal { .. } => Motive::Renewal,
-            Self::Preemption => Motive::Order,
-            Self::Reclaimed => Motive::Notice,
+            Self::Idle { .. } | Self::Saving => DrainMotive::Saving,
+            Self::Renewal { .. } => DrainMotive::Renewal,
+            Self::Preemption => DrainMotive::Mandatory,
+            Self::Reclaimed => DrainMotive::Interruption,
         }
     }
 }
 
 /// The workload's response to a [`DrainRequest`].
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum DrainAnswer {
+pub enum DrainResponse {
     /// The node accepts no new work, and will be removed.
     Accepted,
     /// The node keeps running. The string is the reason that the workload gave.
@@ -113,7 +118,7 @@ pub struct Eviction {
     /// The node that is being drained.
     pub node: NodeId,
     /// Why the node is being removed.
-    pub cause: EndCause,
+    pub cause: RemovalCause,
     /// The evicted pod, as `NAMESPACE/NAME`.
     pub pod: String,
     /// The pod's controller, as `KIND/NAME`.

@@ -1,13 +1,13 @@
 //! The status that Ostler reports to a workload through [`Workload::publish`](crate::Workload::publish). Each workload
 //! shows the parts that apply to it, for example in `ray status` or as Kubernetes Events.
 
-use ostler_model::kube::Provisioning;
+use ostler_model::kube::ProvisioningStatus;
 use ostler_model::{CloudId, Demand, InstanceId, NodeId, OfferingId, Timestamp};
 use std::sync::Arc;
 
 /// The result of the latest planning pass, as far as it concerns a workload and its users.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct Published {
+pub struct StatusUpdate {
     /// The [`ostler_model::WorkloadState::version`] of the observation that the plan is based on.
     pub workload_version: i64,
     /// Orders the updates. It must increase across restarts too, so a Unix time in milliseconds is suitable.
@@ -21,7 +21,7 @@ pub struct Published {
     /// Demand that no configured pool can ever satisfy.
     pub infeasible: Demand,
     /// The maximum of each resource that a Ray cluster can scale up to. `None` if that is not known for certain.
-    pub ceiling: Option<ostler_model::Resources>,
+    pub max_resources: Option<ostler_model::Resources>,
     /// The scaling events since the previous update, oldest first.
     pub events: Vec<Event>,
     /// Notices for pending Kubernetes pods. Every update repeats a notice while it applies; the workload shows it once.
@@ -29,23 +29,23 @@ pub struct Published {
     /// Notices for Kubernetes nodes. Every update repeats a notice while it applies; the workload shows it once.
     pub nodes: Vec<NodeNotice>,
     /// The scale-down taints that the node of each of Ostler's Kubernetes machines should have.
-    pub closing: Vec<Closing>,
+    pub scale_down_taints: Vec<ScaleDownTaints>,
     /// The order in which Kubernetes nodes should be emptied, from which the deletion costs of pods are derived.
-    pub emptying: ostler_model::kube::deletion_costs::NodeOrder,
+    pub emptying_order: ostler_model::kube::deletion_costs::NodeOrder,
     /// The status of each ProvisioningRequest, by its UID.
-    pub requests: Vec<(String, Provisioning)>,
+    pub provisioning_requests: Vec<(String, ProvisioningStatus)>,
     /// The `HOST:PORT` of a previous Ray head's raylet. Later observations report whether that port is still open.
     pub former_head: Option<String>,
     /// Whether Ray nodes are consolidated, so that observations must report which nodes run nothing but tasks.
     pub consolidates_tasks: bool,
     /// The whole status as human-readable text. It is empty if there is nothing to report.
-    pub status: String,
+    pub status_text: String,
 }
 
 /// The taints that steer new pods away from a Kubernetes node so that it can become empty. The manual calls a node
 /// with these taints "closed". They may be decided before the node has joined.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Closing {
+pub struct ScaleDownTaints {
     /// The provider's id of the machine.
     pub cloud: CloudId,
     /// The machine's node. `None` until it is known.
@@ -64,14 +64,14 @@ pub struct PodNotice {
     /// The pod's UID.
     pub uid: Arc<str>,
     /// The `reason` of the Event.
-    pub news: PodNews,
+    pub reason: PodNoticeReason,
     /// The `message` of the Event, for example why each pool was ruled out.
     pub text: String,
 }
 
 /// The reason of a [`PodNotice`]. The names are those of Cluster Autoscaler's Events.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum PodNews {
+pub enum PodNoticeReason {
     /// Nodes are being launched for the pod.
     TriggeredScaleUp,
     /// No node is being launched for the pod.
@@ -84,14 +84,14 @@ pub struct NodeNotice {
     /// The node that the Event is about.
     pub node: NodeId,
     /// The `reason` of the Event.
-    pub news: NodeNews,
+    pub reason: NodeNoticeReason,
     /// The `message` of the Event.
     pub text: String,
 }
 
 /// The reason of a [`NodeNotice`]. The names are those of Cluster Autoscaler's Events.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum NodeNews {
+pub enum NodeNoticeReason {
     /// The node is being removed.
     ScaleDown,
     /// The removal of the node was abandoned.
@@ -102,7 +102,7 @@ pub enum NodeNews {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PendingLaunch {
     /// The offering that is being launched.
-    pub pool: OfferingId,
+    pub offering: OfferingId,
     /// The provider's machine type.
     pub instance_type: String,
     /// The number of machines.
@@ -117,7 +117,7 @@ pub struct PendingInstance {
     /// The id of the machine's instance record.
     pub instance: InstanceId,
     /// The offering that the machine was launched from.
-    pub pool: OfferingId,
+    pub offering: OfferingId,
     /// The provider's machine type.
     pub instance_type: String,
     /// The machine's address. It is empty until one is assigned.
@@ -130,7 +130,7 @@ pub struct PendingInstance {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct FailedLaunch {
     /// The offering that could not be launched.
-    pub pool: OfferingId,
+    pub offering: OfferingId,
     /// The provider's machine type.
     pub instance_type: String,
     /// The number of failed launches.

@@ -1,7 +1,8 @@
 //! A [`Workload`] wrapper for shadow mode and for commands that must not change the cluster.
 
 use crate::{
-    Capabilities, ChangeSignal, DrainAnswer, DrainRequest, Published, ScaleRequests, Workload, WorkloadError,
+    Capabilities, ChangeSignal, DrainRequest, DrainResponse, ScaleRequests, StatusUpdate, Workload,
+    WorkloadError,
 };
 use async_trait::async_trait;
 use ostler_model::access::READ_ONLY;
@@ -28,11 +29,11 @@ impl ReadOnlyWorkload {
 
 #[async_trait]
 impl Workload for ReadOnlyWorkload {
-    async fn drain(&self, node: &NodeId, _: &DrainRequest) -> Result<DrainAnswer, WorkloadError> {
+    async fn drain(&self, node: &NodeId, _: &DrainRequest) -> Result<DrainResponse, WorkloadError> {
         Err(WorkloadError::unsupported(format!("drain node {node}: {READ_ONLY}")))
     }
 
-    async fn publish(&self, _: &Published) -> Result<(), WorkloadError> {
+    async fn publish(&self, _: &StatusUpdate) -> Result<(), WorkloadError> {
         Err(WorkloadError::unsupported(format!("publish the plan: {READ_ONLY}")))
     }
 
@@ -44,12 +45,12 @@ impl Workload for ReadOnlyWorkload {
         self.inner.observe().await
     }
 
-    fn machines(&self, provider: &ProviderId, listed: Option<&[CloudInstance]>) {
-        self.inner.machines(provider, listed);
+    fn update_machines(&self, provider: &ProviderId, listed: Option<&[CloudInstance]>) {
+        self.inner.update_machines(provider, listed);
     }
 
-    fn variables(&self) -> BTreeMap<String, String> {
-        self.inner.variables()
+    fn join_variables(&self) -> BTreeMap<String, String> {
+        self.inner.join_variables()
     }
 
     fn session(&self) -> Option<String> {
@@ -64,15 +65,15 @@ impl Workload for ReadOnlyWorkload {
         self.inner.pod_counts()
     }
 
-    fn ages(&self) -> Vec<(&'static str, Duration)> {
-        self.inner.ages()
+    fn cache_ages(&self) -> Vec<(&'static str, Duration)> {
+        self.inner.cache_ages()
     }
 
     fn scale_requests(&self) -> Option<&ScaleRequests> {
         self.inner.scale_requests()
     }
 
-    fn changes(&self) -> Option<Arc<ChangeSignal>> {
-        self.inner.changes()
+    fn change_signal(&self) -> Option<Arc<ChangeSignal>> {
+        self.inner.change_signal()
     }
 }

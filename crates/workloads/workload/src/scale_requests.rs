@@ -34,22 +34,22 @@ pub enum Outcome {
 
 /// A scale request that is queued for the main loop.
 #[derive(Debug)]
-pub struct Asked {
+pub struct QueuedScaleRequest {
     /// The scheduler's request.
     pub request: ScaleRequest,
     /// How long the sender waits for the reply.
-    pub patience: Duration,
+    pub timeout: Duration,
     /// The channel for the main loop's reply.
-    pub answer: oneshot::Sender<Outcome>,
+    pub reply: oneshot::Sender<Outcome>,
 }
 
 /// The receiver from which the main loop takes the queued requests.
-pub type Inbox = mpsc::Receiver<Asked>;
+pub type Inbox = mpsc::Receiver<QueuedScaleRequest>;
 
 /// The queue of one workload's scale requests, and the current scale that is reported to its scheduler.
 #[derive(Debug)]
 pub struct ScaleRequests {
-    requests: mpsc::Sender<Asked>,
+    requests: mpsc::Sender<QueuedScaleRequest>,
     /// `None` once the main loop has taken the receiver.
     inbox: Mutex<Option<Inbox>>,
     /// `None` until the main loop has set the first value.
@@ -75,11 +75,11 @@ impl Default for ScaleRequests {
 
 impl ScaleRequests {
     /// Queues a request and waits up to four seconds for the main loop's reply. It does not wait for machines to start.
-    pub async fn ask(&self, request: ScaleRequest) -> Outcome {
+    pub async fn submit(&self, request: ScaleRequest) -> Outcome {
         *self.requested_at.lock() = Some(Instant::now());
 
         let (sender, receiver) = oneshot::channel();
-        match self.requests.try_send(Asked { request, patience: REPLY_TIMEOUT, answer: sender }) {
+        match self.requests.try_send(QueuedScaleRequest { request, timeout: REPLY_TIMEOUT, reply: sender }) {
             Ok(()) => {}
             Err(mpsc::error::TrySendError::Full(_)) => return Outcome::Overloaded,
             Err(mpsc::error::TrySendError::Closed(_)) => return Outcome::Unavailable,
@@ -93,7 +93,7 @@ impl ScaleRequests {
 
     /// Subscribes to the current scale, which counts as a read by the scheduler. The value is `None` until the main
     /// loop has loaded its records.
-    pub fn shown(&self) -> watch::Receiver<Option<Scale>> {
+    pub fn subscribe(&self) -> watch::Receiver<Option<Scale>> {
         *self.read_at.lock() = Instant::now();
         self.current_scale.subscribe()
     }
@@ -110,12 +110,12 @@ impl ScaleRequests {
     }
 
     /// Sets the scale that is reported to the scheduler. Subscribers are woken only if it has changed.
-    pub fn show(&self, scale: Scale) {
+    pub fn set_scale(&self, scale: Scale) {
         self.current_scale.send_if_modified(|current| current.replace(scale) != Some(scale));
     }
 
     /// Takes the receiver of the queued requests. Later calls return `None`.
-    pub fn inbox(&self) -> Option<Inbox> {
+    pub fn take_inbox(&self) -> Option<Inbox> {
         self.inbox.lock().take()
     }
 }

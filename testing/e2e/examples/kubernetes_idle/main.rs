@@ -12,7 +12,7 @@
 mod server;
 
 use ostler_e2e::{Spans, cpu_seconds, load_average, megabytes};
-use ostler_provider_externalgrpc::double::{Cloud, Fleet};
+use ostler_provider_externalgrpc::mock::{MockGroup, MockServer};
 use ostler_testkit::goals::judge;
 use ostler_testkit::kube::{LARGE_POOL, Large};
 use serde_json::json;
@@ -46,7 +46,7 @@ async fn main() -> ExitCode {
     let large = Large { nodes: nodes.parse().expect("a number"), pods: pods.parse().expect("a number") };
 
     let server = Arc::new(Server::start(large).await);
-    let cloud = Cloud::start([(LARGE_POOL, fleet(large.nodes))]).await;
+    let cloud = MockServer::start([(LARGE_POOL, fleet(large.nodes))]).await;
     let dir = tempfile::tempdir().expect("a directory");
     let mut ostler =
         Ostler::start(Path::new(&binary), dir.path(), &server.url, &cloud.address(), large.nodes);
@@ -92,10 +92,10 @@ async fn main() -> ExitCode {
 }
 
 /// As many machines as nodes.
-fn fleet(nodes: usize) -> Fleet {
+fn fleet(nodes: usize) -> MockGroup {
     let ids: Vec<String> = (0..nodes).map(Large::machine).collect();
     let ids: Vec<&str> = ids.iter().map(String::as_str).collect();
-    Fleet { max: 2 * nodes as i32, ..Fleet::default() }.with(&ids)
+    MockGroup { max: 2 * nodes as i32, ..MockGroup::default() }.with_machines(&ids)
 }
 
 /// Each kubelet in its turn.

@@ -128,7 +128,7 @@ impl Cluster {
         let mut pools: BTreeMap<String, u64> = BTreeMap::new();
         let mut records: BTreeMap<&str, u64> = BTreeMap::new();
         for node in &list {
-            let pool = node.labels().get(ostler_provider_kwok::POOL).cloned().unwrap_or_default();
+            let pool = node.labels().get(ostler_provider_kwok::POOL_LABEL).cloned().unwrap_or_default();
             *pools.entry(pool).or_default() += 1;
             let record = node.annotations().get(tags::INSTANCE).map_or("", |record| record.as_str());
             *records.entry(record).or_default() += 1;
@@ -175,7 +175,7 @@ impl Drop for Cluster {
 }
 
 fn is_leaving(node: &kube::core::PartialObjectMeta<Node>) -> bool {
-    let marks = [ostler_workload_kubernetes::map::EVICT_UNTIL, ostler_provider_kwok::ENDED];
+    let marks = [ostler_workload_kubernetes::map::EVICT_UNTIL, ostler_provider_kwok::TERMINATE_ANNOTATION];
     marks.iter().any(|mark| node.annotations().contains_key(*mark))
 }
 

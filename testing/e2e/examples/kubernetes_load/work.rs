@@ -3,7 +3,7 @@
 use ostler_model::kube::{HOSTNAME, KubeNode, KubePolicy};
 use ostler_model::{Price, Timestamp};
 use ostler_scaling::kubernetes::decide;
-use ostler_scaling::kubernetes::problem::{OfferingOption, Problem};
+use ostler_scaling::kubernetes::types::{OfferingOption, ScalingInput};
 use ostler_workload_kubernetes::map::{self, Facts};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
@@ -218,7 +218,7 @@ pub(crate) fn in_one_plan(size: Size, deployments: &[Deployment]) -> Bill {
     let all = pools(size);
     let policy = KubePolicy { scale_down: false, ..KubePolicy::default() };
     let options = all.iter().map(|pool| option(pool, size)).collect();
-    let problem = Problem::new(Timestamp(0), &cluster, &policy, options, Vec::new());
+    let problem = ScalingInput::new(Timestamp(0), &cluster, &policy, options, Vec::new());
     let decision = decide(&problem);
     assert!(decision.unplaced.is_empty(), "every pod fits: {:?}", decision.unplaced);
     let counts = decision.launches.iter().map(|launch| (all[launch.offering].name.clone(), launch.count));
@@ -233,21 +233,22 @@ fn facts_of(deployments: &[Deployment]) -> Facts {
         let mut object = deployment.template.clone();
         object["metadata"]["namespace"] = "default".into();
         object["metadata"]["name"] = "pod".into();
-        let pod = map::pod(object, map::Release::NEWEST).expect("it can be read").expect("it has not ended");
+        let pod =
+            map::parse_pod(object, map::Release::NEWEST).expect("it can be read").expect("it has not ended");
         for n in 0..deployment.replicas {
             let name: Arc<str> = format!("{}-{n}", deployment.name).into();
             let pod = map::PodFacts { name: name.clone(), uid: name.clone(), ..pod.clone() };
-            facts.pods.good.insert(("default".into(), name), Arc::new(pod));
+            facts.pods.parsed.insert(("default".into(), name), Arc::new(pod));
         }
     }
     facts
 }
 
 fn option(pool: &Pool, size: Size) -> OfferingOption {
-    let template: KubeNode = map::node(pool.node()).expect("a node").node;
+    let template: KubeNode = map::parse_node(pool.node()).expect("a node").node;
     OfferingOption {
         id: pool.name.as_str().into(),
-        pool: ostler_model::Pool::named(&pool.name).into(),
+        pool: ostler_model::Pool::from_name(&pool.name).into(),
         template,
         price: Price((pool.price * 1e6) as u64),
         min: 0,
@@ -256,6 +257,6 @@ fn option(pool: &Pool, size: Size) -> OfferingOption {
         unavailable: false,
         recently_failed: false,
         is_too_small: false,
-        gone: false,
+        removed_from_config: false,
     }
 }

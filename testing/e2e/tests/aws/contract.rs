@@ -12,8 +12,8 @@ use std::time::Instant;
 use tokio::task::JoinSet;
 
 pub(crate) fn spec(instance: &str, template: Value) -> LaunchSpec {
-    let pool = ServedPool { workload: "w".into(), pool: "p".into(), template };
-    LaunchSpec { instance: instance.into(), ..pool.trial() }
+    let pool = ServedPool { workload: "w".into(), offering: "p".into(), template };
+    LaunchSpec { instance: instance.into(), ..pool.dry_run_spec() }
 }
 
 pub(crate) async fn launch(
@@ -22,7 +22,7 @@ pub(crate) async fn launch(
     template: Value,
 ) -> Result<CloudId, ProviderError> {
     let spec = spec(instance, template);
-    provider.launch(&spec, &LaunchToken::of(&spec.instance, spec.attempt)).await
+    provider.launch(&spec, &LaunchToken::from_attempt(&spec.instance, spec.attempt)).await
 }
 
 impl Cloud {
@@ -35,17 +35,17 @@ impl Cloud {
 }
 
 #[async_trait]
-impl conformance::Subject for Cloud {
+impl conformance::ProviderFixture for Cloud {
     async fn connect(&self) -> Arc<dyn Provider> {
         Arc::new(self.provider("ours"))
     }
     fn spec(&self) -> LaunchSpec {
         spec("i", json!({"capacity_types": ["spot"], "instance_types": ["m5.large"]}))
     }
-    fn refused(&self) -> Option<LaunchSpec> {
+    fn refused_spec(&self) -> Option<LaunchSpec> {
         Some(spec("i", json!({"instance_types": ["x1.32xlarge"]})))
     }
-    async fn foreign(&self) -> Vec<CloudId> {
+    async fn create_foreign_machines(&self) -> Vec<CloudId> {
         vec![launch(&self.provider("theirs"), "theirs", Value::Null).await.expect("a good launch")]
     }
     async fn second_site(&self) -> Option<Arc<dyn Provider>> {
@@ -56,10 +56,10 @@ impl conformance::Subject for Cloud {
         self.deny(if is_denied { "TerminateInstances" } else { "" });
         is_denied
     }
-    async fn foreign_lives(&self) -> bool {
+    async fn foreign_machines_exist(&self) -> bool {
         self.provider("theirs").list().await.expect("a listing").instances.len() == 1
     }
-    async fn announce_end(&self, id: &CloudId) {
+    async fn announce_termination(&self, id: &CloudId) {
         self.interrupt(id.as_str().rsplit('/').next().expect("an id"));
     }
     /// The stand-in sees everything at once.
@@ -73,7 +73,7 @@ async fn ec2_keeps_the_contract() {
     let Some(cloud) = Cloud::given() else {
         return Running::start().rerun_test();
     };
-    conformance::documented("aws", &cloud.provider("ours").capabilities());
+    conformance::assert_documented("aws", &cloud.provider("ours").capabilities());
     conformance::suite(&cloud).await;
     another_zone_has_what_one_lacks(&cloud).await;
     a_lost_answer_makes_no_second_machine(&cloud).await;
@@ -87,25 +87,25 @@ struct Grouped(Cloud);
 impl Grouped {
     fn provider(&self, site: &str) -> Arc<dyn Provider> {
         let provider = self.0.provider(site);
-        let LaunchSpec { workload, pool, template, .. } = conformance::Subject::spec(self);
-        provider.configure(&[ServedPool { workload, pool, template }]).expect("a good pool");
+        let LaunchSpec { workload, offering: pool, template, .. } = conformance::ProviderFixture::spec(self);
+        provider.configure(&[ServedPool { workload, offering: pool, template }]).expect("a good pool");
         Arc::new(provider)
     }
 }
 
 #[async_trait]
-impl conformance::Subject for Grouped {
+impl conformance::ProviderFixture for Grouped {
     async fn connect(&self) -> Arc<dyn Provider> {
         self.provider("ours")
     }
     fn spec(&self) -> LaunchSpec {
         spec("i", json!({"auto_scaling_group": "workers"}))
     }
-    fn refused(&self) -> Option<LaunchSpec> {
+    fn refused_spec(&self) -> Option<LaunchSpec> {
         Some(spec("i", json!({"auto_scaling_group": "starved"})))
     }
-    async fn foreign(&self) -> Vec<CloudId> {
-        conformance::Subject::foreign(&self.0).await
+    async fn create_foreign_machines(&self) -> Vec<CloudId> {
+        conformance::ProviderFixture::create_foreign_machines(&self.0).await
     }
     async fn second_site(&self) -> Option<Arc<dyn Provider>> {
         Some(self.provider("second"))
@@ -119,14 +119,14 @@ impl conformance::Subject for Grouped {
         self.0.stall("workers", is_stalled);
         true
     }
-    async fn foreign_lives(&self) -> bool {
-        conformance::Subject::foreign_lives(&self.0).await
+    async fn foreign_machines_exist(&self) -> bool {
+        conformance::ProviderFixture::foreign_machines_exist(&self.0).await
     }
-    async fn announce_end(&self, id: &CloudId) {
-        conformance::Subject::announce_end(&self.0, id).await;
+    async fn announce_termination(&self, id: &CloudId) {
+        conformance::ProviderFixture::announce_termination(&self.0, id).await;
     }
     async fn pause(&self, span: Millis) {
-        conformance::Subject::pause(&self.0, span).await;
+        conformance::ProviderFixture::pause(&self.0, span).await;
     }
 }
 
@@ -249,10 +249,10 @@ async fn a_lost_answer_makes_no_second_machine(cloud: &Cloud) {
 
 async fn a_check_launches_nothing(cloud: &Cloud) {
     let provider = cloud.provider("ours");
-    let pool = |name: &str, template| ServedPool { workload: "w".into(), pool: name.into(), template };
+    let pool = |name: &str, template| ServedPool { workload: "w".into(), offering: name.into(), template };
     let wrong = json!({"parameters": {"UserData": "x"}});
     let problems = provider.check(&[pool("good", Value::Null), pool("wrong", wrong)]).await;
     assert_eq!(problems.len(), 1, "{problems:?}");
-    assert_eq!(problems[0].pool.as_ref().map(|pool| pool.as_str()), Some("wrong"));
+    assert_eq!(problems[0].offering.as_ref().map(|pool| pool.as_str()), Some("wrong"));
     assert_eq!(provider.list().await.expect("a listing").instances, []);
 }

@@ -16,7 +16,7 @@ struct Place {
 }
 
 fn pool() -> ServedPool {
-    ServedPool { workload: "w".into(), pool: "p".into(), template: json!({"auto_scaling_group": "g"}) }
+    ServedPool { workload: "w".into(), offering: "p".into(), template: json!({"auto_scaling_group": "g"}) }
 }
 
 fn id(n: usize) -> CloudId {
@@ -55,14 +55,14 @@ impl Place {
     }
 
     async fn launch(&self, instance: &str) -> Result<CloudId, ProviderError> {
-        let spec = LaunchSpec { instance: instance.into(), ..pool().trial() };
-        self.provider.launch(&spec, &LaunchToken::of(&spec.instance, 1)).await
+        let spec = LaunchSpec { instance: instance.into(), ..pool().dry_run_spec() };
+        self.provider.launch(&spec, &LaunchToken::from_attempt(&spec.instance, 1)).await
     }
 
     /// Whether each machine can be terminated.
     async fn can_end(&self) -> Vec<bool> {
         let listing = self.provider.list().await.expect("a listing");
-        listing.instances.iter().map(|one| one.cannot_end.is_none()).collect()
+        listing.instances.iter().map(|one| one.termination_blocker.is_none()).collect()
     }
 
     async fn listed(&self) -> Vec<(CloudId, CloudPhase)> {
@@ -210,7 +210,7 @@ async fn membership_proves_ownership_only_for_the_pool_that_names_the_group() {
         (listing.instances.iter().map(|one| one.in_named_group).collect::<Vec<_>>(), listing.strays.len())
     };
     assert_eq!(seen_with(pool()).await, (vec![true], 0));
-    assert_eq!(seen_with(ServedPool { pool: "renamed".into(), ..pool() }).await, (vec![false], 0));
+    assert_eq!(seen_with(ServedPool { offering: "renamed".into(), ..pool() }).await, (vec![false], 0));
     assert_eq!(seen_with(ServedPool { template: json!({}), ..pool() }).await, (vec![], 1));
 }
 

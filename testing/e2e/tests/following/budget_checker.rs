@@ -5,7 +5,7 @@ use super::manifest::{Limit, Manifest, cores};
 use kube::api::DynamicObject;
 use kube::runtime::watcher::{Event, watcher};
 use kube::{Client, ResourceExt};
-use ostler_model::kube::{CONVERTED_FROM, DRAIN_TAINT, INSTANCE_TYPE, OWN_POOL};
+use ostler_model::kube::{CONVERTED_FROM, DRAIN_TAINT, INSTANCE_TYPE, OSTLER_POOL_LABEL};
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -134,8 +134,10 @@ impl Seen {
 
     fn claim(&mut self, claim: &DynamicObject, exists: bool) {
         let is_new = self.known_claims.insert(claim.name_any());
-        let Some(pool) =
-            claim.labels().get(CONVERTED_FROM).filter(|_| exists && claim.labels().contains_key(OWN_POOL))
+        let Some(pool) = claim
+            .labels()
+            .get(CONVERTED_FROM)
+            .filter(|_| exists && claim.labels().contains_key(OSTLER_POOL_LABEL))
         else {
             self.claims.remove(&claim.name_any());
             return;

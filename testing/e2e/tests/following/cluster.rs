@@ -6,7 +6,7 @@ use kube::api::{Api, DynamicObject, ListParams, Patch};
 use kube::core::{ApiResource, GroupVersionKind};
 use kube::{Client, ResourceExt};
 use ostler_e2e::ostler_binary;
-use ostler_model::kube::{NODE_POOL, OWN_POOL};
+use ostler_model::kube::{NODE_POOL, OSTLER_POOL_LABEL};
 use ostler_testkit::kube::client_of;
 use ostler_testkit::last_lines;
 use serde_json::{Value, json};
@@ -163,7 +163,7 @@ impl World {
 
     /// Ostler's NodeClaims of a NodePool.
     pub(super) async fn claims(&self, node_pool: &str) -> Vec<DynamicObject> {
-        self.list("NodeClaim", &format!("{OWN_POOL},{NODE_POOL}={node_pool}")).await
+        self.list("NodeClaim", &format!("{OSTLER_POOL_LABEL},{NODE_POOL}={node_pool}")).await
     }
 
     /// The nodes of the app's pods that have one.

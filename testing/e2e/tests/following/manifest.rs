@@ -2,7 +2,7 @@
 
 use crate::machines::nodeclaims::KUBELETS;
 use ostler_model::kube::{CAPACITY_TYPE, INSTANCE_TYPE};
-use ostler_provider_kwok::SITE;
+use ostler_provider_kwok::SITE_LABEL;
 use serde_json::{Value, json};
 
 pub(super) const SMALL: &str = "c-4x-amd64-linux";
@@ -67,7 +67,7 @@ impl Manifest {
         let mut patch = json!({"apiVersion": "karpenter.sh/v1", "kind": "NodePool", "spec": {
             "limits": {"cpu": null, "nodes": null},
             "disruption": {"consolidationPolicy": "WhenEmptyOrUnderutilized", "consolidateAfter": "2s"},
-            "template": {"metadata": {"labels": {SITE: KUBELETS, VERSION: self.version.to_string()}}, "spec": {
+            "template": {"metadata": {"labels": {SITE_LABEL: KUBELETS, VERSION: self.version.to_string()}}, "spec": {
                 "nodeClassRef": {"group": "karpenter.kwok.sh", "kind": "KWOKNodeClass", "name": self.class},
                 "requirements": [one_of(INSTANCE_TYPE, self.types), one_of(CAPACITY_TYPE, &["on-demand"])],
             }},

@@ -6,8 +6,8 @@ use super::manifest::{BUDGETS, CLASSES, LARGE, LIMITS, Limit, Manifest, SMALL, c
 use super::mock::Mock;
 use crate::machines::nodeclaims::KUBELETS;
 use kube::ResourceExt;
-use ostler_model::kube::{INSTANCE_TYPE, OWN_POOL};
-use ostler_provider_kwok::SITE;
+use ostler_model::kube::{INSTANCE_TYPE, OSTLER_POOL_LABEL};
+use ostler_provider_kwok::SITE_LABEL;
 use ostler_testkit::Dice;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
@@ -115,7 +115,7 @@ pub(super) async fn play(mut world: World, mock: Option<&Mock>, seed: u64) {
 pub(super) fn system_node() -> Value {
     let size = json!({"cpu": "2", "memory": "8Gi", "pods": "29"});
     json!({
-        "apiVersion": "v1", "kind": "Node", "metadata": {"labels": {SITE: KUBELETS}},
+        "apiVersion": "v1", "kind": "Node", "metadata": {"labels": {SITE_LABEL: KUBELETS}},
         "spec": {"taints": [{"key": "CriticalAddonsOnly", "effect": "NoSchedule"}]},
         "status": {"capacity": size, "allocatable": size, "conditions": [{"type": "Ready", "status": "True"}]},
     })
@@ -320,9 +320,9 @@ impl Series {
 
         let is_clean = async || {
             let claims = self.world.list("NodeClaim", "").await;
-            let mut pools = claims
-                .iter()
-                .map(|claim| claim.labels().get(OWN_POOL).and(claim.labels().get("karpenter.sh/nodepool")));
+            let mut pools = claims.iter().map(|claim| {
+                claim.labels().get(OSTLER_POOL_LABEL).and(claim.labels().get("karpenter.sh/nodepool"))
+            });
             let is_kept =
                 |name: &String| self.pruned.contains(name) && self.watcher.seen.lock().may_keep_all(name);
             if !pools.clone().all(|pool| pool.is_some_and(is_kept)) {

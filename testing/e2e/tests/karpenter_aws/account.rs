@@ -5,7 +5,7 @@ use kube::api::{Api, DynamicObject};
 use kube::core::{ApiResource, GroupVersionKind};
 use kube::{Client, ResourceExt};
 use ostler_e2e::ostler_binary;
-use ostler_provider_kwok::{KwokProvider, SITE};
+use ostler_provider_kwok::{KwokProvider, SITE_LABEL};
 use ostler_testkit::kube::{Controller, Lab, wait_until};
 use ostler_testkit::last_lines;
 use ostler_testkit::ports::free_port;
@@ -159,7 +159,7 @@ fn node_of(claim: &DynamicObject) -> Option<Node> {
 
     let name = status["providerID"].as_str()?.rsplit('/').next()?;
     let node = json!({
-        "metadata": {"name": name, "labels": {SITE: KUBELETS, "kubernetes.io/hostname": name}},
+        "metadata": {"name": name, "labels": {SITE_LABEL: KUBELETS, "kubernetes.io/hostname": name}},
         "spec": {"providerID": status["providerID"], "taints": [{"key": "karpenter.sh/unregistered", "effect": "NoExecute"}]},
         "status": {"capacity": status["capacity"], "allocatable": status["allocatable"]},
     });

@@ -6,7 +6,7 @@ use super::system_nodes;
 use kube::ResourceExt;
 use kube::api::DynamicObject;
 use ostler_e2e::ostler_binary;
-use ostler_model::kube::{NODE_POOL, OWN_POOL};
+use ostler_model::kube::{NODE_POOL, OSTLER_POOL_LABEL};
 use ostler_testkit::kube::{program, wait_until};
 use ostler_testkit::{helm, project};
 use serde_json::{Value, json};
@@ -35,7 +35,7 @@ fn blocks(section: &str, language: &str) -> Vec<String> {
 }
 
 fn is_ostlers(claim: &DynamicObject) -> bool {
-    claim.labels().contains_key(OWN_POOL)
+    claim.labels().contains_key(OSTLER_POOL_LABEL)
 }
 
 /// Somebody with a clone of the repository, and the programs that the page asks for.

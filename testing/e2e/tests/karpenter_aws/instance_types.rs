@@ -3,7 +3,7 @@
 use super::account::{Account, PATIENCE};
 use kube::ResourceExt;
 use kube::api::DynamicObject;
-use ostler_model::kube::quantity::quantity;
+use ostler_model::kube::quantity::parse_amount;
 use ostler_model::kube::{CAPACITY_TYPE, INSTANCE_TYPE};
 use ostler_model::{Labels, Resources};
 use ostler_testkit::kube::wait_until;
@@ -108,7 +108,7 @@ fn differences(offering: &Value, claim: &DynamicObject) -> Vec<(String, String)>
         let ours = resources.get(name).to_f64();
         let theirs = allocatable
             .get(name)
-            .map_or(0.0, |amount| quantity(name, amount.as_str().expect("text")).expect("a quantity"));
+            .map_or(0.0, |amount| parse_amount(name, amount.as_str().expect("text")).expect("a quantity"));
         if (ours - theirs).abs() > 1e-4 {
             found.push((
                 format!("{} {name}", if ours > theirs { "more" } else { "less" }),

@@ -3,7 +3,7 @@
 use super::account::{Account, JOINING, PATIENCE};
 use kube::ResourceExt;
 use kube::api::DynamicObject;
-use ostler_model::kube::{CAPACITY_TYPE, EFA, INSTANCE_TYPE, OWN_POOL};
+use ostler_model::kube::{CAPACITY_TYPE, EFA, INSTANCE_TYPE, OSTLER_POOL_LABEL};
 use ostler_testkit::kube::wait_until;
 use ostler_testkit::project;
 use serde_json::{Value, json};
@@ -39,7 +39,7 @@ async fn the_manual_leads_there_and_back() {
     assert_eq!(account.kubectl("get pods,nodes -o name"), running);
     let claim = claim_under(&account, "web").await;
     assert!(
-        claim.labels().contains_key(OWN_POOL) && claim.labels()[INSTANCE_TYPE] == "r6a.large",
+        claim.labels().contains_key(OSTLER_POOL_LABEL) && claim.labels()[INSTANCE_TYPE] == "r6a.large",
         "{claim:?}"
     );
 

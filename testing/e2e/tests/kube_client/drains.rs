@@ -6,7 +6,7 @@ use k8s_openapi::api::policy::v1::PodDisruptionBudget;
 use kube::ResourceExt;
 use kube::api::{Api, Patch, PatchParams};
 use ostler_model::{Millis, NodeId, NodeStatus};
-use ostler_workload::{DrainAnswer, DrainCause, Workload};
+use ostler_workload::{DrainCause, DrainResponse, Workload};
 use ostler_workload_kubernetes::KubernetesWorkload;
 use serde_json::json;
 use std::time::{Duration, Instant};
@@ -101,7 +101,7 @@ async fn pods_leave_in_waves_within_their_budget_and_land_elsewhere() {
         }
     });
     let begun = Instant::now();
-    assert_eq!(drain(&workload, "wave-1", AWAY).await, DrainAnswer::Accepted);
+    assert_eq!(drain(&workload, "wave-1", AWAY).await, DrainResponse::Accepted);
     println!("drain accepted after {:?}", begun.elapsed());
     world.status_is(&workload, "wave-1", NodeStatus::Drained).await;
     println!("drained after {:?}", begun.elapsed());
@@ -112,7 +112,7 @@ async fn pods_leave_in_waves_within_their_budget_and_land_elsewhere() {
         "all landed on the other node"
     );
     // Asking again changes nothing; a node that is drained stays so.
-    assert_eq!(drain(&workload, "wave-1", AWAY).await, DrainAnswer::Accepted);
+    assert_eq!(drain(&workload, "wave-1", AWAY).await, DrainResponse::Accepted);
     workload.undrain(&NodeId::from("wave-1")).await.expect("undrain answers");
     workload.undrain(&NodeId::from("wave-1")).await.expect("and twice is fine");
     world.status_is(&workload, "wave-1", NodeStatus::Idle).await;
@@ -149,7 +149,7 @@ async fn saving_money_leaves_an_app_a_ready_replica_and_an_expendable_pod_keeps_
 
     // The evicted replicas have no other node, so none of them becomes ready.
     let before = world.pods("save").await;
-    assert_eq!(drain(&workload, "save-1", DrainCause::Saving).await, DrainAnswer::Accepted);
+    assert_eq!(drain(&workload, "save-1", DrainCause::Saving).await, DrainResponse::Accepted);
     world
         .seen("the drain gives up", async || {
             let events = world.events("save-1").await;
@@ -165,7 +165,7 @@ async fn saving_money_leaves_an_app_a_ready_replica_and_an_expendable_pod_keeps_
     drop(workload);
     let workload = world.workload();
     world.status_is(&workload, "save-1", NodeStatus::Running).await;
-    assert_eq!(drain(&workload, "save-1", DrainCause::Saving).await, DrainAnswer::Accepted);
+    assert_eq!(drain(&workload, "save-1", DrainCause::Saving).await, DrainResponse::Accepted);
     world.status_is(&workload, "save-1", NodeStatus::Drained).await;
     world.clean(&["save-1", "save-2"], &["save"]).await;
 }
@@ -179,7 +179,7 @@ async fn a_budget_that_allows_nothing_gives_the_node_back_in_time_and_says_so() 
     let workload = world.workload();
     world.status_is(&workload, "stuck-1", NodeStatus::Running).await;
     let answer = drain_until(&workload, "stuck-1", AWAY, Some(Duration::from_secs(6))).await;
-    assert_eq!(answer, DrainAnswer::Accepted);
+    assert_eq!(answer, DrainResponse::Accepted);
     world.status_is(&workload, "stuck-1", NodeStatus::Draining).await;
     world
         .node_is(&workload, "stuck-1", "back at work", |node, kube| {
@@ -219,14 +219,14 @@ async fn a_pod_that_comes_before_the_last_check_stops_an_idle_drain() {
             "spec": {"nodeName": "race-1", "containers": [{"name": "c", "image": "none"}]}})).await;
     };
     let (answer, ()) = tokio::join!(drain(&workload.0, "race-1", IDLE), late);
-    assert_eq!(answer, DrainAnswer::Rejected("pod default/race-pod was placed on it".into()));
+    assert_eq!(answer, DrainResponse::Rejected("pod default/race-pod was placed on it".into()));
     world.status_is(&workload.0, "race-1", NodeStatus::Running).await;
     assert!(world.marks("race-1").await.is_empty());
     // Nothing would make it again: it is not evicted for another cause either.
     let answer = drain(&workload.0, "race-1", AWAY).await;
     assert_eq!(
         answer,
-        DrainAnswer::Rejected(
+        DrainResponse::Rejected(
             "pod default/race-pod cannot be evicted: no controller would recreate it".into()
         )
     );
@@ -246,8 +246,8 @@ async fn pods_that_may_not_be_moved_stay_on_a_machine_that_will_be_taken_away() 
         "spec": {"nodeName": "taken-1", "containers": [{"name": "c", "image": "none"}]}})).await;
     let workload = world.workload();
     world.status_is(&workload, "taken-1", NodeStatus::Running).await;
-    assert!(matches!(drain(&workload, "taken-1", AWAY).await, DrainAnswer::Rejected(_)));
-    assert_eq!(drain(&workload, "taken-1", DrainCause::Reclaimed).await, DrainAnswer::Accepted);
+    assert!(matches!(drain(&workload, "taken-1", AWAY).await, DrainResponse::Rejected(_)));
+    assert_eq!(drain(&workload, "taken-1", DrainCause::Reclaimed).await, DrainResponse::Accepted);
     world
         .seen("the pod has left", async || {
             let here = |pod: &Pod| pod.spec.as_ref().and_then(|s| s.node_name.as_deref()) == Some("taken-1");
@@ -271,7 +271,7 @@ async fn a_busy_worker_is_told_when_its_machine_is_taken_away() {
     world.status_is(&workload, "notice-1", NodeStatus::Running).await;
     let answer =
         drain_until(&workload, "notice-1", DrainCause::Reclaimed, Some(Duration::from_secs(120))).await;
-    assert_eq!(answer, DrainAnswer::Accepted);
+    assert_eq!(answer, DrainResponse::Accepted);
     world
         .seen("it is asked to leave, and is not evicted", async || {
             let pods = world.pods("notice").await;
@@ -305,7 +305,7 @@ async fn a_pod_that_may_not_be_moved_and_comes_after_the_check_gives_the_node_ba
     budget(&world, "late", 1, 0).await;
     let workload = world.workload();
     world.status_is(&workload, "late-1", NodeStatus::Running).await;
-    assert_eq!(drain(&workload, "late-1", AWAY).await, DrainAnswer::Accepted);
+    assert_eq!(drain(&workload, "late-1", AWAY).await, DrainResponse::Accepted);
     world
         .make_one(
             json!({"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "late-pod", "namespace": "default",
@@ -343,7 +343,7 @@ async fn a_drain_goes_on_after_a_death_and_a_taint_alone_is_taken_back() {
     budget(&world, "death", 1, 0).await;
     let workload = world.workload();
     world.status_is(&workload, "death-1", NodeStatus::Running).await;
-    assert_eq!(drain(&workload, "death-1", AWAY).await, DrainAnswer::Accepted);
+    assert_eq!(drain(&workload, "death-1", AWAY).await, DrainResponse::Accepted);
     // Another drain dies between its taint and its mark.
     let died = tokio::time::timeout(Duration::from_millis(300), drain(&workload, "death-2", AWAY)).await;
     assert!(died.is_err(), "settling takes longer");
@@ -406,7 +406,7 @@ async fn a_machine_is_kept_until_its_volumes_are_detached_and_its_daemons_have_s
     tokio::time::sleep(Duration::from_secs(1)).await;
     let workload = world.workload();
     world.status_is(&workload, "bye-1", NodeStatus::Idle).await;
-    assert_eq!(drain(&workload, "bye-1", IDLE).await, DrainAnswer::Accepted);
+    assert_eq!(drain(&workload, "bye-1", IDLE).await, DrainResponse::Accepted);
     let balanced = async || {
         let node = Api::<Node>::all(world.admin.clone()).get("bye-1").await.expect("the node");
         let labels = node.metadata.labels.unwrap_or_default();

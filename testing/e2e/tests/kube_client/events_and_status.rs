@@ -4,7 +4,9 @@ use super::fixture::World;
 use k8s_openapi::api::core::v1::ConfigMap;
 use kube::api::Api;
 use ostler_model::{NodeId, Timestamp};
-use ostler_workload::{Event, NodeNews, NodeNotice, PodNews, PodNotice, Published, Severity, Workload};
+use ostler_workload::{
+    Event, NodeNotice, NodeNoticeReason, PodNotice, PodNoticeReason, Severity, StatusUpdate, Workload,
+};
 use serde_json::json;
 
 #[tokio::test(flavor = "multi_thread")]
@@ -19,22 +21,22 @@ async fn events_and_the_status_are_written_once() {
         namespace: "default".into(),
         name: "tell-pod".into(),
         uid: uid.as_str().into(),
-        news,
+        reason: news,
         text: text.into(),
     };
     let why = "no pool has room: general: node selector no=where; gpu: node selector no=where";
-    let told = |generation, pods: Vec<PodNotice>, status: &str| Published {
+    let told = |generation, pods: Vec<PodNotice>, status: &str| StatusUpdate {
         generation,
         pods,
         nodes: vec![NodeNotice {
             node: NodeId::from("tell-node"),
-            news: NodeNews::ScaleDown,
+            reason: NodeNoticeReason::ScaleDown,
             text: "unneeded".into(),
         }],
-        status: status.to_owned(),
-        ..Published::default()
+        status_text: status.to_owned(),
+        ..StatusUpdate::default()
     };
-    let first = told(1, vec![notice(PodNews::NotTriggerScaleUp, why)], "two nodes");
+    let first = told(1, vec![notice(PodNoticeReason::NotTriggerScaleUp, why)], "two nodes");
     for _ in 0..3 {
         workload.publish(&first).await.expect("publish answers");
     }
@@ -44,7 +46,7 @@ async fn events_and_the_status_are_written_once() {
     let map = maps.get("ostler-status").await.expect("the status");
     assert_eq!(map.data.expect("data")["status"], "two nodes");
 
-    let mut second = told(2, vec![notice(PodNews::TriggeredScaleUp, "general 0→1")], "three nodes");
+    let mut second = told(2, vec![notice(PodNoticeReason::TriggeredScaleUp, "general 0→1")], "three nodes");
     second.events =
         vec![Event { at: Timestamp(1), severity: Severity::Warning, text: "a launch failed".into() }];
     workload.publish(&second).await.expect("publish answers");
@@ -54,9 +56,9 @@ async fn events_and_the_status_are_written_once() {
     assert_eq!(events, [format!("NotTriggerScaleUp: {why}"), "TriggeredScaleUp: general 0→1".into()]);
     assert_eq!(world.events("ostler-status").await, ["Ostler: a launch failed"]);
     // Its place is another one for a plan, and none for the next.
-    let another = told(3, vec![notice(PodNews::TriggeredScaleUp, "gpu 0→1")], "three nodes");
-    for told in [another, told(4, Vec::new(), "three nodes"), Published { generation: 5, ..second }] {
-        workload.publish(&Published { events: Vec::new(), ..told }).await.expect("publish answers");
+    let another = told(3, vec![notice(PodNoticeReason::TriggeredScaleUp, "gpu 0→1")], "three nodes");
+    for told in [another, told(4, Vec::new(), "three nodes"), StatusUpdate { generation: 5, ..second }] {
+        workload.publish(&StatusUpdate { events: Vec::new(), ..told }).await.expect("publish answers");
     }
     let told_of_growth = world.events("tell-pod").await.iter().filter(|e| e.starts_with("Triggered")).count();
     assert_eq!(told_of_growth, 1, "a pod is told once");
@@ -74,10 +76,11 @@ async fn a_flood_of_notices_is_told_bit_by_bit() {
         namespace: "default".into(),
         name: format!("flood-{n}").into(),
         uid: format!("flood-{n}").into(),
-        news: PodNews::NotTriggerScaleUp,
+        reason: PodNoticeReason::NotTriggerScaleUp,
         text: "x".repeat(5000),
     };
-    let published = Published { generation: 1, pods: (0..120).map(notice).collect(), ..Published::default() };
+    let published =
+        StatusUpdate { generation: 1, pods: (0..120).map(notice).collect(), ..StatusUpdate::default() };
     for expected in [50, 100, 120, 120] {
         workload.publish(&published).await.expect("publish answers");
         let mut told = 0;

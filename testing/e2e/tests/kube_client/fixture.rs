@@ -6,13 +6,13 @@ use k8s_openapi::api::events::v1::Event;
 use kube::Client;
 use kube::api::{Api, DeleteParams, DynamicObject, ListParams, Patch, PatchParams, PostParams};
 use kube::core::{ApiResource, GroupVersionKind};
-use ostler_drain::{Farewell, Settings};
+use ostler_drain::{Settings, TerminationDelays};
 use ostler_kube_client::Connection;
 use ostler_model::kube::{Cluster, KubeNode};
 use ostler_model::{Millis, Node as Worker, NodeId, NodeStatus, WorkloadState};
 use ostler_testkit::kube::{Lab, client_of, wait_until};
 use ostler_testkit::project;
-use ostler_workload::{DrainAnswer, DrainCause, DrainRequest, Workload};
+use ostler_workload::{DrainCause, DrainRequest, DrainResponse, Workload};
 use ostler_workload_kubernetes::{Config, KubernetesWorkload};
 use serde_json::{Value, json};
 use std::path::PathBuf;
@@ -72,7 +72,10 @@ impl World {
             connection: Connection::read_write(self.account.clone()),
             drain: Settings {
                 settle: Millis(500),
-                farewell: Farewell { load_balancers: Millis(500), detach: Millis::secs(60) },
+                termination_delays: TerminationDelays {
+                    load_balancers: Millis(500),
+                    detach: Millis::secs(60),
+                },
                 ..Settings::default()
             },
             batch_idle: Duration::from_millis(100),
@@ -272,7 +275,7 @@ pub(crate) fn kube_node<'a>(state: &'a WorkloadState, node: &str) -> Option<&'a 
     cluster(state).nodes.iter().find(|n| n.id.as_str() == node)
 }
 
-pub(crate) async fn drain(workload: &dyn Workload, node: &str, cause: DrainCause) -> DrainAnswer {
+pub(crate) async fn drain(workload: &dyn Workload, node: &str, cause: DrainCause) -> DrainResponse {
     drain_until(workload, node, cause, None).await
 }
 
@@ -281,7 +284,7 @@ pub(crate) async fn drain_until(
     node: &str,
     cause: DrainCause,
     within: Option<Duration>,
-) -> DrainAnswer {
+) -> DrainResponse {
     let deadline = within.map(|span| {
         let at = std::time::SystemTime::now() + span;
         let since = at.duration_since(std::time::UNIX_EPOCH).expect("after 1970");

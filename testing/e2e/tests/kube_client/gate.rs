@@ -6,11 +6,11 @@ use kube::ResourceExt;
 use kube::api::{Api, Patch, PatchParams};
 use ostler_model::NodeStatus;
 use ostler_testkit::project;
-use ostler_workload::{DrainAnswer, DrainCause};
+use ostler_workload::{DrainCause, DrainResponse};
 use serde_json::{Value, json};
 use std::time::Duration;
 
-const RENEWAL: DrainCause = DrainCause::Renewal { goes_first: false };
+const RENEWAL: DrainCause = DrainCause::Renewal { drain_first: false };
 const BY_CHOICE: [DrainCause; 2] = [DrainCause::Saving, RENEWAL];
 
 /// Its owner is of a kind that the cluster does not serve, so the garbage collector leaves it alone.
@@ -63,12 +63,12 @@ async fn a_step_of_a_workflow_is_evicted_only_for_a_notice() {
     world.status_is(&workload, "step-1", NodeStatus::Running).await;
 
     let refusal =
-        DrainAnswer::Rejected("pod default/step cannot be evicted: it must run to completion".into());
+        DrainResponse::Rejected("pod default/step cannot be evicted: it must run to completion".into());
     for cause in BY_CHOICE {
         assert_eq!(drain(&workload, "step-1", cause).await, refusal);
     }
 
-    assert_eq!(drain(&workload, "step-1", DrainCause::Reclaimed).await, DrainAnswer::Accepted);
+    assert_eq!(drain(&workload, "step-1", DrainCause::Reclaimed).await, DrainResponse::Accepted);
     assert!(!gets_traffic(&world, "step-1").await);
     world.status_is(&workload, "step-1", NodeStatus::Drained).await;
     world.clean(&["step-1"], &[]).await;
@@ -85,11 +85,11 @@ async fn a_worker_with_actors_keeps_an_old_node_and_still_hears_of_a_notice() {
     world.status_is(&workload, "actor-1", NodeStatus::Running).await;
 
     let answer = drain(&workload, "actor-1", RENEWAL).await;
-    assert!(matches!(&answer, DrainAnswer::Rejected(why) if why.contains("with actors")), "{answer:?}");
+    assert!(matches!(&answer, DrainResponse::Rejected(why) if why.contains("with actors")), "{answer:?}");
 
     let answer =
         drain_until(&workload, "actor-1", DrainCause::Reclaimed, Some(Duration::from_secs(120))).await;
-    assert_eq!(answer, DrainAnswer::Accepted);
+    assert_eq!(answer, DrainResponse::Accepted);
     count_is(&world, "actor", 1, |pod| pod.annotations().contains_key("ostler.dev/leave-by")).await;
     world.delete(worker).await;
     world.clean(&["actor-1"], &[]).await;
@@ -114,7 +114,7 @@ async fn the_last_ready_pod_of_a_stuck_rollout_stays_and_gets_traffic() {
     for cause in BY_CHOICE {
         world.status_is(&workload, "shop-1", NodeStatus::Running).await;
         let answer = drain_until(&workload, "shop-1", cause, Some(Duration::from_secs(3))).await;
-        assert_eq!(answer, DrainAnswer::Accepted);
+        assert_eq!(answer, DrainResponse::Accepted);
         let is_given_back = async || {
             assert!(gets_traffic(&world, "shop-1").await, "{cause:?}");
             let marks = world.marks("shop-1").await;
@@ -139,8 +139,8 @@ async fn a_node_gets_traffic_until_the_successor_of_its_pod_is_ready() {
 
     let workload = world.workload();
     let is_accepted = async || match drain(&workload, "lone-1", RENEWAL).await {
-        DrainAnswer::Accepted => Ok(()),
-        DrainAnswer::Rejected(why) => Err(why),
+        DrainResponse::Accepted => Ok(()),
+        DrainResponse::Rejected(why) => Err(why),
     };
     world.status_is(&workload, "lone-1", NodeStatus::Running).await;
     world.seen("the Deployment is known to allow a surge", is_accepted).await;

@@ -3,7 +3,7 @@
 use super::fixture::{PATIENCE, World, as_ostler, cluster, kube_node};
 use k8s_openapi::api::core::v1::Node;
 use kube::api::{Api, ListParams, Patch, PatchParams};
-use ostler_model::kube::VolumeNeed;
+use ostler_model::kube::VolumeConstraint;
 use ostler_model::{NodeStatus, Quantity};
 use ostler_workload::Workload;
 use serde_json::json;
@@ -45,7 +45,7 @@ async fn everything_is_seen() {
     assert_eq!(node.attach_limits.get("ebs.csi.aws.com"), Some(&5));
     let worker = state.nodes.iter().find(|n| n.id.as_str() == "see-1").expect("the worker");
     assert_eq!(worker.cloud.as_ref().map(|id| id.as_str()), Some("test://see-1"));
-    assert_eq!(worker.pool.as_ref().map(|id| id.as_str()), Some("general"));
+    assert_eq!(worker.offering.as_ref().map(|id| id.as_str()), Some("general"));
     assert_eq!((worker.status, worker.address.as_str()), (NodeStatus::Running, "10.9.8.7"));
     assert_eq!(worker.available.get("cpu").to_string(), "3.9");
 
@@ -61,12 +61,12 @@ async fn everything_is_seen() {
     );
     let (_, spec) = find("see-volumes");
     assert!(
-        matches!(&spec.volumes[..], [VolumeNeed::Unbound { driver, .. }, VolumeNeed::Missing { .. }] if &**driver == "ebs.csi.aws.com"),
+        matches!(&spec.volumes[..], [VolumeConstraint::Unbound { driver, .. }, VolumeConstraint::Missing { .. }] if &**driver == "ebs.csi.aws.com"),
         "{:?}",
         spec.volumes
     );
     assert_eq!(find("see-gated").0.ignored.as_deref(), Some("scheduling gates: example.com/wait"));
-    assert!(find("see-device").1.unjudged.is_some());
+    assert!(find("see-device").1.unsupported.is_some());
     let (_, spec) = find("see-terms");
     assert_eq!(
         spec.anti_affinity[0].selector.as_ref().map(|s| s.requirements.len()),
@@ -79,7 +79,7 @@ async fn everything_is_seen() {
         "merged once: {spec:?}"
     );
 
-    assert!(seen.daemons.iter().any(|daemon| &*daemon.name == "default/see-daemon"));
+    assert!(seen.daemon_sets.iter().any(|daemon| &*daemon.name == "default/see-daemon"));
     assert!(seen.budgets.iter().any(|budget| &*budget.name == "see-budget"));
     assert_eq!(seen.namespaces["see-space"].get("team").map(|team| &**team), Some("a"));
     let headroom =
@@ -114,7 +114,7 @@ async fn a_change_is_signalled_and_a_heartbeat_is_not() {
     world.node("signal-1").await;
     let workload = world.workload();
     workload.observe().await.expect("a look");
-    let changes = workload.changes().expect("it signals changes");
+    let changes = workload.change_signal().expect("it signals changes");
     let nodes: Api<Node> = Api::all(world.admin.clone());
     // The controllers may still be clearing up after other tests, which is a change too. If heartbeats were signalled, none
     // would be followed by silence.

@@ -5,7 +5,7 @@ use async_trait::async_trait;
 use ostler_model::{NodeId, NodeStatus};
 use ostler_testkit::kube::Component;
 use ostler_workload::Workload;
-use ostler_workload::conformance::{Subject, suite};
+use ostler_workload::conformance::{WorkloadFixture, suite};
 use ostler_workload_kubernetes::KubernetesWorkload;
 use serde_json::json;
 use std::time::{Duration, Instant};
@@ -35,7 +35,7 @@ impl Asking<'_> {
 }
 
 #[async_trait]
-impl Subject for Asking<'_> {
+impl WorkloadFixture for Asking<'_> {
     fn workload(&self) -> &dyn Workload {
         self.workload
     }
@@ -45,10 +45,10 @@ impl Subject for Asking<'_> {
     async fn busy_node(&self) -> NodeId {
         self.ask(Ask::Busy).await
     }
-    async fn cut(&self) -> bool {
+    async fn disconnect(&self) -> bool {
         self.ask(Ask::Cut).await
     }
-    async fn restore(&self) {
+    async fn reconnect(&self) {
         self.ask(Ask::Restore).await;
     }
 }

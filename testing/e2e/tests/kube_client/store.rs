@@ -5,7 +5,7 @@ use k8s_openapi::api::core::v1::ConfigMap;
 use kube::api::{Api, Patch, PatchParams};
 use ostler_kube_client::Connection;
 use ostler_model::{InstanceId, Millis, Timestamp};
-use ostler_store::conformance::{self, Death, JOURNAL_ENTRIES};
+use ostler_store::conformance::{self, CrashDetection, JOURNAL_ENTRIES};
 use ostler_store::{Commit, CommitError, JournalQuery, LeaderError, Pages, Store, Term};
 use ostler_store_kubernetes::{ClusterPages, Document, KubernetesStore};
 use ostler_testkit::project;
@@ -34,7 +34,7 @@ async fn the_contract_of_a_store_is_kept() {
     static COUNT: AtomicU32 = AtomicU32::new(0);
     let world = World::shared().await;
     let connection = connection(&world);
-    conformance::check(Death::Silence, || {
+    conformance::check(CrashDetection::LeaseExpiry, || {
         let name = format!("store-{}", COUNT.fetch_add(1, Ordering::Relaxed));
         let connection = connection.clone();
         Box::new(move || Box::new(open(&connection, &name)))
@@ -71,7 +71,7 @@ async fn config_maps_of_format_1_open_whole() {
     let mut pages = ClusterPages::open(&connection(&world), "default", "sixth").expect("it opens");
     let pages = std::array::from_fn(|number| pages.read(number).expect("a page"));
     let archive = Archive::from_pages(pages, Timestamp(0)).expect("it can be read");
-    assert_eq!(archive.containing("web-", archive.head.since).count(), 1);
+    assert_eq!(archive.search("web-", archive.head.since).count(), 1);
     assert!(archive.head.days.iter().any(|day| day.pool == "web" && day.cost > 0 && day.evictions == 1));
 }
 

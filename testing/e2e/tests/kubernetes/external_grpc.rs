@@ -6,7 +6,7 @@ use super::objects::{Deployment, Pool};
 use kube::Client;
 use ostler_model::CloudId;
 use ostler_provider::Provider;
-use ostler_provider_externalgrpc::double::{Cloud, Fleet};
+use ostler_provider_externalgrpc::mock::{MockGroup, MockServer};
 use ostler_provider_kwok::{Behaviour, KwokProvider, NodeSpec};
 use serde_json::json;
 use std::collections::{BTreeMap, BTreeSet};
@@ -27,14 +27,14 @@ impl Drop for Joiner {
 }
 
 impl Joiner {
-    fn start(cloud: Arc<Cloud>, client: Client) -> Self {
+    fn start(cloud: Arc<MockServer>, client: Client) -> Self {
         let kubelets = KwokProvider::with_client("cloud", client).expect("a good site");
         Self(tokio::spawn(async move {
             let mut joined = BTreeMap::new();
             loop {
-                let running: BTreeSet<String> = cloud.world(|world| {
+                let running: BTreeSet<String> = cloud.with_state(|world| {
                     let now = Instant::now();
-                    let up = world.fleets["g"].alive().filter(|machine| machine.ready <= now);
+                    let up = world.groups["g"].alive().filter(|machine| machine.ready_at <= now);
                     up.map(|machine| machine.id.clone()).collect()
                 });
                 for id in running.iter().filter(|id| !joined.contains_key(*id)).cloned().collect::<Vec<_>>() {
@@ -72,8 +72,8 @@ fn up(seen: &Seen) -> usize {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_group_of_an_external_cloud_grows_and_shrinks() {
-    let fleet = Fleet { max: 5, boots: Duration::from_millis(500), ..Fleet::default() };
-    let cloud = Arc::new(Cloud::start([("g", fleet.with(&["cloud:///g/old"]))]).await);
+    let fleet = MockGroup { max: 5, boot_time: Duration::from_millis(500), ..MockGroup::default() };
+    let cloud = Arc::new(MockServer::start([("g", fleet.with_machines(&["cloud:///g/old"]))]).await);
     let pool = Pool {
         name: "general",
         max: 5,
@@ -100,7 +100,7 @@ async fn a_group_of_an_external_cloud_grows_and_shrinks() {
     world.until("two pods more run", |seen| seen.running("more") == 2 && up(seen) == 3).await;
     // Nothing was asked for twice while the nodes were starting.
     world.throughout(Duration::from_secs(2), "three nodes", |seen| seen.nodes.len() == 3).await;
-    let changes = || cloud.world(|world| world.changes.clone());
+    let changes = || cloud.with_state(|world| world.changes.clone());
     let grown: Vec<_> = changes().into_iter().filter(|line| line.starts_with("increase")).collect();
     assert!(grown == ["increase g +2"] || grown == ["increase g +1", "increase g +1"], "{:?}", changes());
 
@@ -112,6 +112,6 @@ async fn a_group_of_an_external_cloud_grows_and_shrinks() {
     let mut ended: Vec<_> = changes().into_iter().filter(|line| line.starts_with("delete")).collect();
     ended.sort();
     assert_eq!(ended, ["delete g m-1", "delete g m-2", "delete g old"], "{:?}", changes());
-    assert_eq!(cloud.world(|world| world.fleets["g"].target), 0, "{:?}", changes());
+    assert_eq!(cloud.with_state(|world| world.groups["g"].target), 0, "{:?}", changes());
     world.finish(&[]).await;
 }

@@ -9,7 +9,7 @@ use kube::api::{Api, DeleteParams, DynamicObject, ListParams, Patch, PatchParams
 use kube::core::GroupVersionKind;
 use kube::discovery::ApiResource;
 use kube::{Client, ResourceExt};
-use ostler_provider_kwok::FAULT;
+use ostler_provider_kwok::FAULT_ANNOTATION;
 use ostler_testkit::kube::Lab;
 use serde_json::{Value, json};
 use std::sync::atomic::{AtomicU32, Ordering};
@@ -238,7 +238,7 @@ impl World {
         self.say(&format!("the kubelet of {node} dies"));
         self.dead.push(node.to_owned());
         let (nodes, how): (Api<Node>, _) = (Api::all(self.client.clone()), PatchParams::default());
-        let fault = Patch::Merge(json!({"metadata": {"annotations": {(FAULT): "dead"}}}));
+        let fault = Patch::Merge(json!({"metadata": {"annotations": {(FAULT_ANNOTATION): "dead"}}}));
         nodes.patch(node, &how, &fault).await.expect("it is marked");
         let silent = json!({
             "type": "Ready", "status": "Unknown", "reason": "NodeStatusUnknown",

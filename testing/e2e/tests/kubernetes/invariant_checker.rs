@@ -6,7 +6,7 @@ use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use kube::runtime::WatchStreamExt;
 use kube::runtime::watcher::{Config, Event, watcher};
 use kube::{Api, Client, ResourceExt};
-use ostler_provider_kwok::{ENDED, POOL};
+use ostler_provider_kwok::{POOL_LABEL, TERMINATE_ANNOTATION};
 use parking_lot::{Mutex, MutexGuard};
 use std::collections::{BTreeMap, BTreeSet};
 use std::pin::pin;
@@ -132,7 +132,8 @@ async fn look(client: Client, seen: Arc<Mutex<Seen>>) {
 impl Seen {
     fn node(&mut self, node: Node) {
         let name = node.name_any();
-        let ended = node.annotations().contains_key(ENDED) || node.metadata.deletion_timestamp.is_some();
+        let ended = node.annotations().contains_key(TERMINATE_ANNOTATION)
+            || node.metadata.deletion_timestamp.is_some();
         if ended && !self.ended.contains_key(&name) {
             self.ended.insert(name.clone(), revision(&node));
         }
@@ -170,7 +171,7 @@ impl Seen {
     fn check_bounds(&mut self) {
         let mut counts = BTreeMap::<String, usize>::new();
         for (name, node) in &self.nodes {
-            if let Some(pool) = node.labels().get(POOL).filter(|_| !self.ended.contains_key(name)) {
+            if let Some(pool) = node.labels().get(POOL_LABEL).filter(|_| !self.ended.contains_key(name)) {
                 *counts.entry(pool.clone()).or_default() += 1;
                 // Of `POOL.OFFERING` the pool has a bound, too.
                 if let Some((group, _)) = pool.split_once('.') {
@@ -228,7 +229,8 @@ impl Seen {
     /// Nodes of a pool that are not on their way out.
     pub(crate) fn pool(&self, pool: &str) -> Vec<&Node> {
         let of = |node: &&Node| {
-            node.labels().get(POOL).is_some_and(|of| of == pool) && !self.ended.contains_key(&node.name_any())
+            node.labels().get(POOL_LABEL).is_some_and(|of| of == pool)
+                && !self.ended.contains_key(&node.name_any())
         };
         self.nodes.values().filter(of).collect()
     }

@@ -8,7 +8,7 @@ use kube::ResourceExt;
 use kube::api::{Api, DeleteParams};
 use ostler_model::CloudId;
 use ostler_provider::Provider;
-use ostler_provider_kwok::{KwokProvider, NodeSpec, POOL};
+use ostler_provider_kwok::{KwokProvider, NodeSpec, POOL_LABEL};
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
@@ -18,7 +18,7 @@ fn node(name: &str) -> NodeSpec {
         |pairs: &[(&str, &str)]| pairs.iter().map(|(k, v)| ((*k).to_owned(), (*v).to_owned())).collect();
     NodeSpec {
         name: name.into(),
-        labels: BTreeMap::from([(POOL.to_owned(), "general".to_owned())]),
+        labels: BTreeMap::from([(POOL_LABEL.to_owned(), "general".to_owned())]),
         capacity: text(&[("cpu", "4"), ("memory", "16Gi"), ("pods", "110")]),
         ..NodeSpec::default()
     }

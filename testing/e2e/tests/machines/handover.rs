@@ -2,7 +2,7 @@
 
 use super::nodeclaims::{Cluster, KUBELETS};
 use super::shell::{PATIENCE, Shell, printed};
-use ostler_provider_kwok::SITE;
+use ostler_provider_kwok::SITE_LABEL;
 use ostler_testkit::kube::wait_until;
 use serde_json::{Value, json};
 use std::time::Duration;
@@ -37,7 +37,7 @@ async fn ready(cluster: &Cluster) -> usize {
 
 pub(crate) fn node_pool(name: &str, mut spec: Value) -> Value {
     let one_of = |key: &str, value: &str| json!({"key": key, "operator": "In", "values": [value]});
-    spec["template"] = json!({"metadata": {"labels": {(SITE): KUBELETS}}, "spec": {
+    spec["template"] = json!({"metadata": {"labels": {(SITE_LABEL): KUBELETS}}, "spec": {
         "nodeClassRef": {"group": "karpenter.kwok.sh", "kind": "KWOKNodeClass", "name": "default"},
         "requirements": [one_of("node.kubernetes.io/instance-type", "c-4x-amd64-linux"), one_of("karpenter.sh/capacity-type", "on-demand")],
     }});

@@ -54,13 +54,13 @@ async fn the_operator_deletes_only_the_workers_that_are_named() {
         "type": "kuberay", "kubeconfig": lab.kubeconfig(), "cluster": "demo", "give_up_after": "never", "mark_busy": false,
     }));
     let provider = KubeRayProvider::open(config, Access::ReadWrite).expect("a good configuration");
-    let pool = ServedPool { workload: "demo".into(), pool: "small".into(), template: Value::Null };
+    let pool = ServedPool { workload: "demo".into(), offering: "small".into(), template: Value::Null };
     provider.configure(std::slice::from_ref(&pool)).expect("a good pool");
     conflicts_are_retried(&lab, &provider).await;
     let mut workers = BTreeSet::new();
     for instance in ["a", "b", "c", "d"] {
-        let spec = LaunchSpec { instance: instance.into(), ..pool.trial() };
-        let id = provider.launch(&spec, &LaunchToken::of(&spec.instance, 1)).await.expect("a pod");
+        let spec = LaunchSpec { instance: instance.into(), ..pool.dry_run_spec() };
+        let id = provider.launch(&spec, &LaunchToken::from_attempt(&spec.instance, 1)).await.expect("a pod");
         workers.insert(id.to_string());
     }
     let pods: Api<Pod> = Api::namespaced(admin, "default");

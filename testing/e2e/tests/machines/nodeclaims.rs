@@ -11,7 +11,7 @@ use kube::{Client, ResourceExt};
 use ostler_config::provider_for_test;
 use ostler_model::{Access, CloudId, FailureClass, Labels, LaunchToken, Millis, Quantity};
 use ostler_provider::{LaunchSpec, Provider, ServedPool, conformance};
-use ostler_provider_kwok::{KwokProvider, SITE};
+use ostler_provider_kwok::{KwokProvider, SITE_LABEL};
 use ostler_provider_nodeclaims::NodeClaimsProvider;
 use ostler_testkit::kube::{Controller, Lab, wait_until};
 use ostler_testkit::last_lines;
@@ -97,14 +97,14 @@ fn template(class: &str) -> Value {
 fn spec(instance: &str, class: &str) -> LaunchSpec {
     LaunchSpec {
         workload: "prod".into(),
-        pool: "general".into(),
+        offering: "general".into(),
         instance: instance.into(),
         attempt: 1,
         kind: Default::default(),
         instance_type: "c-4x-amd64-linux".into(),
         resources: [(Arc::from("cpu"), Quantity::units(3))].into_iter().collect(),
         labels: Labels::from([
-            (SITE.into(), KUBELETS.into()),
+            (SITE_LABEL.into(), KUBELETS.into()),
             ("karpenter.sh/capacity-type".into(), "spot".into()),
         ]),
         taints: Default::default(),
@@ -115,23 +115,24 @@ fn spec(instance: &str, class: &str) -> LaunchSpec {
 }
 
 #[async_trait]
-impl conformance::Subject for Cluster {
+impl conformance::ProviderFixture for Cluster {
     async fn connect(&self) -> Arc<dyn Provider> {
         Arc::new(self.provider("ours"))
     }
     fn spec(&self) -> LaunchSpec {
         spec("i", "default")
     }
-    fn refused(&self) -> Option<LaunchSpec> {
+    fn refused_spec(&self) -> Option<LaunchSpec> {
         Some(spec("i", "missing"))
     }
-    async fn foreign(&self) -> Vec<CloudId> {
+    async fn create_foreign_machines(&self) -> Vec<CloudId> {
         let spec = spec("theirs", "default");
-        let launched = self.provider("theirs").launch(&spec, &LaunchToken::of(&spec.instance, 1)).await;
+        let launched =
+            self.provider("theirs").launch(&spec, &LaunchToken::from_attempt(&spec.instance, 1)).await;
         vec![launched.expect("a good launch")]
     }
     /// As Karpenter does after a spot interruption.
-    async fn announce_end(&self, id: &CloudId) {
+    async fn announce_termination(&self, id: &CloudId) {
         let deleted = self.lab.kubectl(&["delete", "nodeclaim", id.as_str(), "--wait=false"]);
         assert!(deleted.status.success(), "{deleted:?}");
     }
@@ -151,7 +152,7 @@ impl conformance::Subject for Cluster {
         }
         true
     }
-    async fn foreign_lives(&self) -> bool {
+    async fn foreign_machines_exist(&self) -> bool {
         self.claims().await == BTreeSet::from(["theirs-1".to_owned()])
     }
 }
@@ -159,7 +160,7 @@ impl conformance::Subject for Cluster {
 #[tokio::test(flavor = "multi_thread")]
 async fn nodeclaims_keep_the_contract() {
     let cluster = Cluster::new().await;
-    conformance::documented("nodeclaims", &cluster.provider("ours").capabilities());
+    conformance::assert_documented("nodeclaims", &cluster.provider("ours").capabilities());
     conformance::suite(&cluster).await;
 
     // Karpenter sends no event when it deletes a claim because of its node class.
@@ -178,7 +179,7 @@ async fn nodeclaims_keep_the_contract() {
     assert!(cluster.lab.kubectl(&patch).status.success());
     let (provider, spec) = (cluster.provider("ours"), spec("late", "default"));
     let error = provider
-        .launch(&spec, &LaunchToken::of(&spec.instance, 1))
+        .launch(&spec, &LaunchToken::from_attempt(&spec.instance, 1))
         .await
         .expect_err("the class is not ready");
     assert!(error.class == FailureClass::Permanent && error.message.contains("no subnet matches"), "{error}");
@@ -188,10 +189,10 @@ async fn nodeclaims_keep_the_contract() {
 
 async fn claims_do_not_pile_up_while_karpenter_is_down(cluster: &Cluster) {
     cluster.karpenter().kill();
-    let provider = cluster.provider("ours").with_patience(Duration::ZERO);
+    let provider = cluster.provider("ours").with_launch_wait(Duration::ZERO);
     let launch = async |provider: &NodeClaimsProvider, attempt| {
         let spec = LaunchSpec { attempt, ..spec("waits", "default") };
-        let answer = provider.launch(&spec, &LaunchToken::of(&spec.instance, attempt)).await;
+        let answer = provider.launch(&spec, &LaunchToken::from_attempt(&spec.instance, attempt)).await;
         let claims = cluster.claims().await.into_iter().filter(|name| name.starts_with("waits"));
         (answer.expect_err("Karpenter is down").class, claims.collect::<Vec<_>>())
     };
@@ -202,7 +203,7 @@ async fn claims_do_not_pile_up_while_karpenter_is_down(cluster: &Cluster) {
             (FailureClass::Transient, vec![format!("waits-{attempt}")])
         );
     }
-    let impatient = provider.giving_up_after(Millis(0));
+    let impatient = provider.with_give_up_after(Millis(0));
     assert_eq!(launch(&impatient, 2).await, (FailureClass::OutOfCapacity, vec![]));
 }
 
@@ -212,7 +213,7 @@ async fn karpenter_launches_refuses_and_takes_back_what_ostler_wants() {
     let pool = |class: &str, price: f64| {
         json!({
             "provider": "cloud", "max": 6, "price": price, "instance_type": "c-4x-amd64-linux",
-            "resources": {"cpu": "3", "memory": "4Gi"}, "labels": {(SITE): KUBELETS}, "template": template(class),
+            "resources": {"cpu": "3", "memory": "4Gi"}, "labels": {(SITE_LABEL): KUBELETS}, "template": template(class),
         })
     };
     let mut ostler = Ostler::new();
@@ -229,7 +230,7 @@ async fn karpenter_launches_refuses_and_takes_back_what_ostler_wants() {
     let checked = cluster.provider("cloud");
     let pools = ["missing", "default"].map(|class| ServedPool {
         workload: "prod".into(),
-        pool: class.into(),
+        offering: class.into(),
         template: template(class),
     });
     let problems = checked.check(&pools).await;
@@ -304,7 +305,7 @@ async fn karpenter_launches_refuses_and_takes_back_what_ostler_wants() {
             "kind": "kubernetes", "kubeconfig": cluster.account, "replace_outdated": true,
             "batch": {"idle": "200ms", "max": "2s"},
             "pools": {"general": {
-                "provider": "cloud", "max": 6, "labels": {(SITE): KUBELETS}, "template": template("default"),
+                "provider": "cloud", "max": 6, "labels": {(SITE_LABEL): KUBELETS}, "template": template("default"),
                 "requirements": [{"key": "kubernetes.io/arch", "operator": "In", "values": ["amd64"]}],
             }},
         }},

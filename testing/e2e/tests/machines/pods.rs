@@ -9,7 +9,7 @@ use kube::core::{ApiResource, GroupVersionKind};
 use kube::{Client, ResourceExt};
 use ostler_config::{PodsConfig, provider_for_test};
 use ostler_model::{Access, CloudId, FailureClass, LaunchToken, Millis};
-use ostler_polars_scheduler::{Answer, Call};
+use ostler_polars_scheduler::{Call, Response};
 use ostler_provider::{LaunchSpec, Provider, ProviderError, ServedPool, conformance};
 use ostler_provider_kwok::{KwokProvider, NodeSpec};
 use ostler_provider_pods::PodsProvider;
@@ -112,7 +112,7 @@ impl Cluster {
 fn spec(instance: &str, template: Value) -> LaunchSpec {
     LaunchSpec {
         workload: "analytics".into(),
-        pool: "worker".into(),
+        offering: "worker".into(),
         instance: instance.into(),
         attempt: 1,
         kind: Default::default(),
@@ -128,21 +128,21 @@ fn spec(instance: &str, template: Value) -> LaunchSpec {
 
 async fn launch(provider: &PodsProvider, instance: &str, template: Value) -> Result<CloudId, ProviderError> {
     let spec = spec(instance, template);
-    provider.launch(&spec, &LaunchToken::of(&spec.instance, spec.attempt)).await
+    provider.launch(&spec, &LaunchToken::from_attempt(&spec.instance, spec.attempt)).await
 }
 
 #[async_trait]
-impl conformance::Subject for Cluster {
+impl conformance::ProviderFixture for Cluster {
     async fn connect(&self) -> Arc<dyn Provider> {
         Arc::new(self.provider("ours", Millis::secs(60)))
     }
     fn spec(&self) -> LaunchSpec {
         spec("i", json!({"deployment": "polars-worker"}))
     }
-    fn refused(&self) -> Option<LaunchSpec> {
+    fn refused_spec(&self) -> Option<LaunchSpec> {
         Some(spec("i", json!({"deployment": "missing"})))
     }
-    async fn foreign(&self) -> Vec<CloudId> {
+    async fn create_foreign_machines(&self) -> Vec<CloudId> {
         let theirs = self.provider("theirs", Millis::secs(60));
         let pod = json!({"metadata": {"name": "by-hand"}, "spec": {"containers": [{"name": "c", "image": "none"}]}});
         self.create("v1", "Pod", pod).await;
@@ -162,7 +162,7 @@ impl conformance::Subject for Cluster {
         };
         rule.disturb(self.lab, &["get", "list", "create"], disturbance).await
     }
-    async fn foreign_lives(&self) -> bool {
+    async fn foreign_machines_exist(&self) -> bool {
         let names: BTreeSet<_> = self.pods().await.iter().map(ResourceExt::name_any).collect();
         names == BTreeSet::from(["by-hand".to_owned(), "theirs-1".to_owned()])
     }
@@ -172,8 +172,8 @@ impl conformance::Subject for Cluster {
 async fn pods_keep_the_contract() {
     let cluster = Cluster::new("pods-contract").await;
     conformance::suite(&cluster).await;
-    let provider = conformance::Subject::connect(&cluster).await;
-    conformance::documented("pods", &provider.capabilities());
+    let provider = conformance::ProviderFixture::connect(&cluster).await;
+    conformance::assert_documented("pods", &provider.capabilities());
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -223,7 +223,7 @@ async fn a_check_finds_mistakes_before_the_first_launch() {
     let cluster = Cluster::new("pods-check").await;
     let provider = cluster.provider("ours", Millis::secs(60));
     cluster.create("apps/v1", "Deployment", cluster.worker("busy", 2)).await;
-    let pool = |name: &str, template| ServedPool { workload: "w".into(), pool: name.into(), template };
+    let pool = |name: &str, template| ServedPool { workload: "w".into(), offering: name.into(), template };
     let no_image = json!({"spec": {"containers": [{"name": "c"}]}});
     let pools = [
         pool("good", json!({"deployment": "polars-worker"})),
@@ -234,7 +234,7 @@ async fn a_check_finds_mistakes_before_the_first_launch() {
     let found = provider.check(&pools).await;
     let found: Vec<_> = found
         .iter()
-        .map(|one| (one.pool.as_ref().map_or("", |pool| pool.as_str()), one.error.code))
+        .map(|one| (one.offering.as_ref().map_or("", |pool| pool.as_str()), one.error.code))
         .collect();
     assert_eq!(found, [("gone", "OSTLER-P603"), ("busy", "OSTLER-P608"), ("invalid", "OSTLER-P605")]);
     assert_eq!(provider.list().await.expect("a listing").instances, [], "a check launches nothing");
@@ -271,7 +271,7 @@ async fn polars_workers_come_and_go_as_pods() {
     let ask = async |amount: u32, keep: &BTreeSet<String>| {
         let call = Call::ScaleTo { amount, keep: keep.clone(), delete: BTreeSet::new() };
         wait_until("an answer", PATIENCE, async || match scheduler.call(&call).await {
-            Answer::Accepted => Ok(()),
+            Response::Accepted => Ok(()),
             other => Err(format!("{other:?}")),
         })
         .await;
@@ -279,7 +279,7 @@ async fn polars_workers_come_and_go_as_pods() {
     let until = async |wanted: u32| {
         wait_until(&format!("{wanted} workers"), PATIENCE, async || {
             let (answer, pods) = (scheduler.call(&Call::Config).await, workers(&cluster).await.len());
-            let is_there = answer == Answer::Config(wanted, wanted, 0, 20) && pods == wanted as usize;
+            let is_there = answer == Response::Config(wanted, wanted, 0, 20) && pods == wanted as usize;
             if is_there { Ok(()) } else { Err(format!("{answer:?}, {pods} pods")) }
         })
         .await;

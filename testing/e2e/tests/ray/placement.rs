@@ -36,9 +36,9 @@ timeline: [{{at: 5min, event: tasks, count: {tasks}, shape: {{CPU: 2}}, lasts: 1
     let mut simulation = Simulation::new(load_scenario(&text, Path::new("scenario")).unwrap());
     simulation.run().unwrap();
 
-    let AnyCluster::Ray(ray) = &simulation.world.sites["ray"].cluster else { unreachable!() };
+    let AnyCluster::Ray(ray) = &simulation.env.workloads["ray"].cluster else { unreachable!() };
     let mut counts: Vec<u64> =
-        ray.nodes().filter(|node| node.pool == Some("cpu".into())).map(|node| node.running).collect();
+        ray.nodes().filter(|node| node.offering == Some("cpu".into())).map(|node| node.running).collect();
     counts.sort_unstable();
     format!("{counts:?}")
 }

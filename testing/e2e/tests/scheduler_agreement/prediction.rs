@@ -8,8 +8,10 @@ use ostler_model::{Pool, PoolKind, Price, SpecIx, Timestamp};
 use ostler_scaling::decision::Unfit;
 use ostler_scaling::fleet::Stage;
 use ostler_scaling::kubernetes::decide;
-use ostler_scaling::kubernetes::problem::{Decision, Keep, Machine, OfferingOption, Place, Problem};
-use ostler_workload_kubernetes::map::{self, Facts, Named, Release};
+use ostler_scaling::kubernetes::types::{
+    Decision, KeepReason, Machine, OfferingOption, PlannedNode, ScalingInput,
+};
+use ostler_workload_kubernetes::map::{self, Facts, ObjectStore, Release};
 use serde::Serialize;
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
@@ -33,8 +35,10 @@ pub(crate) fn judge(world: &World, look: &Look) -> Answer {
     let policy = KubePolicy { scale_down: false, ..KubePolicy::default() };
     let machines = machines(world, &cluster);
     let pools = world.pools.iter().map(option).collect();
-    let problem =
-        Problem { max_machines: Some(NODES_MAX), ..Problem::new(now(), &cluster, &policy, pools, machines) };
+    let problem = ScalingInput {
+        max_machines: Some(NODES_MAX),
+        ..ScalingInput::new(now(), &cluster, &policy, pools, machines)
+    };
     let decision = decide(&problem);
     let answer = named(&problem, &decision);
     laws(&problem, &decision, &answer, look);
@@ -49,10 +53,10 @@ fn now() -> Timestamp {
 fn mapped(look: &Look) -> Cluster {
     let facts = Facts {
         pods: read(&look.pods, |pod| {
-            map::pod(pod, Release::NEWEST).map(|pod| pod.expect("it has not ended"))
+            map::parse_pod(pod, Release::NEWEST).map(|pod| pod.expect("it has not ended"))
         }),
-        nodes: read(&look.nodes, map::node),
-        namespaces: read(&look.namespaces, map::namespace),
+        nodes: read(&look.nodes, map::parse_node),
+        namespaces: read(&look.namespaces, map::parse_namespace),
         ..Facts::default()
     };
     let state = map::workload_state(&facts, &BTreeMap::new(), now());
@@ -60,16 +64,16 @@ fn mapped(look: &Look) -> Cluster {
     Arc::unwrap_or_clone(state.cluster.expect("a cluster"))
 }
 
-fn read<O, T>(objects: &[O], read: impl Fn(Value) -> Result<T, String>) -> Named<T>
+fn read<O, T>(objects: &[O], read: impl Fn(Value) -> Result<T, String>) -> ObjectStore<T>
 where
     O: Serialize + ResourceExt,
 {
-    let mut all = Named::default();
+    let mut all = ObjectStore::default();
     for object in objects {
         let key = (object.namespace().unwrap_or_default().into(), object.name_any().into());
         match read(serde_json::to_value(object).expect("JSON")) {
-            Ok(facts) => drop(all.good.insert(key, Arc::new(facts))),
-            Err(why) => drop(all.bad.insert(key, (why.into(), None))),
+            Ok(facts) => drop(all.parsed.insert(key, Arc::new(facts))),
+            Err(why) => drop(all.invalid.insert(key, (why.into(), None))),
         }
     }
     all
@@ -77,7 +81,7 @@ where
 
 /// The template is what a node of the pool is to the map, but for its name.
 fn option(pool: &super::random::Pool) -> OfferingOption {
-    let mut node: KubeNode = map::node(pool.node(&pool.name)).expect("a node").node;
+    let mut node: KubeNode = map::parse_node(pool.node(&pool.name)).expect("a node").node;
     node.labels.remove(HOSTNAME);
     OfferingOption {
         id: pool.name.as_str().into(),
@@ -86,14 +90,14 @@ fn option(pool: &super::random::Pool) -> OfferingOption {
         min: 0,
         max: pool.max,
         pool: match pool.group_max {
-            Some(max) => Pool { kind: PoolKind::Listed, max: Some(max), ..Pool::named("together") },
-            None => Pool::named(&pool.name),
+            Some(max) => Pool { kind: PoolKind::Listed, max: Some(max), ..Pool::from_name("together") },
+            None => Pool::from_name(&pool.name),
         }
         .into(),
         unavailable: false,
         recently_failed: false,
         is_too_small: false,
-        gone: false,
+        removed_from_config: false,
     }
 }
 
@@ -102,15 +106,16 @@ fn machines(world: &World, cluster: &Cluster) -> Vec<Machine> {
         let label = node.labels.get(POOL);
         let pool = world.pools.iter().position(|pool| label.is_some_and(|label| **label == *pool.name));
         let price = Price(pool.map_or(0, |pool| world.pools[pool].price));
-        let machine = Machine::new(node.id.as_str().into(), pool.map(Into::into), Stage::Up, Some(n), price);
-        Machine { keep: pool.is_none().then_some(Keep::NotOurs), ..machine }
+        let machine =
+            Machine::new(node.id.as_str().into(), pool.map(Into::into), Stage::Running, Some(n), price);
+        Machine { keep_reason: pool.is_none().then_some(KeepReason::Unmanaged), ..machine }
     };
     let mut machines: Vec<Machine> = cluster.nodes.iter().enumerate().map(machine).collect();
     machines.sort_by_key(|machine| machine.node.map(|n| (cluster.nodes[n].created_at, machine.name.clone())));
     machines
 }
 
-fn named(problem: &Problem<'_>, decision: &Decision) -> Answer {
+fn named(problem: &ScalingInput<'_>, decision: &Decision) -> Answer {
     let cluster = problem.cluster;
     let name = |n: usize| {
         let pod = &cluster.pods[n];
@@ -122,8 +127,8 @@ fn named(problem: &Problem<'_>, decision: &Decision) -> Answer {
     }
     for (pod, place) in &decision.placed {
         let at = match place {
-            Place::Machine(n) => problem.machines[*n].name.to_string(),
-            Place::New(pool, nth) => format!("new {} {nth}", problem.offerings[*pool].id.as_str()),
+            PlannedNode::Machine(n) => problem.machines[*n].name.to_string(),
+            PlannedNode::New(pool, nth) => format!("new {} {nth}", problem.offerings[*pool].id.as_str()),
         };
         let before = answer.placed.insert(name(*pod), at);
         assert_eq!(before, None, "a pod has one place");
@@ -131,7 +136,7 @@ fn named(problem: &Problem<'_>, decision: &Decision) -> Answer {
     let why: BTreeMap<SpecIx, Vec<Unfit>> = decision
         .unplaced
         .iter()
-        .map(|one| (one.spec, one.why.iter().map(|(_, unfit)| unfit.clone()).collect()))
+        .map(|one| (one.spec, one.reasons.iter().map(|(_, unfit)| unfit.clone()).collect()))
         .collect();
     for (n, pod) in cluster.pods.iter().enumerate() {
         if pod.node.is_none() && !answer.placed.contains_key(&name(n)) {
@@ -142,7 +147,7 @@ fn named(problem: &Problem<'_>, decision: &Decision) -> Answer {
     answer
 }
 
-fn laws(problem: &Problem<'_>, decision: &Decision, answer: &Answer, look: &Look) {
+fn laws(problem: &ScalingInput<'_>, decision: &Decision, answer: &Answer, look: &Look) {
     let mut count: Vec<u64> = vec![0; problem.offerings.len()];
     problem.machines.iter().filter_map(|machine| machine.offering).for_each(|pool| count[pool] += 1);
     let before: u64 = count.iter().sum();
@@ -157,7 +162,7 @@ fn laws(problem: &Problem<'_>, decision: &Decision, answer: &Answer, look: &Look
     let bound = problem.offerings.iter().filter_map(|option| option.pool.max).min();
     assert!(bound.is_none_or(|max| grouped <= u64::from(max) || after == before), "{grouped} in the group");
     for (_, place) in &decision.placed {
-        if let Place::New(pool, nth) = place {
+        if let PlannedNode::New(pool, nth) = place {
             let made = answer.launches.get(&pool.0).copied().unwrap_or_default();
             assert!((*nth as u64) < made, "a place on a machine that is not launched");
         }

@@ -9,28 +9,28 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 fn spec(instance: &str, template: Value) -> LaunchSpec {
-    let pool = ServedPool { workload: "w".into(), pool: "p".into(), template };
+    let pool = ServedPool { workload: "w".into(), offering: "p".into(), template };
     let resources = [("CPU", "1".parse().expect("an amount"))].into_iter().collect();
-    LaunchSpec { instance: instance.into(), resources, ..pool.trial() }
+    LaunchSpec { instance: instance.into(), resources, ..pool.dry_run_spec() }
 }
 
 async fn launch(provider: &SlurmProvider, instance: &str, template: Value) -> Result<CloudId, ProviderError> {
     let spec = spec(instance, template);
-    provider.launch(&spec, &LaunchToken::of(&spec.instance, spec.attempt)).await
+    provider.launch(&spec, &LaunchToken::from_attempt(&spec.instance, spec.attempt)).await
 }
 
 #[async_trait]
-impl conformance::Subject for Lab {
+impl conformance::ProviderFixture for Lab {
     async fn connect(&self) -> Arc<dyn Provider> {
         Arc::new(self.provider("ours"))
     }
     fn spec(&self) -> LaunchSpec {
         spec("i", Value::Null)
     }
-    fn refused(&self) -> Option<LaunchSpec> {
+    fn refused_spec(&self) -> Option<LaunchSpec> {
         Some(spec("i", json!({"partitions": ["physics"]})))
     }
-    async fn foreign(&self) -> Vec<CloudId> {
+    async fn create_foreign_machines(&self) -> Vec<CloudId> {
         vec![launch(&self.provider("theirs"), "theirs", Value::Null).await.expect("a good launch")]
     }
     async fn second_site(&self) -> Option<Arc<dyn Provider>> {
@@ -42,11 +42,11 @@ impl conformance::Subject for Lab {
         std::fs::write(self.dir.path().join("disturbance"), name).expect("it is written");
         true
     }
-    async fn foreign_lives(&self) -> bool {
+    async fn foreign_machines_exist(&self) -> bool {
         self.provider("theirs").list().await.expect("a listing").instances.len() == 1
     }
     /// The shortest time limit is a minute, and its last quarter is announced.
-    async fn announce_end(&self, id: &CloudId) {
+    async fn announce_termination(&self, id: &CloudId) {
         self.run("scontrol", &["update", &format!("JobId={id}"), "TimeLimit=1"]);
         self.pause(Millis::secs(25)).await;
     }
@@ -60,7 +60,7 @@ async fn slurm_keeps_the_contract_and_its_queue_is_respected() {
     let lab = Lab::start();
     // With the default of `gone_within`.
     let can = Capabilities { gone_within: Millis::secs(300), ..lab.provider("ours").capabilities() };
-    conformance::documented("slurm", &can);
+    conformance::assert_documented("slurm", &can);
     conformance::suite(&lab).await;
     refusals_have_slurms_reason(&lab).await;
     partitions_are_tried_in_order(&lab).await;

@@ -127,17 +127,17 @@ impl Account {
 }
 
 #[async_trait]
-impl conformance::Subject for Account {
+impl conformance::ProviderFixture for Account {
     async fn connect(&self) -> Arc<dyn Provider> {
         Arc::new(self.open("ours"))
     }
     fn spec(&self) -> LaunchSpec {
         self.machine("i")
     }
-    fn refused(&self) -> Option<LaunchSpec> {
+    fn refused_spec(&self) -> Option<LaunchSpec> {
         Some(spec("i"))
     }
-    async fn foreign(&self) -> Vec<CloudId> {
+    async fn create_foreign_machines(&self) -> Vec<CloudId> {
         vec![launch(&self.open("theirs"), &self.machine("theirs")).await.expect("a good launch")]
     }
     async fn second_site(&self) -> Option<Arc<dyn Provider>> {
@@ -153,7 +153,7 @@ impl conformance::Subject for Account {
         }
         true
     }
-    async fn foreign_lives(&self) -> bool {
+    async fn foreign_machines_exist(&self) -> bool {
         self.open("theirs").list().await.expect("a listing").instances.len() == 1
     }
 }

@@ -132,7 +132,7 @@ fn the_switch_takes_over_earlier_and_late_machines_and_names_the_rest() {
     fs::write(cluster.dir().join("cluster.yaml"), yaml).expect("a file");
     let earlier = |n: usize| {
         let spec =
-            LaunchSpec { workload: "e2e".into(), pool: "cpu".into(), ..spec(&format!("i-00000001-{n}")) };
+            LaunchSpec { workload: "e2e".into(), offering: "cpu".into(), ..spec(&format!("i-00000001-{n}")) };
         json!({"host": names[n], "tags": tags::write("e2e", &spec, &"t".into()).expect("good tags")})
     };
     let mut machines = json!({"earlier": earlier(0), "doubtful": earlier(1)});

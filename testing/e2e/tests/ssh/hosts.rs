@@ -46,7 +46,7 @@ impl Place {
 }
 
 #[async_trait]
-impl conformance::Subject for Place {
+impl conformance::ProviderFixture for Place {
     async fn connect(&self) -> Arc<dyn Provider> {
         let provider = self.open("ours");
         *self.connected.lock().expect("nobody failed") = Some(provider.clone());
@@ -55,10 +55,10 @@ impl conformance::Subject for Place {
     fn spec(&self) -> LaunchSpec {
         spec("i")
     }
-    fn refused(&self) -> Option<LaunchSpec> {
+    fn refused_spec(&self) -> Option<LaunchSpec> {
         Some(LaunchSpec { template: json!({"hosts": ["unknown"]}), ..spec("i") })
     }
-    async fn foreign(&self) -> Vec<CloudId> {
+    async fn create_foreign_machines(&self) -> Vec<CloudId> {
         vec![launch(&self.open("theirs"), &spec("theirs")).await.expect("a free host")]
     }
     async fn second_site(&self) -> Option<Arc<dyn Provider>> {
@@ -80,27 +80,27 @@ impl conformance::Subject for Place {
         }
         disturbance != Some(Disturbance::EmptyListing)
     }
-    async fn foreign_lives(&self) -> bool {
+    async fn foreign_machines_exist(&self) -> bool {
         self.open("theirs").list().await.expect("a listing").instances.len() == 1
     }
     /// Another pool needs the host.
-    async fn announce_end(&self, id: &CloudId) {
+    async fn announce_termination(&self, id: &CloudId) {
         let provider = self.connected.lock().expect("nobody failed").clone().expect("it is connected");
         let host = id.as_str().split_once('@').expect("TOKEN@HOST").1;
         let pool = pool("urgent", json!({"hosts": [host], "priority": 1}));
-        launch(&provider, &pool.trial()).await.expect_err("the host is in use");
+        launch(&provider, &pool.dry_run_spec()).await.expect_err("the host is in use");
     }
 }
 
 pub(crate) fn pool(name: &str, template: serde_json::Value) -> ServedPool {
-    ServedPool { workload: "w".into(), pool: name.into(), template }
+    ServedPool { workload: "w".into(), offering: name.into(), template }
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn hosts_keep_the_contract() {
     let standard = SshConfig { stop_grace: Millis::secs(10), ..Place::new(0).config("ours") };
     let standard = SshProvider::open(standard, Access::ReadWrite).expect("a good configuration");
-    conformance::documented("ssh", &standard.capabilities());
+    conformance::assert_documented("ssh", &standard.capabilities());
     conformance::suite(&Place::new(9)).await;
 }
 
@@ -112,7 +112,7 @@ async fn hosts_go_to_the_pool_with_the_highest_priority() {
     let (batch, urgent) = (pool("batch", json!({})), pool("urgent", json!({"priority": 1})));
     provider.configure(&[batch.clone(), urgent.clone()]).expect("good pools");
     let start = async |pool: &ServedPool, instance: &str| {
-        launch(&provider, &LaunchSpec { instance: instance.into(), ..pool.trial() }).await
+        launch(&provider, &LaunchSpec { instance: instance.into(), ..pool.dry_run_spec() }).await
     };
     let first = start(&batch, "first").await.expect("a free host");
     start(&batch, "second").await.expect_err("the host is in use");

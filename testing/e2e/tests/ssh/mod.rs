@@ -12,15 +12,15 @@ use std::collections::BTreeMap;
 
 /// A small machine for a record.
 fn spec(instance: &str) -> LaunchSpec {
-    let pool = ServedPool { workload: "w".into(), pool: "p".into(), template: serde_json::Value::Null };
+    let pool = ServedPool { workload: "w".into(), offering: "p".into(), template: serde_json::Value::Null };
     LaunchSpec {
         instance: instance.into(),
         tags: BTreeMap::from([("team".into(), "blue".into())]),
         environment: BTreeMap::from([("SECRET".into(), "it's a \"secret\"".into())]),
-        ..pool.trial()
+        ..pool.dry_run_spec()
     }
 }
 
 async fn launch(provider: &dyn Provider, spec: &LaunchSpec) -> Result<CloudId, ProviderError> {
-    provider.launch(spec, &LaunchToken::of(&spec.instance, spec.attempt)).await
+    provider.launch(spec, &LaunchToken::from_attempt(&spec.instance, spec.attempt)).await
 }

@@ -66,17 +66,17 @@ impl Place {
 }
 
 #[async_trait]
-impl conformance::Subject for Place {
+impl conformance::ProviderFixture for Place {
     async fn connect(&self) -> Arc<dyn Provider> {
         Arc::new(self.open("ours"))
     }
     fn spec(&self) -> LaunchSpec {
         LaunchSpec { template: self.template.clone(), ..spec("i") }
     }
-    fn refused(&self) -> Option<LaunchSpec> {
+    fn refused_spec(&self) -> Option<LaunchSpec> {
         Some(LaunchSpec { template: json!({"node_config": {"trouble": "full"}}), ..spec("i") })
     }
-    async fn foreign(&self) -> Vec<CloudId> {
+    async fn create_foreign_machines(&self) -> Vec<CloudId> {
         vec![launch(&self.open("theirs"), &spec("theirs")).await.expect("a good launch")]
     }
     async fn second_site(&self) -> Option<Arc<dyn Provider>> {
@@ -87,7 +87,7 @@ impl conformance::Subject for Place {
         std::fs::write(self.dir.path().join("nodes.json.disturbance"), name).expect("it is written");
         true
     }
-    async fn foreign_lives(&self) -> bool {
+    async fn foreign_machines_exist(&self) -> bool {
         self.open("theirs").list().await.expect("a listing").instances.len() == 1
     }
 }
@@ -100,7 +100,7 @@ async fn workers_of_rays_autoscaler_are_listed_and_can_be_taken_over() {
     std::fs::write(place.dir.path().join("nodes.json"), machines.to_string()).expect("it is written");
     let provider = place.open("ours");
     provider
-        .configure(&[ServedPool { workload: "w".into(), pool: "p".into(), template: Value::Null }])
+        .configure(&[ServedPool { workload: "w".into(), offering: "p".into(), template: Value::Null }])
         .expect("valid");
     let listed = async || {
         let machines = provider.list().await.expect("a listing").instances;
@@ -159,7 +159,7 @@ async fn a_node_provider_keeps_the_contract() {
     let standard =
         provider_for_test(json!({"type": "ray", "provider": {"type": "aws"}, "state_dir": place.dir.path()}));
     let standard = RayNodesProvider::open(standard, true, Access::ReadWrite).expect("a good configuration");
-    conformance::documented("ray", &standard.capabilities());
+    conformance::assert_documented("ray", &standard.capabilities());
     conformance::suite(&Place::new(json!({"node_config": {"trouble": "lost"}}))).await;
 }
 
@@ -200,7 +200,7 @@ async fn a_plain_exception_is_a_refusal_and_a_gap_in_a_listing_is_no_end() {
 
     launch(&provider, &spec("i")).await.expect("a machine");
     let before = provider.list().await.expect("a listing");
-    conformance::Subject::disturb(&place, Some(Disturbance::EmptyListing)).await;
+    conformance::ProviderFixture::disturb(&place, Some(Disturbance::EmptyListing)).await;
     assert_eq!(provider.list().await.expect("a listing"), before, "`is_terminated` says that it exists");
 }
 

@@ -47,7 +47,7 @@ pub(crate) fn node(id: &str, cloud: Option<&str>, address: &str) -> Node {
         available: Default::default(),
         labels: Default::default(),
         cloud: cloud.map(Into::into),
-        pool: None,
+        offering: None,
         address: address.into(),
         instance_type: String::new(),
         activity: Vec::new(),
@@ -94,7 +94,7 @@ async fn hosts_at_work_for_others_are_skipped_and_named() {
     for ((warning, host), worker) in warnings.iter().zip(&names).zip(workers) {
         assert!(warning.starts_with(&format!("host {host} is not used, because {worker} runs")), "{warning}");
     }
-    assert_eq!(place.open("check").skipped(&[]).await, warnings);
+    assert_eq!(place.open("check").unusable_host_warnings(&[]).await, warnings);
     assert_eq!(place.hosts().claimed(), 1);
 }
 
@@ -110,7 +110,7 @@ async fn workers_of_the_cluster_are_taken_over_however_their_hosts_are_written()
         node("n2", Some(&hidden), "10.0.0.4"),
     ];
     let all = cluster(&nodes);
-    assert_eq!(place.open("check").skipped(std::slice::from_ref(&all)).await, [""; 0]);
+    assert_eq!(place.open("check").unusable_host_warnings(std::slice::from_ref(&all)).await, [""; 0]);
     let two = RayCluster { maximums: [("p".into(), 2)].into(), ..all.clone() };
     assert_eq!(take_over(&provider, &two).await, 2, "a third would be above the maximum");
     assert_eq!(take_over(&provider, &all).await, 1);

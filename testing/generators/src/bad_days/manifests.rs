@@ -2,7 +2,7 @@
 
 use super::{Facts, TROUBLE_S, line};
 use crate::manifests::apps::{self, Offered, Size};
-use ostler_config::scenario::flow;
+use ostler_config::scenario::to_flow_yaml;
 use ostler_kube_sim::random::Random;
 use serde_json::json;
 
@@ -39,6 +39,9 @@ pub(super) fn write(text: &mut String, seed: u64, facts: &Facts) {
         }
 
         let at = at + random.pick(&[0, 0, 40]);
-        line(text, format_args!("  - {{at: {at}s, event: apply, manifests: {}}}", flow(&json!(objects))));
+        line(
+            text,
+            format_args!("  - {{at: {at}s, event: apply, manifests: {}}}", to_flow_yaml(&json!(objects))),
+        );
     }
 }

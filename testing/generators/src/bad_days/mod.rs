@@ -23,7 +23,7 @@ use ostler_config::scenario::load_scenario;
 use ostler_kube_sim::random::Random;
 use ostler_model::Millis;
 use ostler_sim::neighbour;
-use ostler_sim::{Broken, Simulation};
+use ostler_sim::{Simulation, Violation};
 use setbacks::Setbacks;
 use std::fmt::Write as _;
 use std::path::Path;
@@ -67,19 +67,19 @@ pub fn scenario(seed: u64) -> String {
 ///
 /// # Panics
 /// If the text is no scenario.
-pub fn play(text: &str, trace: bool) -> (Result<(), Broken>, Simulation) {
+pub fn play(text: &str, trace: bool) -> (Result<(), Violation>, Simulation) {
     let scenario =
         load_scenario(text, Path::new("scenario")).unwrap_or_else(|problems| panic!("{problems}\n{text}"));
-    let has_neighbour = neighbour::has_one(&scenario);
+    let has_neighbour = neighbour::has_neighbour(&scenario);
     let mut random = Random::stream(scenario.seed, "shadow");
     let mut simulation = Simulation::new(scenario);
-    simulation.trace.wanted = trace;
+    simulation.trace.is_enabled = trace;
     if random.chance(SHADOWED) {
         simulation.add_shadow(random.chance(50));
     }
-    let day = if has_neighbour { neighbour::run_beside(&mut simulation) } else { simulation.run() };
+    let day = if has_neighbour { neighbour::run_with_neighbour(&mut simulation) } else { simulation.run() };
     let settled = day.and_then(|()| simulation.settle(QUIET, WITHIN));
-    let result = settled.and_then(|()| neighbour::left_alone(&simulation.world));
+    let result = settled.and_then(|()| neighbour::check_neighbour_untouched(&simulation.env));
     (result, simulation)
 }
 

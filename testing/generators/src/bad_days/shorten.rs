@@ -2,14 +2,14 @@
 
 use super::play;
 use ostler_config::scenario::load_scenario;
-use ostler_sim::Broken;
+use ostler_sim::Violation;
 use std::path::Path;
 
 /// A scenario is played at most so often.
 const TRIES: u32 = 300;
 
 /// Leaves out lines for as long as the same check finds something.
-pub fn shorten(text: &str, broken: &Broken) -> String {
+pub fn shorten(text: &str, broken: &Violation) -> String {
     let mut lines: Vec<&str> = text.lines().collect();
     let mut tries = 0;
     let mut size = lines.len().div_ceil(2);
@@ -38,7 +38,7 @@ fn may_go(part: &[&str]) -> bool {
     part.iter().all(|line| line.starts_with(' '))
 }
 
-fn fails(text: &str, broken: &Broken, tries: &mut u32) -> bool {
+fn fails(text: &str, broken: &Violation, tries: &mut u32) -> bool {
     // What is about something that was left out before is no scenario.
     if load_scenario(text, Path::new("scenario")).is_err() {
         return false;

@@ -5,7 +5,7 @@ use ostler_config::scenario::load_scenario;
 use ostler_kube_sim::random::Random;
 use ostler_model::{Millis, Price, Timestamp};
 use ostler_sim::START;
-use ostler_sim::{Broken, Simulation};
+use ostler_sim::{Simulation, Violation};
 use std::path::Path;
 
 /// The pods change only within so many minutes.
@@ -62,7 +62,7 @@ pub fn scenario(seed: u64) -> String {
 ///
 /// # Panics
 /// If the text is no scenario.
-pub fn play(text: &str, trace: bool) -> (Result<(), Broken>, Simulation) {
+pub fn play(text: &str, trace: bool) -> (Result<(), Violation>, Simulation) {
     let mut simulation = load(text, trace);
     (settles(&mut simulation, text), simulation)
 }
@@ -71,11 +71,11 @@ fn load(text: &str, trace: bool) -> Simulation {
     let scenario =
         load_scenario(text, Path::new("scenario")).unwrap_or_else(|problems| panic!("{problems}\n{text}"));
     let mut simulation = Simulation::new(scenario);
-    simulation.trace.wanted = trace;
+    simulation.trace.is_enabled = trace;
     simulation
 }
 
-fn settles(simulation: &mut Simulation, text: &str) -> Result<(), Broken> {
+fn settles(simulation: &mut Simulation, text: &str) -> Result<(), Violation> {
     let (deadline, price_then) = run(simulation)?;
     if simulation.changed_at <= deadline {
         return Ok(());
@@ -88,11 +88,11 @@ fn settles(simulation: &mut Simulation, text: &str) -> Result<(), Broken> {
         return Err(broken(without_payback, "the cluster still changes an hour after all pods ran"));
     }
 
-    while simulation.world.now < simulation.changed_at + QUIET {
+    while simulation.env.now < simulation.changed_at + QUIET {
         if simulation.changed_at > START + DAY {
             return Err(broken(simulation, "the cluster still changes after a day"));
         }
-        simulation.run_until(simulation.world.now + HOUR)?;
+        simulation.run_until(simulation.env.now + HOUR)?;
     }
     if price(simulation) >= price_then {
         return Err(broken(simulation, "the changes after the first hour have saved nothing"));
@@ -101,14 +101,14 @@ fn settles(simulation: &mut Simulation, text: &str) -> Result<(), Broken> {
 }
 
 /// Runs to the end of the scenario. Returns when the hour for settling was over, and the price to beat after it.
-fn run(simulation: &mut Simulation) -> Result<(Timestamp, Price), Broken> {
-    let waits = |simulation: &Simulation| ostler_sim::Score::of(&simulation.world).waiting > 0;
+fn run(simulation: &mut Simulation) -> Result<(Timestamp, Price), Violation> {
+    let waits = |simulation: &Simulation| ostler_sim::Score::from_environment(&simulation.env).waiting > 0;
     simulation.run_until(START + Millis::secs(BUSY_MINUTES * 60 + 30))?;
-    while waits(simulation) && simulation.world.now < START + HOUR {
-        simulation.run_until(simulation.world.now + Millis::secs(30))?;
+    while waits(simulation) && simulation.env.now < START + HOUR {
+        simulation.run_until(simulation.env.now + Millis::secs(30))?;
     }
 
-    let (deadline, before) = (simulation.world.now + HOUR, price(simulation));
+    let (deadline, before) = (simulation.env.now + HOUR, price(simulation));
     simulation.run_until(deadline)?;
     let after = price(simulation);
     simulation.run()?;
@@ -121,9 +121,9 @@ fn run(simulation: &mut Simulation) -> Result<(Timestamp, Price), Broken> {
 }
 
 fn price(simulation: &Simulation) -> Price {
-    simulation.world.sites.values().map(|site| site.price).sum()
+    simulation.env.workloads.values().map(|site| site.price).sum()
 }
 
-fn broken(simulation: &Simulation, what: &str) -> Broken {
-    Broken { at: simulation.changed_at, check: "settles", what: what.to_owned() }
+fn broken(simulation: &Simulation, what: &str) -> Violation {
+    Violation { at: simulation.changed_at, check: "settles", message: what.to_owned() }
 }

@@ -3,7 +3,7 @@
 pub(crate) mod apps;
 
 use apps::{Offered, Size};
-use ostler_config::scenario::flow;
+use ostler_config::scenario::to_flow_yaml;
 use ostler_kube_sim::random::Random;
 use ostler_model::kube::{INSTANCE_TYPE, ZONE};
 use serde::Serialize;
@@ -135,11 +135,15 @@ impl Case {
         _ = writeln!(
             text,
             "workloads:\n  prod:\n    kind: kubernetes\n    pools: {}",
-            flow(&self.pools("cloud"))
+            to_flow_yaml(&self.pools("cloud"))
         );
         text += "timeline:\n";
         for objects in &self.apps {
-            _ = writeln!(text, "  - {{at: 1min, event: apply, manifests: {}}}", flow(&json!(objects)));
+            _ = writeln!(
+                text,
+                "  - {{at: 1min, event: apply, manifests: {}}}",
+                to_flow_yaml(&json!(objects))
+            );
         }
         text
     }

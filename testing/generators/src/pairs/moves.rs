@@ -1,7 +1,7 @@
 //! Whether the moves of a day's steady pod have paid.
 
 use ostler_model::{NodeId, Price};
-use ostler_sim::{Site, World};
+use ostler_sim::{Environment, WorkloadEnv};
 use std::collections::BTreeMap;
 
 /// A replacement is launched up to so many minutes before the move.
@@ -21,17 +21,17 @@ pub(super) struct Minute {
 }
 
 impl Minute {
-    pub(super) fn of(world: &World) -> Self {
-        let clusters = || world.sites.values().filter_map(|site| site.cluster.kube());
+    pub(super) fn of(world: &Environment) -> Self {
+        let clusters = || world.workloads.values().filter_map(|site| site.cluster.kube());
         let steady =
             clusters().flat_map(|cluster| &cluster.pods).find(|(name, _)| name.starts_with("steady-"));
         let apps = clusters().flat_map(|cluster| &cluster.apps).filter(|(name, _)| ***name != *"tick");
         Self {
             load: apps.map(|(_, app)| app.replicas).sum(),
             node: steady.and_then(|(_, pod)| pod.node.clone()),
-            bill: world.sites.values().map(|site| site.price).sum(),
+            bill: world.workloads.values().map(|site| site.price).sum(),
             is_draining: clusters().any(|cluster| cluster.is_draining()),
-            nodes: world.sites.values().flat_map(nodes).collect(),
+            nodes: world.workloads.values().flat_map(nodes).collect(),
         }
     }
 
@@ -43,12 +43,12 @@ impl Minute {
     }
 }
 
-fn nodes(site: &Site) -> impl Iterator<Item = (NodeId, (Price, bool))> {
+fn nodes(site: &WorkloadEnv) -> impl Iterator<Item = (NodeId, (Price, bool))> {
     site.records.values().filter(|record| !record.state().name().is_final()).filter_map(|record| {
-        let price = site.pool(record.offering())?.price;
+        let price = site.offering(record.offering())?.price;
         let node = record.state().node()?;
         let is_replaced = site.memory.kube.changes.iter().any(|change| change.old.contains(node));
-        Some((node.clone(), (price, is_replaced || record.state().end_cause().is_some())))
+        Some((node.clone(), (price, is_replaced || record.state().removal_cause().is_some())))
     })
 }
 

@@ -43,8 +43,8 @@ fn launches_and_attempts(text: &str, fewest_offerings: usize) -> Result<[u64; 2]
 
     let mut simulation = Simulation::new(scenario);
     simulation.run().map_err(|broken| format!("{broken}\n{text}"))?;
-    let attempts = simulation.world.sites.values().flat_map(|site| site.asked.values());
-    Ok([Score::of(&simulation.world).machines, attempts.copied().map(u64::from).sum()])
+    let attempts = simulation.env.workloads.values().flat_map(|site| site.launch_calls.values());
+    Ok([Score::from_environment(&simulation.env).machines, attempts.copied().map(u64::from).sum()])
 }
 
 fn scenario(seed: u64, requirements: &[(&str, &str)]) -> String {

@@ -40,8 +40,8 @@ fn first_change(text: &str) -> Result<u64, String> {
         simulation
             .run_until(START + Millis::secs(60 * minute))
             .map_err(|broken| format!("{broken}\n{text}"))?;
-        let machines = simulation.world.sites.values().flat_map(|site| &site.machines);
-        let count = machines.filter(|machine| machine.pool.as_str().starts_with("a-")).count();
+        let machines = simulation.env.workloads.values().flat_map(|site| &site.machines);
+        let count = machines.filter(|machine| machine.offering.as_str().starts_with("a-")).count();
         if *before.get_or_insert(count) != count {
             return Ok(minute);
         }

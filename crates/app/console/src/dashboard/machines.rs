@@ -144,7 +144,7 @@ impl<'s> MachineBuilder<'s> {
             id: format!("instance:{}", record.instance),
             name: line.map_or_else(|| record.instance.to_string(), |line| display_name(&line.node, workload)),
             workload: workload.workload.to_string(),
-            pool: record.pool.to_string(),
+            pool: record.offering.to_string(),
             phase,
             since: Some(record.since),
             ready_at: if phase == Phase::Booting { self.estimate_ready_time(record, workload) } else { None },
@@ -154,8 +154,8 @@ impl<'s> MachineBuilder<'s> {
             protected: report.is_some_and(|report| report.overrides.protected.contains(&record.instance)),
             busy: target.is_some_and(|target| target.request.keep.contains(&record.instance)),
             reason: reason
-                .map(|reason| CodedText::new(reason, Vocabulary::of_kind(&workload.kind), self.status.at)),
-            removal_at: if self.is_detailed { record.goes_at.map(round_up_to_second) } else { None },
+                .map(|reason| CodedText::new(reason, Vocabulary::from_kind(&workload.kind), self.status.at)),
+            removal_at: if self.is_detailed { record.removal_at.map(round_up_to_second) } else { None },
         }
     }
 
@@ -184,7 +184,7 @@ impl<'s> MachineBuilder<'s> {
     /// Estimates when a booting machine will be ready, from the mean join time of its offering.
     /// Returns `None` if no node of the offering has joined yet.
     fn estimate_ready_time(&self, record: &InstanceReport, workload: &WorkloadStatus) -> Option<Timestamp> {
-        let key = (workload.workload.to_string(), record.pool.to_string());
+        let key = (workload.workload.to_string(), record.offering.to_string());
         let launches = self.counters.launches.get(&key).filter(|launches| launches.joined > 0)?;
         let mean_millis = launches.join_seconds * 1000.0 / launches.joined as f64;
         Some(record.since + Millis(mean_millis as u64))
@@ -204,7 +204,7 @@ fn unmanaged_node(line: &NodeStatusLine, workload: &WorkloadStatus) -> Machine {
         id: format!("node:{}", node.id),
         name: display_name(node, workload),
         workload: workload.workload.to_string(),
-        pool: node.pool.as_ref().map(ToString::to_string).unwrap_or_default(),
+        pool: node.offering.as_ref().map(ToString::to_string).unwrap_or_default(),
         phase,
         since: None,
         ready_at: None,

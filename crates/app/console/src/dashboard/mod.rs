@@ -8,7 +8,7 @@ mod notes;
 mod pending;
 
 use crate::costs::{DayView, day_views};
-use crate::demo::Scene;
+use crate::demo::DemoState;
 use crate::language::{BilingualText, CodedText};
 use crate::read_model::{Counters, JournalLine, ReadModel};
 use crate::view::pool_problem;
@@ -58,7 +58,7 @@ pub(crate) struct Overview {
     days: Vec<DayView>,
     /// The state of the demo's controls. `None` for a live cluster.
     #[serde(rename = "scene")]
-    demo: Option<Scene>,
+    demo: Option<DemoState>,
 }
 
 /// Totals over all workloads.
@@ -154,7 +154,7 @@ impl Dashboard {
     /// Builds the dashboard for the current state. `previous` supplies the age of demand that has no creation time.
     pub(crate) fn build(model: &dyn ReadModel, previous: Option<&Self>, actions_enabled: bool) -> Self {
         // Read the demo's state first, so that nothing in the dashboard is older than the version in that state.
-        let demo = model.stage().map(|demo| demo.scene());
+        let demo = model.demo().map(|demo| demo.state());
         let status = model.status();
         let counters = model.counters();
         let machines = MachineBuilder::new(&status, &counters).build_all();
@@ -187,7 +187,7 @@ impl Dashboard {
             started_at: status.started_at,
             demo,
         };
-        Self { at: status.at, overview: Arc::new(overview), machines, log: model.recent() }
+        Self { at: status.at, overview: Arc::new(overview), machines, log: model.recent_entries() }
     }
 
     pub(crate) fn is_start_of_demo(&self) -> bool {
@@ -197,7 +197,7 @@ impl Dashboard {
     /// The vocabulary of the workload called `name`.
     pub(crate) fn vocabulary(&self, name: &str) -> Vocabulary {
         let workload = self.overview.workloads.iter().find(|workload| workload.name == name);
-        Vocabulary::of_kind(workload.map_or("", |workload| &workload.kind))
+        Vocabulary::from_kind(workload.map_or("", |workload| &workload.kind))
     }
 
     /// Whether the dashboard has no workloads, as on a standby replica.
@@ -274,7 +274,7 @@ impl Counts {
 
 impl Workload {
     fn new(status: &WorkloadStatus, now: Timestamp) -> Self {
-        let vocabulary = Vocabulary::of_kind(&status.kind);
+        let vocabulary = Vocabulary::from_kind(&status.kind);
         let report = status.report.as_ref();
         let mut notes = report.map_or_else(Vec::new, |report| notes::workload_notes(report, vocabulary, now));
         notes.truncate(LISTED_MAX);
@@ -302,7 +302,7 @@ impl Provider {
 /// One row for each pool and offering in the workload's latest plan.
 fn pool_rows(workload: &WorkloadStatus, counters: &Counters, now: Timestamp) -> Vec<Pool> {
     let Some(report) = &workload.report else { return Vec::new() };
-    let vocabulary = Vocabulary::of_kind(&workload.kind);
+    let vocabulary = Vocabulary::from_kind(&workload.kind);
 
     let mut rows = Vec::with_capacity(report.pools.len());
     for pool in &report.pools {

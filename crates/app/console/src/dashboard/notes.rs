@@ -37,7 +37,7 @@ pub(super) fn problems(status: &Status) -> Vec<Problem> {
 /// Why scaling is suspended for a workload, followed by its inconsistent records and the planner's warnings.
 /// The last two are each cut off at [`LISTED_MAX`], because the dashboard shows no more.
 fn workload_problems(workload: &WorkloadStatus, now: Timestamp) -> Vec<CodedText> {
-    let vocabulary = Vocabulary::of_kind(&workload.kind);
+    let vocabulary = Vocabulary::from_kind(&workload.kind);
     let mut problems = Vec::new();
 
     // A failed observation suspends scaling too, even if no plan has reported that yet.
@@ -103,7 +103,7 @@ fn shadow_actions_in_japanese(report: &Report) -> Vec<String> {
 /// Describes the configured headroom, the number of spare nodes, and their hourly cost.
 fn headroom_in_japanese(headroom: &HeadroomReport) -> String {
     let HeadroomReport { machines, price, .. } = headroom;
-    let places = headroom.list().unwrap_or_else(|| "なし".to_owned());
+    let places = headroom.slots_text().unwrap_or_else(|| "なし".to_owned());
     let cost = if price.is_zero() { String::new() } else { format!("、1時間あたり {price}") };
     format!("余裕: {places}。予備のノードは {machines} 台{cost}")
 }

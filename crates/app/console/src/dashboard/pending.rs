@@ -84,7 +84,7 @@ impl PendingGroup {
 
 /// The pending demand of a workload, sorted by verdict.
 pub(super) fn pending_groups(workload: &WorkloadStatus) -> Vec<PendingGroup> {
-    match Vocabulary::of_kind(&workload.kind) {
+    match Vocabulary::from_kind(&workload.kind) {
         Vocabulary::Kubernetes => pending_pods(workload),
         Vocabulary::Ray => pending_ray_requests(workload),
         Vocabulary::Polars => missing_polars_workers(workload).into_iter().collect(),

@@ -2,17 +2,17 @@
 //!
 //! Each reason code has general advice. This module replaces it where the reason's details allow something better.
 
-use super::{Because, remedy};
+use super::{ExplainedReason, remedy};
 use crate::language::Language;
 use ostler_model::LaunchCause;
-use ostler_planner::{DemandReport, InstanceReport, NodeStays, Reason, Vocabulary};
+use ostler_planner::{DemandReport, InstanceReport, KubeKeepReason, Reason, Vocabulary};
 use ostler_scaling::decision::Unfit;
-use ostler_scaling::ray::problem::Keep;
+use ostler_scaling::ray::types::KeepReason;
 
 /// A sentence as `[English, Japanese]`.
 type Advice = [&'static str; 2];
 
-impl Because {
+impl ExplainedReason {
     /// Replaces the advice with what would allow the node of `record` to be removed, if that is known.
     pub(super) fn with_node_advice(mut self, record: &InstanceReport, language: Language) -> Self {
         let advice = match &record.reason {
@@ -61,26 +61,26 @@ const REDUCE_HEADROOM: Advice =
     ["It can be removed if you configure less headroom.", "余裕の設定を減らせば削除できる。"];
 
 /// The advice for a Ray or Polars worker that is kept for the reason `why`.
-const fn worker_advice(why: Keep) -> Option<Advice> {
+const fn worker_advice(why: KeepReason) -> Option<Advice> {
     Some(match why {
-        Keep::Busy => [
+        KeepReason::Busy => [
             "It can be removed once its tasks and actors have ended, its objects are released and the idle timeout has passed.",
             "タスクとアクターが終わり、オブジェクトが解放され、アイドルタイムアウトが過ぎれば削除できる。",
         ],
-        Keep::NeededByFloor => [
+        KeepReason::NeededByFloor => [
             "It can be removed if you ask for less with `request_resources`. A request stays after its job has ended.",
             "`request_resources` の要求を減らせば削除できる。要求はジョブの終了後も残る。",
         ],
-        Keep::Headroom => REDUCE_HEADROOM,
-        Keep::Min => LOWER_MINIMUM,
-        Keep::NotIdleLongEnough => [
+        KeepReason::Headroom => REDUCE_HEADROOM,
+        KeepReason::Min => LOWER_MINIMUM,
+        KeepReason::NotIdleLongEnough => [
             "It is removed sooner with a shorter idle timeout.",
             "アイドルタイムアウトを短くすれば早く削除される。",
         ],
-        Keep::NoTimeout => {
+        KeepReason::NoTimeout => {
             ["It can be removed if you set an idle timeout.", "アイドルタイムアウトを設定すれば削除できる。"]
         }
-        Keep::Kept | Keep::Counted => [
+        KeepReason::KeptByScheduler | KeepReason::CountsTowardTarget => [
             "It can be removed once the scheduler requests fewer workers and does not keep this one.",
             "スケジューラが台数を減らし、このワーカーを手放せば削除できる。",
         ],
@@ -89,41 +89,43 @@ const fn worker_advice(why: Keep) -> Option<Advice> {
 }
 
 /// The advice for a Kubernetes node that is kept for the reason `why`.
-const fn kubernetes_node_advice(why: &NodeStays) -> Option<Advice> {
+const fn kubernetes_node_advice(why: &KubeKeepReason) -> Option<Advice> {
     Some(match why {
-        NodeStays::Min => LOWER_MINIMUM,
-        NodeStays::Headroom => REDUCE_HEADROOM,
-        NodeStays::Used { .. } => [
+        KubeKeepReason::AtMinimum => LOWER_MINIMUM,
+        KubeKeepReason::Headroom => REDUCE_HEADROOM,
+        KubeKeepReason::AboveThreshold { .. } => [
             "Ostler looks for other nodes for its pods if you set `scale_down.consolidate: true`.",
             "`scale_down.consolidate: true` にすれば、Pod の移動先を探す。",
         ],
-        NodeStays::NoPlace { .. } | NodeStays::Due { .. } => [
+        KubeKeepReason::PodFitsNowhere { .. } | KubeKeepReason::Due { .. } => [
             "It can be removed once each of its pods has ended or has a place on another node.",
             "すべての Pod が終わるか、他のノードに移せるようになれば削除できる。",
         ],
-        NodeStays::Blocked { .. } => [
+        KubeKeepReason::Blocked { .. } => [
             "It can be removed once that pod ends or may be evicted.",
             "その Pod が終わるか、退避できるようになれば削除できる。",
         ],
-        NodeStays::PendingPod { .. } => [
+        KubeKeepReason::PendingPod { .. } => [
             "It can be removed once that pod is scheduled or deleted.",
             "その Pod が配置されるか消されれば削除できる。",
         ],
-        NodeStays::NotLongEnough => [
+        KubeKeepReason::NotLongEnough => [
             "It is removed sooner with a shorter `scale_down.unneeded`.",
             "`scale_down.unneeded` を短くすれば早く削除される。",
         ],
-        NodeStays::DrainBudget => {
+        KubeKeepReason::DrainBudget => {
             ["It is removed sooner with a larger disruption budget.", "バジェットを増やせば早く削除される。"]
         }
-        NodeStays::Held => [
+        KubeKeepReason::Held => [
             "If an annotation keeps it, it can be removed once you remove that.",
             "アノテーションが原因なら、それを外せば削除できる。",
         ],
-        NodeStays::Paused => {
+        KubeKeepReason::Paused => {
             ["It can be removed after `ostler resume`.", "`ostler resume` の後に削除できる。"]
         }
-        NodeStays::Off => ["It can be removed if you enable scale-down.", "縮小を有効にすれば削除できる。"],
+        KubeKeepReason::ScaleDownDisabled => {
+            ["It can be removed if you enable scale-down.", "縮小を有効にすれば削除できる。"]
+        }
         _ => return None,
     })
 }

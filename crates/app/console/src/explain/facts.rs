@@ -1,10 +1,10 @@
 //! Builds the output of `ostler explain` for a workload, pool, machine, entry of demand or provider.
 //! Pods have their own module, `pod`.
 
-use super::find::Found;
-use super::{Because, Explanation, Fact};
+use super::find::SearchResult;
+use super::{ExplainedReason, Explanation, Fact};
 use crate::demand::DemandView;
-use crate::humanize::Why;
+use crate::humanize::ReasonText;
 use crate::language::{Language, tr};
 use crate::view::{MachineView, NodeView, PoolView, WorkloadView, last_listed, workload_view};
 use ostler_model::{InstanceId, Scale, Target, Timestamp};
@@ -16,21 +16,21 @@ use std::collections::BTreeSet;
 const LISTED_MAX: usize = 20;
 
 /// Explains one search result, in English.
-pub fn explanation(found: &Found<'_>, status: &Status) -> Explanation {
+pub fn explanation(found: &SearchResult<'_>, status: &Status) -> Explanation {
     explanation_in(found, status, Language::English)
 }
 
 /// Like [`explanation`], in the given language.
-pub(super) fn explanation_in(found: &Found<'_>, status: &Status, language: Language) -> Explanation {
+pub(super) fn explanation_in(found: &SearchResult<'_>, status: &Status, language: Language) -> Explanation {
     let view_of = |workload: &WorkloadStatus| workload_view(workload, status.at, language);
     let facts = FactList { language, items: Vec::new() };
     match found {
-        Found::Workload(workload) => explain_workload(workload, &view_of(workload), facts),
-        Found::Pool(workload, pool) => explain_pool(pool, workload, &view_of(workload), facts),
-        Found::Machine(workload, instance, node) => {
+        SearchResult::Workload(workload) => explain_workload(workload, &view_of(workload), facts),
+        SearchResult::Pool(workload, pool) => explain_pool(pool, workload, &view_of(workload), facts),
+        SearchResult::Machine(workload, instance, node) => {
             explain_machine(*instance, *node, workload, &view_of(workload), facts)
         }
-        Found::Demand(workload, demand) => {
+        SearchResult::Demand(workload, demand) => {
             // The search result is in English, so find the same entry in the requested language.
             let view = view_of(workload);
             let localized = view.demand.iter().find(|entry| {
@@ -38,10 +38,10 @@ pub(super) fn explanation_in(found: &Found<'_>, status: &Status, language: Langu
             });
             explain_demand(localized.unwrap_or(demand), workload, &view, facts)
         }
-        Found::Pod(workload, pod) => {
+        SearchResult::Pod(workload, pod) => {
             super::pod::explain_pod(pod, workload, &view_of(workload), status.at, facts)
         }
-        Found::Provider(provider) => explain_provider(provider, status, facts),
+        SearchResult::Provider(provider) => explain_provider(provider, status, facts),
     }
 }
 
@@ -57,7 +57,7 @@ fn explain_workload(status: &WorkloadStatus, workload: &WorkloadView, mut facts:
 
     facts.add(["kind", "種類"], &workload.kind);
     facts.add(["session", "セッション"], &workload.session);
-    facts.add(["observed", "状態の取得"], &workload.seen);
+    facts.add(["observed", "状態の取得"], &workload.observed);
     facts.add(["planned", "計画"], &workload.planned);
     facts.add(["nodes", "ノード"], &workload.nodes.len().to_string());
     facts.add(["machines", "マシン"], &workload.machines.len().to_string());
@@ -73,7 +73,7 @@ fn explain_workload(status: &WorkloadStatus, workload: &WorkloadView, mut facts:
         name: workload.name.clone(),
         workload: None,
         summary,
-        reasons: reasons.map(|why| Because::new(why.clone(), language)).collect(),
+        reasons: reasons.map(|why| ExplainedReason::new(why.clone(), language)).collect(),
         facts: facts.items,
         journal: Vec::new(),
         log: None,
@@ -87,7 +87,7 @@ fn explain_pool(
     workload: &WorkloadView,
     mut facts: FactList,
 ) -> Explanation {
-    let vocabulary = Vocabulary::of_kind(&workload.kind);
+    let vocabulary = Vocabulary::from_kind(&workload.kind);
     let language = facts.language;
     let name = pool.pool.to_string();
     let pool_view = workload.pools.iter().find(|row| row.name == name);
@@ -109,7 +109,7 @@ fn explain_pool(
 
     // List the pool's offerings and machines, and the demand that it cannot satisfy.
     let is_in_pool =
-        |id: &str| status.report.as_ref().is_some_and(|report| report.counts_in(&id.into(), pool));
+        |id: &str| status.report.as_ref().is_some_and(|report| report.row_covers_offering(&id.into(), pool));
     let offerings = workload.pools.iter().filter(|row| row.name != name && is_in_pool(&row.name));
     facts.add_list(offerings.map(|row| (row.name.clone(), pool_summary(Some(row), vocabulary, language))));
 
@@ -125,11 +125,9 @@ fn explain_pool(
 
     let planned_at = status.report.as_ref().map(|report| report.at).unwrap_or_default();
     let mut reasons = hold_reasons(workload, language);
-    reasons.extend(
-        pool.reasons
-            .iter()
-            .map(|reason| Because::new(language.reason_with_code(reason, vocabulary, planned_at), language)),
-    );
+    reasons.extend(pool.reasons.iter().map(|reason| {
+        ExplainedReason::new(language.reason_with_code(reason, vocabulary, planned_at), language)
+    }));
     Explanation {
         kind: "pool",
         term: vocabulary.pool(),
@@ -241,7 +239,7 @@ fn join_ids(ids: &BTreeSet<InstanceId>, language: Language) -> String {
 fn pool_summary(pool: Option<&PoolView>, vocabulary: Vocabulary, language: Language) -> String {
     let mut counts = Vec::new();
     if let Some(pool) = pool {
-        if let Some(problem) = &pool.trouble {
+        if let Some(problem) = &pool.problem {
             return problem.clone();
         }
         for (state, count) in &pool.states {
@@ -284,7 +282,7 @@ fn explain_machine(
         && let Some(record) = instance
     {
         if let Some(why) = &machine.why {
-            reasons.push(Because::new(why.clone(), language).with_node_advice(record, language));
+            reasons.push(ExplainedReason::new(why.clone(), language).with_node_advice(record, language));
         }
         add_instance_facts(record, machine, status, &mut facts);
     }
@@ -322,7 +320,7 @@ fn add_instance_facts(
     facts: &mut FactList,
 ) {
     let language = facts.language;
-    let vocabulary = Vocabulary::of_kind(&status.kind);
+    let vocabulary = Vocabulary::from_kind(&status.kind);
     facts.add_untranslated(language.pool_term(vocabulary), &machine.pool);
     if let Some(cause) = machine.launched_for {
         facts.add(["launched", "起動した理由"], &language.launch_cause(cause, vocabulary));
@@ -333,7 +331,7 @@ fn add_instance_facts(
     if let Some(overspend) = record.overspend {
         facts.add(["overspent", "超過コスト"], &overspend_text(overspend, status, language));
     }
-    if let Some(at) = record.goes_at {
+    if let Some(at) = record.removal_at {
         // The English name was released in the JSON output, so only the displayed label is "removal".
         facts.items.push(Fact {
             name: language.pick(["goes", "削除の予定"]).to_owned(),
@@ -407,18 +405,18 @@ fn explain_demand(
     let mut reasons = hold_reasons(workload, language);
     if demand.unplaced > 0 {
         let code = if demand.kind == "pod" { "pod_ignored" } else { "infeasible" };
-        let why = Why { code: code.to_owned(), text: demand.why.join(language.pick(["; ", "。"])) };
+        let why = ReasonText { code: code.to_owned(), text: demand.why.join(language.pick(["; ", "。"])) };
         let mut unplaced = status.report.iter().flat_map(|report| &report.unplaced);
         let report = unplaced.find(|report| report.demand == demand.what);
-        let vocabulary = Vocabulary::of_kind(&workload.kind);
-        reasons.push(Because::new(why, language).with_demand_advice(report, vocabulary, language));
+        let vocabulary = Vocabulary::from_kind(&workload.kind);
+        reasons.push(ExplainedReason::new(why, language).with_demand_advice(report, vocabulary, language));
 
         // A pool's backoff or failed launch may be why the demand is unplaced.
         facts.add_list(
             workload
                 .pools
                 .iter()
-                .filter_map(|offering| Some((offering.name.clone(), offering.trouble.clone()?))),
+                .filter_map(|offering| Some((offering.name.clone(), offering.problem.clone()?))),
         );
     } else {
         add_starting_machines(status, workload, &mut facts);
@@ -482,7 +480,10 @@ fn explain_provider(provider: &ProviderStatus, status: &Status, mut facts: FactL
     if let Some(failure) = &provider.failure {
         let reason =
             Reason::ProviderHeld { provider: provider.provider.to_string(), failure: failure.clone() };
-        reasons.push(Because::new(language.reason_with_code(&reason, Vocabulary::Ray, status.at), language));
+        reasons.push(ExplainedReason::new(
+            language.reason_with_code(&reason, Vocabulary::Ray, status.at),
+            language,
+        ));
     }
     Explanation {
         kind: "provider",
@@ -504,8 +505,8 @@ fn explain_provider(provider: &ProviderStatus, status: &Status, mut facts: FactL
 }
 
 /// The reason why scaling is suspended for the workload, as a list of at most one element.
-pub(super) fn hold_reasons(workload: &WorkloadView, language: Language) -> Vec<Because> {
-    workload.hold.iter().map(|why| Because::new(why.clone(), language)).collect()
+pub(super) fn hold_reasons(workload: &WorkloadView, language: Language) -> Vec<ExplainedReason> {
+    workload.hold.iter().map(|why| ExplainedReason::new(why.clone(), language)).collect()
 }
 
 /// Collects the facts of one explanation in order. Facts with an empty value are skipped.

@@ -9,7 +9,7 @@ use std::collections::{HashMap, HashSet};
 
 /// The parsed argument of `ostler explain`.
 #[derive(Debug)]
-pub struct Wanted<'a> {
+pub struct ExplainQuery<'a> {
     /// The kind of object to search. `None` searches all kinds.
     kind: Option<&'a str>,
     name: &'a str,
@@ -22,7 +22,7 @@ pub struct Wanted<'a> {
 
 /// An object in the status that matches a query, together with its workload.
 #[derive(Debug)]
-pub enum Found<'s> {
+pub enum SearchResult<'s> {
     Workload(&'s WorkloadStatus),
     /// A pool, or one of its offerings.
     Pool(&'s WorkloadStatus, &'s PoolReport),
@@ -46,7 +46,7 @@ pub fn kind_and_name(what: &str) -> Option<(&str, &str)> {
     }
 }
 
-impl<'a> Wanted<'a> {
+impl<'a> ExplainQuery<'a> {
     /// Parses [a name with a kind](kind_and_name), or a bare name. `workload` restricts the search to one workload.
     pub fn new(what: &'a str, workload: Option<&'a str>) -> Self {
         let Some((kind, name)) = kind_and_name(what) else {
@@ -69,7 +69,7 @@ impl<'a> Wanted<'a> {
 
     /// Why the search may miss objects that exist, for example because a workload cannot be observed.
     /// `None` if the status of all searched workloads is known.
-    pub fn blind_spot(&self, status: &Status) -> Option<String> {
+    pub fn why_incomplete(&self, status: &Status) -> Option<String> {
         if status.workloads.is_empty() {
             let notice =
                 status.notices.first().map_or("It has not observed any workload yet", String::as_str);
@@ -94,14 +94,14 @@ impl<'a> Wanted<'a> {
     }
 
     /// Whether objects of `kind` are searched.
-    pub fn kind(&self, kind: &str) -> bool {
+    pub fn includes_kind(&self, kind: &str) -> bool {
         self.kind.is_none_or(|searched| searched == kind)
     }
 }
 
 /// The objects with exactly the queried name. If there are none, returns the objects whose name starts with it, and the
 /// demand whose description contains it.
-pub fn find<'s>(status: &'s Status, query: &Wanted<'_>) -> Vec<Found<'s>> {
+pub fn find<'s>(status: &'s Status, query: &ExplainQuery<'_>) -> Vec<SearchResult<'s>> {
     let exact = find_exactly(status, query);
     if !exact.is_empty() || query.name.is_empty() {
         return exact;
@@ -113,10 +113,10 @@ pub fn find<'s>(status: &'s Status, query: &Wanted<'_>) -> Vec<Found<'s>> {
 }
 
 /// The objects with exactly the queried name. Demand also matches by its index.
-pub(super) fn find_exactly<'s>(status: &'s Status, query: &Wanted<'_>) -> Vec<Found<'s>> {
+pub(super) fn find_exactly<'s>(status: &'s Status, query: &ExplainQuery<'_>) -> Vec<SearchResult<'s>> {
     // An object that is literally called `pod/NAME` or `node/NAME` takes precedence over kubectl's syntax.
     if let Some(literal) = query.literal {
-        let any_kind = Wanted { kind: None, name: literal, literal: None, workload: query.workload };
+        let any_kind = ExplainQuery { kind: None, name: literal, literal: None, workload: query.workload };
         let found = find_matching(status, &any_kind, &|name| name == literal, &|_| false);
         if !found.is_empty() {
             return found;
@@ -129,7 +129,7 @@ pub(super) fn find_exactly<'s>(status: &'s Status, query: &Wanted<'_>) -> Vec<Fo
 }
 
 /// The existing name that is most similar to the queried one, for a "did you mean" hint. `None` if none is close.
-pub fn nearest(status: &Status, query: &Wanted<'_>) -> Option<String> {
+pub fn most_similar_name(status: &Status, query: &ExplainQuery<'_>) -> Option<String> {
     const SIMILARITY_MIN: f64 = 0.8;
 
     let mut names: Vec<&str> = status.providers.iter().map(|provider| provider.provider.as_str()).collect();
@@ -151,42 +151,44 @@ pub fn nearest(status: &Status, query: &Wanted<'_>) -> Option<String> {
 /// The objects of the queried kinds and workloads that satisfy `name_matches`, or `demand_matches` for demand.
 fn find_matching<'s>(
     status: &'s Status,
-    query: &Wanted<'_>,
+    query: &ExplainQuery<'_>,
     name_matches: &dyn Fn(&str) -> bool,
     demand_matches: &dyn Fn(&DemandView) -> bool,
-) -> Vec<Found<'s>> {
+) -> Vec<SearchResult<'s>> {
     let mut found = Vec::new();
     for workload in
         status.workloads.iter().filter(|workload| query.includes_workload(workload.workload.as_str()))
     {
-        if query.kind("workload") && name_matches(workload.workload.as_str()) {
-            found.push(Found::Workload(workload));
+        if query.includes_kind("workload") && name_matches(workload.workload.as_str()) {
+            found.push(SearchResult::Workload(workload));
         }
-        if query.kind("pool") {
+        if query.includes_kind("pool") {
             let pools = workload.report.iter().flat_map(|report| &report.pools);
             found.extend(
-                pools.filter(|pool| name_matches(pool.pool.as_str())).map(|pool| Found::Pool(workload, pool)),
+                pools
+                    .filter(|pool| name_matches(pool.pool.as_str()))
+                    .map(|pool| SearchResult::Pool(workload, pool)),
             );
         }
         find_machines(workload, query, name_matches, &mut found);
-        if query.kind("pod") {
+        if query.includes_kind("pod") {
             let pods = workload.pods.iter().filter(|pod| pod_name_matches(&pod.name, name_matches));
-            found.extend(pods.map(|pod| Found::Pod(workload, pod)));
+            found.extend(pods.map(|pod| SearchResult::Pod(workload, pod)));
         }
-        if query.kind("demand") {
+        if query.includes_kind("demand") {
             for view in demand_views(workload) {
                 // If the status lists the pods, they are found as pods rather than as demand.
                 let is_listed_pod = view.kind == "pod" && !workload.pods.is_empty();
                 if demand_matches(&view) && !is_listed_pod {
-                    found.push(Found::Demand(workload, view));
+                    found.push(SearchResult::Demand(workload, view));
                 }
             }
         }
     }
 
-    if query.kind("provider") && query.workload.is_none() {
+    if query.includes_kind("provider") && query.workload.is_none() {
         let providers = status.providers.iter().filter(|provider| name_matches(provider.provider.as_str()));
-        found.extend(providers.map(Found::Provider));
+        found.extend(providers.map(SearchResult::Provider));
     }
     found
 }
@@ -199,18 +201,18 @@ pub(super) fn pod_name_matches(full_name: &str, name_matches: &dyn Fn(&str) -> b
 /// Appends the matching machines to `found`. An instance record and its node are one result, whichever of them matches.
 fn find_machines<'s>(
     workload: &'s WorkloadStatus,
-    query: &Wanted<'_>,
+    query: &ExplainQuery<'_>,
     name_matches: &dyn Fn(&str) -> bool,
-    found: &mut Vec<Found<'s>>,
+    found: &mut Vec<SearchResult<'s>>,
 ) {
     let record_matches = |record: &InstanceReport| {
-        query.kind("instance")
+        query.includes_kind("instance")
             && (name_matches(record.instance.as_str())
                 || record.cloud.as_ref().is_some_and(|id| name_matches(id.as_str())))
     };
     let node_matches = |line: &NodeStatusLine| {
         let node = &line.node;
-        query.kind("node")
+        query.includes_kind("node")
             && (name_matches(node.id.as_str())
                 || name_matches(&node.address)
                 || node.cloud.as_ref().is_some_and(|id| name_matches(id.as_str())))
@@ -233,18 +235,18 @@ fn find_machines<'s>(
             nodes_with_record.insert(&line.node.id);
         }
         if record_matches(record) || node.is_some_and(node_matches) {
-            found.push(Found::Machine(workload, Some(record), node));
+            found.push(SearchResult::Machine(workload, Some(record), node));
         }
     }
 
     for line in &workload.nodes {
         if !nodes_with_record.contains(&line.node.id) && node_matches(line) {
-            found.push(Found::Machine(workload, None, Some(line)));
+            found.push(SearchResult::Machine(workload, None, Some(line)));
         }
     }
 }
 
-impl<'s> Found<'s> {
+impl<'s> SearchResult<'s> {
     /// The name of the object's workload. `None` for a provider.
     pub fn workload(&self) -> Option<&'s str> {
         match self {

@@ -11,10 +11,10 @@ mod pod;
 mod remedy;
 
 pub use facts::explanation;
-pub use find::{Found, Wanted, find, kind_and_name, nearest};
-pub use past::{Past, find_with_past};
+pub use find::{ExplainQuery, SearchResult, find, kind_and_name, most_similar_name};
+pub use past::{PastDisruptions, find_with_past};
 
-use crate::humanize::{Why, meaning};
+use crate::humanize::{ReasonText, reason_doc};
 use crate::japanese;
 use crate::language::Language;
 use crate::read_model::{JournalLine, ReadModel};
@@ -45,14 +45,14 @@ pub struct Explanation {
     /// The object's state, in one sentence.
     pub summary: String,
     /// The planner's reasons for that state.
-    pub reasons: Vec<Because>,
+    pub reasons: Vec<ExplainedReason>,
     /// Further details, as a list of names and values.
     pub facts: Vec<Fact>,
     /// The latest journal entries about the object, newest first.
     pub journal: Vec<JournalLine>,
     /// The last lines of the machine's log, if the file is on this host.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub log: Option<LogEnd>,
+    pub log: Option<LogTail>,
     /// The provider's details about a machine whose node has not joined. They may name a log file.
     #[serde(skip)]
     pub details: Option<String>,
@@ -60,12 +60,12 @@ pub struct Explanation {
 
 /// The last lines of a log file.
 #[derive(Debug, Serialize)]
-pub struct LogEnd {
+pub struct LogTail {
     pub path: PathBuf,
     pub lines: Vec<String>,
 }
 
-impl LogEnd {
+impl LogTail {
     /// Reads the last lines of the file at `path`. Returns `None` if the file cannot be read.
     pub fn read(path: PathBuf) -> Option<Self> {
         let mut file = std::fs::File::open(&path).ok()?;
@@ -82,10 +82,10 @@ impl LogEnd {
 
 /// A reason, with the documented meaning of its code and advice for the user.
 #[derive(Debug, Serialize)]
-pub struct Because {
+pub struct ExplainedReason {
     /// The reason's code and sentence.
     #[serde(flatten)]
-    pub why: Why,
+    pub why: ReasonText,
     /// The meaning of the code, as in `docs/reference/reasons.md`.
     pub meaning: &'static str,
     /// What the user can do. Empty if no action is needed.
@@ -114,17 +114,17 @@ impl Fact {
     }
 }
 
-impl Because {
+impl ExplainedReason {
     /// Looks up the meaning and the general advice for the reason's code.
-    fn new(why: Why, language: Language) -> Self {
-        let (meaning, advice) = meaning(&why.code).map_or(("", ""), |doc| (doc.meaning, doc.advice));
+    fn new(why: ReasonText, language: Language) -> Self {
+        let (meaning, advice) = reason_doc(&why.code).map_or(("", ""), |doc| (doc.meaning, doc.advice));
         let advice = language.pick([advice, japanese::advice(&why.code).unwrap_or(advice)]);
         Self { meaning, advice: advice.to_owned(), why }
     }
 }
 
-impl From<Why> for Because {
-    fn from(why: Why) -> Self {
+impl From<ReasonText> for ExplainedReason {
+    fn from(why: ReasonText) -> Self {
         Self::new(why, Language::English)
     }
 }
@@ -137,13 +137,13 @@ pub(crate) fn explain_all(
     language: Language,
 ) -> Vec<Explanation> {
     let status = model.status();
-    let recent = model.recent();
-    let query = Wanted::new(name, workload);
+    let recent = model.recent_entries();
+    let query = ExplainQuery::new(name, workload);
 
-    let past = if Past::may_have(&query)
+    let past = if PastDisruptions::applies_to(&query)
         && let Some((archive, now)) = model.archive()
     {
-        Some(Past::search(&archive, &query, now))
+        Some(PastDisruptions::search(&archive, &query, now))
     } else {
         None
     };
@@ -159,7 +159,7 @@ pub(crate) fn explain_all(
 }
 
 /// The first [`JOURNAL_LINES`] entries of `recent` that are about `found`.
-fn journal_entries_about(found: &Found<'_>, recent: &[JournalLine]) -> Vec<JournalLine> {
+fn journal_entries_about(found: &SearchResult<'_>, recent: &[JournalLine]) -> Vec<JournalLine> {
     let subjects: Vec<String> =
         found.subjects().into_iter().map(|(kind, id)| format!("{kind}:{id}")).collect();
     recent

@@ -1,13 +1,13 @@
 //! Lets `ostler explain` find pods and nodes that no longer exist, by searching the archive of disruptions.
 
-use super::find::{Found, Wanted, find, find_exactly, pod_name_matches};
-use super::{Because, Explanation, Fact, SHOWN_MAX};
+use super::find::{ExplainQuery, SearchResult, find, find_exactly, pod_name_matches};
+use super::{ExplainedReason, Explanation, Fact, SHOWN_MAX};
 use crate::disruptions::replacement_label;
-use crate::humanize::utc;
+use crate::humanize::format_utc;
 use crate::language::{Language, tr};
-use ostler_model::{Millis, Timestamp, counted};
+use ostler_model::{Millis, Timestamp, pluralize};
 use ostler_planner::{Reason, Vocabulary};
-use ostler_wire::archive::{Archive, KEPT};
+use ostler_wire::archive::{Archive, RETENTION};
 use ostler_wire::{DisruptedNode, DisruptedPod, Disruption, NodeOutcome, Status};
 use serde::{Deserialize, Serialize};
 
@@ -16,7 +16,7 @@ const LISTED_MAX: usize = 30;
 
 /// The archived disruptions that involve a pod or node with a given name.
 #[derive(Debug, Serialize, Deserialize)]
-pub struct Past {
+pub struct PastDisruptions {
     /// The archive has every disruption since this time.
     pub since: Timestamp,
     /// Whether the disruptions match the name exactly. Otherwise, they only match it as a prefix.
@@ -35,17 +35,17 @@ enum Participant<'d> {
     Replacement(&'d str),
 }
 
-impl Past {
+impl PastDisruptions {
     /// Whether the archive can have results for the query. It only records pods and nodes.
-    pub fn may_have(query: &Wanted<'_>) -> bool {
-        query.kind("pod") || query.kind("node")
+    pub fn applies_to(query: &ExplainQuery<'_>) -> bool {
+        query.includes_kind("pod") || query.includes_kind("node")
     }
 
     /// Finds up to [`SHOWN_MAX`] disruptions. Prefix matches are returned only if there is no exact match.
-    pub(crate) fn search(archive: &Archive, query: &Wanted<'_>, now: Timestamp) -> Self {
+    pub(crate) fn search(archive: &Archive, query: &ExplainQuery<'_>, now: Timestamp) -> Self {
         let mut exact = Vec::new();
         let mut by_prefix = Vec::new();
-        for disruption in archive.containing(query.name(), now) {
+        for disruption in archive.search(query.name(), now) {
             if !query.includes_workload(disruption.workload.as_str()) {
                 continue;
             }
@@ -66,18 +66,18 @@ impl Past {
         let is_exact = !exact.is_empty();
         let mut disruptions = if is_exact { exact } else { by_prefix };
         disruptions.sort_by_key(|disruption| std::cmp::Reverse(disruption.began_at));
-        Self { since: archive.reach(now), exact: is_exact, disruptions }
+        Self { since: archive.complete_since(now), exact: is_exact, disruptions }
     }
 
     /// Describes the period that was searched, such as "the last 30 days of disruptions, which are recorded since …".
-    pub fn reach(&self, now: Timestamp) -> String {
-        let span = now.since(self.since).min(KEPT);
-        let days = counted(span.0.div_ceil(Millis::DAY.0).max(1), "day");
-        format!("the last {days} of disruptions, which are recorded since {}", utc(self.since))
+    pub fn searched_period(&self, now: Timestamp) -> String {
+        let span = now.since(self.since).min(RETENTION);
+        let days = pluralize(span.0.div_ceil(Millis::DAY.0).max(1), "day");
+        format!("the last {days} of disruptions, which are recorded since {}", format_utc(self.since))
     }
 
     /// Whether the query matches a pod in any of the disruptions.
-    pub fn has_a_pod(&self, query: &Wanted<'_>) -> bool {
+    pub fn matches_pod(&self, query: &ExplainQuery<'_>) -> bool {
         self.disruptions
             .iter()
             .flat_map(|disruption| matching_participants(disruption, query, self.exact))
@@ -89,19 +89,19 @@ impl Past {
 /// An exact match in either place suppresses the prefix matches in both.
 pub fn find_with_past<'s>(
     status: &'s Status,
-    past: Option<&Past>,
-    query: &Wanted<'_>,
-) -> (Vec<Found<'s>>, Vec<Explanation>) {
+    past: Option<&PastDisruptions>,
+    query: &ExplainQuery<'_>,
+) -> (Vec<SearchResult<'s>>, Vec<Explanation>) {
     find_with_past_in(status, past, query, Language::English)
 }
 
 /// Like [`find_with_past`], in the given language.
 pub(super) fn find_with_past_in<'s>(
     status: &'s Status,
-    past: Option<&Past>,
-    query: &Wanted<'_>,
+    past: Option<&PastDisruptions>,
+    query: &ExplainQuery<'_>,
     language: Language,
-) -> (Vec<Found<'s>>, Vec<Explanation>) {
+) -> (Vec<SearchResult<'s>>, Vec<Explanation>) {
     let exact = find_exactly(status, query);
     let allows_prefix = exact.is_empty() && !query.name().is_empty();
     let Some(past) = past.filter(|past| past.exact || allows_prefix) else {
@@ -122,14 +122,14 @@ pub(super) fn find_with_past_in<'s>(
 /// The pods and nodes of a disruption whose name equals the queried one or, without `is_exact`, starts with it.
 fn matching_participants<'d>(
     disruption: &'d Disruption,
-    query: &Wanted<'_>,
+    query: &ExplainQuery<'_>,
     is_exact: bool,
 ) -> Vec<Participant<'d>> {
     let name_matches =
         |name: &str| if is_exact { name == query.name() } else { name.starts_with(query.name()) };
     let mut found = Vec::new();
 
-    if query.kind("node") {
+    if query.includes_kind("node") {
         found.extend(
             disruption.nodes.iter().filter(|node| name_matches(node.name.as_str())).map(Participant::Node),
         );
@@ -137,7 +137,7 @@ fn matching_participants<'d>(
             disruption.replacements.iter().filter_map(|machine| Some(machine.node.as_ref()?.as_str()));
         found.extend(new_nodes.filter(|name| name_matches(name)).map(Participant::Replacement));
     }
-    if query.kind("pod") {
+    if query.includes_kind("pod") {
         for node in &disruption.nodes {
             let pods = node.pods.iter().filter(|pod| pod_name_matches(&pod.name, &name_matches));
             found.extend(pods.map(|pod| Participant::Pod(node, pod)));
@@ -165,7 +165,7 @@ fn explain_participant(
         name: name.to_owned(),
         workload: Some(disruption.workload.to_string()),
         summary: summary(disruption, participant, now, language),
-        reasons: vec![Because::new(why, language)],
+        reasons: vec![ExplainedReason::new(why, language)],
         facts: disruption_facts(disruption, participant, language),
         journal: Vec::new(),
         log: None,
@@ -182,7 +182,7 @@ fn summary(
 ) -> String {
     let when = |at: Option<Timestamp>| {
         let at = at.unwrap_or(disruption.began_at);
-        format!("{} ({})", language.ago(now, Some(at)), utc(at))
+        format!("{} ({})", language.ago(now, Some(at)), format_utc(at))
     };
     match participant {
         Participant::Pod(DisruptedNode { name, .. }, DisruptedPod { evicted_at: Some(at), .. }) => {

@@ -2,11 +2,11 @@
 //! still pending.
 
 use super::facts::{FactList, hold_reasons, state_with_age, state_with_reason};
-use super::{Because, Explanation};
+use super::{ExplainedReason, Explanation};
 use crate::language::tr;
 use crate::view::{MachineView, WorkloadView};
 use ostler_model::{NodeId, Timestamp};
-use ostler_planner::{NodeStays, Reason, Vocabulary};
+use ostler_planner::{KubeKeepReason, Reason, Vocabulary};
 use ostler_wire::{PodStatusLine, WorkloadStatus};
 
 const VOCABULARY: Vocabulary = Vocabulary::Kubernetes;
@@ -84,12 +84,12 @@ fn describe_bound_pod(
 }
 
 /// Whether `pod` is the one that `why` names as blocking the removal. The planner may omit the pod's namespace.
-fn is_kept_by(why: &NodeStays, pod: &str) -> bool {
+fn is_kept_by(why: &KubeKeepReason, pod: &str) -> bool {
     match why {
-        NodeStays::NoPlace { pod: by, .. }
-        | NodeStays::Spread { pod: by }
-        | NodeStays::Due { pod: by, .. }
-        | NodeStays::Blocked { pod: by, .. } => {
+        KubeKeepReason::PodFitsNowhere { pod: by, .. }
+        | KubeKeepReason::Spread { pod: by }
+        | KubeKeepReason::Due { pod: by, .. }
+        | KubeKeepReason::Blocked { pod: by, .. } => {
             **by == *pod || pod.split_once('/').is_some_and(|(_, name)| **by == *name)
         }
         _ => false,
@@ -102,11 +102,12 @@ fn describe_pending_pod(
     status: &WorkloadStatus,
     workload: &WorkloadView,
     facts: &mut FactList,
-    reasons: &mut Vec<Because>,
+    reasons: &mut Vec<ExplainedReason>,
     now: Timestamp,
 ) -> String {
     let language = facts.language;
-    let explain_reason = |reason| Because::new(language.reason_with_code(&reason, VOCABULARY, now), language);
+    let explain_reason =
+        |reason| ExplainedReason::new(language.reason_with_code(&reason, VOCABULARY, now), language);
     let Some(report) = &status.report else {
         return tr!(language, "pending, not planned yet", "Pending。まだ判定していない");
     };

@@ -4,7 +4,7 @@
 use crate::language::{Language, tr};
 use ostler_model::Quantity;
 use ostler_scaling::decision::Unfit;
-use ostler_scaling::kubernetes::problem::Remedy;
+use ostler_scaling::kubernetes::types::Remedy;
 
 /// One mebibyte in ten-thousandths, the unit of [`Quantity`].
 const MEBIBYTE: i128 = (1 << 20) * 10_000;

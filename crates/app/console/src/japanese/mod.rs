@@ -72,7 +72,7 @@ pub(crate) fn duration(length: Millis) -> String {
         "d" => "日",
         number => number,
     };
-    crate::humanize::span(length).split(' ').map(translate_unit).collect::<Vec<_>>().join(" ")
+    crate::humanize::format_duration(length).split(' ').map(translate_unit).collect::<Vec<_>>().join(" ")
 }
 
 /// Describes a failure. Only its class is translated, and the provider's message is quoted unchanged.
@@ -139,8 +139,8 @@ pub(crate) fn verdict(reasons: &[(OfferingId, Unfit)], vocabulary: Vocabulary) -
 
 /// Whether a reason not to fit is temporary. That is the case if its English verdict equals that of a backoff.
 fn is_temporary(entry: &(OfferingId, Unfit), vocabulary: Vocabulary) -> bool {
-    vocabulary.verdict(std::slice::from_ref(entry))
-        == vocabulary.verdict(&[(entry.0.clone(), Unfit::BackingOff)])
+    vocabulary.unplaced_status(std::slice::from_ref(entry))
+        == vocabulary.unplaced_status(&[(entry.0.clone(), Unfit::BackingOff)])
 }
 
 /// Substitutes JSON fields into the templates of `reasons.txt`.

@@ -3,8 +3,8 @@
 //! Sample values are discovered from serde's error messages, so a new variant is covered without being listed here.
 
 use super::*;
-use ostler_planner::{Action, HoldReason, NodeStays, REASONS};
-use ostler_scaling::kubernetes::problem::Elsewhere;
+use ostler_planner::{Action, HoldReason, KubeKeepReason, REASONS};
+use ostler_scaling::kubernetes::types::NoPlaceReason;
 use serde::de::DeserializeOwned;
 use serde_json::{Map, json};
 use std::collections::BTreeSet;
@@ -70,19 +70,19 @@ fn samples<T: DeserializeOwned>(tag: Option<&str>, nested: &[Value]) -> Vec<Valu
 }
 
 fn reasons() -> Vec<Reason> {
-    let limits = samples::<ostler_model::Total>(None, &[]);
+    let limits = samples::<ostler_model::LimitKind>(None, &[]);
     let unfits = samples::<Unfit>(None, &limits).into_iter().map(|unfit| json!([["7", unfit]]));
-    let faults = samples::<ostler_scaling::ray::problem::FaultKind>(None, &[]);
+    let faults = samples::<ostler_scaling::ray::types::FaultKind>(None, &[]);
     let nested = [
         unfits.chain([json!([])]).collect(),
         faults.into_iter().map(|kind| json!({"record": "7", "kind": kind})).collect(),
         samples::<HoldReason>(Some("hold"), &limits),
-        samples::<NodeStays>(None, &limits),
-        samples::<Elsewhere>(None, &[])
+        samples::<KubeKeepReason>(None, &limits),
+        samples::<NoPlaceReason>(None, &[])
             .into_iter()
             .map(|why| json!({"no_place": {"pod": "7", "why": why}}))
             .collect(),
-        samples::<ostler_scaling::kubernetes::problem::Closed>(None, &[]),
+        samples::<ostler_scaling::kubernetes::types::CloseReason>(None, &[]),
         samples::<Action>(None, &[]),
         limits,
     ];

@@ -41,7 +41,7 @@ metrics! {
     };
     "ostler_commits" Counter [] "Plans with changes that were committed to the store." => |data, samples| samples.add(&[], data.counters.commits as f64);
     "ostler_commits_refused" Counter [] "Commits that the store rejected." => |data, samples| samples.add(&[], data.counters.commits_refused as f64);
-    "ostler_looks_failed" Counter [] "Failed observations of workloads and providers." => |data, samples| samples.add(&[], data.counters.looks_failed as f64);
+    "ostler_looks_failed" Counter [] "Failed observations of workloads and providers." => |data, samples| samples.add(&[], data.counters.observations_failed as f64);
     "ostler_launches" Counter ["workload", "pool", "outcome"] "Launches by outcome: `requested` from the provider, `refused` by it, `allocated` (the machine was created), `joined` (its node joined the cluster)." => add_launches;
     "ostler_launch_join_seconds" Counter ["workload", "pool"] "Total seconds from launch request to joined node." => |data, samples| {
         for ((workload, pool), count) in &data.counters.launches {
@@ -72,7 +72,7 @@ metrics! {
         }
     };
     "ostler_workload_cache_age_seconds" Gauge ["workload", "kind"] "Seconds since the Kubernetes objects of this kind were last known to be current. 0 while their watch is open." => |data, samples| {
-        for (workload, ages) in &data.counters.ages {
+        for (workload, ages) in &data.counters.cache_ages {
             for (kind, age) in ages {
                 samples.add(&[workload, kind], age.as_secs_f64());
             }
@@ -244,7 +244,7 @@ fn add_held_machines(data: &ScrapeData, samples: &mut Samples, value: fn(Price) 
             *sums.entry(machine.reason.code()).or_default() += value(machine.price);
         }
         for machine in &report.unowned {
-            *sums.entry(unowned_code).or_default() += value(report.price_of(&machine.pool));
+            *sums.entry(unowned_code).or_default() += value(report.price_of(&machine.offering));
         }
 
         for (code, sum) in sums {
@@ -292,7 +292,7 @@ fn add_unneeded_nodes(data: &ScrapeData, samples: &mut Samples) {
         // The Kubernetes planner counts its unneeded nodes. For other workloads, count those with a removal time.
         let count = match &report.pods {
             Some(pods) => pods.unneeded_nodes,
-            None => report.instances.iter().filter(|instance| instance.goes_at.is_some()).count() as u64,
+            None => report.instances.iter().filter(|instance| instance.removal_at.is_some()).count() as u64,
         };
         samples.add(&[workload.workload.as_str()], count as f64);
     }

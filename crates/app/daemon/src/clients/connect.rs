@@ -1,7 +1,7 @@
 //! Creates the real clients of workloads and providers from the configuration. This is the one place that decides which
 //! clients may write; all others are wrapped so that they cannot.
 
-use crate::clients::connections::{Connect, Connected, Providers};
+use crate::clients::connections::{Connect, ConnectedWorkload, Providers};
 use crate::clients::{kubernetes, providers};
 use crate::clock::duration;
 use crate::error::DaemonError;
@@ -10,7 +10,7 @@ use ostler_config::{
     Command, Configuration, PolarsConfig, Probe, ProbeKind, RayAuth, RayConfig, RayTls, WorkloadConfig,
     WorkloadKind,
 };
-use ostler_http::{Followed, TlsFiles};
+use ostler_http::{Reloadable, TlsFiles};
 use ostler_model::{Access, ProviderId, WorkloadId};
 use ostler_provider::{Provider, ReadOnlyProvider};
 use ostler_workload::ReadOnlyWorkload;
@@ -23,7 +23,7 @@ use std::time::Duration;
 
 /// The production implementation of [`Connect`]. Every client gets its [`Access`] here.
 #[derive(Debug, Clone, Default)]
-pub struct RealOutside {
+pub struct ClientFactory {
     /// The listening sockets of the Polars scaling services, shared by all the services that this factory starts.
     polars_sockets: ostler_workload_polars::Sockets,
     purpose: Purpose,
@@ -41,13 +41,13 @@ pub(crate) enum Purpose {
     TryLaunches,
 }
 
-impl RealOutside {
+impl ClientFactory {
     pub(crate) fn new(purpose: Purpose) -> Self {
         Self { purpose, ..Self::default() }
     }
 }
 
-impl Connect for RealOutside {
+impl Connect for ClientFactory {
     fn provider(
         &self,
         config: &Configuration,
@@ -68,7 +68,7 @@ impl Connect for RealOutside {
         Ok(if access.may_write() { provider } else { Arc::new(ReadOnlyProvider::new(provider)) })
     }
 
-    fn workload(&self, config: &Configuration, id: &WorkloadId) -> Result<Connected, DaemonError> {
+    fn workload(&self, config: &Configuration, id: &WorkloadId) -> Result<ConnectedWorkload, DaemonError> {
         let Some(workload) = config.workloads.iter().find(|workload| workload.id == *id) else {
             return Err(DaemonError::Unusable(format!("workload {id} is not configured [OSTLER-D009]")));
         };
@@ -100,7 +100,7 @@ fn polars_service_config(
         Some(file) => polars::Rest::secret(rest.listen, file.clone()),
         None => {
             let path = rest.path.as_ref().map(|path| path.0.clone()).unwrap_or_default();
-            Ok(polars::Rest { listen: rest.listen, path: Followed::fixed(path), secret: false })
+            Ok(polars::Rest { listen: rest.listen, path: Reloadable::fixed(path), secret: false })
         }
     });
 
@@ -125,7 +125,7 @@ fn polars_service_config(
             key: tls.key_file.clone(),
             client_ca: tls.client_ca_file.clone(),
         }),
-        token: config.access.token_file.clone().map(ostler_http::Token::follow).transpose()?,
+        token: config.access.token_file.clone().map(ostler_http::Token::from_file).transpose()?,
         networks: config.access.networks.clone(),
         host_names: config.access.host_names.iter().flatten().map(|name| name.0.clone()).collect(),
         insecure: config.access.insecure,
@@ -134,7 +134,7 @@ fn polars_service_config(
     })
 }
 
-impl RealOutside {
+impl ClientFactory {
     /// Starts the scaling service that a Polars scheduler calls. Also returns a warning if the service cannot listen
     /// and runs without its endpoints, which only shadow mode allows.
     fn start_polars_service(
@@ -142,7 +142,7 @@ impl RealOutside {
         workload: &WorkloadConfig,
         config: &PolarsConfig,
         probe: &Probe,
-    ) -> Result<(Connected, Option<String>), DaemonError> {
+    ) -> Result<(ConnectedWorkload, Option<String>), DaemonError> {
         let id = &workload.id;
         let unusable = |error| DaemonError::Unusable(format!("workload {id}: {error}"));
         let start = |config| {
@@ -168,7 +168,7 @@ impl RealOutside {
             }
             result => (result, None),
         };
-        let connected = Connected {
+        let connected = ConnectedWorkload {
             workload: Arc::new(service.map_err(unusable)?),
             kind: "polars",
             environment: BTreeMap::new(),
@@ -184,14 +184,14 @@ fn connect_ray(
     ray: &RayConfig,
     config: &Configuration,
     access: Access,
-) -> Result<Connected, DaemonError> {
+) -> Result<ConnectedWorkload, DaemonError> {
     let RayConnection { client_config, mut environment } = ray_connection(id, ray, config, access)?;
     environment.insert("RAY_ADDRESS".to_owned(), ray.address.clone());
 
     // The owner identifies this Ostler to the cluster. It stays the same after a restart, and is unique because two
     // Ostlers never share a store.
     let owner = format!("{} (store {})", host_name(), config.store.path.display());
-    Ok(Connected {
+    Ok(ConnectedWorkload {
         workload: Arc::new(RayWorkload::new(RayClientConfig { owner: Some(owner), ..client_config })),
         kind: "ray",
         environment,
@@ -248,9 +248,9 @@ fn tls_variables(tls: &RayTls) -> [(String, String); 4] {
 /// Where the client gets Ray's authentication token. An environment variable is read here, once.
 fn token_source(auth: &RayAuth) -> Result<TokenSource, ostler_workload::WorkloadError> {
     Ok(match auth {
-        RayAuth::None => TokenSource::Nowhere,
+        RayAuth::None => TokenSource::Disabled,
         RayAuth::File(path) => TokenSource::File(path.clone()),
-        RayAuth::FileIfThere(path) => TokenSource::FileIfThere(path.clone()),
+        RayAuth::FileIfThere(path) => TokenSource::OptionalFile(path.clone()),
         RayAuth::Variable(name) => TokenSource::Given(Token::new(&std::env::var(name).unwrap_or_default())?),
     })
 }

@@ -16,8 +16,8 @@ use crate::configuration::prices;
 use crate::error::DaemonError;
 use crate::handover::ClusterAutoscalers;
 use ostler_config::{Configuration, OfferingConfig, ProviderConfig, WorkloadKind};
-use ostler_console::Wording;
-use ostler_effective_config::{EffectiveConfig, OfferAnswers};
+use ostler_console::PlanFormatter;
+use ostler_effective_config::{EffectiveConfig, OfferResults};
 use ostler_engine::Source;
 use ostler_lifecycle::{Instance, State};
 use ostler_model::{CloudInstance, Millis, Node, OfferingId, ProviderId, Timestamp, WorkloadId};
@@ -51,12 +51,12 @@ pub trait Connect: Send + Sync + Debug {
     ///
     /// # Errors
     /// [`DaemonError::Unusable`] if the workload cannot be used as configured.
-    fn workload(&self, config: &Configuration, id: &WorkloadId) -> Result<Connected, DaemonError>;
+    fn workload(&self, config: &Configuration, id: &WorkloadId) -> Result<ConnectedWorkload, DaemonError>;
 }
 
 /// The client of a workload, and what a new machine needs in order to join that workload.
 #[derive(Debug, Clone)]
-pub struct Connected {
+pub struct ConnectedWorkload {
     pub workload: Arc<dyn Workload>,
     /// The kind of the workload, as users see it: `ray`, `kubernetes` or `polars`.
     pub kind: &'static str,
@@ -95,7 +95,7 @@ struct Inner {
     providers: Providers,
     /// Each of `providers` behind its rate limits and timeouts.
     provider_clients: BTreeMap<ProviderId, Arc<ProviderClient>>,
-    workloads: BTreeMap<WorkloadId, Connected>,
+    workloads: BTreeMap<WorkloadId, ConnectedWorkload>,
     /// The signal that wakes the poller of each provider and workload.
     poll_requests: BTreeMap<Source, Arc<Notify>>,
     /// Set once `ostler down` has asked to remove all machines.
@@ -204,7 +204,7 @@ impl Connections {
     }
 
     /// Stores the sizes and prices that providers have reported. Returns whether the offerings have changed.
-    pub(crate) fn update_offers(&self, results: OfferAnswers) -> bool {
+    pub(crate) fn update_offers(&self, results: OfferResults) -> bool {
         let mut inner = self.inner.lock();
         inner.effective.offers.update(results) && inner.rebuild_config()
     }
@@ -244,13 +244,13 @@ impl Connections {
         let Some(config) = inner.config.clone() else { return false };
 
         let has_new_offerings =
-            inner.effective.follow_selectors(&config, workload, cluster) && inner.rebuild_config();
-        let has_new_scheduler = inner.effective.follow_schedulers(&config, workload, cluster);
+            inner.effective.update_selectors(&config, workload, cluster) && inner.rebuild_config();
+        let has_new_scheduler = inner.effective.update_schedulers(&config, workload, cluster);
         has_new_offerings || has_new_scheduler
     }
 
     /// The live prices and node classes of each provider.
-    pub(crate) fn live_prices(&self) -> BTreeMap<ProviderId, ostler_catalogue::Live> {
+    pub(crate) fn live_prices(&self) -> BTreeMap<ProviderId, ostler_catalogue::LiveSource> {
         self.inner.lock().effective.live.clone()
     }
 
@@ -305,8 +305,10 @@ impl Connections {
         let mut result = Ok(());
         for (outcome, id, launch) in calls.join_all().await {
             if let Err(failure) = outcome {
-                let message =
-                    format!("provider {id} may still create a machine for pool {}: {failure}", launch.pool);
+                let message = format!(
+                    "provider {id} may still create a machine for pool {}: {failure}",
+                    launch.offering
+                );
                 result = Err(DaemonError::Unusable(message));
             } else {
                 self.inner.lock().launches_to_cancel.remove(&(id, launch));
@@ -344,7 +346,7 @@ impl Connections {
     }
 
     /// The clients of all workloads.
-    pub(crate) fn workloads(&self) -> Vec<(WorkloadId, Connected)> {
+    pub(crate) fn workloads(&self) -> Vec<(WorkloadId, ConnectedWorkload)> {
         self.inner.lock().workloads.iter().map(|(id, client)| (id.clone(), client.clone())).collect()
     }
 
@@ -352,7 +354,8 @@ impl Connections {
     /// not block the exit.
     pub(crate) async fn notify_workloads_of_exit(&self) {
         for (_, client) in self.workloads() {
-            let _ = tokio::time::timeout(std::time::Duration::from_secs(3), client.workload.leave()).await;
+            let _ =
+                tokio::time::timeout(std::time::Duration::from_secs(3), client.workload.shut_down()).await;
         }
     }
 
@@ -382,14 +385,15 @@ impl Connections {
         self.inner.lock().provider_clients.get(id).cloned()
     }
 
-    pub(crate) fn workload(&self, id: &WorkloadId) -> Option<Connected> {
+    pub(crate) fn workload(&self, id: &WorkloadId) -> Option<ConnectedWorkload> {
         self.inner.lock().workloads.get(id).cloned()
     }
 
     /// Collects what is needed to describe a plan to users: the terms of the workload's kind, and the providers'
     /// details on the machines that have failed.
-    pub(crate) fn wording(&self, id: &WorkloadId, plan: &Plan) -> Wording {
-        let terms = Vocabulary::of_kind(self.inner.lock().workloads.get(id).map_or("", |client| client.kind));
+    pub(crate) fn wording(&self, id: &WorkloadId, plan: &Plan) -> PlanFormatter {
+        let terms =
+            Vocabulary::from_kind(self.inner.lock().workloads.get(id).map_or("", |client| client.kind));
         let mut failures = BTreeMap::new();
         for step in &plan.steps {
             if matches!(
@@ -400,7 +404,7 @@ impl Connections {
                 failures.insert(step.instance.clone(), details);
             }
         }
-        Wording { terms, failures }
+        PlanFormatter { vocabulary: terms, failures }
     }
 
     /// What the provider can say about the machine that a step of a plan concerns, if anything.
@@ -410,7 +414,7 @@ impl Connections {
             State::Terminated { cloud, .. } => cloud.as_ref(),
             state => state.cloud(),
         }?;
-        self.providers_for(workload, &step.pool).iter().find_map(|provider| provider.details(machine))
+        self.providers_for(workload, &step.offering).iter().find_map(|provider| provider.details(machine))
     }
 
     /// The providers that may have machines of an offering. A configured offering has exactly one. For an offering that
@@ -436,11 +440,11 @@ impl Connections {
             .collect()
     }
 
-    /// Passes a workload's nodes to all providers, or `None` if the observation has failed. See [`Provider::nodes`].
+    /// Passes a workload's nodes to all providers, or `None` if the observation has failed. See [`Provider::observe_nodes`].
     pub(crate) fn report_nodes(&self, workload: &WorkloadId, nodes: Option<&Arc<Vec<Node>>>) {
         let providers: Vec<_> = self.inner.lock().providers.values().cloned().collect();
         for provider in &providers {
-            provider.nodes(workload, nodes);
+            provider.observe_nodes(workload, nodes);
         }
     }
 
@@ -526,11 +530,11 @@ pub(crate) fn served_pools(config: &Configuration, provider: &ProviderId) -> Vec
             // A provider does not see the workload's policy, so `replace_outdated` reaches it through the template.
             let mut template = configured.template.clone();
             if is_karpenter && workload.policy.replace_outdated {
-                ostler_provider_nodeclaims::replace_outdated(&mut template);
+                ostler_provider_nodeclaims::enable_replace_outdated(&mut template);
             }
             served.push(ServedPool {
                 workload: workload.id.clone(),
-                pool: configured.offering.id.clone(),
+                offering: configured.offering.id.clone(),
                 template,
             });
         }

@@ -38,7 +38,7 @@ impl RayClusterSource {
 
     /// Returns the current configuration. Retries until the RayCluster can be read and is valid, and logs each new
     /// error.
-    pub async fn first(&self) -> Configuration {
+    pub async fn wait_for_configuration(&self) -> Configuration {
         let mut last_error = String::new();
         loop {
             match self.read().await {

@@ -1,21 +1,21 @@
 //! The daemon's access to Kubernetes: creates the client of a Kubernetes workload, checks RBAC permissions for
 //! `ostler check --live`, and runs leader election with Leases.
 
-use crate::clients::connections::Connected;
+use crate::clients::connections::ConnectedWorkload;
 use crate::clock::duration;
 use crate::commands::live_check::LiveProblem;
 use crate::error::DaemonError;
 use crate::run::heartbeat::Heartbeat;
 use crate::run::store_writer::process_name;
-use crate::status::standby::Standby;
+use crate::status::standby::ReplicaStatus;
 use ostler_config::{
     ClusterStore, Configuration, KubeConnection, KubernetesConfig, LeaseConfig, ProviderConfig,
     WorkloadConfig, WorkloadKind,
 };
-use ostler_drain::{Farewell, Settings};
+use ostler_drain::{Settings, TerminationDelays};
 use ostler_kube_client::Connection;
 use ostler_model::Access;
-use ostler_workload_kubernetes::lease::{Claim, Held, Lease, Loss};
+use ostler_workload_kubernetes::lease::{HeldLease, Lease, LeaseLoss, LeaseValidity};
 use ostler_workload_kubernetes::{Config, KubernetesWorkload};
 use std::collections::BTreeMap;
 use std::future::Future;
@@ -27,10 +27,10 @@ pub(crate) fn connect_workload(
     config: &WorkloadConfig,
     kind: &KubernetesConfig,
     access: Access,
-) -> Result<Connected, DaemonError> {
+) -> Result<ConnectedWorkload, DaemonError> {
     let workload = KubernetesWorkload::start(client_config_with_access(config, kind, access))
         .map_err(|error| DaemonError::Unusable(format!("workload {}: {error}", config.id)))?;
-    Ok(Connected {
+    Ok(ConnectedWorkload {
         workload: Arc::new(workload),
         kind: "kubernetes",
         environment: BTreeMap::new(),
@@ -40,19 +40,22 @@ pub(crate) fn connect_workload(
 
 /// The settings of a workload's client, with the given access to the cluster.
 fn client_config_with_access(config: &WorkloadConfig, kind: &KubernetesConfig, access: Access) -> Config {
-    Config { connection: read_only_connection(&kind.connection).with(access), ..client_config(config, kind) }
+    Config {
+        connection: read_only_connection(&kind.connection).with_access(access),
+        ..client_config(config, kind)
+    }
 }
 
 /// The settings of a workload's client, with read-only access to the cluster.
 pub(crate) fn client_config(config: &WorkloadConfig, kind: &KubernetesConfig) -> Config {
     let policy = config.policy.kubernetes().cloned().unwrap_or_default();
     let termination_delays =
-        Farewell { load_balancers: kind.drain.load_balancers, detach: kind.drain.detach };
+        TerminationDelays { load_balancers: kind.drain.load_balancers, detach: kind.drain.detach };
     let deletion_costs = if policy.deletion_costs { Some(policy.unneeded) } else { None };
     Config {
         connection: read_only_connection(&kind.connection),
         namespace: kind.namespace.clone(),
-        drain: Settings::of(&config.policy, kind.drain.settle, termination_delays),
+        drain: Settings::from_policy(&config.policy, kind.drain.settle, termination_delays),
         needs_permits: true,
         batch_idle: duration(kind.batch.idle),
         batch_max: duration(kind.batch.max),
@@ -98,10 +101,10 @@ pub(crate) async fn check_store_permissions(config: &Configuration) -> Option<Li
     )
     .await;
     let error = result.err()?;
-    Some(LiveProblem { kind: "store", name: name.clone(), pool: None, message: error.to_string() })
+    Some(LiveProblem { kind: "store", name: name.clone(), offering: None, message: error.to_string() })
 }
 
-/// The connection to an API server. It stays read-only unless the caller grants write access with [`Connection::with`].
+/// The connection to an API server. It stays read-only unless the caller grants write access with [`Connection::with_access`].
 pub(crate) fn read_only_connection(settings: &KubeConnection) -> Connection {
     Connection::new(settings, Access::ReadOnly)
 }
@@ -114,17 +117,17 @@ pub(crate) fn read_only_connection(settings: &KubeConnection) -> Connection {
 ///
 /// # Errors
 /// [`DaemonError::Unusable`] if waiting cannot help, because a permission or the namespace is missing.
-pub async fn lead(
+pub async fn acquire_leases(
     configuration: &Configuration,
     heartbeat: &Heartbeat,
-    replica: &Arc<Standby>,
-) -> Result<Vec<Held>, DaemonError> {
+    replica: &Arc<ReplicaStatus>,
+) -> Result<Vec<HeldLease>, DaemonError> {
     let mut held_leases = Vec::new();
     for RequiredLease { workload, kind, settings } in required_leases(configuration) {
         let lease = Lease {
             name: settings.name.clone(),
             holder: process_name(),
-            lasts: duration(settings.duration),
+            duration: duration(settings.duration),
             release: configuration.store.kubernetes.as_ref().map(|store| store.name.clone()),
             api: replica.api,
         };
@@ -135,7 +138,7 @@ pub async fn lead(
         let client = client_config_with_access(workload, kind, workload.access());
         let replica = replica.clone();
         let held = lease
-            .hold(&client, move |wait| replica.record_wait(wait), is_alive)
+            .acquire(&client, move |wait| replica.record_wait(wait), is_alive)
             .await
             .map_err(|error| DaemonError::Unusable(format!("workload {}: {error}", workload.id)))?;
         tracing::info!(workload = %workload.id, term = held.term(), "this Ostler holds the Lease");
@@ -173,22 +176,22 @@ pub(crate) fn leases_differ(old: &Configuration, new: &Configuration) -> bool {
 /// Each replica may have a store of its own, and the store's fencing token then cannot stop a former leader. So no
 /// commit and no effect begins once a Lease may have expired.
 #[derive(Debug, Clone, Default)]
-pub struct Claims(Vec<Claim>);
+pub struct HeldLeases(Vec<LeaseValidity>);
 
-impl Claims {
+impl HeldLeases {
     /// Tracks the Leases that [`acquire_leases`] has returned.
-    pub fn of(held: &[Held]) -> Self {
-        Self(held.iter().map(Held::claim).collect())
+    pub fn new(held: &[HeldLease]) -> Self {
+        Self(held.iter().map(HeldLease::validity).collect())
     }
 
     /// Whether none of the Leases can have expired. Always true if the configuration requires no Lease.
     pub(crate) fn are_valid(&self) -> bool {
-        self.0.iter().all(Claim::holds)
+        self.0.iter().all(LeaseValidity::is_held)
     }
 }
 
 /// Waits until one of the Leases is lost, and returns why. Waits forever if there are no Leases.
-pub async fn lost(held: &[Held]) -> Loss {
+pub async fn wait_for_lease_loss(held: &[HeldLease]) -> LeaseLoss {
     let mut losses: Vec<_> = held.iter().map(|held| Box::pin(held.lost())).collect();
     std::future::poll_fn(|context| {
         for loss in &mut losses {

@@ -8,8 +8,8 @@ use crate::error::DaemonError;
 use crate::run::store_writer::{decode_records, host_name};
 use ostler_config::{Configuration, OfferingConfig, PolarsConfig, WorkloadConfig, WorkloadKind};
 use ostler_lifecycle::{Instance, StateName};
-use ostler_model::whereabouts::Vantage;
-use ostler_model::{ClusterMark, Ownership, PoolRef, ProviderId, counted};
+use ostler_model::location::ObserverLocation;
+use ostler_model::{ClusterMark, Ownership, PoolRef, ProviderId, pluralize};
 use ostler_planner::Memory;
 use ostler_store::Store;
 use std::collections::BTreeMap;
@@ -33,13 +33,15 @@ pub(crate) fn for_workload(config: &Configuration, workload: &WorkloadConfig) ->
     }
 
     let shared = config.providers.keys().filter(|id| may_list_other_clusters(config, id));
-    let reachable =
-        config.providers.iter().filter(|(_, provider)| provider.machines().are_reachable_from_other_hosts);
+    let reachable = config
+        .providers
+        .iter()
+        .filter(|(_, provider)| provider.machine_traits().are_reachable_from_other_hosts);
     Ownership {
         sites,
         shared: shared.cloned().collect(),
         reachable: reachable.map(|(id, _)| id.clone()).collect(),
-        vantage: match &workload.kind {
+        observer: match &workload.kind {
             WorkloadKind::Ray(ray) => Some(observer(config, ray.address.clone())),
             WorkloadKind::Polars(service, _) => Some(observer(config, polars_address(service))),
             // A Kubernetes cluster reports its own id.
@@ -57,13 +59,13 @@ pub(crate) fn for_workload(config: &Configuration, workload: &WorkloadConfig) ->
 /// # Errors
 /// [`DaemonError::Unusable`] if a provider's location has changed, so that Ostler would consider its machines lost and
 /// replace them. [`DaemonError::Store`] if the store cannot be read.
-pub fn check_sites(store: &dyn Store, config: &Configuration) -> Result<(), DaemonError> {
+pub fn check_provider_locations(store: &dyn Store, config: &Configuration) -> Result<(), DaemonError> {
     for workload in config.workloads.iter().filter(|workload| !workload.policy.is_shadow()) {
         let (records, memory) = decode_records(&workload.id, &store.load(&workload.id)?);
         for (pool, location) in &memory.sites {
             let count = count_machines(&records, &memory, pool);
             if count > 0 && !reaches_location(config, workload, pool, location) {
-                let lost = counted(count, "machine");
+                let lost = pluralize(count, "machine");
                 return Err(DaemonError::Unusable(format!(
                     "this configuration would lose the {lost} that pool {pool} of workload {} has at the provider \
                      with {location}. Restore that (`site` defaults to the provider's name), or first run `ostler down` with \
@@ -84,7 +86,7 @@ fn count_machines(records: &[Instance], memory: &Memory, pool: &PoolRef) -> usiz
         let id = record.offering();
         let is_in_pool = match memory.known_offerings.get(id) {
             Some(offering) => pool.selects(offering),
-            None => pool.is_either(id, &id.presumed_pool().into()),
+            None => pool.names_offering_or_pool(id, &id.presumed_pool().into()),
         };
         let state = record.state().name();
         if is_in_pool && !state.is_final() && state != StateName::Queued {
@@ -118,18 +120,22 @@ fn provider_location(config: &Configuration, id: &ProviderId) -> Option<String> 
 /// Whether the provider could list machines of another cluster under the same tags. That can happen if the user has
 /// kept the default `site`, and set up two clusters from the same example.
 fn may_list_other_clusters(config: &Configuration, id: &ProviderId) -> bool {
-    config.providers[id].machines().may_be_shared && !config.chosen_sites.contains(id)
+    config.providers[id].machine_traits().may_be_shared && !config.providers_with_custom_site.contains(id)
 }
 
 /// Describes from which host, and with which store, this process observes the cluster at `endpoint`.
-fn observer(config: &Configuration, endpoint: String) -> Vantage {
-    Vantage { host: ClusterMark::of(&host_identity()), endpoint, store: store_file_identity(config) }
+fn observer(config: &Configuration, endpoint: String) -> ObserverLocation {
+    ObserverLocation {
+        host: ClusterMark::from_identity(&host_identity()),
+        endpoint,
+        store: store_file_identity(config),
+    }
 }
 
 /// A substitute for the cluster id that Polars' protocol does not have. Only one service can listen on a port of a
 /// host.
 fn polars_cluster_mark(service: &PolarsConfig) -> ClusterMark {
-    ClusterMark::of(&format!("{} {}", host_identity(), polars_address(service)))
+    ClusterMark::from_identity(&format!("{} {}", host_identity(), polars_address(service)))
 }
 
 /// The address of a Polars scaling service: that of its REST endpoint, or else of its gRPC endpoint, or else empty.
@@ -156,7 +162,7 @@ fn store_file_identity(config: &Configuration) -> Option<ClusterMark> {
     }
     let file = std::fs::metadata(&config.store.path).ok()?;
     let created = file.created().ok().and_then(|at| at.duration_since(UNIX_EPOCH).ok()).unwrap_or_default();
-    Some(ClusterMark::of(&format!("{} {}", file.ino(), created.as_nanos())))
+    Some(ClusterMark::from_identity(&format!("{} {}", file.ino(), created.as_nanos())))
 }
 
 #[cfg(test)]

@@ -104,7 +104,10 @@ impl ProviderClient {
         for warning in listing.warnings.iter().filter(|warning| !latest.warnings.contains(warning)) {
             tracing::warn!("{warning}");
         }
-        *latest = ListingSummary { warnings: listing.warnings.clone(), listing: LatestListing::of(&listing) };
+        *latest = ListingSummary {
+            warnings: listing.warnings.clone(),
+            listing: LatestListing::from_listing(&listing),
+        };
         drop(latest);
         Ok(listing)
     }
@@ -169,7 +172,7 @@ impl ProviderClient {
 
         // The provider's own `deadline` setting wins. Without one, a provider that is known to need longer than the
         // general timeout gets that time.
-        let default_timeout = general_timeout.max(self.provider.capabilities().answers_within);
+        let default_timeout = general_timeout.max(self.provider.capabilities().responds_within);
         let result = with_timeout(self.limits.deadline.unwrap_or(default_timeout), call).await;
 
         let was_throttled = matches!(&result, Err(failure) if failure.class == FailureClass::Throttled);
@@ -206,12 +209,12 @@ fn min_interval(limits: &CallLimits) -> Duration {
 mod tests {
     use super::*;
     use crate::configuration::reload::tests::configuration;
-    use ostler_provider::fake::{Call, FakeProvider, Fault, Habits, Trouble};
+    use ostler_provider::fake::{Call, CallFaultKind, FakeProvider, Fault, Latencies};
 
     fn fake_client(settings: &str) -> (FakeProvider, ProviderClient) {
         let text = format!("workloads: {{}}\nproviders: {{p: {{type: process, command: 'true'{settings}}}}}");
         let config = configuration(&text);
-        let provider = FakeProvider::new("site", Habits::default());
+        let provider = FakeProvider::new("site", Latencies::default());
         let limits = config.call_limits["p"].clone();
         let client = ProviderClient::new(Arc::new(provider.clone()), limits, config.deadlines);
         (provider, client)
@@ -229,8 +232,9 @@ mod tests {
     async fn calls_keep_to_their_rate_and_deadline() {
         let (provider, client) = fake_client(", max_calls_per_second: 10, deadline: 100ms");
         assert!(time_three_calls(&client).await >= Duration::from_millis(200));
-        let slow = Fault { call: Call::List, pool: None, times: 1, trouble: Trouble::Slow(Millis::secs(9)) };
-        provider.with(|cloud| cloud.order(slow));
+        let slow =
+            Fault { call: Call::List, offering: None, times: 1, kind: CallFaultKind::Slow(Millis::secs(9)) };
+        provider.with_cloud(|cloud| cloud.inject_fault(slow));
         let failure = client.list().await.expect_err("it is late");
         assert!(failure.message.contains("no answer within 100 ms"), "{failure}");
     }
@@ -238,8 +242,10 @@ mod tests {
     #[tokio::test]
     async fn throttling_slows_the_calls_down_for_a_while() {
         let (provider, client) = fake_client("");
-        let trouble = Trouble::Refuse(FailureClass::Throttled);
-        provider.with(|cloud| cloud.order(Fault { call: Call::Terminate, pool: None, times: 1, trouble }));
+        let trouble = CallFaultKind::Refuse(FailureClass::Throttled);
+        provider.with_cloud(|cloud| {
+            cloud.inject_fault(Fault { call: Call::Terminate, offering: None, times: 1, kind: trouble })
+        });
         assert!(client.terminate(&"m".into()).await.is_err(), "asked too often");
         assert!(time_three_calls(&client).await >= THROTTLED_INTERVAL_MIN);
         for _ in 0..20 {

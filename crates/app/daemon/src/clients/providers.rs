@@ -49,7 +49,7 @@ pub(super) fn open(
         ProviderConfig::Ray(config) => {
             // With a `site` that the user chose, machines need no proof of ownership. The workers of Ray's own
             // autoscaler must then not be listed, or Ostler would treat them as its own.
-            let lists_rays_workers = !configuration.chosen_sites.contains(id);
+            let lists_rays_workers = !configuration.providers_with_custom_site.contains(id);
             Arc::new(RayNodesProvider::open(config, lists_rays_workers, access)?)
         }
         // Slurm needs no `access`: it writes only to launch and to terminate, which `ReadOnlyProvider` blocks.

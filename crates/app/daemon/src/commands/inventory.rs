@@ -5,7 +5,7 @@ use crate::clients::connections::Connections;
 use crate::clock::now;
 use crate::error::DaemonError;
 use crate::run::store_writer::{build_commit, decode_records};
-use ostler_engine::Setup;
+use ostler_engine::WorkloadSetup;
 use ostler_lifecycle::Instance;
 use ostler_model::{CloudId, CloudInstance, Observed, OfferingId, WorkloadId, WorkloadState};
 use ostler_planner::{Action, Listings, Memory, Snapshot, TargetStatus, UnownedMachine};
@@ -21,7 +21,7 @@ pub struct Inventory {
 /// The configuration of one workload, and what the store holds for it.
 #[derive(Debug)]
 struct StoredWorkload {
-    setup: Setup,
+    setup: WorkloadSetup,
     /// The version of the stored records, which the next commit must name.
     version: u64,
     records: Vec<Instance>,
@@ -34,7 +34,7 @@ impl Inventory {
     ///
     /// # Errors
     /// The store cannot be read, or a provider cannot be listed.
-    pub async fn take(store: &dyn Store, connections: &Connections) -> Result<Self, DaemonError> {
+    pub async fn load(store: &dyn Store, connections: &Connections) -> Result<Self, DaemonError> {
         let mut workloads = Vec::new();
         for setup in connections.setups() {
             let stored = store.load(&setup.workload)?;
@@ -56,7 +56,7 @@ impl Inventory {
 
     /// The listed machines of configured workloads that some Ostler has launched, with or without proof of ownership,
     /// or that an operator has adopted.
-    pub fn launched(&self) -> impl Iterator<Item = &CloudInstance> {
+    pub fn launched_machines(&self) -> impl Iterator<Item = &CloudInstance> {
         let listed = self.listings.values().flat_map(|listing| listing.result.iter().flatten());
         listed.filter(|machine| {
             let Some(stored) = self.workload(&machine.workload) else { return false };
@@ -73,10 +73,10 @@ impl Inventory {
 
     /// The machines for which there is no proof that they belong to their workload. The workload's cluster is not
     /// observed here, so their nodes may still provide that proof.
-    pub fn unowned(&self) -> Vec<(WorkloadId, UnownedMachine)> {
+    pub fn unowned_machines(&self) -> Vec<(WorkloadId, UnownedMachine)> {
         let mut unowned = Vec::new();
         for stored in &self.workloads {
-            for machine in stored.planner_view(&self.listings).unowned() {
+            for machine in stored.planner_view(&self.listings).unowned_machines() {
                 unowned.push((stored.setup.workload.clone(), machine));
             }
         }
@@ -85,10 +85,10 @@ impl Inventory {
 
     /// The machines that Ostler was leaving alone until an operator decides about them, and that have not been adopted
     /// since. Each comes with its workload and its offering.
-    pub fn held(&self) -> Vec<(WorkloadId, CloudId, OfferingId)> {
+    pub fn held_machines(&self) -> Vec<(WorkloadId, CloudId, OfferingId)> {
         let mut held = Vec::new();
         for stored in &self.workloads {
-            for (machine, offering) in stored.planner_view(&self.listings).held() {
+            for (machine, offering) in stored.planner_view(&self.listings).held_machines() {
                 if !stored.memory.is_adopted(machine) {
                     held.push((stored.setup.workload.clone(), machine.clone(), offering.clone()));
                 }
@@ -114,8 +114,10 @@ impl Inventory {
             return Err(cannot_adopt("there is no such workload"));
         };
 
-        let plan =
-            stored.planner_view(&self.listings).act(&Action::Adopt(machine.clone())).map_err(cannot_adopt)?;
+        let plan = stored
+            .planner_view(&self.listings)
+            .plan_action(&Action::Adopt(machine.clone()))
+            .map_err(cannot_adopt)?;
         let commit =
             build_commit(workload, stored.version, term, &plan, &connections.wording(workload, &plan));
 

@@ -4,20 +4,20 @@
 //! offerings, each workload's cluster, and the API's token files. [`try_launches`] goes further for some providers,
 //! and launches a machine.
 
-use crate::clients::connect::{Purpose, RealOutside};
-use crate::clients::connections::{Connect, Connected, LaunchContext, served_pools};
+use crate::clients::connect::{ClientFactory, Purpose};
+use crate::clients::connections::{Connect, ConnectedWorkload, LaunchContext, served_pools};
 use crate::clients::kubernetes::{check_store_permissions, check_workload_permissions, read_only_connection};
 use crate::commands::takeover::skipped_hosts;
 use crate::commands::trial_launch;
 use crate::commands::wrong_cluster::{self, Mismatch};
-use crate::configuration::prices::at_live_prices;
+use crate::configuration::prices::with_live_prices;
 use crate::error::DaemonError;
 use crate::run::sources::{observe_once, with_timeout};
 use ostler_config::{Configuration, KubeConnection, OfferingConfig, ProviderConfig, WorkloadConfig};
-use ostler_migrate::common::survey::Survey;
+use ostler_migrate::common::survey::PodSurvey;
 use ostler_model::kube::NODE_POOL;
 use ostler_model::{CloudInstance, Failure, FailureClass, Millis, OfferingId, ProviderId, WorkloadState};
-use ostler_provider::{DryRun, Problem, Provider};
+use ostler_provider::{CheckFailure, DryRun, Provider};
 use ostler_store::Store;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -45,18 +45,18 @@ pub struct LiveProblem {
     pub name: String,
     /// The offering that is affected. `None` if the problem is not limited to one.
     #[serde(rename = "pool")]
-    pub pool: Option<OfferingId>,
+    pub offering: Option<OfferingId>,
     /// What is wrong and what to do about it, usually followed by an error code.
     pub message: String,
 }
 
 impl LiveProblem {
     fn for_provider(id: &ProviderId, offering: Option<OfferingId>, message: String) -> Self {
-        Self { kind: "provider", name: id.to_string(), pool: offering, message }
+        Self { kind: "provider", name: id.to_string(), offering, message }
     }
 
     fn for_workload(workload: &WorkloadConfig, message: String) -> Self {
-        Self { kind: "workload", name: workload.id.to_string(), pool: None, message }
+        Self { kind: "workload", name: workload.id.to_string(), offering: None, message }
     }
 }
 
@@ -71,13 +71,13 @@ pub struct LiveReport {
 
 /// Connects to every provider and workload with a read-only client, and checks that it can be used. `store` is the
 /// configured store, or `None` if it cannot be read.
-pub async fn check(config: &Configuration, store: Option<&dyn Store>) -> LiveReport {
-    let factory = &RealOutside::new(Purpose::Check);
+pub async fn check_live(config: &Configuration, store: Option<&dyn Store>) -> LiveReport {
+    let factory = &ClientFactory::new(Purpose::Check);
     let mut report = LiveReport::default();
     report.problems.extend(check_store_permissions(config).await);
 
     // From here on, check the offerings that the daemon would have at the current prices.
-    let (config, price_warnings) = &at_live_prices(config).await;
+    let (config, price_warnings) = &with_live_prices(config).await;
     for (id, message) in price_warnings {
         report.warnings.push(LiveProblem::for_provider(id, None, message.clone()));
     }
@@ -142,11 +142,11 @@ pub async fn check(config: &Configuration, store: Option<&dyn Store>) -> LiveRep
 
 /// Checks the token file of the API's setting `setting`. Returns `None` if the file is usable, or none is configured.
 fn check_token_file(setting: &str, file: Option<&Path>) -> Option<LiveProblem> {
-    let error = ostler_http::Token::follow(file?.to_owned()).err()?;
+    let error = ostler_http::Token::from_file(file?.to_owned()).err()?;
     Some(LiveProblem {
         kind: "api",
         name: setting.to_owned(),
-        pool: None,
+        offering: None,
         message: format!("{error} [OSTLER-D011]"),
     })
 }
@@ -162,8 +162,8 @@ async fn other_node_pools_warning(config: &Configuration, cluster: &KubeConnecti
         .filter_map(|configured| configured.offering.labels.get(NODE_POOL))
         .map(ToString::to_string)
         .collect();
-    let survey = finish_within(config.deadlines.observe, Survey::of(&connection)).await.ok()?;
-    survey.tied_to_others(&served_node_pools)
+    let survey = finish_within(config.deadlines.observe, PodSurvey::read(&connection)).await.ok()?;
+    survey.unserved_workloads_warning(&served_node_pools)
 }
 
 /// Warns of pods whose scheduler is not among the workload's `schedulers`, because Ostler launches no nodes for them.
@@ -174,7 +174,7 @@ fn other_schedulers_warning(workload: &WorkloadConfig, state: &WorkloadState) ->
         .specs
         .iter()
         .map(|spec| &*spec.scheduler)
-        .filter(|name| !policy.follows_scheduler(name))
+        .filter(|name| !policy.serves_scheduler(name))
         .collect();
 
     let names = Vec::from_iter(others).join(", ");
@@ -188,7 +188,7 @@ fn other_schedulers_warning(workload: &WorkloadConfig, state: &WorkloadState) ->
 /// Tests the providers that run code of the user (`exec`, `webhook` and `slurm`), by launching and terminating one
 /// machine of each of their offerings. `scratch` must be an empty directory.
 pub async fn try_launches(config: &Configuration, scratch: &Path) -> Vec<LiveProblem> {
-    let factory = &RealOutside::new(Purpose::TryLaunches);
+    let factory = &ClientFactory::new(Purpose::TryLaunches);
     let before_restart = trial_configuration(config, scratch, false);
     let after_restart = trial_configuration(config, scratch, true);
 
@@ -226,7 +226,7 @@ fn trial_configuration(config: &Configuration, scratch: &Path, is_restarted: boo
     let providers = config
         .providers
         .iter()
-        .filter_map(|(id, provider)| Some((id.clone(), provider.apart(scratch, is_restarted)?)))
+        .filter_map(|(id, provider)| Some((id.clone(), provider.isolated_for_trial(scratch, is_restarted)?)))
         .collect();
     Configuration { providers, ..config.clone() }
 }
@@ -251,7 +251,7 @@ async fn list_read_only(
     id: &ProviderId,
 ) -> Option<Vec<CloudInstance>> {
     let pools = served_pools(config, id);
-    finish_within(config.deadlines.list, provider.peek(&pools)).await.ok()?
+    finish_within(config.deadlines.list, provider.list_read_only(&pools)).await.ok()?
 }
 
 /// Checks a provider and its offerings, and adds the findings to `report`.
@@ -261,14 +261,14 @@ async fn check_provider(
     id: &ProviderId,
     report: &mut LiveReport,
 ) {
-    let timeout = provider.capabilities().answers_within.max(config.deadlines.list);
+    let timeout = provider.capabilities().responds_within.max(config.deadlines.list);
     let served = served_pools(config, id);
 
     // First let the provider check its own settings, and those of its offerings.
     let mut problems = Vec::new();
     match finish_within(timeout, retry_if_throttled(async || provider.check(&served).await)).await {
         Ok(found) => {
-            for Problem { pool: offering, error } in found {
+            for CheckFailure { offering, error } in found {
                 problems.push(LiveProblem::for_provider(id, offering, error.to_string()));
             }
         }
@@ -276,13 +276,13 @@ async fn check_provider(
     }
 
     // Then collect its warnings about the offerings that have passed.
-    for offering in served.iter().filter(|offering| is_usable(&problems, &offering.pool)) {
+    for offering in served.iter().filter(|offering| is_usable(&problems, &offering.offering)) {
         let messages = match finish_within(timeout, provider.check_warnings(offering)).await {
             Ok(messages) => messages,
             Err(failure) => vec![failure.message],
         };
         for message in messages {
-            report.warnings.push(LiveProblem::for_provider(id, Some(offering.pool.clone()), message));
+            report.warnings.push(LiveProblem::for_provider(id, Some(offering.offering.clone()), message));
         }
     }
 
@@ -309,11 +309,11 @@ async fn check_provider(
 
 /// Whether none of a provider's `problems` affects an offering. A problem that names no offering affects all of them.
 fn is_usable(problems: &[LiveProblem], offering: &OfferingId) -> bool {
-    problems.iter().all(|problem| problem.pool.as_ref().is_some_and(|affected| affected != offering))
+    problems.iter().all(|problem| problem.offering.as_ref().is_some_and(|affected| affected != offering))
 }
 
 /// Repeats a check while it is throttled, up to [`ATTEMPTS`] times in all. Throttling is no error in the configuration.
-async fn retry_if_throttled(check: impl AsyncFn() -> Vec<Problem>) -> Vec<Problem> {
+async fn retry_if_throttled(check: impl AsyncFn() -> Vec<CheckFailure>) -> Vec<CheckFailure> {
     let mut problems = check().await;
     for _ in 1..ATTEMPTS {
         if !problems.iter().any(|problem| problem.error.class == FailureClass::Throttled) {
@@ -360,7 +360,7 @@ async fn observe_workload(
 
     // A Polars scaling service can be observed only once it has a listing of each provider, so give it empty ones.
     for configured in &workload.offerings {
-        client.workload.machines(&configured.offering.pool.provider, Some(&[]));
+        client.workload.update_machines(&configured.offering.pool.provider, Some(&[]));
     }
     observe_once(&*client.workload).await.map_err(|failure| failure.message)
 }
@@ -376,7 +376,7 @@ fn message_without_prefix(error: &DaemonError, prefix: &str) -> String {
 fn launch_context(
     provider: Arc<dyn Provider>,
     offering: &OfferingConfig,
-    client: Option<&Connected>,
+    client: Option<&ConnectedWorkload>,
 ) -> LaunchContext {
     LaunchContext {
         provider,
@@ -399,7 +399,7 @@ mod tests {
             attempts.set(attempts.get() + 1);
             let class =
                 if attempts.get() <= times { FailureClass::Throttled } else { FailureClass::Permanent };
-            vec![Problem { pool: None, error: ProviderError::new(class, "test", "") }]
+            vec![CheckFailure { offering: None, error: ProviderError::new(class, "test", "") }]
         })
         .await;
         (attempts.get(), problems.first().map(|problem| problem.error.class))

@@ -1,11 +1,11 @@
 //! Prices a cluster's existing nodes for the savings estimates of `ostler savings` and of shadow mode, from each node's
 //! labels for instance type, capacity type and zone.
 
-use ostler_catalogue::{Capacity, Catalogue, Priced, Prices, Source};
+use ostler_catalogue::{CapacityType, Catalogue, Prices, Source, SourcedPrice};
 use ostler_config::WorkloadConfig;
 use ostler_model::kube::{INSTANCE_TYPE, KubeNode, ZONE};
 use ostler_model::{Labels, Offering, Price};
-use ostler_savings::{Question, Savings, capacity_of};
+use ostler_savings::{Savings, SavingsInput, capacity_type};
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
@@ -24,7 +24,7 @@ pub struct Pricing {
 impl Pricing {
     /// The prices for a configured workload. `given` is the price list of `--prices`, if there is one. If the workload
     /// has pools with `requirements`, their catalogue is used instead.
-    pub fn of(given: Option<Prices>, workload: &WorkloadConfig) -> Self {
+    pub fn for_workload(given: Option<Prices>, workload: &WorkloadConfig) -> Self {
         let from_catalogue = &workload.expansion.offerings;
         let explicit_offerings = workload
             .offerings
@@ -32,10 +32,10 @@ impl Pricing {
             .map(|configured| &configured.offering)
             .filter(|offering| !from_catalogue.contains_key(&offering.id));
 
-        let mut pricing = Self::of_pools(given, explicit_offerings);
+        let mut pricing = Self::for_offerings(given, explicit_offerings);
         pricing
             .configured_sources
-            .extend(from_catalogue.values().map(|offering| offering.priced.source.meaning()));
+            .extend(from_catalogue.values().map(|offering| offering.priced.source.description()));
         if let Some(catalogue) = workload.expansion.catalogue() {
             pricing.catalogue = catalogue.clone();
         }
@@ -44,7 +44,10 @@ impl Pricing {
 
     /// The prices for offerings that do not come from a catalogue. The built-in EC2 prices apply only if there is no
     /// `given` price list, and no offering has a price of its own.
-    pub fn of_pools<'p>(given: Option<Prices>, offerings: impl IntoIterator<Item = &'p Offering>) -> Self {
+    pub fn for_offerings<'p>(
+        given: Option<Prices>,
+        offerings: impl IntoIterator<Item = &'p Offering>,
+    ) -> Self {
         let has_own_prices = offerings.into_iter().any(|offering| !offering.price.is_zero());
         let catalogue = match given {
             Some(prices) => Catalogue { own: prices.into(), ..Catalogue::default() },
@@ -59,7 +62,7 @@ impl Pricing {
     }
 
     /// Estimates what a cluster would cost under Ostler. After `time_limit`, the result found so far is returned.
-    pub fn estimate(&self, input: Question, time_limit: Duration) -> Savings {
+    pub fn estimate(&self, input: SavingsInput, time_limit: Duration) -> Savings {
         let start = Instant::now();
         let is_out_of_time = || start.elapsed() > time_limit;
         let prices = self.sources(&input.cluster.nodes);
@@ -76,7 +79,7 @@ impl Pricing {
 
     /// Whether any of these nodes is a spot machine that is counted at the on-demand price, for want of a spot price.
     pub fn guesses_spot_prices(&self, nodes: &[KubeNode]) -> bool {
-        nodes.iter().filter(|node| capacity_of(&node.labels) == Capacity::Spot).any(|node| {
+        nodes.iter().filter(|node| capacity_type(&node.labels) == CapacityType::Spot).any(|node| {
             self.price_with_source(&node.labels).is_some_and(|priced| priced.source == Source::OnDemand)
         })
     }
@@ -97,15 +100,15 @@ impl Pricing {
     }
 
     /// The hourly price of a node with these labels, and where that price comes from.
-    fn price_with_source(&self, labels: &Labels) -> Option<Priced> {
-        let machine = self.catalogue.machine(labels.get(INSTANCE_TYPE)?);
-        let priced = self.catalogue.price(&machine, capacity_of(labels), zone_or_region(labels));
+    fn price_with_source(&self, labels: &Labels) -> Option<SourcedPrice> {
+        let machine = self.catalogue.instance_type(labels.get(INSTANCE_TYPE)?);
+        let priced = self.catalogue.price(&machine, capacity_type(labels), zone_or_region(labels));
         let is_known = match priced.source {
             Source::Own | Source::Live | Source::BuiltIn => true,
             // The on-demand price may substitute for a missing spot price only with the built-in EC2 prices.
             Source::OnDemand => self.catalogue.is_ec2,
             // A guess from the machine's size is too rough for a savings estimate.
-            Source::Size => false,
+            Source::Estimated => false,
         };
         is_known.then_some(priced)
     }
@@ -117,7 +120,7 @@ impl Pricing {
             nodes.iter().filter_map(|node| Some(self.price_with_source(&node.labels)?.source)).collect();
         let other_sources = node_sources
             .into_iter()
-            .map(Source::meaning)
+            .map(Source::description)
             .filter(|source| !self.configured_sources.contains(source));
         self.configured_sources.iter().cloned().chain(other_sources).collect()
     }
@@ -138,7 +141,7 @@ mod tests {
     use super::*;
 
     fn pricing(table: Option<&str>) -> Pricing {
-        let own = table.map(|table| Prices::read(table).expect("a table")).unwrap_or_default();
+        let own = table.map(|table| Prices::parse(table).expect("a table")).unwrap_or_default();
         let catalogue = Catalogue { is_ec2: table.is_none(), own: own.into(), ..Catalogue::default() };
         Pricing { catalogue, configured_sources: BTreeSet::new() }
     }

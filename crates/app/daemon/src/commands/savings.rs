@@ -9,7 +9,7 @@ use crate::status::status_store::StatusStore;
 use ostler_config::{WorkloadConfig, WorkloadKind};
 use ostler_console::{Counters, ShadowSavings};
 use ostler_model::WorkloadId;
-use ostler_savings::{Question, Savings};
+use ostler_savings::{Savings, SavingsInput};
 use ostler_workload_kubernetes::KubernetesWorkload;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -29,7 +29,7 @@ const PAUSE_FACTOR: u32 = 50;
 ///
 /// # Errors
 /// [`DaemonError::Unusable`] if the workload is of another kind, or cannot be observed.
-pub async fn observe_cluster(config: &WorkloadConfig) -> Result<Question, DaemonError> {
+pub async fn observe_cluster(config: &WorkloadConfig) -> Result<SavingsInput, DaemonError> {
     let unusable = |why: String| DaemonError::Unusable(format!("cannot read the cluster: {why}"));
     let WorkloadKind::Kubernetes(kind) = &config.kind else {
         return Err(unusable("it is not Kubernetes".to_owned()));
@@ -41,8 +41,11 @@ pub async fn observe_cluster(config: &WorkloadConfig) -> Result<Question, Daemon
 }
 
 /// The input for an estimate of `cluster` under a workload's configuration. No node is assigned to an offering yet.
-pub(crate) fn estimate_input(config: &WorkloadConfig, cluster: Arc<ostler_model::kube::Cluster>) -> Question {
-    Question {
+pub(crate) fn estimate_input(
+    config: &WorkloadConfig,
+    cluster: Arc<ostler_model::kube::Cluster>,
+) -> SavingsInput {
+    SavingsInput {
         now: now(),
         cluster,
         policy: config.policy.clone(),
@@ -74,7 +77,7 @@ pub(crate) fn spawn_estimator(status: Arc<StatusStore>) -> JoinSet<()> {
 /// Estimates the savings of one workload, if it has been observed and planned, and records the result in the status.
 async fn estimate_workload(status: &StatusStore, workload: &WorkloadConfig) {
     let Some(input) = status.savings_input(workload) else { return };
-    let pricing = Pricing::of(None, workload);
+    let pricing = Pricing::for_workload(None, workload);
 
     // Use a plain thread, because the runtime would wait for a blocking task when Ostler stops.
     let (sender, result) = oneshot::channel();
@@ -159,14 +162,14 @@ impl SavingsHistory {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use ostler_savings::Size;
+    use ostler_savings::NodeTotals;
 
     #[test]
     fn each_estimate_counts_until_the_next() {
         let (mut history, mut counters, start) =
             (SavingsHistory::default(), Counters::default(), Instant::now());
         for (hours, now, ostler) in [(0, 10.0, 6.0), (2, 4.0, 4.0), (3, 8.0, 2.0)] {
-            let size = |price| Size { nodes: 2, price: Some(price), ..Size::default() };
+            let size = |price| NodeTotals { nodes: 2, price: Some(price), ..NodeTotals::default() };
             let savings = Savings { now: size(now), ostler: size(ostler), ..Savings::default() };
             history.add(&mut counters, &"prod".into(), &savings, start + Duration::from_secs(hours * 3600));
         }

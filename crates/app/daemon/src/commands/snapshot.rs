@@ -17,7 +17,7 @@ use ostler_workload_ray::RayWorkload;
 ///
 /// # Errors
 /// [`DaemonError::Unusable`] if the workload is not a Ray cluster, or cannot be observed.
-pub async fn look(configuration: &Configuration) -> Result<Snapshot, DaemonError> {
+pub async fn take_snapshot(configuration: &Configuration) -> Result<Snapshot, DaemonError> {
     let workload = configuration.workloads.first().ok_or_else(unsupported_workload)?;
     let at = now();
     let state = observe_ray(configuration, workload).await?;
@@ -38,7 +38,7 @@ pub async fn look(configuration: &Configuration) -> Result<Snapshot, DaemonError
         reports: Vec::new(),
         instances: Vec::new(),
     };
-    Ok(snapshot.shortlisted().into_owned().with_all_workers_as_ours())
+    Ok(snapshot.shortlisted().into_owned().with_assumed_workers())
 }
 
 /// Observes a Ray cluster once, over a read-only connection of its own.

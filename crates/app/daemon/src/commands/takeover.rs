@@ -78,7 +78,7 @@ impl Takeover {
     }
 
     /// Keeps taking over the workers that appear later, using the main loop's observations in `status`. Never returns.
-    pub async fn follow(mut self, status: Arc<StatusStore>) {
+    pub async fn run(mut self, status: Arc<StatusStore>) {
         loop {
             tokio::time::sleep(POLL_INTERVAL).await;
             let Some(config) = self.connections.config() else { continue };
@@ -119,7 +119,7 @@ impl Takeover {
         let Some(config) = self.connections.config() else { return Ok(()) };
         let has_cloud = config.providers.values().any(|provider| matches!(provider, ProviderConfig::Ray(_)));
         if self.is_switching() && has_cloud {
-            let unowned = Inventory::take(store, &self.connections).await?.unowned();
+            let unowned = Inventory::load(store, &self.connections).await?.unowned_machines();
             self.unowned_at_start = unowned.into_iter().map(|(_, machine)| machine.cloud).collect();
         }
 
@@ -161,7 +161,7 @@ impl Takeover {
             return Ok(());
         }
 
-        let mark = ClusterMark::of(cluster.session);
+        let mark = ClusterMark::from_identity(cluster.session);
         let unix_seconds = now().0 / 1000;
         let is_switching = self.is_switching();
         let mut workers = 0;
@@ -222,7 +222,7 @@ pub(crate) async fn skipped_hosts(config: &Configuration, id: &ProviderId) -> Ve
             clusters.push(describe_for_ssh(config, workload, id, &state.nodes));
         }
     }
-    provider.skipped(&clusters).await
+    provider.unusable_host_warnings(&clusters).await
 }
 
 fn ray_workloads(config: &Configuration) -> impl Iterator<Item = &WorkloadConfig> {

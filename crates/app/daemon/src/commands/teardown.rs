@@ -18,7 +18,7 @@ use ostler_planner::{HoldReason, Vocabulary, plan};
 use ostler_store::Store;
 use ostler_workload::Workload;
 use ostler_workload_kubernetes::{Config, identify};
-use ostler_workload_ray::ask_former_head;
+use ostler_workload_ray::probe_former_head;
 use std::fmt::Display;
 use std::time::{Duration, Instant};
 
@@ -46,7 +46,7 @@ pub enum Objection {
 
 /// The Ray and Kubernetes clusters that `ostler down` is about to empty. Polars has no cluster that could be checked.
 #[derive(Debug)]
-pub struct Targets {
+pub struct TeardownTargets {
     clusters: Vec<TargetCluster>,
 }
 
@@ -72,7 +72,7 @@ struct KubernetesTarget {
     timeout: Duration,
 }
 
-impl Targets {
+impl TeardownTargets {
     /// Finds the clusters of a configuration, and asks each Kubernetes cluster for its id.
     pub async fn find(configuration: &Configuration) -> Self {
         let mut clusters = Vec::new();
@@ -83,12 +83,12 @@ impl Targets {
     }
 
     /// A sentence for each workload that tells the user which cluster it points at.
-    pub fn names(&self) -> impl Iterator<Item = String> {
+    pub fn descriptions(&self) -> impl Iterator<Item = String> {
         self.clusters.iter().map(|target| format!("Workload {} is {}.", target.workload, target.name))
     }
 
     /// Objects if a Kubernetes cluster has responded without giving its id, which all other checks need.
-    pub fn unidentified(&self) -> Option<Objection> {
+    pub fn check_ids(&self) -> Option<Objection> {
         for target in &self.clusters {
             if let Some(KubernetesTarget { id: Err(failure), .. }) = &target.kubernetes {
                 return Some(target.unchecked_objection(failure));
@@ -113,7 +113,7 @@ impl Targets {
     }
 
     /// Objects if the store has machines of a different Kubernetes cluster than the one that the workload points at.
-    pub fn against_store(&self, store: &dyn Store) -> Option<Objection> {
+    pub fn check_store(&self, store: &dyn Store) -> Option<Objection> {
         for target in &self.clusters {
             let Some(id) = target.cluster_id() else { continue };
             let Ok(stored) = store.load(&target.workload) else { continue };
@@ -133,13 +133,14 @@ impl Targets {
     ///
     /// # Errors
     /// [`DaemonError::Unusable`] if a request fails in a cluster that has just responded.
-    pub async fn against_leases(&self) -> Result<Option<Objection>, DaemonError> {
+    pub async fn check_leases(&self) -> Result<Option<Objection>, DaemonError> {
         let mut unchecked = None;
         for target in &self.clusters {
             let Some(KubernetesTarget { config, lease, id: Ok(Some(_)), .. }) = &target.kubernetes else {
                 continue;
             };
-            match with_timeout(LEASES_TIMEOUT, identify::live_ostler(config, lease.as_deref())).await {
+            match with_timeout(LEASES_TIMEOUT, identify::find_running_ostler(config, lease.as_deref())).await
+            {
                 Ok(None) => {}
                 Ok(Some(holder)) => return Ok(Some(target.other_ostler_objection(&holder))),
                 // Keep going after a missing permission, because a running Ostler elsewhere is the more important
@@ -158,7 +159,7 @@ impl Targets {
     /// Observes each cluster whose workload has machines. Objects if another Ostler is scaling it, or if the planner
     /// finds that the machines belong to another cluster. Another Ostler takes precedence; otherwise the first
     /// objection is returned.
-    pub async fn against_machines(
+    pub async fn check_machines(
         &self,
         inventory: &Inventory,
         connections: &Connections,
@@ -278,7 +279,7 @@ impl TargetCluster {
 
     /// Whether the workload has a machine to terminate, according to a provider's listing or to the store.
     fn has_machines(&self, inventory: &Inventory) -> bool {
-        inventory.launched().any(|machine| machine.workload == self.workload)
+        inventory.launched_machines().any(|machine| machine.workload == self.workload)
             || inventory
                 .records()
                 .any(|(workload, record)| *workload == self.workload && record.state().cloud().is_some())
@@ -296,13 +297,13 @@ impl TargetCluster {
             && let Some(head) = &snapshot.memory.identity.head
             && snapshot.memory.session != state.session
         {
-            state.former_head = Some(ask_former_head(&head.raylet).await);
+            state.former_head = Some(probe_former_head(&head.raylet).await);
         }
 
         match plan(&snapshot).report.hold? {
             HoldReason::OtherCluster { former, .. } => Some(self.other_cluster_objection(&former)),
             why @ HoldReason::NodesElsewhere { .. } => {
-                let why = why.text(Vocabulary::of(&snapshot.policy), snapshot.now);
+                let why = why.text(Vocabulary::from_policy(&snapshot.policy), snapshot.now);
                 Some(Objection::NodesElsewhere(format!(
                     "workload {}: {why}. {}",
                     self.workload,
@@ -345,7 +346,7 @@ impl TargetCluster {
 mod tests {
     use super::*;
     use ostler_model::NodeId;
-    use ostler_workload::{Capabilities, DrainAnswer, DrainRequest, Published, WorkloadError};
+    use ostler_workload::{Capabilities, DrainRequest, DrainResponse, StatusUpdate, WorkloadError};
 
     /// A workload whose observation takes 90 seconds.
     #[derive(Debug)]
@@ -362,11 +363,11 @@ mod tests {
             Ok(WorkloadState::default())
         }
 
-        async fn drain(&self, _: &NodeId, _: &DrainRequest) -> Result<DrainAnswer, WorkloadError> {
+        async fn drain(&self, _: &NodeId, _: &DrainRequest) -> Result<DrainResponse, WorkloadError> {
             panic!("nothing may be changed")
         }
 
-        async fn publish(&self, _: &Published) -> Result<(), WorkloadError> {
+        async fn publish(&self, _: &StatusUpdate) -> Result<(), WorkloadError> {
             panic!("nothing may be changed")
         }
     }

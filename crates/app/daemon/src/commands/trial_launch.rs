@@ -40,7 +40,7 @@ pub(crate) async fn check(context: &LaunchContext, restarted: &LaunchContext) ->
     // Each trial needs a new name, because a launch token that was used before would create no machine.
     let name = format!("check-{}-{}", now().0, NEXT_TRIAL.fetch_add(1, Ordering::Relaxed));
     let spec = context.launch_spec(name.into(), 1);
-    let token = LaunchToken::of(&spec.instance, spec.attempt);
+    let token = LaunchToken::from_attempt(&spec.instance, spec.attempt);
     let id = launch(provider, &spec, &token).await?;
 
     let mut result = check_appears_in_listing(provider, &spec, &id).await;
@@ -143,17 +143,17 @@ async fn poll_listing(
 }
 
 async fn launch(provider: &dyn Provider, spec: &LaunchSpec, token: &LaunchToken) -> Result<CloudId, String> {
-    let timeout = provider.capabilities().answers_within;
+    let timeout = provider.capabilities().responds_within;
     with_timeout(timeout, provider.launch(spec, token)).await.map_err(|failure| failure.message)
 }
 
 async fn terminate(provider: &dyn Provider, id: &CloudId) -> Result<(), String> {
-    let timeout = provider.capabilities().answers_within;
+    let timeout = provider.capabilities().responds_within;
     with_timeout(timeout, provider.terminate(id)).await.map_err(|failure| failure.message)
 }
 
 async fn list(provider: &dyn Provider) -> Result<Listing, String> {
-    let timeout = provider.capabilities().answers_within;
+    let timeout = provider.capabilities().responds_within;
     with_timeout(timeout, provider.list()).await.map_err(|failure| failure.message)
 }
 
@@ -161,7 +161,7 @@ async fn list(provider: &dyn Provider) -> Result<Listing, String> {
 mod tests {
     use super::*;
     use crate::configuration::reload::tests::configuration;
-    use ostler_provider::fake::{FakeProvider, Habits};
+    use ostler_provider::fake::{FakeProvider, Latencies};
     use std::sync::Arc;
 
     fn context(provider: &FakeProvider) -> LaunchContext {
@@ -175,9 +175,9 @@ mod tests {
     #[tokio::test]
     async fn a_machine_may_get_another_id_while_it_starts() {
         // The machine gets its new id before it first appears in a listing.
-        let habits = Habits { boots_in: Millis(1), appears_in: Millis(2), ..Habits::default() };
+        let habits = Latencies { boots_in: Millis(1), appears_in: Millis(2), ..Latencies::default() };
         let provider = FakeProvider::new("here", habits);
-        provider.with(|cloud| cloud.rename_machines());
+        provider.with_cloud(|cloud| cloud.rename_machines());
         let cloud = context(&provider);
         let time = async {
             loop {
@@ -190,15 +190,15 @@ mod tests {
             () = time => {}
             result = check(&cloud, &cloud) => assert_eq!(result, Ok(())),
         }
-        assert_eq!(provider.with(|cloud| cloud.existing()), []);
+        assert_eq!(provider.with_cloud(|cloud| cloud.existing()), []);
     }
 
     #[tokio::test]
     async fn a_second_machine_for_one_token_is_detected_and_terminated() {
-        let cloud = context(&FakeProvider::new("here", Habits::default()));
+        let cloud = context(&FakeProvider::new("here", Latencies::default()));
         assert_eq!(check(&cloud, &cloud).await, Ok(()));
         // A separate fake cloud has never seen the token, so it launches a second machine.
-        let other = FakeProvider::new("here", Habits::default());
+        let other = FakeProvider::new("here", Latencies::default());
         let forgetful = context(&other);
         for _ in 0..3 {
             assert_eq!(check(&forgetful, &forgetful).await, Ok(()));
@@ -206,6 +206,6 @@ mod tests {
         let broken = check(&cloud, &forgetful).await.expect_err("it makes another machine");
         let expected = "a repeated `launch` with the same `token` created a second machine, \"fake-4\"";
         assert!(broken.starts_with(expected), "{broken}");
-        assert_eq!(other.with(|cloud| cloud.existing()), []);
+        assert_eq!(other.with_cloud(|cloud| cloud.existing()), []);
     }
 }

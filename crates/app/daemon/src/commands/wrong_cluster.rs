@@ -9,7 +9,7 @@ use ostler_config::{Configuration, WorkloadConfig};
 use ostler_model::{CloudInstance, Observed, Policy, ProviderId, Timestamp, WorkloadState};
 use ostler_planner::{HoldReason, Listings, Report, Snapshot, Vocabulary, plan};
 use ostler_store::Store;
-use ostler_workload_ray::ask_former_head;
+use ostler_workload_ray::probe_former_head;
 use std::collections::BTreeMap;
 
 /// Evidence that the observed cluster is the wrong one. Each variant holds the message for the user.
@@ -37,7 +37,7 @@ pub(crate) async fn detect(
     // A Ray cluster also gets a new session when it is restarted. The planner tells that from a second cluster by
     // whether the previous head node is still running.
     if session_has_changed && let Some(head) = &memory.identity.head {
-        state.former_head = Some(ask_former_head(&head.raylet).await);
+        state.former_head = Some(probe_former_head(&head.raylet).await);
     }
 
     // The session of a Kubernetes cluster is its id.
@@ -70,7 +70,7 @@ pub(crate) async fn detect(
     };
 
     let report = plan(&snapshot.shortlisted()).report;
-    if let Some(text) = why_machines_are_held(&report, Vocabulary::of(&snapshot.policy)) {
+    if let Some(text) = why_machines_are_held(&report, Vocabulary::from_policy(&snapshot.policy)) {
         return Some(Mismatch::Error(format!("{text} [OSTLER-D019]")));
     }
     warning.map(Mismatch::Warning)
@@ -101,7 +101,7 @@ fn why_machines_are_held(report: &Report, vocabulary: Vocabulary) -> Option<Stri
             "machine {} of pool {} would be {}. Check that the workload and the pool name the same cluster, and that no \
              other cluster has the same `site`",
             machine.cloud,
-            machine.pool,
+            machine.offering,
             machine.reason.text(vocabulary, report.at)
         )),
     }

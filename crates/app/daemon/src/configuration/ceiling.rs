@@ -135,7 +135,7 @@ mod tests {
         Offering {
             resources: amounts(resources),
             max,
-            ..Offering::only_one_of(Pool::new(name.into(), "ray".into(), "cloud".into()))
+            ..Offering::from_plain_pool(Pool::new(name.into(), "ray".into(), "cloud".into()))
         }
     }
 
@@ -151,7 +151,7 @@ mod tests {
             available: amounts(total),
             labels: Default::default(),
             cloud: None,
-            pool: None,
+            offering: None,
             address: String::new(),
             instance_type: String::new(),
             activity: Vec::new(),

@@ -12,7 +12,7 @@ use crate::configuration::reload::Reloads;
 use crate::error::DaemonError;
 use ostler_config::{Configuration, NodePoolSettings, ProviderConfig};
 use ostler_kube_client::Connection;
-use ostler_migrate::karpenter::follow::{Follower, Look, Memory, Reader};
+use ostler_migrate::karpenter::follow::{Follower, Observation, Reader, SavedSettings};
 use ostler_model::WorkloadId;
 use settings_store::SettingsStore;
 use std::time::Duration;
@@ -40,13 +40,13 @@ pub async fn with_node_pools(file: Configuration) -> Result<Configuration, Daemo
     let unusable = |why: String| DaemonError::Unusable(error_message(&why));
 
     let mut reader = location.open_reader().map_err(unusable)?;
-    let observation = reader.look(WITH_NODE_CLAIMS).await.map_err(unusable)?;
+    let observation = reader.observe(WITH_NODE_CLAIMS).await.map_err(unusable)?;
     if let Some(why) = observation.failure() {
         return Err(unusable(why.to_owned()));
     }
 
-    let mut follower = Follower::new(file, Memory::default());
-    follower.take(&observation, now());
+    let mut follower = Follower::new(file, SavedSettings::default());
+    follower.update(&observation, now());
     follower.configuration().map_err(unusable)
 }
 
@@ -234,8 +234,10 @@ impl NodePoolWatcher {
         // The NodeClaims must be listed too. Without them, Ostler could mistake the nodes of a NodePool for those of a
         // pool that was removed.
         let mut reader = location.open_reader().map_err(|why| MergeError::Permanent(error_message(&why)))?;
-        let observation =
-            reader.look(WITH_NODE_CLAIMS).await.map_err(|why| MergeError::Temporary(error_message(&why)))?;
+        let observation = reader
+            .observe(WITH_NODE_CLAIMS)
+            .await
+            .map_err(|why| MergeError::Temporary(error_message(&why)))?;
         let (store, stored) = block_in_place(|| SettingsStore::open(&file))
             .map_err(|why| MergeError::Temporary(error_message(&why)))?;
 
@@ -243,7 +245,7 @@ impl NodePoolWatcher {
         // case, start without the stored settings.
         let (follower, configuration) = match merge(&file, stored, &observation) {
             Ok(merged) => merged,
-            Err(_) => merge(&file, Memory::default(), &observation).map_err(MergeError::Permanent)?,
+            Err(_) => merge(&file, SavedSettings::default(), &observation).map_err(MergeError::Permanent)?,
         };
 
         let mut watcher = Self { location, reader, follower, store, settings: NodePoolSettings::default() };
@@ -253,10 +255,10 @@ impl NodePoolWatcher {
 
     /// Reads the NodePools again. Returns the new configuration, or `None` if their settings have not changed.
     async fn poll(&mut self) -> Option<Reload> {
-        let observation = match self.reader.look(self.follower.needs_fleets()).await {
+        let observation = match self.reader.observe(self.follower.needs_fleets()).await {
             Ok(observation) => observation,
             // The NodeClaims cannot be listed, which the provider already reports. Go on with the NodePools alone.
-            Err(_) => self.reader.look(WITHOUT_NODE_CLAIMS).await.ok()?,
+            Err(_) => self.reader.observe(WITHOUT_NODE_CLAIMS).await.ok()?,
         };
 
         apply_observation(&mut self.follower, &observation);
@@ -268,7 +270,7 @@ impl NodePoolWatcher {
 
     /// Stores the follower's state, and logs its new warnings. Returns whether its settings have changed.
     fn update_settings(&mut self) -> bool {
-        block_in_place(|| self.store.save(self.follower.memory()));
+        block_in_place(|| self.store.save(self.follower.saved_settings()));
 
         let settings = self.follower.settings();
         for warning in settings.warnings.iter().filter(|warning| !self.settings.warnings.contains(warning)) {
@@ -284,8 +286,8 @@ impl NodePoolWatcher {
 /// configuration.
 fn merge(
     file: &Configuration,
-    stored: Memory,
-    observation: &Look,
+    stored: SavedSettings,
+    observation: &Observation,
 ) -> Result<(Follower, Configuration), String> {
     let mut follower = Follower::new(file.clone(), stored);
     apply_observation(&mut follower, observation);
@@ -294,8 +296,8 @@ fn merge(
 }
 
 /// Passes an observation to the follower, and logs the converter's notes on the NodePools that have changed.
-fn apply_observation(follower: &mut Follower, observation: &Look) {
-    for note in block_in_place(|| follower.take(observation, now())) {
+fn apply_observation(follower: &mut Follower, observation: &Observation) {
+    for note in block_in_place(|| follower.update(observation, now())) {
         tracing::info!("{note}");
     }
 }

@@ -4,7 +4,7 @@
 use crate::clients::connections::Connections;
 use crate::clock::duration;
 use crate::run::sources::with_timeout;
-use ostler_effective_config::OfferAnswers;
+use ostler_effective_config::OfferResults;
 use ostler_model::{Backoff, Millis, Price};
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,14 +15,14 @@ use tokio::time::Instant;
 /// How often the offers are refreshed. Spot prices change slowly.
 const REFRESH_INTERVAL: Millis = Millis::secs(600);
 /// The wait before the next refresh after a provider has failed to respond.
-const RETRY_BACKOFF: Backoff = Backoff { first: Millis::secs(30), most: REFRESH_INTERVAL };
+const RETRY_BACKOFF: Backoff = Backoff { initial: Millis::secs(30), max: REFRESH_INTERVAL };
 /// How often the task checks whether a refresh is needed, for example because machines were added or removed.
 const CHECK_INTERVAL: Duration = Duration::from_secs(30);
 /// The timeout of the call for one offering. It is short, because Ostler's startup waits for these calls.
 const CALL_TIMEOUT: Millis = Millis::secs(10);
 
 /// Fetches the offers of all offerings that have no configured price or no configured resources, in parallel.
-pub(crate) async fn fetch(connections: &Connections) -> OfferAnswers {
+pub(crate) async fn fetch(connections: &Connections) -> OfferResults {
     let written = connections.written_config();
     let mut calls = JoinSet::new();
     for workload in written.iter().flat_map(|config| &config.workloads) {
@@ -50,7 +50,7 @@ pub(crate) async fn fetch(connections: &Connections) -> OfferAnswers {
         }
     }
 
-    let mut results = OfferAnswers::new();
+    let mut results = OfferResults::new();
     while let Some(joined) = calls.join_next().await {
         if let Ok((key, result)) = joined {
             results.insert(key, result);
@@ -82,7 +82,7 @@ pub(crate) fn spawn_refresh_task(connections: Arc<Connections>) -> mpsc::Receive
                 next_refresh = Instant::now() + duration(REFRESH_INTERVAL);
             } else {
                 consecutive_failures = consecutive_failures.saturating_add(1);
-                next_refresh = Instant::now() + RETRY_BACKOFF.pause(consecutive_failures);
+                next_refresh = Instant::now() + RETRY_BACKOFF.duration_after(consecutive_failures);
             }
 
             if connections.update_offers(results) {

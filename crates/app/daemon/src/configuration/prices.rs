@@ -6,7 +6,7 @@
 use crate::clients::connections::Connections;
 use crate::clients::kubernetes::read_only_connection;
 use crate::clock::{duration, now};
-use ostler_catalogue::{Live, NodeClass, Prices};
+use ostler_catalogue::{LiveSource, NodeClass, Prices};
 use ostler_config::{Configuration, ProviderConfig};
 use ostler_effective_config::EffectiveConfig;
 use ostler_http::Client;
@@ -33,7 +33,7 @@ const RESPONSE_BYTES_MAX: u64 = 64 << 20;
 const ATTEMPTS: u32 = 6;
 
 /// The live prices and node classes of each provider.
-pub(crate) type LivePrices = BTreeMap<ProviderId, Live>;
+pub(crate) type LivePrices = BTreeMap<ProviderId, LiveSource>;
 /// The results of one round of requests, by provider.
 pub(crate) type Responses = BTreeMap<ProviderId, Response>;
 
@@ -103,7 +103,7 @@ fn price_origin(config: &Configuration, id: &ProviderId) -> Option<String> {
 pub(crate) fn problems(live: &LivePrices, now: Timestamp) -> impl Iterator<Item = (&ProviderId, String)> {
     live.iter().filter_map(move |(provider, live)| {
         let problem = live.problem.as_ref()?.replace(char::is_control, " ");
-        let meanwhile = match live.at {
+        let meanwhile = match live.updated_at {
             Some(at) => format!("The last good prices are {} old", Millis::secs(now.since(at).0 / 1000)),
             None => "There have been no live prices yet, so the built-in ones and your own apply".to_owned(),
         };
@@ -188,7 +188,7 @@ async fn fetch_prices(provider: &ProviderConfig, subnets: &BTreeSet<String>) -> 
     }
     match provider {
         ProviderConfig::Aws(config) => {
-            ostler_provider_aws::prices(config, subnets).await.map_err(|error| error.message)
+            ostler_provider_aws::fetch_prices(config, subnets).await.map_err(|error| error.message)
         }
         _ => Ok(Prices::default()),
     }
@@ -207,7 +207,7 @@ async fn download_prices(url: &str) -> Result<Prices, String> {
             return Err(format!("it answers with {}", response.status()));
         }
 
-        let parse = move || Prices::read(&String::from_utf8_lossy(response.body()));
+        let parse = move || Prices::parse(&String::from_utf8_lossy(response.body()));
         match tokio::task::spawn_blocking(parse).await.map_err(|error| error.to_string())? {
             Ok(prices) => return Ok(prices),
             Err(error) => last_error = error,
@@ -218,7 +218,7 @@ async fn download_prices(url: &str) -> Result<Prices, String> {
 
 /// Fetches node classes and prices once, for commands other than `ostler run`. Returns the configuration with the
 /// resulting offerings, and a warning for each provider whose prices could not be fetched.
-pub async fn at_live_prices(config: &Configuration) -> (Configuration, BTreeMap<ProviderId, String>) {
+pub async fn with_live_prices(config: &Configuration) -> (Configuration, BTreeMap<ProviderId, String>) {
     let mut effective = EffectiveConfig::default();
     for kind in FETCH_ORDER {
         update(&mut effective.live, fetch(config, kind, |_| true).await);
@@ -243,8 +243,11 @@ impl NextRefresh {
 
         let consecutive_failures =
             previous.map_or(1, |previous| previous.consecutive_failures.saturating_add(1));
-        let backoff = Backoff { first: RETRY_DELAY, most: interval };
-        Self { at: Instant::now() + duration(backoff.after(consecutive_failures)), consecutive_failures }
+        let backoff = Backoff { initial: RETRY_DELAY, max: interval };
+        Self {
+            at: Instant::now() + duration(backoff.delay_after(consecutive_failures)),
+            consecutive_failures,
+        }
     }
 }
 

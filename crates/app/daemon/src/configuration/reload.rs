@@ -3,7 +3,7 @@
 
 use crate::error::DaemonError;
 use ostler_config::Configuration;
-use ostler_model::{Offering, OfferingId, ProviderId, WorkloadId, counted};
+use ostler_model::{Offering, OfferingId, ProviderId, WorkloadId, pluralize};
 use std::fmt::Debug;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
@@ -15,7 +15,7 @@ use tokio::sync::mpsc;
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Loads the configuration from its files.
-pub trait Loader: Send + Sync + Debug {
+pub trait ConfigLoader: Send + Sync + Debug {
     /// The files that the configuration depends on. A change to any of them triggers a reload.
     fn files(&self) -> Vec<PathBuf>;
 
@@ -30,7 +30,7 @@ pub trait Loader: Send + Sync + Debug {
 pub type Reloads = mpsc::Receiver<Result<Configuration, String>>;
 
 /// Starts a task that loads the configuration again whenever its files change, and on SIGHUP. Needs a Tokio runtime.
-pub fn watch(loader: std::sync::Arc<dyn Loader>) -> Reloads {
+pub fn watch_configuration(loader: std::sync::Arc<dyn ConfigLoader>) -> Reloads {
     let (sender, reloads) = mpsc::channel(1);
     let mut hangups = match signal(SignalKind::hangup()) {
         Ok(hangups) => Some(hangups),
@@ -86,7 +86,7 @@ pub(crate) fn check_change(
             if count == 0 || still_finds_machines(old, new, &workload.id, offering) {
                 continue;
             }
-            let lost = counted(count, "machine");
+            let lost = pluralize(count, "machine");
             let text = format!(
                 "this change would lose the {lost} that pool {} of workload {} has at provider {}. Keep the \
                  workload and its provider's connection settings, or first set `max: 0` for the pool and wait until \
@@ -117,21 +117,22 @@ fn still_finds_machines(
     };
     let old_provider = &offering.pool.provider;
 
-    let new_provider = match new_workload
-        .offerings
-        .iter()
-        .find(|configured| configured.offering.id == offering.id)
-    {
-        Some(configured) => &configured.offering.pool.provider,
-        // The offering was removed, so its machines will be terminated through the provider that it had. That is
-        // impossible if the provider's machines have no tags, and are found only through their configured pool.
-        None => {
-            if new.providers.get(old_provider).is_some_and(|provider| provider.machines().are_found_by_pool) {
-                return false;
+    let new_provider =
+        match new_workload.offerings.iter().find(|configured| configured.offering.id == offering.id) {
+            Some(configured) => &configured.offering.pool.provider,
+            // The offering was removed, so its machines will be terminated through the provider that it had. That is
+            // impossible if the provider's machines have no tags, and are found only through their configured pool.
+            None => {
+                if new
+                    .providers
+                    .get(old_provider)
+                    .is_some_and(|provider| provider.machine_traits().are_found_by_pool)
+                {
+                    return false;
+                }
+                old_provider
             }
-            old_provider
-        }
-    };
+        };
 
     let new_identity = provider_identity(new, new_provider);
     new_identity.is_some() && new_identity == provider_identity(old, old_provider)

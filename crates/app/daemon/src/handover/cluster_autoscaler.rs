@@ -7,7 +7,7 @@ use crate::clients::kubernetes::read_only_connection;
 use crate::run::sources::with_timeout;
 use ostler_config::{Configuration, DeploymentName, KubernetesConfig, OfferingConfig, WorkloadKind};
 use ostler_kube_client::Connection;
-use ostler_migrate::common::handover::Predecessor;
+use ostler_migrate::common::handover::PreviousAutoscaler;
 use ostler_model::{CloudInstance, Failure, FailureClass, Millis, OfferingId, ProviderId, WorkloadId};
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
@@ -27,7 +27,7 @@ struct AutoscalerState {
     connection: Connection,
     name: DeploymentName,
     /// The client that reads the Deployment.
-    deployment: Predecessor,
+    deployment: PreviousAutoscaler,
     /// The warning that tells users why no node is removed. `None` if Cluster Autoscaler is known to be stopped.
     warning: Option<String>,
 }
@@ -59,8 +59,8 @@ impl ClusterAutoscalers {
             }
 
             for machine in machines.iter_mut() {
-                if machine.workload == workload.id && group_offerings.contains(&machine.pool) {
-                    machine.cannot_end.get_or_insert_with(|| PROTECTION_REASON.to_owned());
+                if machine.workload == workload.id && group_offerings.contains(&machine.offering) {
+                    machine.termination_blocker.get_or_insert_with(|| PROTECTION_REASON.to_owned());
                 }
             }
         }
@@ -93,7 +93,7 @@ impl ClusterAutoscalers {
 
         let deployment = match previous {
             Some(state) => state.deployment,
-            None => match Predecessor::new(&connection, &name.namespace, &name.name) {
+            None => match PreviousAutoscaler::new(&connection, &name.namespace, &name.name) {
                 Ok(deployment) => deployment,
                 Err(_) => return true,
             },
@@ -135,7 +135,7 @@ pub(super) fn auto_scaling_group(offering: &OfferingConfig) -> Option<&str> {
 
 /// Undoes [`ClusterAutoscalers::protect_machines`] for one machine, to simulate that Cluster Autoscaler has stopped.
 pub(super) fn remove_protection(machine: &mut CloudInstance) {
-    if machine.cannot_end.as_deref() == Some(PROTECTION_REASON) {
-        machine.cannot_end = None;
+    if machine.termination_blocker.as_deref() == Some(PROTECTION_REASON) {
+        machine.termination_blocker = None;
     }
 }

@@ -4,7 +4,7 @@
 
 use super::{VOCABULARY, cluster_autoscaler, cluster_mut, why_ignored};
 use ostler_config::Configuration;
-use ostler_migrate::common::handover::{Coverage, Stranded};
+use ostler_migrate::common::handover::{Coverage, StrandedPods};
 use ostler_model::kube::{CONVERTED_FROM, NODE_POOL, Pod, Takeover};
 use ostler_model::{NodeId, Offering, SpecIx, WorkloadPolicy};
 use ostler_planner::{Reason, Report, Snapshot};
@@ -79,7 +79,7 @@ pub(super) fn assume_takeover(snapshot: &mut Snapshot, takeover: &Takeover) {
 
 /// Finds the pods for which Ostler could never launch a node after a takeover. To do so, it plans for a copy of the
 /// cluster in which all nodes are cordoned, and one pod of each spec is pending.
-pub(super) fn stranded_pods(mut snapshot: Snapshot, takeover: &Takeover) -> Vec<Stranded> {
+pub(super) fn stranded_pods(mut snapshot: Snapshot, takeover: &Takeover) -> Vec<StrandedPods> {
     // If the takeover names NodePools, the others stay with Karpenter, and Ostler cannot use their offerings.
     if !takeover.node_pools.is_empty() {
         snapshot.offerings.retain(|offering| {
@@ -96,13 +96,13 @@ pub(super) fn stranded_pods(mut snapshot: Snapshot, takeover: &Takeover) -> Vec<
 
     // Consider the pods that are pending or run on a node that Ostler will manage. The first of each spec represents
     // the rest.
-    let mut candidates: BTreeMap<SpecIx, Stranded> = BTreeMap::new();
+    let mut candidates: BTreeMap<SpecIx, StrandedPods> = BTreeMap::new();
     let is_affected = |pod: &Pod| {
-        pod.is_movable() && pod.node.as_ref().map_or(pod.waits(), |node| managed_nodes.contains(node))
+        pod.is_movable() && pod.node.as_ref().map_or(pod.is_pending(), |node| managed_nodes.contains(node))
     };
     for pod in cluster.pods.iter_mut().filter(|pod| is_affected(pod)) {
         if let Some(candidate) = candidates.get_mut(&pod.spec) {
-            candidate.alike += 1;
+            candidate.equivalent_count += 1;
             continue;
         }
 
@@ -111,7 +111,11 @@ pub(super) fn stranded_pods(mut snapshot: Snapshot, takeover: &Takeover) -> Vec<
         let namespace = cluster.specs.get(pod.spec.index()).map_or("", |spec| &spec.namespace);
         candidates.insert(
             pod.spec,
-            Stranded { pod: format!("{namespace}/{}", pod.name), alike: 0, why: String::new() },
+            StrandedPods {
+                pod: format!("{namespace}/{}", pod.name),
+                equivalent_count: 0,
+                why: String::new(),
+            },
         );
     }
 
@@ -122,7 +126,7 @@ pub(super) fn stranded_pods(mut snapshot: Snapshot, takeover: &Takeover) -> Vec<
             break;
         }
         if let Some(why) = why_stranded(&report, spec, &candidate.pod) {
-            stranded.push(Stranded { why: why.chars().take(REASON_CHARS_MAX).collect(), ..candidate });
+            stranded.push(StrandedPods { why: why.chars().take(REASON_CHARS_MAX).collect(), ..candidate });
         }
     }
     stranded
@@ -134,7 +138,7 @@ fn nodes_after_takeover(snapshot: &Snapshot, takeover: &Takeover) -> BTreeSet<No
     let own_machines: BTreeSet<_> = listed.map(|machine| &machine.id).collect();
 
     let mut nodes = BTreeSet::new();
-    if let Some((state, _)) = snapshot.seen() {
+    if let Some((state, _)) = snapshot.observed_state() {
         for node in state.nodes.iter() {
             if node.cloud.as_ref().is_some_and(|id| own_machines.contains(id)) {
                 nodes.insert(node.id.clone());

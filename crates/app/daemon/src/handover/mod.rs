@@ -13,11 +13,13 @@ pub(crate) use cluster_autoscaler::ClusterAutoscalers;
 
 use crate::run::sources::with_timeout;
 use crate::status::status_store::StatusStore;
-use ostler_catalogue::Live;
+use ostler_catalogue::LiveSource;
 use ostler_config::Configuration;
 use ostler_lifecycle::StateName;
-use ostler_migrate::common::handover::Answer;
-use ostler_model::kube::{Cluster, HandoverAnswer, HandoverQuestion, HandoverVerdict, NODE_POOL, OWN_POOL};
+use ostler_migrate::common::handover::Response;
+use ostler_model::kube::{
+    Cluster, HandoverRequest, HandoverResponse, HandoverVerdict, NODE_POOL, OSTLER_POOL_LABEL,
+};
 use ostler_model::{InstanceId, Millis, ProviderId, SpecIx, Timestamp, WorkloadPolicy};
 use ostler_planner::{Reason, Report, Snapshot, Vocabulary};
 use serde_json::json;
@@ -61,9 +63,12 @@ impl HandoverResponder {
         }
 
         let Some((_, cluster)) = snapshot.kubernetes() else { return };
-        self.answered_in_shadow_mode.retain(|id| cluster.questions.values().any(|request| request.id == *id));
-        let open =
-            cluster.questions.iter().find(|(_, request)| !self.answered_in_shadow_mode.contains(&request.id));
+        self.answered_in_shadow_mode
+            .retain(|id| cluster.handover_requests.values().any(|request| request.id == *id));
+        let open = cluster
+            .handover_requests
+            .iter()
+            .find(|(_, request)| !self.answered_in_shadow_mode.contains(&request.id));
         let Some((node, request)) = open else { return };
         let Some(client) = status.connections.workload(&snapshot.workload) else { return };
         let Some(config) = status.connections.config() else { return };
@@ -92,8 +97,11 @@ impl HandoverResponder {
                 *status.handover_response.lock() = response;
                 return;
             }
-            let result =
-                with_timeout(WRITE_TIMEOUT, client.workload.answer(&node, &id, &response.to_string())).await;
+            let result = with_timeout(
+                WRITE_TIMEOUT,
+                client.workload.respond_to_handover(&node, &id, &response.to_string()),
+            )
+            .await;
             if let Err(failure) = result {
                 tracing::warn!(%node, %failure, "cannot answer `ostler handover`");
             }
@@ -104,7 +112,7 @@ impl HandoverResponder {
     ///
     /// A busy cluster is always launching something, so the request waits only for the launches that were in progress
     /// in its first plan. If one of those fails, it waits for all launches that are in progress then.
-    fn must_wait_for_launches(&mut self, request: &HandoverQuestion, report: &Report) -> bool {
+    fn must_wait_for_launches(&mut self, request: &HandoverRequest, report: &Report) -> bool {
         use StateName::{Allocated, Installing, Queued, Requested, Running};
         let starting = instances_in_states(report, &[Queued, Requested, Allocated, Installing]);
         let remaining = &self.awaited.instances - &instances_in_states(report, &[Running]);
@@ -132,9 +140,9 @@ fn instances_in_states(report: &Report, states: &[StateName]) -> BTreeSet<Instan
 fn build_response(
     snapshot: &Snapshot,
     config: &Configuration,
-    prices: &BTreeMap<ProviderId, Live>,
-    request: &HandoverQuestion,
-) -> Answer {
+    prices: &BTreeMap<ProviderId, LiveSource>,
+    request: &HandoverRequest,
+) -> Response {
     // Plan as an Ostler would that is not in shadow mode, and that reacts to new pods at once.
     let mut simulated = snapshot.clone();
     if let WorkloadPolicy::Kubernetes(policy) = &mut simulated.policy.workload {
@@ -144,7 +152,7 @@ fn build_response(
 
     let mut coverage = coverage::covered_pools(&simulated, config);
     let verdict = simulate_drain(&simulated, request);
-    let mut about_nodes = HandoverAnswer { id: request.id.clone(), verdict, preview: None };
+    let mut about_nodes = HandoverResponse { id: request.id.clone(), verdict, preview: None };
 
     if let Some(takeover) = &request.takeover {
         coverage::assume_takeover(&mut simulated, takeover);
@@ -154,11 +162,11 @@ fn build_response(
             coverage.stranded = coverage::stranded_pods(simulated, takeover);
         }
     }
-    Answer { about_nodes, coverage: Some(coverage) }
+    Response { about_nodes, coverage: Some(coverage) }
 }
 
 /// Decides whether all pods on the request's nodes would get a node if they were evicted now.
-fn simulate_drain(snapshot: &Snapshot, request: &HandoverQuestion) -> HandoverVerdict {
+fn simulate_drain(snapshot: &Snapshot, request: &HandoverRequest) -> HandoverVerdict {
     // First rule out the situations in which Ostler would launch nothing at all.
     if snapshot.policy.shutdown.is_some() {
         return HandoverVerdict::Held("it is removing all of its machines".to_owned());
@@ -214,7 +222,7 @@ fn cluster_mut(snapshot: &mut Snapshot) -> Option<&mut Cluster> {
 
 /// A NodePool of the request's nodes for which Ostler still launches nothing, because Karpenter runs it. After the
 /// command has stopped a NodePool, Ostler learns of that only with its next listing.
-fn suspended_node_pool<'s>(snapshot: &'s Snapshot, request: &HandoverQuestion) -> Option<&'s Arc<str>> {
+fn suspended_node_pool<'s>(snapshot: &'s Snapshot, request: &HandoverRequest) -> Option<&'s Arc<str>> {
     let (policy, cluster) = snapshot.kubernetes()?;
     let nodes = cluster.nodes.iter().filter(|node| request.nodes.contains(&node.id));
     nodes
@@ -230,11 +238,11 @@ struct EvictedPod {
 }
 
 /// Makes the pods on the request's nodes pending, as if they had just been evicted and recreated, and returns them.
-fn evict_pods(cluster: &mut Cluster, request: &HandoverQuestion, now: Timestamp) -> Vec<EvictedPod> {
+fn evict_pods(cluster: &mut Cluster, request: &HandoverRequest, now: Timestamp) -> Vec<EvictedPod> {
     // Cordon those nodes, and all of Karpenter's too: they will all be removed, so room on them does not count.
     for node in &mut cluster.nodes {
         let is_karpenters = node.labels.get(NODE_POOL).is_some_and(|pool| !pool.is_empty())
-            && !node.labels.contains_key(OWN_POOL);
+            && !node.labels.contains_key(OSTLER_POOL_LABEL);
         node.unschedulable |= is_karpenters || request.nodes.contains(&node.id);
     }
 

@@ -5,11 +5,11 @@
 //! machines. Planning for that copy then shows which nodes Ostler would keep, and which it would remove or replace.
 
 use super::VOCABULARY;
-use ostler_catalogue::Live;
+use ostler_catalogue::LiveSource;
 use ostler_config::{Configuration, ProviderConfig, WorkloadConfig};
 use ostler_lifecycle::StateName;
 use ostler_model::kube::{
-    Adoption, CONVERTED_FROM, INSTANCE_TYPE, KubeNode, NODE_POOL, Preview, Prospect, Takeover,
+    Adoption, CONVERTED_FROM, INSTANCE_TYPE, KubeNode, NODE_POOL, Takeover, TakeoverOutcome, TakeoverPreview,
 };
 use ostler_model::{
     CloudId, CloudInstance, CloudPhase, Millis, NodeKind, Observed, Offering, OfferingId, ProviderId,
@@ -36,9 +36,9 @@ struct Candidate<'s> {
 pub(super) fn simulate_takeover(
     snapshot: &Snapshot,
     config: &Configuration,
-    prices: &BTreeMap<ProviderId, Live>,
+    prices: &BTreeMap<ProviderId, LiveSource>,
     takeover: &Takeover,
-) -> Option<Preview> {
+) -> Option<TakeoverPreview> {
     let workload = config.workloads.iter().find(|workload| workload.id == snapshot.workload)?;
     let candidates = find_candidates(snapshot, workload, takeover)?;
     let follows_node_pools =
@@ -60,7 +60,7 @@ pub(super) fn simulate_takeover(
 
     // The fleet has the offering of each machine that Ostler manages, including the nodes adopted so far.
     let mut fleet: Vec<&Offering> = listed_machines(snapshot)
-        .filter_map(|machine| current_offerings.get(&machine.pool).copied())
+        .filter_map(|machine| current_offerings.get(&machine.offering).copied())
         .collect();
     let mut simulated = snapshot.clone();
     let mut adoptions = BTreeMap::new();
@@ -74,14 +74,14 @@ pub(super) fn simulate_takeover(
         let (Some(offering), Some(site)) = (offering, site) else {
             let instance_type = node.labels.get(INSTANCE_TYPE).map_or("unknown", |name| name);
             let why = format!("no offering has its type ({instance_type}), zone, capacity type and labels");
-            outcomes.insert(node.id.clone(), Prospect::Refused(why));
+            outcomes.insert(node.id.clone(), TakeoverOutcome::Refused(why));
             continue;
         };
 
         fleet.push(offering);
         if let Some(limit) = exceeded_limit(snapshot, &fleet, offering, follows_node_pools) {
             fleet.pop();
-            outcomes.insert(node.id.clone(), Prospect::Refused(format!("it would exceed {limit}")));
+            outcomes.insert(node.id.clone(), TakeoverOutcome::Refused(format!("it would exceed {limit}")));
             continue;
         }
 
@@ -96,22 +96,26 @@ pub(super) fn simulate_takeover(
     let report = plan_twice(simulated);
     for record in &report.instances {
         let Some(node) = &record.node else { continue };
-        let outcome =
-            Prospect::Managed { adoption: adoptions.remove(node), removal: removal_reason(&report, record) };
+        let outcome = TakeoverOutcome::Managed {
+            adoption: adoptions.remove(node),
+            removal: removal_reason(&report, record),
+        };
         outcomes.insert(node.clone(), outcome);
     }
     // The planner has not matched the remaining nodes with their machines, and would treat those as failing to start.
     for node in adoptions.into_keys() {
         outcomes.insert(
             node.clone(),
-            Prospect::Refused("it is not ready, or lacks a resource that its pool declares".to_owned()),
+            TakeoverOutcome::Refused(
+                "it is not ready, or lacks a resource that its pool declares".to_owned(),
+            ),
         );
     }
 
     if let Some(last_of_previous_page) = &takeover.after {
         outcomes.retain(|node, _| node > last_of_previous_page);
     }
-    Some(Preview {
+    Some(TakeoverPreview {
         has_more: outcomes.len() > NODES_PER_PAGE,
         nodes: outcomes.into_iter().take(NODES_PER_PAGE).collect(),
     })
@@ -224,7 +228,7 @@ fn add_machine(snapshot: &mut Snapshot, node: &KubeNode, offering: &Offering) {
     machines.push(CloudInstance {
         id,
         workload: snapshot.workload.clone(),
-        pool: offering.id.clone(),
+        offering: offering.id.clone(),
         launched_for: None,
         kind: NodeKind::Worker,
         phase: CloudPhase::Running,
@@ -234,7 +238,7 @@ fn add_machine(snapshot: &mut Snapshot, node: &KubeNode, offering: &Offering) {
         slice: None,
         in_named_group: true,
         joined_as: Some(node.id.to_string()),
-        cannot_end: None,
+        termination_blocker: None,
         outdated: None,
     });
 }
@@ -262,11 +266,11 @@ fn plan_twice(mut snapshot: Snapshot) -> Report {
 
 /// Why Ostler would remove or replace the node of a record. `None` if it would keep the node.
 fn removal_reason(report: &Report, record: &InstanceReport) -> Option<String> {
-    let why = if let Some(removal_at) = record.goes_at {
+    let why = if let Some(removal_at) = record.removal_at {
         format!("unneeded, in about {}", Millis::secs(removal_at.since(report.at).0.div_ceil(1000)))
     } else {
         let reason = record.reason.as_ref()?;
-        if record.state == StateName::Running && !reason.foretells_removal() {
+        if record.state == StateName::Running && !reason.is_awaiting_removal() {
             return None;
         }
         reason.text(VOCABULARY, report.at)

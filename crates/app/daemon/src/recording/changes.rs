@@ -12,7 +12,9 @@ use crate::error::DaemonError;
 use crate::run::sources::{observe_once, with_timeout};
 use ostler_config::{Configuration, WorkloadConfig, WorkloadKind};
 use ostler_model::{Access, Millis, Timestamp, WorkloadId, WorkloadState};
-use ostler_wire::changes::{Conversion, Differ, EXTENSION, Frame, Header, Identity, Kind, Reader, Writer};
+use ostler_wire::changes::{
+    ClusterIdentity, Conversion, Differ, EXTENSION, Frame, Header, Kind, Reader, Writer,
+};
 use ostler_workload::Workload;
 use ostler_workload_kubernetes::KubernetesWorkload;
 use ostler_workload_ray::RayWorkload;
@@ -42,7 +44,7 @@ pub(crate) struct Recorder {
     workload: WorkloadId,
     kind: Kind,
     /// The cluster from which the next frame comes.
-    cluster: Identity,
+    cluster: ClusterIdentity,
     /// `None` before the first frame, and after a failed write.
     file: Option<OpenFile>,
     /// The time of the last frame. `None` if an observation or a write has failed since.
@@ -56,7 +58,7 @@ pub(crate) struct Recorder {
 struct OpenFile {
     started_at: Timestamp,
     /// The cluster that the file's header names.
-    cluster: Identity,
+    cluster: ClusterIdentity,
     /// Remembers the previous observation, to compute the next frame.
     differ: Differ,
     writer: Writer<File>,
@@ -68,7 +70,7 @@ impl Recorder {
             dir: dir.to_owned(),
             workload,
             kind,
-            cluster: Identity::default(),
+            cluster: ClusterIdentity::default(),
             file: None,
             last_frame_at: None,
             failed_at: None,
@@ -199,7 +201,7 @@ fn size_limit(dir: &Path) -> u64 {
 /// An existing file of a recording, and the cluster that its header names.
 struct RecordingFile {
     path: PathBuf,
-    cluster: Identity,
+    cluster: ClusterIdentity,
 }
 
 /// The files in `dir` whose header names this workload, the oldest first.
@@ -249,7 +251,7 @@ pub async fn record_changes(
     stop: impl Future<Output = ()>,
 ) -> Result<(), DaemonError> {
     let workload = connect_read_only(configuration, config)?;
-    let mut recorder = Recorder::new(dir, config.id.clone(), Kind::of(&config.policy));
+    let mut recorder = Recorder::new(dir, config.id.clone(), Kind::from_policy(&config.policy));
     let mut stop = std::pin::pin!(stop);
 
     // The first observation identifies the cluster, which must match any earlier recording in the directory.
@@ -264,7 +266,7 @@ pub async fn record_changes(
     recorder.check_same_cluster()?;
 
     let at = now();
-    recorder.write_frame(at, |differ| Some(differ.observed(at, &first_state))).map_err(|error| {
+    recorder.write_frame(at, |differ| Some(differ.diff_state(at, &first_state))).map_err(|error| {
         DaemonError::Unusable(format!("cannot write to {}: {error} [OSTLER-U009]", dir.display()))
     })?;
     drop(first_state);
@@ -307,7 +309,8 @@ async fn record_forever(
         }
         let at = now();
         let conversion = conversion.borrow().clone();
-        recorder.record(at, |differ| Some(differ.observed_with(at, result.as_ref().ok()?, conversion)));
+        recorder
+            .record(at, |differ| Some(differ.diff_with_conversion(at, result.as_ref().ok()?, conversion)));
     }
 }
 
@@ -350,7 +353,7 @@ mod tests {
 
     fn observe(recorder: &mut Recorder, second: u64, succeeds: bool) {
         let at = START + Millis::secs(second);
-        recorder.record(at, |differ| succeeds.then(|| differ.observed(at, &WorkloadState::default())));
+        recorder.record(at, |differ| succeeds.then(|| differ.diff_state(at, &WorkloadState::default())));
     }
 
     /// Describes each file as `PREVIOUS: FRAMES`, with all times in seconds after `START`. `PREVIOUS` is the time of
@@ -388,10 +391,10 @@ mod tests {
         let is_refused = |kind, id: &str, name: &str| {
             let dir = tempfile::tempdir().expect("a directory");
             let mut recorder = Recorder::new(dir.path(), "w".into(), kind);
-            recorder.cluster = Identity { id: "1".to_owned(), name: "prod".to_owned() };
+            recorder.cluster = ClusterIdentity { id: "1".to_owned(), name: "prod".to_owned() };
             observe(&mut recorder, 0, true);
 
-            recorder.cluster = Identity { id: id.to_owned(), name: name.to_owned() };
+            recorder.cluster = ClusterIdentity { id: id.to_owned(), name: name.to_owned() };
             recorder.check_same_cluster().is_err_and(|error| error.to_string().contains("`prod` (1)"))
         };
 

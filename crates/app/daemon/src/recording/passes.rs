@@ -94,8 +94,8 @@ fn timestamp_in_name(path: &Path) -> Option<u64> {
 /// Whether a file's content begins like a recording. Another program's file could have a matching name by coincidence.
 fn is_recording(path: &Path) -> io::Result<bool> {
     let mut start = Vec::new();
-    File::open(path)?.take(Recording::START_BYTES).read_to_end(&mut start)?;
-    Ok(Recording::begins(&start))
+    File::open(path)?.take(Recording::PREFIX_BYTES).read_to_end(&mut start)?;
+    Ok(Recording::has_recording_prefix(&start))
 }
 
 #[cfg(test)]

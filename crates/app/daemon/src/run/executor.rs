@@ -6,20 +6,20 @@
 mod launch;
 
 use crate::clients::connections::Connections;
-use crate::clients::kubernetes::Claims;
+use crate::clients::kubernetes::HeldLeases;
 use crate::clients::provider_client::ProviderClient;
 use crate::clock::now;
 use crate::run::installs::Installs;
 use crate::run::sources::with_timeout;
 use ostler_config::Deadlines;
 use ostler_engine::Input;
-use ostler_lifecycle::{Act, Effect};
+use ostler_lifecycle::{Effect, EffectKind};
 use ostler_model::{
-    CloudId, ClusterMark, EffectOutcome, EffectReport, EndCause, Failure, FailureClass, InstanceId,
-    LaunchToken, Millis, NodeId, Offering, ProviderId, Timeouts, Timestamp, WorkloadId,
+    CloudId, ClusterMark, EffectOutcome, EffectReport, Failure, FailureClass, InstanceId, LaunchToken,
+    Millis, NodeId, Offering, ProviderId, RemovalCause, Timeouts, Timestamp, WorkloadId,
 };
 use ostler_provider::variables::SESSION;
-use ostler_workload::{DrainAnswer, DrainCause, DrainRequest};
+use ostler_workload::{DrainCause, DrainRequest, DrainResponse};
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -35,7 +35,7 @@ const WORKLOAD_NOT_CONFIGURED: &str = "the workload is no longer configured [OST
 #[derive(Debug, Clone)]
 pub(crate) struct Executor {
     connections: Arc<Connections>,
-    leases: Claims,
+    leases: HeldLeases,
     /// The main loop's input queue, which receives the outcomes.
     inputs: mpsc::Sender<Input>,
     /// Enforces [`CONCURRENT_DRAIN_CALLS_MAX`].
@@ -46,7 +46,11 @@ pub(crate) struct Executor {
 }
 
 impl Executor {
-    pub(crate) fn new(connections: Arc<Connections>, leases: Claims, inputs: mpsc::Sender<Input>) -> Self {
+    pub(crate) fn new(
+        connections: Arc<Connections>,
+        leases: HeldLeases,
+        inputs: mpsc::Sender<Input>,
+    ) -> Self {
         Self {
             connections,
             leases,
@@ -75,10 +79,10 @@ impl Executor {
     ) {
         let executor = self.clone();
         tokio::spawn(async move {
-            let calls_workload = matches!(effect.act, Act::Drain { .. } | Act::Undrain { .. });
+            let calls_workload = matches!(effect.kind, EffectKind::Drain { .. } | EffectKind::Undrain { .. });
             let _permit = if calls_workload { executor.drain_permits.acquire().await.ok() } else { None };
             let outcome = executor.execute(&workload, &effect, idle, &alternatives).await;
-            tracing::debug!(%workload, instance = %effect.instance, act = ?effect.act, ?outcome, "effect ended");
+            tracing::debug!(%workload, instance = %effect.instance, act = ?effect.kind, ?outcome, "effect ended");
 
             // Sending fails if the daemon is stopping. The effect then runs again after the next start.
             let report = EffectReport { instance: effect.instance, epoch: effect.epoch, at: now(), outcome };
@@ -101,23 +105,23 @@ impl Executor {
             return permanent_failure("there is no configuration [OSTLER-D004]");
         };
 
-        let result = match &effect.act {
-            Act::Launch { token, attempt } => {
+        let result = match &effect.kind {
+            EffectKind::Launch { token, attempt } => {
                 self.launch(workload, effect, token, *attempt, alternatives).await
             }
-            Act::Install { cloud: machine, attempt } => {
+            EffectKind::Install { cloud: machine, attempt } => {
                 self.install(workload, effect, machine, *attempt).await.map(|()| EffectOutcome::Done)
             }
-            Act::Drain { node, cause, deadline } => {
+            EffectKind::Drain { node, cause, deadline } => {
                 match self.drain_request(workload, effect, *cause, *deadline, idle) {
                     Some(request) => self.drain(workload, node, &request, &deadlines).await,
                     None => Ok(permanent_failure(WORKLOAD_NOT_CONFIGURED)),
                 }
             }
-            Act::Undrain { node } => {
+            EffectKind::Undrain { node } => {
                 self.undrain(workload, node, &deadlines).await.map(|()| EffectOutcome::Done)
             }
-            Act::Terminate { cloud: machine, .. } => {
+            EffectKind::Terminate { cloud: machine, .. } => {
                 self.installs.stop(workload, &effect.instance);
                 self.terminate(workload, effect, machine).await.map(|()| EffectOutcome::Done)
             }
@@ -134,7 +138,7 @@ impl Executor {
         attempt: u32,
         alternatives: &[Offering],
     ) -> Result<EffectOutcome, Failure> {
-        let Some(context) = self.connections.launch_context(workload, &effect.pool) else {
+        let Some(context) = self.connections.launch_context(workload, &effect.offering) else {
             return Err(pool_not_configured(effect));
         };
         let provider_id = &context.config.offering.pool.provider;
@@ -154,7 +158,7 @@ impl Executor {
         let timeout = self.timeouts(workload).map_or(Millis(0), |timeouts| timeouts.request);
         let current_provider = || self.provider_for_launch(provider_id);
         let is_unneeded = || self.is_launch_unneeded(workload, &effect.instance);
-        let open_launch = ostler_provider::OpenLaunch::of(&spec, token);
+        let open_launch = ostler_provider::OpenLaunch::new(&spec, token);
         tokio::select! {
             result = launch::launch_with_retries(current_provider, &spec, token, timeout) => result?,
             provider = launch::wait_until_cancellable(current_provider, &open_launch, is_unneeded) => {
@@ -192,7 +196,7 @@ impl Executor {
         machine: &CloudId,
         attempt: u32,
     ) -> Result<(), Failure> {
-        let Some(context) = self.connections.launch_context(workload, &effect.pool) else {
+        let Some(context) = self.connections.launch_context(workload, &effect.offering) else {
             return Err(pool_not_configured(effect));
         };
         let timeout = self.timeouts(workload).map_or(Millis(0), |timeouts| timeouts.install);
@@ -202,7 +206,7 @@ impl Executor {
         if let Some(session) =
             self.connections.workload(workload).and_then(|client| client.workload.session())
         {
-            spec.environment.insert(SESSION.to_owned(), ClusterMark::of(&session).to_string());
+            spec.environment.insert(SESSION.to_owned(), ClusterMark::from_identity(&session).to_string());
         }
         self.installs.run(context.provider, machine.clone(), spec, timeout).await
     }
@@ -212,7 +216,7 @@ impl Executor {
         &self,
         workload: &WorkloadId,
         effect: &Effect,
-        cause: EndCause,
+        cause: RemovalCause,
         deadline: Option<Timestamp>,
         idle: Millis,
     ) -> Option<DrainRequest> {
@@ -220,10 +224,14 @@ impl Executor {
         let policy = &config.workloads.iter().find(|configured| configured.id == *workload)?.policy;
         let message = match cause {
             _ if cause.is_idle() => format!("Termination of node that's idle for {idle}."),
-            EndCause::Reclaimed => "The provider will take the machine away.".to_owned(),
+            RemovalCause::Reclaimed => "The provider will take the machine away.".to_owned(),
             other => format!("Ostler removes the node: {other}."),
         };
-        Some(DrainRequest { cause: DrainCause::of(cause, policy, &effect.pool, idle), message, deadline })
+        Some(DrainRequest {
+            cause: DrainCause::from_removal_cause(cause, policy, &effect.offering, idle),
+            message,
+            deadline,
+        })
     }
 
     /// Asks the workload to drain a node. The workload may reject the request, for example if the node is busy again.
@@ -239,8 +247,8 @@ impl Executor {
         };
         let response = with_timeout(deadlines.drain, client.workload.drain(node, request)).await?;
         Ok(match response {
-            DrainAnswer::Accepted => EffectOutcome::Done,
-            DrainAnswer::Rejected(message) => EffectOutcome::DrainRejected(message),
+            DrainResponse::Accepted => EffectOutcome::Done,
+            DrainResponse::Rejected(message) => EffectOutcome::DrainRejected(message),
         })
     }
 
@@ -265,7 +273,7 @@ impl Executor {
         effect: &Effect,
         machine: &CloudId,
     ) -> Result<(), Failure> {
-        for provider in self.connections.providers_for(workload, &effect.pool) {
+        for provider in self.connections.providers_for(workload, &effect.offering) {
             provider.terminate(machine).await?;
         }
         Ok(())
@@ -274,7 +282,7 @@ impl Executor {
 
 /// The failure of an effect whose offering was removed from the configuration after the plan was made.
 fn pool_not_configured(effect: &Effect) -> Failure {
-    let message = format!("pool {} is no longer configured [OSTLER-D006]", effect.pool);
+    let message = format!("pool {} is no longer configured [OSTLER-D006]", effect.offering);
     Failure::new(FailureClass::Permanent, message)
 }
 

@@ -16,7 +16,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 /// The wait between two attempts to run a hook. Each attempt needs a new plan, so none is made once work has arrived.
-const BACKOFF: Backoff = Backoff { first: Millis::secs(60), most: Millis::secs(15 * 60) };
+const BACKOFF: Backoff = Backoff { initial: Millis::secs(60), max: Millis::secs(15 * 60) };
 /// The most bytes that are read of a webhook's response. Only its status code matters.
 const RESPONSE_BYTES_MAX: u64 = 1 << 20;
 
@@ -87,7 +87,7 @@ impl Attempt {
         if idle_since != self.idle_since {
             return true;
         }
-        !succeeded && now.since(self.started_at) >= BACKOFF.after(self.number)
+        !succeeded && now.since(self.started_at) >= BACKOFF.delay_after(self.number)
     }
 }
 

@@ -11,7 +11,7 @@
 //! 4. The [`Executor`] calls the provider, and reports the outcome. The next poll finds the new machines.
 
 use crate::clients::connections::Connections;
-use crate::clients::kubernetes::Claims;
+use crate::clients::kubernetes::HeldLeases;
 use crate::clock::{elapsed_micros, now, time_until};
 use crate::commands::savings;
 use crate::configuration::ceiling::{self, Machine};
@@ -34,7 +34,7 @@ use crate::status::status_store::StatusStore;
 use ostler_config::Configuration;
 use ostler_effective_config::Restrictions;
 use ostler_engine::{Alarm, Engine, Input, Output};
-use ostler_lifecycle::{Act, Effect, Instance, StateName};
+use ostler_lifecycle::{Effect, EffectKind, Instance, StateName};
 use ostler_model::{Millis, Observed, OfferingId, Timestamp, WorkloadId};
 use ostler_planner::{Plan, Snapshot};
 use ostler_store::{Store, Term};
@@ -57,17 +57,17 @@ pub struct Options {
     /// The fencing token of this leader. The store rejects a commit with an older term.
     pub term: Term,
     /// How long leadership of the store lasts without a renewal.
-    pub lease: Millis,
+    pub lease_duration: Millis,
     /// The Kubernetes Leases that this process holds. No write begins once one may have expired.
-    pub claims: Claims,
+    pub leases: HeldLeases,
     /// Updated on each iteration of the main loop, so that a hung process stops renewing its leases.
     pub heartbeat: Heartbeat,
     /// Delivers each new version of the configuration.
     pub reloads: Reloads,
     /// The directory of `--record`, which gets every planning pass that changes something. `None` turns recording off.
-    pub record: Option<PathBuf>,
+    pub record_dir: Option<PathBuf>,
     /// The directory in which the snapshot of a failed planning pass is saved, for a bug report.
-    pub rescue: PathBuf,
+    pub rescue_dir: PathBuf,
 }
 
 /// Runs the daemon until `shutdown` completes or a fatal error occurs. `on_status` is called once during startup, with
@@ -112,21 +112,21 @@ async fn run_with_planner(
     let (store_writer, store_error) = StoreWriter::start(
         options.store,
         options.term,
-        options.lease,
-        options.claims.clone(),
+        options.lease_duration,
+        options.leases.clone(),
         options.heartbeat.clone(),
         status.clone(),
         input_sender.clone(),
     )?;
     let archive_saver =
-        ArchiveSaver::start(options.connections.config(), status.clone(), options.claims.clone()).await;
+        ArchiveSaver::start(options.connections.config(), status.clone(), options.leases.clone()).await;
     on_status(status.clone());
     let _savings_task = savings::spawn_estimator(status.clone());
     let (request_broker, mut scale_requests) = RequestBroker::new();
     let mut main_loop = MainLoop {
         engine: Engine::new(),
-        executor: Executor::new(options.connections.clone(), options.claims, input_sender.clone()),
-        plan_runner: PlanRunner::new(planner, input_sender.clone(), options.record, options.rescue),
+        executor: Executor::new(options.connections.clone(), options.leases, input_sender.clone()),
+        plan_runner: PlanRunner::new(planner, input_sender.clone(), options.record_dir, options.rescue_dir),
         publisher: Publisher::new(options.connections.clone()),
         pollers: Pollers::new(options.connections.clone(), input_sender),
         connections: options.connections,
@@ -321,7 +321,7 @@ impl MainLoop {
         }
 
         // Pass on the listings that the engine has validated.
-        for (provider, listing) in self.engine.take_vetted() {
+        for (provider, listing) in self.engine.take_validated_listings() {
             self.status.record_listing(provider, listing);
             self.request_broker.report_machines(&self.connections, provider, listing);
         }
@@ -342,7 +342,7 @@ impl MainLoop {
     /// Reconfigures the engine if the pods of an observed cluster select labels or devices that no offering has yet, or
     /// name a new scheduler.
     fn add_offerings_for_pods(&mut self, input: &Input) {
-        if let Input::Observed { workload, look: Observed { result: Ok(state), .. } } = input
+        if let Input::Observed { workload, observation: Observed { result: Ok(state), .. } } = input
             && let Some(cluster) = &state.cluster
             && self.connections.update_from_cluster(workload, cluster)
         {
@@ -356,7 +356,7 @@ impl MainLoop {
         let Some(config) = self.connections.config() else { return };
         let new_machines: &[_] = match input {
             Input::Loaded { .. } => &[],
-            Input::Listed { look: Observed { result: Ok(machines), .. }, .. } => machines,
+            Input::Listed { listing: Observed { result: Ok(machines), .. }, .. } => machines,
             _ => return,
         };
 
@@ -393,15 +393,15 @@ impl MainLoop {
             }
             Output::Run { workload, effect } => {
                 let idle_time = self.idle_time(&workload, &effect);
-                let alternatives = match effect.act {
-                    Act::Launch { .. } => self.engine.alternatives(&workload, &effect.instance),
+                let alternatives = match effect.kind {
+                    EffectKind::Launch { .. } => self.engine.alternatives(&workload, &effect.instance),
                     _ => Vec::new(),
                 };
                 self.executor.spawn_effect(workload, effect, idle_time, alternatives);
             }
             Output::Publish { workload, plan } => self.publish(&workload, &plan),
-            Output::Reply { id, answer } => self.request_broker.reply(id, answer),
-            Output::Look(source) => self.connections.request_poll(&source),
+            Output::Reply { id, result: answer } => self.request_broker.reply(id, answer),
+            Output::Observe(source) => self.connections.request_poll(&source),
             Output::WakeAt(at) => self.wake_at = Some(self.wake_at.map_or(at, |earlier| earlier.min(at))),
             Output::Alarm(alarm) => self.report_alarm(alarm),
         }
@@ -410,7 +410,7 @@ impl MainLoop {
     /// How long the node that `effect` drains has been idle, for the drain request. Zero for any other effect, and for
     /// a node that is not in the latest observation.
     fn idle_time(&self, workload: &WorkloadId, effect: &Effect) -> Millis {
-        let Act::Drain { node: node_id, .. } = &effect.act else { return Millis(0) };
+        let EffectKind::Drain { node: node_id, .. } = &effect.kind else { return Millis(0) };
         let Some(Observed { result: Ok(state), .. }) = self.engine.state(workload) else { return Millis(0) };
         state.nodes.iter().find(|node| node.id == *node_id).map_or(Millis(0), |node| node.idle)
     }
@@ -428,13 +428,13 @@ impl MainLoop {
 
         // The status, the log and the responses to `ostler handover` also work in shadow mode.
         self.status.record_plan(workload, plan, &wording, |id| records.get(id).copied());
-        let events = messages::workload_events(plan, wording.terms);
+        let events = messages::workload_events(plan, wording.vocabulary);
         messages::log_plan(workload, plan, &wording, &events);
         let config = self.connections.config();
         let workload_config =
             config.iter().flat_map(|config| &config.workloads).find(|configured| configured.id == *workload);
         if let Some(snapshot) = snapshot
-            && snapshot.seen().is_some()
+            && snapshot.observed_state().is_some()
         {
             self.handover_responder.respond(&self.status, snapshot, &plan.report);
         }
@@ -449,7 +449,7 @@ impl MainLoop {
         // A plan refers to demand by its index in the observation that the plan was made from, so use that observation
         // and not a newer one. Without an observation, the workload is unreachable and cannot be told anything.
         let Some(snapshot) = snapshot else { return };
-        let Some((state, _)) = snapshot.seen() else { return };
+        let Some((state, _)) = snapshot.observed_state() else { return };
 
         if let Some(cluster) = &state.cluster {
             let changes = &plan.memory.as_ref().unwrap_or(&snapshot.memory).kube.changes;
@@ -474,7 +474,7 @@ impl MainLoop {
             let offerings = snapshot.offerings_with_measured_memory();
             let machines: Vec<_> =
                 records.values().filter_map(|record| Machine::from_record(record)).collect();
-            update.ceiling =
+            update.max_resources =
                 ceiling::resource_ceiling(&offerings, config.policy.max_workers, &machines, &state.nodes);
         }
         self.publisher.publish(workload, update);

@@ -83,13 +83,13 @@ impl PlanRunner {
     /// Records how the workload has changed since its previous snapshot.
     fn record_changes(&self, dir: &Path, snapshot: &Snapshot) {
         let mut recorders = self.recorders.lock();
-        let recorder = recorders
-            .entry(snapshot.workload.clone())
-            .or_insert_with(|| Recorder::new(dir, snapshot.workload.clone(), Kind::of(&snapshot.policy)));
+        let recorder = recorders.entry(snapshot.workload.clone()).or_insert_with(|| {
+            Recorder::new(dir, snapshot.workload.clone(), Kind::from_policy(&snapshot.policy))
+        });
         if let Some(Ok(state)) = snapshot.state.as_ref().map(|observed| &observed.result) {
             recorder.set_cluster_id(state);
         }
-        recorder.record(snapshot.now, |differ| differ.planned(snapshot));
+        recorder.record(snapshot.now, |differ| differ.diff_snapshot(snapshot));
     }
 
     /// Saves a snapshot for which the planner panicked, or made a plan that the audit rejected.

@@ -10,10 +10,10 @@ use crate::run::sources::with_timeout;
 use crate::status::kubernetes_status;
 use ostler_lifecycle::{Instance, State, StateName};
 use ostler_model::{
-    Demand, EndCause, LaunchCause, Offering, OfferingId, Timestamp, WorkloadId, WorkloadState,
+    Demand, LaunchCause, Offering, OfferingId, RemovalCause, Timestamp, WorkloadId, WorkloadState,
 };
 use ostler_planner::{HoldReason, Report};
-use ostler_workload::{Event, FailedLaunch, PendingInstance, PendingLaunch, Published};
+use ostler_workload::{Event, FailedLaunch, PendingInstance, PendingLaunch, StatusUpdate};
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -43,7 +43,7 @@ struct Delivery {
 /// Holds the newest update that has not been sent yet.
 #[derive(Debug, Default)]
 struct Mailbox {
-    update: Mutex<Option<Published>>,
+    update: Mutex<Option<StatusUpdate>>,
     /// Notified each time `update` is set.
     filled: Notify,
 }
@@ -54,7 +54,7 @@ impl Publisher {
     }
 
     /// Queues an update. If an earlier one is still waiting, only its events are kept.
-    pub(crate) fn publish(&mut self, workload: &WorkloadId, mut update: Published) {
+    pub(crate) fn publish(&mut self, workload: &WorkloadId, mut update: StatusUpdate) {
         let connections = self.connections.clone();
         let Delivery { mailbox, .. } = self.deliveries.entry(workload.clone()).or_insert_with(|| {
             let mailbox = Arc::new(Mailbox::default());
@@ -89,7 +89,7 @@ fn merge_events(mut events: Vec<Event>, newer: Vec<Event>) -> Vec<Event> {
 
 /// The update that a workload has last accepted, without its events.
 struct SentUpdate {
-    update: Published,
+    update: StatusUpdate,
     at: Instant,
 }
 
@@ -127,9 +127,9 @@ async fn deliver_updates(connections: Arc<Connections>, workload: WorkloadId, ma
 }
 
 /// Whether `new` has events, or differs from `old` in more than its version numbers.
-fn has_news(old: &Published, new: &Published) -> bool {
+fn has_news(old: &StatusUpdate, new: &StatusUpdate) -> bool {
     let with_old_versions =
-        Published { generation: old.generation, workload_version: old.workload_version, ..new.clone() };
+        StatusUpdate { generation: old.generation, workload_version: old.workload_version, ..new.clone() };
     !new.events.is_empty() || with_old_versions != *old
 }
 
@@ -155,23 +155,23 @@ pub(crate) fn build_status_update<'i>(
     offerings: &[Offering],
     records: impl Iterator<Item = &'i Instance>,
     events: Vec<Event>,
-) -> Published {
-    let mut update = Published {
+) -> StatusUpdate {
+    let mut update = StatusUpdate {
         workload_version: state.version,
         generation: now().0,
         infeasible: infeasible_demand(&state.demand, report),
         events,
         pods: kubernetes_status::pod_events(state, report),
         nodes: kubernetes_status::node_events(report),
-        closing: kubernetes_status::desired_taints(report),
-        emptying: report.node_order(),
-        requests: report.pods.iter().flat_map(|pods| pods.requests.clone()).collect(),
-        status: kubernetes_status::config_map_text(report),
+        scale_down_taints: kubernetes_status::desired_taints(report),
+        emptying_order: report.node_order(),
+        provisioning_requests: report.pods.iter().flat_map(|pods| pods.requests.clone()).collect(),
+        status_text: kubernetes_status::config_map_text(report),
         former_head: match &report.hold {
             Some(HoldReason::OtherCluster { former_head, .. }) => former_head.clone(),
             _ => None,
         },
-        ..Published::default()
+        ..StatusUpdate::default()
     };
 
     // Machines that are starting are listed one by one. Pending launches are grouped by offering, and failed ones by
@@ -186,7 +186,7 @@ pub(crate) fn build_status_update<'i>(
             State::Allocated { .. } | State::Installing { .. } => {
                 update.pending_instances.push(PendingInstance {
                     instance: record.id().clone(),
-                    pool: record.offering().clone(),
+                    offering: record.offering().clone(),
                     instance_type: instance_type(offerings, record.offering()),
                     address: String::new(),
                     details: startup_phase(record.state().name()).to_owned(),
@@ -198,7 +198,7 @@ pub(crate) fn build_status_update<'i>(
 
     for (offering, group) in pending {
         update.pending_launches.push(PendingLaunch {
-            pool: offering.clone(),
+            offering: offering.clone(),
             instance_type: instance_type(offerings, offering),
             count: group.count,
             since: group.since,
@@ -206,7 +206,7 @@ pub(crate) fn build_status_update<'i>(
     }
     for ((offering, reason), group) in failed {
         update.failed_launches.push(FailedLaunch {
-            pool: offering.clone(),
+            offering: offering.clone(),
             instance_type: instance_type(offerings, offering),
             count: group.count,
             reason: reason.to_owned(),
@@ -246,10 +246,12 @@ fn launch_failure(record: &Instance) -> Option<&str> {
         return Some(&failure.message);
     }
     let has_joined = || record.history().iter().any(|entered| entered.state == StateName::Running);
-    match record.state().end_cause()? {
-        EndCause::NeverJoined => Some("its node never joined"),
-        EndCause::InstallFailed => Some("its setup failed"),
-        EndCause::Vanished | EndCause::NodeDead if !has_joined() => Some("it stopped before its node joined"),
+    match record.state().removal_cause()? {
+        RemovalCause::NeverJoined => Some("its node never joined"),
+        RemovalCause::InstallFailed => Some("its setup failed"),
+        RemovalCause::Vanished | RemovalCause::NodeDead if !has_joined() => {
+            Some("it stopped before its node joined")
+        }
         _ => None,
     }
 }
@@ -309,7 +311,7 @@ mod tests {
             }
             launch_failure(&record).is_some()
         };
-        let gone = || Event::MachineGone { cause: EndCause::Vanished };
+        let gone = || Event::MachineGone { cause: RemovalCause::Vanished };
         assert!(after(&[gone()]));
         assert!(!after(&[Event::NodeUp { node: "n".into() }, gone()]));
     }

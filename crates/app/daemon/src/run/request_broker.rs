@@ -6,10 +6,10 @@
 
 use crate::clients::connections::Connections;
 use crate::status::admin::ActionRequest;
-use ostler_engine::{Ask, Declined, Engine, Input, Request};
+use ostler_engine::{DeclineReason, Engine, Input, Request, RequestKind};
 use ostler_model::{CloudInstance, Millis, Observed, ProviderId, Timestamp, WorkloadId};
 use ostler_planner::ScaleRefusal;
-use ostler_workload::{Asked, Outcome, ScaleRequests, Workload};
+use ostler_workload::{Outcome, QueuedScaleRequest, ScaleRequests, Workload};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use tokio::sync::{mpsc, oneshot};
@@ -20,7 +20,7 @@ const REQUESTS_MAX: usize = 64;
 /// A scale request, and the workload whose scheduler sent it.
 pub(crate) struct WorkloadRequest {
     pub(crate) workload: WorkloadId,
-    pub(crate) request: Asked,
+    pub(crate) request: QueuedScaleRequest,
 }
 
 /// Tracks the requests that wait for a reply of the engine. Dropping the broker stops its tasks.
@@ -80,18 +80,24 @@ impl RequestBroker {
         &mut self,
         now: Timestamp,
         workload: WorkloadId,
-        incoming: Asked,
+        incoming: QueuedScaleRequest,
     ) -> Input {
-        let id = self.keep_reply_channel(incoming.answer);
-        let give_up_at = now + Millis(u64::try_from(incoming.patience.as_millis()).unwrap_or(u64::MAX));
-        Input::Asked { workload, request: Request { id, ask: Ask::ScaleTo(incoming.request), give_up_at } }
+        let id = self.keep_reply_channel(incoming.reply);
+        let give_up_at = now + Millis(u64::try_from(incoming.timeout.as_millis()).unwrap_or(u64::MAX));
+        Input::RequestReceived {
+            workload,
+            request: Request { id, kind: RequestKind::ScaleTo(incoming.request), deadline: give_up_at },
+        }
     }
 
     /// Keeps the reply channel of an operator's action, and returns the action as an input for the engine.
     pub(crate) fn register_action(&mut self, request: ActionRequest) -> Input {
         let ActionRequest { workload, action, give_up_at, reply } = request;
         let id = self.keep_reply_channel(reply);
-        Input::Asked { workload, request: Request { id, ask: Ask::Action(action), give_up_at } }
+        Input::RequestReceived {
+            workload,
+            request: Request { id, kind: RequestKind::Action(action), deadline: give_up_at },
+        }
     }
 
     /// Stores a reply channel under a new request id, and returns that id.
@@ -102,7 +108,7 @@ impl RequestBroker {
     }
 
     /// Sends the engine's reply to whoever made the request `id`.
-    pub(crate) fn reply(&mut self, id: u64, result: Result<(), Declined>) {
+    pub(crate) fn reply(&mut self, id: u64, result: Result<(), DeclineReason>) {
         if let Some(channel) = self.reply_channels.remove(&id) {
             let _ = channel.send(to_outcome(result)); // fails if the caller has stopped waiting
         }
@@ -127,7 +133,7 @@ impl RequestBroker {
                 }
                 Err(_) => None,
             };
-            client.workload.machines(provider, own_machines.as_deref());
+            client.workload.update_machines(provider, own_machines.as_deref());
         }
     }
 
@@ -137,7 +143,7 @@ impl RequestBroker {
             if let Some(requests) = forwarder.client.scale_requests()
                 && let Some(scale) = engine.scale(now, id)
             {
-                requests.show(scale);
+                requests.set_scale(scale);
             }
         }
     }
@@ -157,7 +163,7 @@ async fn forward_requests(
     client: Arc<dyn Workload>,
     requests: mpsc::Sender<WorkloadRequest>,
 ) {
-    let Some(mut inbox) = client.scale_requests().and_then(ScaleRequests::inbox) else { return };
+    let Some(mut inbox) = client.scale_requests().and_then(ScaleRequests::take_inbox) else { return };
     while let Some(request) = inbox.recv().await {
         if requests.send(WorkloadRequest { workload: id.clone(), request }).await.is_err() {
             return;
@@ -166,20 +172,20 @@ async fn forward_requests(
 }
 
 /// Converts the engine's reply to the outcome that the caller receives, with a message for each refusal.
-fn to_outcome(result: Result<(), Declined>) -> Outcome {
+fn to_outcome(result: Result<(), DeclineReason>) -> Outcome {
     match result {
         Ok(()) => Outcome::Accepted,
-        Err(Declined::Refused(ScaleRefusal::CannotChoose { pool })) => Outcome::Refused(format!(
+        Err(DeclineReason::Refused(ScaleRefusal::CannotChoose { pool })) => Outcome::Refused(format!(
             "pool {pool} would shrink, but its provider chooses which workers to terminate, and could choose one in \
              workers_to_keep"
         )),
-        Err(Declined::Refused(ScaleRefusal::UnknownWorker { name })) => Outcome::Refused(format!(
+        Err(DeclineReason::Refused(ScaleRefusal::UnknownWorker { name })) => Outcome::Refused(format!(
             "workers_to_keep contains {name}, but no worker has that name. Start workers with the name in \
              OSTLER_INSTANCE_ID, or with the id of their machine"
         )),
-        Err(Declined::Refused(ScaleRefusal::TooManyNames)) => Outcome::TooManyNames,
-        Err(Declined::Impossible(why)) => Outcome::Refused(why.to_owned()),
-        Err(Declined::Unavailable) => Outcome::Unavailable,
-        Err(Declined::Overloaded) => Outcome::Overloaded,
+        Err(DeclineReason::Refused(ScaleRefusal::TooManyNames)) => Outcome::TooManyNames,
+        Err(DeclineReason::Impossible(why)) => Outcome::Refused(why.to_owned()),
+        Err(DeclineReason::Unavailable) => Outcome::Unavailable,
+        Err(DeclineReason::Overloaded) => Outcome::Overloaded,
     }
 }

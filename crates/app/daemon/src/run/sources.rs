@@ -11,7 +11,7 @@
 use crate::clients::connections::Connections;
 use crate::clock::{duration, elapsed_micros, now};
 use ostler_config::WorkloadKind;
-use ostler_engine::{Caveats, Input, Source};
+use ostler_engine::{Input, ListingCaveats, Source};
 use ostler_model::{Backoff, Failure, FailureClass, Millis, Observed, ProviderId, WorkloadId, WorkloadState};
 use ostler_workload::Workload;
 use std::collections::BTreeMap;
@@ -116,7 +116,7 @@ async fn run_poller(
 async fn wait_for_wakeup(source: &Source, poll_requests: &Notify, connections: &Connections) {
     // Keep only the signal and not the workload's client, so that a client that a reload replaces is dropped at once.
     let changes = match source {
-        Source::Workload(id) => connections.workload(id).and_then(|client| client.workload.changes()),
+        Source::Workload(id) => connections.workload(id).and_then(|client| client.workload.change_signal()),
         Source::Provider(_) => None,
     };
     match changes {
@@ -161,7 +161,8 @@ impl PollSchedule {
     fn next_delay(&mut self, interval: Duration) -> Duration {
         if self.consecutive_failures > 0 {
             let first = Millis(u64::try_from(interval.as_millis()).unwrap_or(u64::MAX));
-            return Backoff { first, most: BACKOFF_MAX.max(first) }.pause(self.consecutive_failures);
+            return Backoff { initial: first, max: BACKOFF_MAX.max(first) }
+                .duration_after(self.consecutive_failures);
         }
         if self.fast_polls_left == 0 {
             return self.with_jitter(interval);
@@ -233,7 +234,7 @@ async fn poll_workload(id: &WorkloadId, connections: &Connections) -> Option<Pol
     connections.report_nodes(id, result.as_ref().ok().map(|state| &state.nodes));
     let failure = result.as_ref().err().cloned();
     Some(PollResult {
-        input: Input::Observed { workload: id.clone(), look: Observed { at, result } },
+        input: Input::Observed { workload: id.clone(), observation: Observed { at, result } },
         failure,
     })
 }
@@ -242,10 +243,13 @@ async fn poll_workload(id: &WorkloadId, connections: &Connections) -> Option<Pol
 async fn poll_provider(id: &ProviderId, connections: &Connections) -> Option<PollResult> {
     let provider = connections.provider(id)?;
     let at = now();
-    let may_omit_machines =
-        connections.config()?.providers.get(id).is_some_and(|provider| provider.machines().may_be_omitted);
+    let may_omit_machines = connections
+        .config()?
+        .providers
+        .get(id)
+        .is_some_and(|provider| provider.machine_traits().may_be_omitted);
 
-    let mut caveats = Caveats { may_omit_machines, strays: Vec::new() };
+    let mut caveats = ListingCaveats { may_omit_machines, strays: Vec::new() };
     let mut result = match provider.list().await {
         Ok(listing) => {
             for skipped in &listing.skipped {
@@ -267,7 +271,7 @@ async fn poll_provider(id: &ProviderId, connections: &Connections) -> Option<Pol
 
     let failure = result.as_ref().err().cloned();
     Some(PollResult {
-        input: Input::Listed { provider: id.clone(), look: Observed { at, result }, caveats },
+        input: Input::Listed { provider: id.clone(), listing: Observed { at, result }, caveats },
         failure,
     })
 }

@@ -4,7 +4,7 @@
 //! results of loads and commits to the main loop. Between jobs it renews the store's lease. A failing store, such as a
 //! full disk, is retried indefinitely; the thread gives up only when another process has become the leader.
 
-use crate::clients::kubernetes::{Claims, read_only_connection};
+use crate::clients::kubernetes::{HeldLeases, read_only_connection};
 use crate::clock::now;
 use crate::error::DaemonError;
 use crate::run::heartbeat::Heartbeat;
@@ -12,7 +12,7 @@ use crate::status::messages;
 use crate::status::status_store::StatusStore;
 use backon::{BackoffBuilder, ExponentialBackoff, ExponentialBuilder};
 use ostler_config::{ClusterStore, StoreConfig};
-use ostler_console::Wording;
+use ostler_console::PlanFormatter;
 use ostler_engine::Input;
 use ostler_lifecycle::Instance;
 use ostler_model::{Access, Millis, WorkloadId};
@@ -22,7 +22,7 @@ use ostler_store::{
 };
 use ostler_store_kubernetes::KubernetesStore;
 use ostler_wire::{memory_to_text, record_to_text, restore};
-use ostler_workload_kubernetes::lease::Held;
+use ostler_workload_kubernetes::lease::HeldLease;
 use parking_lot::Mutex;
 use std::fmt::Display;
 use std::sync::mpsc as sync;
@@ -57,7 +57,7 @@ enum Job {
     /// Read a workload's records, and send [`Input::Loaded`].
     Load(WorkloadId),
     /// Write a plan, and send [`Input::Committed`] or [`Input::CommitRefused`].
-    Commit { workload: WorkloadId, expected_version: u64, plan: Arc<Plan>, wording: Wording },
+    Commit { workload: WorkloadId, expected_version: u64, plan: Arc<Plan>, wording: PlanFormatter },
     /// Query the journal, and send the result to `reply`.
     ReadJournal { query: JournalQuery, reply: sync::SyncSender<Result<Vec<JournalRecord>, StoreError>> },
     /// Give up the leadership, and end the thread.
@@ -105,7 +105,7 @@ impl StoreWriter {
         store: Box<dyn Store>,
         term: Term,
         lease_duration: Millis,
-        leases: Claims,
+        leases: HeldLeases,
         heartbeat: Heartbeat,
         status: Arc<StatusStore>,
         inputs: mpsc::Sender<Input>,
@@ -145,7 +145,7 @@ impl StoreWriter {
         workload: WorkloadId,
         expected_version: u64,
         plan: Arc<Plan>,
-        wording: Wording,
+        wording: PlanFormatter,
     ) {
         let _ = self.jobs.send(Job::Commit { workload, expected_version, plan, wording });
     }
@@ -171,7 +171,7 @@ pub async fn open_store(config: &StoreConfig) -> Result<Box<dyn Store>, StoreErr
             None => Box::new(SqliteStore::open(&config.path, config.journal_entries)?),
         })
     };
-    retry(open, StoreError::may_pass).await
+    retry(open, StoreError::is_transient).await
 }
 
 /// Opens a store in Kubernetes for writing. Its journal keeps `journal_entries` entries.
@@ -179,13 +179,13 @@ pub(crate) fn open_kubernetes_store(
     config: &ClusterStore,
     journal_entries: u32,
 ) -> Result<KubernetesStore, StoreError> {
-    let connection = read_only_connection(&config.connection).with(Access::ReadWrite);
+    let connection = read_only_connection(&config.connection).with_access(Access::ReadWrite);
     KubernetesStore::open(&connection, &config.namespace, &config.name, journal_entries)
 }
 
 /// How long leadership of the store lasts without a renewal. Zero for a store in Kubernetes if this process holds
 /// Leases: the Leases already elect the leader, who need not wait for a second lease to expire.
-pub fn lease(config: &StoreConfig, held: &[Held]) -> Millis {
+pub fn store_lease_duration(config: &StoreConfig, held: &[HeldLease]) -> Millis {
     if config.kubernetes.is_some() && !held.is_empty() { Millis(0) } else { config.lease }
 }
 
@@ -196,12 +196,12 @@ pub fn lease(config: &StoreConfig, held: &[Held]) -> Millis {
 ///
 /// # Errors
 /// Another Ostler process is the leader, or the store's failure is not a temporary one.
-pub async fn acquire(store: &mut dyn Store, lease_duration: Millis) -> Result<Term, LeaderError> {
+pub async fn acquire_store(store: &mut dyn Store, lease_duration: Millis) -> Result<Term, LeaderError> {
     let mut first_expiry = None;
     let should_retry = |error: &LeaderError| match error {
-        LeaderError::Failed(error) => error.may_pass(),
+        LeaderError::Failed(error) => error.is_transient(),
         // An expiry time that moves means that the other leader is alive.
-        LeaderError::HeldBy { until, elsewhere: true, .. } => *until == *first_expiry.get_or_insert(*until),
+        LeaderError::HeldBy { until, is_remote: true, .. } => *until == *first_expiry.get_or_insert(*until),
         _ => false,
     };
     let term = retry(|| store.acquire(&process_name(), now(), lease_duration), should_retry).await?;
@@ -262,7 +262,7 @@ struct Worker {
     store: Box<dyn Store>,
     /// The fencing token of this leader.
     term: Term,
-    leases: Claims,
+    leases: HeldLeases,
     /// The main loop's input queue, which receives the results.
     inputs: mpsc::Sender<Input>,
     /// How often the store's own lease is renewed.
@@ -334,7 +334,7 @@ impl Worker {
         workload: WorkloadId,
         expected_version: u64,
         plan: &Plan,
-        wording: &Wording,
+        wording: &PlanFormatter,
     ) -> Result<(), DaemonError> {
         // An expired Lease needs no error from here, because the caller of `run` watches the Leases itself.
         if !self.leases.are_valid() {
@@ -404,7 +404,7 @@ pub(crate) fn build_commit(
     expected_version: u64,
     term: Term,
     plan: &Plan,
-    wording: &Wording,
+    wording: &PlanFormatter,
 ) -> Commit {
     Commit {
         workload: workload.clone(),

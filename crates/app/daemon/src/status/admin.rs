@@ -5,8 +5,8 @@
 use crate::clock::now;
 use crate::status::status_store::StatusStore;
 use async_trait::async_trait;
-use ostler_console::explain::LogEnd;
-use ostler_console::{ActionError, Admin, Line};
+use ostler_console::explain::LogTail;
+use ostler_console::{ActionError, Admin, PlanMessage};
 use ostler_model::{InstanceId, Millis, Timestamp, WorkloadId};
 use ostler_planner::{Action, Vocabulary};
 use ostler_workload::Outcome;
@@ -31,11 +31,12 @@ pub(crate) struct ActionRequest {
 
 #[async_trait]
 impl Admin for StatusStore {
-    async fn act(&self, workload: WorkloadId, action: Action) -> Result<(), ActionError> {
+    async fn execute(&self, workload: WorkloadId, action: Action) -> Result<(), ActionError> {
         let Some(kind) = self.connections.workload(&workload).map(|client| client.kind) else {
             return Err(ActionError::Impossible("there is no such workload".to_owned()));
         };
-        let line = Line::note(&action.note(), Vocabulary::of_kind(kind), now()).of(&workload, now());
+        let line = PlanMessage::from_note(&action.note(), Vocabulary::from_kind(kind), now())
+            .into_journal_line(&workload, now());
 
         let (reply, response) = oneshot::channel();
         let request = ActionRequest { workload, action, give_up_at: now() + ACTION_TIMEOUT, reply };
@@ -67,12 +68,12 @@ impl Admin for StatusStore {
     }
 
     /// Reads the end of a machine's log file, with secrets redacted. `None` if its provider keeps no such file.
-    fn log(&self, workload: &WorkloadId, instance: &InstanceId) -> Option<LogEnd> {
+    fn log(&self, workload: &WorkloadId, instance: &InstanceId) -> Option<LogTail> {
         let record = self.instance_report(workload, instance)?;
-        let context = self.connections.launch_context(workload, &record.pool)?;
-        let log = LogEnd::read(context.provider.log_file(&record.cloud?)?)?;
+        let context = self.connections.launch_context(workload, &record.offering)?;
+        let log = LogTail::read(context.provider.log_file(&record.cloud?)?)?;
         let lines = log.lines.into_iter().map(|line| redact_secrets(line, &context.environment));
-        Some(LogEnd { lines: lines.collect(), path: log.path })
+        Some(LogTail { lines: lines.collect(), path: log.path })
     }
 }
 

@@ -9,7 +9,7 @@ use crate::error::DaemonError;
 use k8s_openapi::ByteString;
 use k8s_openapi::api::core::v1::Secret;
 use kube::api::{Api, PostParams};
-use ostler_kube_client::{Connection, KubeError, status};
+use ostler_kube_client::{Connection, KubeError, status_code};
 use ostler_model::Access;
 use std::io::{self, Write};
 use std::os::unix::fs::OpenOptionsExt;
@@ -54,7 +54,7 @@ impl AdminSecret {
     /// There is no cluster to connect to, or the file cannot be written.
     pub async fn copy_to(self, file: PathBuf) -> Result<(), DaemonError> {
         let unusable = |why: String| DaemonError::Unusable(format!("the admin token: {why}"));
-        let client = Connection::default().with(Access::ReadWrite).client();
+        let client = Connection::default().with_access(Access::ReadWrite).client();
         let client = client.map_err(|error| unusable(error.message))?;
         let token = random_token().map_err(|error| unusable(format!("no random numbers: {error}")))?;
         write_private(&file, &token)
@@ -126,7 +126,9 @@ impl TokenSyncer {
         secret.data.get_or_insert_default().insert(SECRET_KEY.to_owned(), ByteString(self.token.clone()));
         match self.secrets.replace(&self.name, &PostParams::default(), &secret).await {
             // A conflict means that another replica has just stored its token, so use that one.
-            Err(error) if status(&error) == Some(409) => Ok(token_in(&self.secrets.get(&self.name).await?)),
+            Err(error) if status_code(&error) == Some(409) => {
+                Ok(token_in(&self.secrets.get(&self.name).await?))
+            }
             written => Ok(token_in(&written?)),
         }
     }

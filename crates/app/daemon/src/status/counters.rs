@@ -2,7 +2,7 @@
 
 use ostler_console::Counters;
 use ostler_lifecycle::{Event, Instance, StateName};
-use ostler_model::{EndCause, WorkloadId};
+use ostler_model::{RemovalCause, WorkloadId};
 use ostler_planner::{Reason, Step};
 
 /// Counts one step of a plan. `event` is the step's state transition. `record` is the instance record after the plan,
@@ -15,11 +15,11 @@ pub(super) fn count_step(
     record: Option<&Instance>,
 ) {
     if let Some(cause) = removal_cause(step, record) {
-        let labels = (workload.to_string(), step.pool.to_string(), cause.code().to_owned());
+        let labels = (workload.to_string(), step.offering.to_string(), cause.code().to_owned());
         *counters.removals.entry(labels).or_default() += 1;
     }
 
-    let labels = (workload.to_string(), step.pool.to_string());
+    let labels = (workload.to_string(), step.offering.to_string());
     let launches = counters.launches.entry(labels.clone()).or_default();
     match event {
         Event::LaunchRequested { .. } => launches.requested += 1,
@@ -45,7 +45,7 @@ pub(super) fn count_step(
 
 /// The cause of the removal that a step counts as, or `None` if it counts as none. A removal takes several steps, and
 /// is counted at the one after which it can no longer be cancelled.
-fn removal_cause(step: &Step, record: Option<&Instance>) -> Option<EndCause> {
+fn removal_cause(step: &Step, record: Option<&Instance>) -> Option<RemovalCause> {
     match (step.event.as_ref()?, &step.reason) {
         (Event::Withdrawn { cause }, _) => Some(*cause),
         // Count the first request to terminate the machine, and not its retries.
@@ -93,8 +93,9 @@ mod tests {
         let mut count = 0;
         for event in events {
             record.transition(event, Timestamp(1)).expect("legal");
-            let reason = Reason::Removed { cause: EndCause::Idle };
-            let step = Step { instance: "i".into(), pool: "p".into(), event: Some(event.clone()), reason };
+            let reason = Reason::Removed { cause: RemovalCause::Idle };
+            let step =
+                Step { instance: "i".into(), offering: "p".into(), event: Some(event.clone()), reason };
             if removal_cause(&step, Some(&record)).is_some() {
                 count += 1;
             }
@@ -104,7 +105,7 @@ mod tests {
 
     #[test]
     fn a_drained_node_counts_as_one_removal_and_a_cancelled_drain_as_none() {
-        let cause = EndCause::Idle;
+        let cause = RemovalCause::Idle;
         let drain = || Event::DrainRequested { cause, deadline: None, starting: None };
         let end = || Event::TerminationRequested { cause };
         let gone = || Event::MachineGone { cause };

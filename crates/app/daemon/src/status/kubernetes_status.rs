@@ -5,8 +5,8 @@
 use ostler_lifecycle::StateName;
 use ostler_model::kube::{Cluster, Pod};
 use ostler_model::{Timestamp, WorkloadState};
-use ostler_planner::{InstanceReport, NodeStays, PoolReport, Reason, Report, Vocabulary};
-use ostler_workload::{Closing, NodeNews, NodeNotice, PodNews, PodNotice};
+use ostler_planner::{InstanceReport, KubeKeepReason, PoolReport, Reason, Report, Vocabulary};
+use ostler_workload::{NodeNotice, NodeNoticeReason, PodNotice, PodNoticeReason, ScaleDownTaints};
 use std::collections::BTreeMap;
 use std::fmt::Write;
 
@@ -22,14 +22,14 @@ const LISTED_OFFERINGS_MAX: usize = 100;
 pub(crate) fn pod_events(state: &WorkloadState, report: &Report) -> Vec<PodNotice> {
     let Some(cluster) = &state.cluster else { return Vec::new() };
     let Some(pod_report) = &report.pods else { return Vec::new() };
-    let pending = cluster.pods.iter().filter(|pod| pod.waits());
+    let pending = cluster.pods.iter().filter(|pod| pod.is_pending());
     let pending_by_uid: BTreeMap<&str, &Pod> = pending.clone().map(|pod| (&*pod.uid, pod)).collect();
 
     let mut events = Vec::new();
-    for (uid, pool) in &pod_report.bring_nodes {
+    for (uid, pool) in &pod_report.triggering_scale_up {
         let Some(pod) = pending_by_uid.get(uid.as_str()) else { continue };
         let text = format!("adding a node to pool {pool}");
-        events.extend(pod_event(cluster, pod, PodNews::TriggeredScaleUp, text));
+        events.extend(pod_event(cluster, pod, PodNoticeReason::TriggeredScaleUp, text));
     }
 
     // The report only counts the unplaced pods of each spec, so pick that many of the spec's pending pods.
@@ -38,16 +38,16 @@ pub(crate) fn pod_events(state: &WorkloadState, report: &Report) -> Vec<PodNotic
         let count = EVENTS_PER_SPEC_MAX.min(usize::try_from(unplaced.count).unwrap_or(EVENTS_PER_SPEC_MAX));
         let pods = pending.clone().filter(|pod| pod.spec.index() == unplaced.index && pod.ignored.is_none());
         for pod in pods.take(count) {
-            events.extend(pod_event(cluster, pod, PodNews::NotTriggerScaleUp, text.clone()));
+            events.extend(pod_event(cluster, pod, PodNoticeReason::NotTriggerScaleUp, text.clone()));
         }
     }
     events
 }
 
 /// Creates an Event for a pod. `None` if the pod's spec, which has its namespace, is missing.
-fn pod_event(cluster: &Cluster, pod: &Pod, kind: PodNews, text: String) -> Option<PodNotice> {
+fn pod_event(cluster: &Cluster, pod: &Pod, kind: PodNoticeReason, text: String) -> Option<PodNotice> {
     let namespace = cluster.spec(pod.spec)?.namespace.clone();
-    Some(PodNotice { namespace, name: pod.name.clone(), uid: pod.uid.clone(), news: kind, text })
+    Some(PodNotice { namespace, name: pod.name.clone(), uid: pod.uid.clone(), reason: kind, text })
 }
 
 /// The Events for nodes: `ScaleDown` if the node is being drained, and `ScaleDownFailed` if its drain has failed.
@@ -64,24 +64,28 @@ fn node_event(record: &InstanceReport, now: Timestamp) -> Option<NodeNotice> {
     match (record.state, record.reason.as_ref()?) {
         (StateName::DrainRequested | StateName::Draining, reason) => {
             let text = format!("removing the node: {}", reason.text(VOCABULARY, now));
-            Some(NodeNotice { node, news: NodeNews::ScaleDown, text })
+            Some(NodeNotice { node, reason: NodeNoticeReason::ScaleDown, text })
         }
-        (StateName::Running, reason @ Reason::NodeKept { why: NodeStays::DrainFailed }) => {
-            Some(NodeNotice { node, news: NodeNews::ScaleDownFailed, text: reason.text(VOCABULARY, now) })
+        (StateName::Running, reason @ Reason::NodeKept { why: KubeKeepReason::DrainFailed }) => {
+            Some(NodeNotice {
+                node,
+                reason: NodeNoticeReason::ScaleDownFailed,
+                text: reason.text(VOCABULARY, now),
+            })
         }
         _ => None,
     }
 }
 
 /// For each of Ostler's machines, the taints with which Ostler wants to keep new pods off its node, if any.
-pub(crate) fn desired_taints(report: &Report) -> Vec<Closing> {
+pub(crate) fn desired_taints(report: &Report) -> Vec<ScaleDownTaints> {
     if !is_kubernetes(report) {
         return Vec::new();
     }
     let mut machines = Vec::new();
     for record in &report.instances {
         if let Some(machine) = &record.cloud {
-            machines.push(Closing {
+            machines.push(ScaleDownTaints {
                 cloud: machine.clone(),
                 node: record.node.clone(),
                 taints: record.taints(),
@@ -109,7 +113,7 @@ pub(crate) fn config_map_text(report: &Report) -> String {
     let _ = writeln!(
         text,
         "pending pods: {}\npending pods with a node: {}\nnode pools:",
-        pods.waiting, pods.placed
+        pods.pending, pods.placed
     );
 
     let lists_all = report.pools.len() <= LISTED_OFFERINGS_MAX;

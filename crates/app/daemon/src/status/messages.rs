@@ -2,9 +2,9 @@
 //! (such as Ray's cluster events), and lines for Ostler's own log.
 
 use crate::clock::now;
-use ostler_console::{Line, Wording};
+use ostler_console::{PlanFormatter, PlanMessage};
 use ostler_lifecycle::{Event as Transition, StateName};
-use ostler_model::{OfferingId, Timestamp, WorkloadId, counted};
+use ostler_model::{OfferingId, Timestamp, WorkloadId, pluralize};
 use ostler_planner::{Note, Plan, Reason, Severity, Step, Subject, Vocabulary};
 use ostler_store::JournalEntry;
 use ostler_workload::{Event, Severity as EventSeverity};
@@ -13,13 +13,13 @@ use std::collections::btree_map::Entry;
 
 /// Creates a journal entry for each step and each note of a plan. An entry has a message for people, and the step or
 /// note as JSON for programs.
-pub(crate) fn journal_entries(plan: &Plan, wording: &Wording) -> Vec<JournalEntry> {
+pub(crate) fn journal_entries(plan: &Plan, wording: &PlanFormatter) -> Vec<JournalEntry> {
     let at = now();
-    // `Wording::lines` has the same order: first the steps, then the notes.
+    // `PlanFormatter::messages` has the same order: first the steps, then the notes.
     let json = plan.steps.iter().map(to_json).chain(plan.notes.iter().map(to_json));
 
     let mut entries = Vec::new();
-    for (Line { kind, id, code, message, .. }, data) in wording.lines(plan).zip(json) {
+    for (PlanMessage { kind, id, code, message, .. }, data) in wording.messages(plan).zip(json) {
         let subject = ostler_store::Subject { kind: kind.to_owned(), id };
         entries.push(JournalEntry { at, subject, code: code.to_owned(), message, data });
     }
@@ -107,7 +107,7 @@ impl NodeChange {
             }
             _ => return None,
         };
-        Some(Self { kind, offering: step.pool.clone(), why })
+        Some(Self { kind, offering: step.offering.clone(), why })
     }
 
     /// The event that reports this change for `count` nodes.
@@ -165,7 +165,7 @@ fn infeasible_demand_messages(plan: &Plan, vocabulary: Vocabulary) -> Vec<String
     for note in &plan.notes {
         let Subject::Demand(request) = &note.subject else { continue };
         let Reason::Infeasible { why } = &note.reason else { continue };
-        match groups.entry(vocabulary.kinds_of_unfit(why)) {
+        match groups.entry(vocabulary.unfit_grouping_key(why)) {
             Entry::Occupied(mut group) => group.get_mut().others += 1,
             Entry::Vacant(entry) => {
                 entry.insert(InfeasibleGroup {
@@ -181,7 +181,7 @@ fn infeasible_demand_messages(plan: &Plan, vocabulary: Vocabulary) -> Vec<String
     for group in groups.into_values() {
         let others = match group.others {
             0 => String::new(),
-            count => format!(" and {}", counted(count, "other request")),
+            count => format!(" and {}", pluralize(count, "other request")),
         };
         messages.push(format!(
             "{}{others}: {}.",
@@ -207,8 +207,8 @@ const fn event_severity(severity: Severity) -> EventSeverity {
 }
 
 /// Logs a plan: its [`workload_events`], each of its steps, and the notes that the events do not cover.
-pub(crate) fn log_plan(workload: &WorkloadId, plan: &Plan, wording: &Wording, events: &[Event]) {
-    let vocabulary = wording.terms;
+pub(crate) fn log_plan(workload: &WorkloadId, plan: &Plan, wording: &PlanFormatter, events: &[Event]) {
+    let vocabulary = wording.vocabulary;
     for event in events {
         log_message(workload, event.severity, &event.text);
     }
@@ -217,7 +217,7 @@ pub(crate) fn log_plan(workload: &WorkloadId, plan: &Plan, wording: &Wording, ev
     for step in &plan.steps {
         let instance = &step.instance;
         let code = step.reason.code();
-        let text = wording.step(step, plan);
+        let text = wording.step_message(step, plan);
         if wording.failures.contains_key(instance) {
             tracing::warn!(%workload, %instance, "{text} [{code}]");
         } else {
@@ -254,7 +254,7 @@ fn log_message(workload: &WorkloadId, severity: EventSeverity, text: &str) {
 mod tests {
     use super::*;
     use ostler_lifecycle::Instance;
-    use ostler_model::{EndCause, InstanceId, LaunchCause};
+    use ostler_model::{InstanceId, LaunchCause, RemovalCause};
     use serde_json::{from_value, json};
 
     fn plan(steps: Vec<Step>, changed: Vec<Instance>, notes: Vec<Note>) -> Plan {
@@ -296,14 +296,14 @@ mod tests {
             Transition::LaunchRequested { launch_hash: String::new() },
             Transition::Allocated { cloud: "m-1".into() },
             Transition::NodeUp { node: "n-1".into() },
-            Transition::DrainRequested { cause: EndCause::Underused, deadline: None, starting: None },
+            Transition::DrainRequested { cause: RemovalCause::Underused, deadline: None, starting: None },
             Transition::NodeDraining,
-            Transition::NodeGone { cause: EndCause::NodeDraining },
-            Transition::TerminationRequested { cause: EndCause::Underused },
+            Transition::NodeGone { cause: RemovalCause::NodeDraining },
+            Transition::TerminationRequested { cause: RemovalCause::Underused },
         ] {
             record.transition(&event, now).expect("a life");
-            let reason = Reason::Removed { cause: EndCause::Underused };
-            let step = Step { instance: id.clone(), pool: pool.clone(), event: Some(event), reason };
+            let reason = Reason::Removed { cause: RemovalCause::Underused };
+            let step = Step { instance: id.clone(), offering: pool.clone(), event: Some(event), reason };
             texts.extend(event_texts(&plan(vec![step], vec![record.clone()], Vec::new())));
         }
         assert_eq!(texts, ["Removing 1 node of type cpu: underutilized, and its pods fit on other nodes."]);

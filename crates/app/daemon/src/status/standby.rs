@@ -11,7 +11,7 @@ use ostler_console::{Admin, Counters, Journal, JournalLine, ReadModel, Role, jou
 use ostler_model::Timestamp;
 use ostler_wire::Status;
 use ostler_wire::archive::Archive;
-use ostler_workload_kubernetes::lease::Wait;
+use ostler_workload_kubernetes::lease::WaitReason;
 use parking_lot::Mutex;
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -23,7 +23,7 @@ const POD_IP: &str = "OSTLER_POD_IP";
 
 /// The status of this replica: first its progress in leader election, and then that of its main loop.
 #[derive(Debug)]
-pub struct Standby {
+pub struct ReplicaStatus {
     started_at: Timestamp,
     /// The address at which other replicas can reach this replica's API. `None` if it is unknown.
     pub(crate) api: Option<SocketAddr>,
@@ -50,7 +50,7 @@ struct Leader {
     api: Option<SocketAddr>,
 }
 
-impl Default for Standby {
+impl Default for ReplicaStatus {
     fn default() -> Self {
         Self {
             started_at: now(),
@@ -65,7 +65,7 @@ impl Default for Standby {
     }
 }
 
-impl Standby {
+impl ReplicaStatus {
     /// Creates the status of a replica whose API listens on `listen`. `store` is the path of the store, if that is a
     /// file, and `configuration` is the path of the configuration file.
     pub fn new(listen: SocketAddr, store: Option<PathBuf>, configuration: Option<String>) -> Self {
@@ -74,9 +74,9 @@ impl Standby {
     }
 
     /// Records and logs why this replica is still waiting for a Lease.
-    pub(crate) fn record_wait(&self, wait: Wait) {
+    pub(crate) fn record_wait(&self, wait: WaitReason) {
         match wait {
-            Wait::Holder { name, api } => {
+            WaitReason::Holder { name, api } => {
                 tracing::info!(leader = %name, "standing by");
                 // A loopback address is valid only on the leader's own host. Anywhere else, forwarding a request to it
                 // would send the caller's token to an unrelated local process.
@@ -86,7 +86,7 @@ impl Standby {
                 *self.leader.lock() = Some(Leader { name, api });
                 *self.failure.lock() = None;
             }
-            Wait::Failure(error) => {
+            WaitReason::Failure(error) => {
                 tracing::warn!(%error, "cannot read the Lease, trying again");
                 *self.failure.lock() = Some(error);
             }
@@ -106,7 +106,7 @@ impl Standby {
     }
 
     /// Switches to the status of the main loop, once this replica has started it as the leader.
-    pub fn lead(&self, status: Arc<StatusStore>) {
+    pub fn set_leader_status(&self, status: Arc<StatusStore>) {
         let _ = self.status.set(status); // a process starts its main loop only once
     }
 
@@ -144,7 +144,7 @@ fn pod_address(port: u16) -> Option<SocketAddr> {
     Some(SocketAddr::new(ip, port))
 }
 
-impl ReadModel for Standby {
+impl ReadModel for ReplicaStatus {
     fn status(&self) -> Status {
         let status = match self.status.get() {
             Some(status) => status.status(),
@@ -185,12 +185,12 @@ impl ReadModel for Standby {
     }
 
     /// The file may not exist before this replica is the leader.
-    fn store(&self) -> Option<PathBuf> {
+    fn store_path(&self) -> Option<PathBuf> {
         self.store.clone()
     }
 
     fn journal(&self) -> Option<Journal> {
-        self.store().map(journal_in_file).or_else(|| self.status.get()?.journal())
+        self.store_path().map(journal_in_file).or_else(|| self.status.get()?.journal())
     }
 
     fn archive(&self) -> Option<(Archive, Timestamp)> {
@@ -209,16 +209,16 @@ impl ReadModel for Standby {
         self.slow_start_warning(Instant::now())
     }
 
-    fn handover_answer(&self) -> serde_json::Value {
-        self.status.get().map(|status| status.handover_answer()).unwrap_or_default()
+    fn handover_response(&self) -> serde_json::Value {
+        self.status.get().map(|status| status.handover_response()).unwrap_or_default()
     }
 
     fn admin(&self) -> Option<&dyn Admin> {
         Some(&**self.status.get()?)
     }
 
-    fn recent(&self) -> Vec<JournalLine> {
-        self.status.get().map(|status| status.recent()).unwrap_or_default()
+    fn recent_entries(&self) -> Vec<JournalLine> {
+        self.status.get().map(|status| status.recent_entries()).unwrap_or_default()
     }
 }
 
@@ -231,8 +231,8 @@ mod tests {
     fn a_start_that_does_not_end_is_reported_but_passes_the_liveness_probe() {
         let start = Instant::now();
         let after = |seconds| start + Duration::from_secs(seconds);
-        let standby = Standby::default();
-        standby.record_wait(Wait::Holder { name: "other".to_owned(), api: None });
+        let standby = ReplicaStatus::default();
+        standby.record_wait(WaitReason::Holder { name: "other".to_owned(), api: None });
         assert_eq!(standby.notice(after(3600)), "Standing by: other leads");
 
         standby.record_election(after(3600));

@@ -15,13 +15,13 @@ use crate::status::archive::ArchiveRecorder;
 use crate::status::counters::count_step;
 use crate::status::shadow::ShadowCounter;
 use ostler_config::WorkloadConfig;
-use ostler_console::{Counters, Journal, JournalLine, ReadModel, Wording, left_alone};
+use ostler_console::{Counters, Journal, JournalLine, PlanFormatter, ReadModel, ownership_notices};
 use ostler_engine::{Input, Source};
 use ostler_lifecycle::Instance;
 use ostler_model::kube::Cluster;
-use ostler_model::{CloudInstance, InstanceId, Node, Observed, ProviderId, Timestamp, WorkloadId, counted};
+use ostler_model::{CloudInstance, InstanceId, Node, Observed, ProviderId, Timestamp, WorkloadId, pluralize};
 use ostler_planner::{InstanceReport, Plan, Report};
-use ostler_savings::{Question, Savings};
+use ostler_savings::{Savings, SavingsInput};
 use ostler_wire::archive::Archive;
 use ostler_wire::{NodeStatusLine, ProviderStatus, Status, WorkloadStatus};
 use parking_lot::Mutex;
@@ -110,9 +110,9 @@ impl StatusStore {
     pub(crate) fn record_input(&self, input: &Input) {
         let mut state = self.lock_for_update();
         match input {
-            Input::Observed { workload, look: observation } => {
+            Input::Observed { workload, observation } => {
                 if observation.result.is_err() {
-                    state.counters.looks_failed += 1;
+                    state.counters.observations_failed += 1;
                 }
                 let entry = state.workload_entry(&self.connections, workload);
                 entry.status.observed_at = Some(observation.at);
@@ -138,7 +138,7 @@ impl StatusStore {
         let mut state = self.lock_for_update();
         match &listing.result {
             Ok(machines) => state.count_orphaned_machines(&self.connections, provider, machines),
-            Err(_) => state.counters.looks_failed += 1,
+            Err(_) => state.counters.observations_failed += 1,
         }
 
         // After a failure, the status keeps the time and the machine count of the last successful listing.
@@ -172,7 +172,7 @@ impl StatusStore {
         &self,
         workload: &WorkloadId,
         plan: &Arc<Plan>,
-        wording: &Wording,
+        wording: &PlanFormatter,
         find_record: impl Fn(&InstanceId) -> Option<&'i Instance>,
     ) {
         let mut state = self.lock_for_update();
@@ -182,8 +182,8 @@ impl StatusStore {
         shadow_counters.entry(workload.clone()).or_default().count(counters, workload, &plan.report);
 
         let at = now();
-        for line in wording.lines(plan) {
-            state.recent_lines.push_front(line.of(workload, at));
+        for line in wording.messages(plan) {
+            state.recent_lines.push_front(line.into_journal_line(workload, at));
         }
         state.recent_lines.truncate(RECENT_LINES_MAX);
 
@@ -196,16 +196,18 @@ impl StatusStore {
 
     /// The input for a savings estimate of a workload's cluster, as it was last observed. `None` unless the workload is
     /// a Kubernetes cluster that has been observed and planned.
-    pub(crate) fn savings_input(&self, config: &WorkloadConfig) -> Option<Question> {
+    pub(crate) fn savings_input(&self, config: &WorkloadConfig) -> Option<SavingsInput> {
         let WorkloadEntry { cluster, plan, .. } = self.state.lock().workloads.get(&config.id)?.clone();
         let plan = plan?;
         let cluster = cluster?;
 
         // The plan knows which offering each of Ostler's nodes belongs to.
         let records = &plan.report.instances;
-        let members =
-            records.iter().filter_map(|record| Some((record.node.clone()?, record.pool.clone()))).collect();
-        Some(Question { members, ..savings::estimate_input(config, cluster) })
+        let members = records
+            .iter()
+            .filter_map(|record| Some((record.node.clone()?, record.offering.clone())))
+            .collect();
+        Some(SavingsInput { members, ..savings::estimate_input(config, cluster) })
     }
 
     /// Records a new savings estimate of a workload in shadow mode.
@@ -292,14 +294,14 @@ impl StatusStore {
         let details = self.launch_details(&status.workload, report.as_ref());
         let mut status = WorkloadStatus { nodes, details, report, ..status };
         if let Some(cluster) = cluster {
-            status.take_over(&cluster);
+            status.fill_from_cluster(&cluster);
         }
         status
     }
 
     /// The provider's hint on where to find out more about a node's machine, if it has one.
     fn node_details(&self, workload: &WorkloadId, node: &Node) -> Option<String> {
-        let offering = node.pool.as_ref()?;
+        let offering = node.offering.as_ref()?;
         let machine = node.cloud.as_ref()?;
         self.connections
             .providers_for(workload, offering)
@@ -312,7 +314,7 @@ impl StatusStore {
         let mut details_by_record = BTreeMap::new();
         let Some(report) = report else { return details_by_record };
         for record in report.instances.iter().filter(|record| record.node.is_none()) {
-            let providers = self.connections.providers_for(workload, &record.pool);
+            let providers = self.connections.providers_for(workload, &record.offering);
             let details = providers.iter().find_map(|provider| match &record.cloud {
                 Some(machine) => provider.details(machine),
                 None => provider.launch_details(&record.instance),
@@ -362,7 +364,7 @@ impl State {
             notices.push(format!("Nothing changes until the store can be written: {why}"));
         }
         for ((provider, workload), count) in &self.orphaned_machines {
-            let machines = counted(*count, "machine");
+            let machines = pluralize(*count, "machine");
             notices.push(format!(
                 "Provider {provider} has {machines} of workload {workload}, which is not configured. Such machines \
                  keep running. If they are not another cluster's, configure it again under this name, or terminate them"
@@ -420,7 +422,7 @@ impl WorkloadEntry {
 }
 
 impl ReadModel for StatusStore {
-    fn handover_answer(&self) -> serde_json::Value {
+    fn handover_response(&self) -> serde_json::Value {
         self.handover_response.lock().clone()
     }
 
@@ -437,7 +439,7 @@ impl ReadModel for StatusStore {
             self.connections.config().is_some_and(|config| config.api.admin_token_file.is_some());
         for entry in &entries {
             if let Some(plan) = &entry.plan {
-                notices.extend(left_alone(
+                notices.extend(ownership_notices(
                     &entry.status.workload,
                     &plan.report,
                     &state.adopt_options,
@@ -481,10 +483,10 @@ impl ReadModel for StatusStore {
         let ages = state
             .workloads
             .keys()
-            .filter_map(|id| Some((id.to_string(), self.connections.workload(id)?.workload.ages())));
+            .filter_map(|id| Some((id.to_string(), self.connections.workload(id)?.workload.cache_ages())));
         Counters {
             pods: pods.collect(),
-            ages: ages.collect(),
+            cache_ages: ages.collect(),
             plan_delays,
             costs: self.archive.costs(),
             ..state.counters.clone()
@@ -507,7 +509,7 @@ impl ReadModel for StatusStore {
         self.version.load(Ordering::Relaxed)
     }
 
-    fn recent(&self) -> Vec<JournalLine> {
+    fn recent_entries(&self) -> Vec<JournalLine> {
         self.state.lock().recent_lines.iter().cloned().collect()
     }
 

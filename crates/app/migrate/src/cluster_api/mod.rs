@@ -5,7 +5,7 @@ mod pool;
 #[cfg(test)]
 mod tests;
 
-use crate::common::convert::{Converted, Invalid, format_duration};
+use crate::common::convert::{Converted, InvalidObject, format_duration};
 use kube::api::{Api, DynamicObject};
 use kube::discovery;
 use ostler_config::ClusterApiConfig;
@@ -13,7 +13,9 @@ use ostler_config::write_settings;
 use ostler_kube_client::fields::{name, text};
 use ostler_model::Access;
 use ostler_provider::ProviderError;
-use ostler_provider_cluster_api::place::{MACHINE_DEPLOYMENT, MACHINE_SET, OPENSHIFT, Place};
+use ostler_provider_cluster_api::management_cluster::{
+    MACHINE_DEPLOYMENT, MACHINE_SET, ManagementCluster, OPENSHIFT,
+};
 use pool::Group;
 use serde_json::{Map, Value, json};
 
@@ -30,7 +32,7 @@ const HEADER: &str = "\
 /// # Errors
 /// There is no connection, no Cluster API, or no permission, or a minimum or maximum size is not a number.
 pub async fn objects(config: &ClusterApiConfig, selector: &str) -> Result<Vec<Value>, ProviderError> {
-    let place = Place::open(config, Access::ReadOnly)?;
+    let place = ManagementCluster::open(config, Access::ReadOnly)?;
     let with_type = |kind: &str, object: &DynamicObject| {
         let mut object = json!(object);
         object["apiVersion"] = format!("{}/", config.api_group).into();
@@ -40,7 +42,7 @@ pub async fn objects(config: &ClusterApiConfig, selector: &str) -> Result<Vec<Va
 
     let mut found = Vec::new();
     for (kind, object) in place.groups(selector).await? {
-        place.bound(&object, "min").and(place.bound(&object, "max"))?;
+        place.size_limit(&object, "min").and(place.size_limit(&object, "max"))?;
         found.extend(read_infrastructure_template(&place, &object).await);
         found.push(with_type(kind, &object));
     }
@@ -52,7 +54,7 @@ pub async fn objects(config: &ClusterApiConfig, selector: &str) -> Result<Vec<Va
 }
 
 /// Reads the infrastructure template of a MachineDeployment or MachineSet. `None` after any failure.
-async fn read_infrastructure_template(place: &Place, group: &DynamicObject) -> Option<Value> {
+async fn read_infrastructure_template(place: &ManagementCluster, group: &DynamicObject) -> Option<Value> {
     let reference = &group.data["spec"]["template"]["spec"]["infrastructureRef"];
     let version = reference["apiVersion"].as_str().and_then(|version| version.split_once('/'));
     let api_group = reference["apiGroup"].as_str().or_else(|| Some(version?.0))?;
@@ -67,7 +69,10 @@ async fn read_infrastructure_template(place: &Place, group: &DynamicObject) -> O
 ///
 /// # Errors
 /// An annotation is invalid or ambiguous, or the objects belong to several clusters or namespaces.
-pub fn configuration(config: &ClusterApiConfig, objects: &[Value]) -> Result<Option<Converted>, Invalid> {
+pub fn configuration(
+    config: &ClusterApiConfig,
+    objects: &[Value],
+) -> Result<Option<Converted>, InvalidObject> {
     let mut config = config.clone();
     let mut pools = Map::new();
     let mut notes = Vec::new();

@@ -3,12 +3,14 @@
 //! The pool's size, resources, labels and taints come from Cluster Autoscaler's annotations on the object, from its
 //! machine template, and from the status of its infrastructure template.
 
-use crate::common::convert::{Invalid, format_duration, number, parse_percent, parse_seconds, taint_text};
+use crate::common::convert::{
+    InvalidObject, format_duration, number, parse_percent, parse_seconds, taint_text,
+};
 use ostler_kube_client::fields::{name, text};
-use ostler_kube_client::taint;
-use ostler_model::kube::quantity::quantity;
+use ostler_kube_client::parse_taint;
+use ostler_model::kube::quantity::parse_amount;
 use ostler_model::kube::{ARCH, OS, ZONE};
-use ostler_provider_cluster_api::place::MACHINE_SET;
+use ostler_provider_cluster_api::management_cluster::MACHINE_SET;
 use serde_json::{Map, Value, json};
 
 /// The prefix of the annotations that describe a new node, which Cluster Autoscaler needs to scale from zero.
@@ -73,8 +75,8 @@ impl<'a> Group<'a, '_> {
         self.notes.push(format!("{} {}: {what}", text(&self.object["kind"]), name(self.object)));
     }
 
-    pub(super) fn invalid(&self, field: &str, problem: &str) -> Invalid {
-        Invalid::new(self.index, self.object, field, problem)
+    pub(super) fn invalid(&self, field: &str, problem: &str) -> InvalidObject {
+        InvalidObject::new(self.index, self.object, field, problem)
     }
 
     /// Parses an annotation. `None` if it is missing or blank. An error of `parse` is a phrase that follows its name.
@@ -82,7 +84,7 @@ impl<'a> Group<'a, '_> {
         &self,
         key: &str,
         parse: impl Fn(&str) -> Result<T, String>,
-    ) -> Result<Option<T>, Invalid> {
+    ) -> Result<Option<T>, InvalidObject> {
         let value = &self.object["metadata"]["annotations"][key];
         if value.is_null() {
             return Ok(None);
@@ -101,12 +103,12 @@ impl<'a> Group<'a, '_> {
         &self,
         name: &str,
         parse: impl Fn(&str) -> Result<T, String>,
-    ) -> Result<Option<T>, Invalid> {
+    ) -> Result<Option<T>, InvalidObject> {
         self.annotation(&format!("{CAPACITY_PREFIX}{name}"), parse)
     }
 
     /// Reads the group's size limits. Returns `None`, and adds a note, if Cluster Autoscaler does not scale the group.
-    pub(super) fn bounds(&mut self) -> Result<Option<Bounds>, Invalid> {
+    pub(super) fn bounds(&mut self) -> Result<Option<Bounds>, InvalidObject> {
         let key = |which: &str| format!("{}/cluster-api-autoscaler-node-group-{which}-size", self.api_group);
         let min = self.annotation(&key("min"), parse_count)?;
         let max = self.annotation(&key("max"), |text| {
@@ -122,7 +124,7 @@ impl<'a> Group<'a, '_> {
     }
 
     /// Builds the pool's section of the configuration.
-    pub(super) fn build_pool(&mut self, Bounds { min, max }: Bounds) -> Result<Value, Invalid> {
+    pub(super) fn build_pool(&mut self, Bounds { min, max }: Bounds) -> Result<Value, InvalidObject> {
         let key = if self.object["kind"] == MACHINE_SET { "machine_set" } else { "machine_deployment" };
         let mut pool =
             json!({ "provider": "machines", "min": min, "max": max, "template": {(key): name(self.object)} });
@@ -183,14 +185,14 @@ impl<'a> Group<'a, '_> {
     }
 
     /// The resources of a new node. As in Cluster Autoscaler, annotations override the infrastructure template.
-    fn resources(&self) -> Result<Map<String, Value>, Invalid> {
+    fn resources(&self) -> Result<Map<String, Value>, InvalidObject> {
         let reported = self.infrastructure_status()["capacity"].as_object().into_iter().flatten();
         let mut resources: Map<String, Value> =
             reported.map(|(name, amount)| (name.clone(), number(&text(amount)))).collect();
 
         let legacy_key = |name: &str| format!("{}/{name}", self.api_group);
         for (name, capacity_name, legacy_name) in RESOURCES {
-            let parse_amount = |text: &str| quantity(name, text).map(|_| number(text));
+            let parse_amount = |text: &str| parse_amount(name, text).map(|_| number(text));
             // OpenShift's older annotation for memory is a number of mebibytes.
             let unit = if name == "memory" { "Mi" } else { "" };
             let legacy =
@@ -212,7 +214,7 @@ impl<'a> Group<'a, '_> {
     }
 
     /// The resource names under which pods can request the group's GPUs.
-    fn gpu_resource_names(&self) -> Result<Vec<String>, Invalid> {
+    fn gpu_resource_names(&self) -> Result<Vec<String>, InvalidObject> {
         let as_string = |text: &str| Ok(text.to_owned());
         let mut names = Vec::new();
         // With Dynamic Resource Allocation, pods claim devices of a class. Common drivers name it after themselves.
@@ -229,7 +231,7 @@ impl<'a> Group<'a, '_> {
     }
 
     /// The labels of a new node. Later sources override earlier ones.
-    fn labels(&self) -> Result<Map<String, Value>, Invalid> {
+    fn labels(&self) -> Result<Map<String, Value>, InvalidObject> {
         let node_info = &self.infrastructure_status()["nodeInfo"];
         let template = &self.object["spec"]["template"];
         let mut labels = Map::new();
@@ -260,8 +262,8 @@ impl<'a> Group<'a, '_> {
     }
 
     /// The taints from the annotation and from the machine template, sorted and without duplicates.
-    fn taints(&self) -> Result<Vec<String>, Invalid> {
-        let validate = |item: &str| match taint(item) {
+    fn taints(&self) -> Result<Vec<String>, InvalidObject> {
+        let validate = |item: &str| match parse_taint(item) {
             Some(_) => Ok(item.to_owned()),
             None => Err(format!("has `{item}`, which is not `KEY=VALUE:Effect`")),
         };
@@ -280,7 +282,7 @@ impl<'a> Group<'a, '_> {
     }
 
     /// The pool's `scale_down` section.
-    fn scale_down(&mut self, has_gpus: bool) -> Result<Map<String, Value>, Invalid> {
+    fn scale_down(&mut self, has_gpus: bool) -> Result<Map<String, Value>, InvalidObject> {
         let general =
             self.annotation(&format!("{OPTION_PREFIX}scaledownutilizationthreshold"), parse_percent)?;
         let for_gpus =
@@ -308,7 +310,7 @@ impl<'a> Group<'a, '_> {
 
     /// The group's time after which an unready node is removed. Ostler has one `scale_down.unready` for all pools, so a
     /// time below the default is raised to the default.
-    pub(super) fn unready_seconds(&mut self) -> Result<Option<u64>, Invalid> {
+    pub(super) fn unready_seconds(&mut self) -> Result<Option<u64>, InvalidObject> {
         let Some(time) = self.annotation(&format!("{OPTION_PREFIX}scaledownunreadytime"), parse_seconds)?
         else {
             return Ok(None);

@@ -7,17 +7,17 @@
 
 use crate::cluster_autoscaler::installation::{Installation, objects};
 use crate::common::handover::{
-    Disown, Forecast, Halt, Ostler, Outcome, failed, ignore_not_found, placement_warning, removals, section,
-    stranded_pods, write_and_disown,
+    Disown, Forecast, HandoverError, OstlerClient, Outcome, failed, ignore_not_found, placement_warning,
+    removals, section, stranded_pods, write_and_disown,
 };
 use k8s_openapi::api::apps::v1::Deployment;
 use k8s_openapi::api::core::v1::{Node, Pod};
 use kube::ResourceExt;
 use kube::api::{Api, ListParams, Patch, PatchParams};
 use ostler_kube_client::fields::{name, text};
-use ostler_kube_client::{Permission, list_all, now, require, status, timestamp};
-use ostler_model::kube::Prospect;
-use ostler_model::{Access, Millis, counted};
+use ostler_kube_client::{Permission, list_all, now, require_permissions, status_code, timestamp};
+use ostler_model::kube::TakeoverOutcome;
+use ostler_model::{Access, Millis, pluralize};
 use ostler_provider_aws::Group;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
@@ -57,7 +57,7 @@ struct Protection {
 /// A handover that has passed its checks, and has not changed anything yet.
 #[expect(missing_debug_implementations, reason = "a client has none")]
 pub struct Handover {
-    ostler: Ostler,
+    ostler: OstlerClient,
     installation: Installation,
     /// The state that an earlier takeover has saved, if any.
     saved: Option<SavedState>,
@@ -70,14 +70,14 @@ impl Handover {
     ///
     /// # Errors
     /// A permission is missing, no Ostler would take over, or a server failed.
-    pub async fn prepare_takeover(ostler: Ostler) -> Result<Self, Halt> {
+    pub async fn prepare_takeover(ostler: OstlerClient) -> Result<Self, HandoverError> {
         let mut handover = Self::read(ostler).await?;
         let forecast = handover.ostler.forecast(BTreeSet::new()).await?;
         let nodes = &forecast.nodes;
 
         let unserved = handover.unserved_groups(&forecast);
         if !unserved.is_empty() {
-            return Err(Halt::Refused(format!(
+            return Err(HandoverError::Refused(format!(
                 "Ostler has no working pool for these groups, so nobody would scale them: {}. Convert again, or see `ostler status`",
                 unserved.join(", ")
             )));
@@ -89,8 +89,8 @@ impl Handover {
         let refresh_warning =
             if unprotected.is_empty() { Vec::new() } else { vec![REFRESH_WARNING.to_owned()] };
         let due = nodes.iter().filter_map(|(node, prospect)| match prospect {
-            Prospect::Managed { removal, .. } => Some(format!("node/{node}: {}", removal.as_ref()?)),
-            Prospect::Refused(_) => None,
+            TakeoverOutcome::Managed { removal, .. } => Some(format!("node/{node}: {}", removal.as_ref()?)),
+            TakeoverOutcome::Refused(_) => None,
         });
         handover.preview = [
             vec![format!("Deployment to scale to 0: {}", handover.deployment_name())],
@@ -98,11 +98,11 @@ impl Handover {
                 "Its groups",
                 groups
                     .iter()
-                    .map(|group| format!("{}: {}", group.name, counted(group.instances.len(), "instance"))),
+                    .map(|group| format!("{}: {}", group.name, pluralize(group.instances.len(), "instance"))),
             ),
             vec![format!(
                 "Ostler manages {} so far. It adopts an instance once that is ten minutes old.",
-                counted(nodes.len(), "node")
+                pluralize(nodes.len(), "node")
             )],
             section("Groups to protect from scale-in", unprotected),
             refresh_warning,
@@ -118,14 +118,14 @@ impl Handover {
     ///
     /// # Errors
     /// A permission is missing, or a server failed.
-    pub async fn prepare_give_back(ostler: Ostler) -> Result<Self, Halt> {
+    pub async fn prepare_give_back(ostler: OstlerClient) -> Result<Self, HandoverError> {
         let mut handover = Self::read(ostler).await?;
 
         let changed = handover.installation.groups.iter().filter(|group| {
             handover.was_protected_by_takeover(group) || !handover.instances_to_unprotect(group).is_empty()
         });
         let line = |group: &Group| {
-            format!("{}: {}", group.name, counted(handover.instances_to_unprotect(group).len(), "instance"))
+            format!("{}: {}", group.name, pluralize(handover.instances_to_unprotect(group).len(), "instance"))
         };
         handover.preview = [
             section("Scale-in protection to remove", changed.map(line)),
@@ -143,7 +143,7 @@ impl Handover {
     ///
     /// # Errors
     /// Cluster Autoscaler does not stop in time, or the API server failed.
-    pub async fn take_over(self, timeout: Duration) -> Result<Outcome, Halt> {
+    pub async fn take_over(self, timeout: Duration) -> Result<Outcome, HandoverError> {
         let Installation { account, groups, .. } = &self.installation;
 
         // A repeated takeover keeps the state that the first one has saved.
@@ -156,7 +156,7 @@ impl Handover {
         let deadline = Instant::now() + timeout;
         while self.has_pods().await? || !self.clear_taints().await? {
             if Instant::now() >= deadline {
-                return Err(Halt::Refused(
+                return Err(HandoverError::Refused(
                     "the pods or the taints of Cluster Autoscaler are not gone in time".to_owned(),
                 ));
             }
@@ -188,7 +188,7 @@ impl Handover {
     }
 
     /// Returns the groups that Ostler does not scale, and the nodes that it should have adopted by now but has not.
-    async fn verify_ostler_took_over(&self) -> Result<BTreeMap<String, String>, Halt> {
+    async fn verify_ostler_took_over(&self) -> Result<BTreeMap<String, String>, HandoverError> {
         let forecast = self.ostler.forecast(BTreeSet::new()).await?;
         let mut problems = BTreeMap::new();
         for group in self.unserved_groups(&forecast) {
@@ -214,14 +214,14 @@ impl Handover {
     ///
     /// # Errors
     /// AWS or the API server failed.
-    pub async fn give_back(self) -> Result<Outcome, Halt> {
+    pub async fn give_back(self) -> Result<Outcome, HandoverError> {
         // Start Cluster Autoscaler first, so that the cluster has an autoscaler even if a call to AWS fails.
         self.scale(self.old_replicas(), self.saved.as_ref(), Disown::Everything).await?;
 
         let Installation { account, groups, .. } = &self.installation;
         for group in groups {
             let failed = |error| {
-                Halt::Failed(format!(
+                HandoverError::Failed(format!(
                     "Cluster Autoscaler is started, but group {} is still protected: {error}",
                     group.name
                 ))
@@ -257,7 +257,7 @@ impl Handover {
     }
 
     /// Waits until the Deployment has a ready pod, and returns whether it has. One without a status counts as ready.
-    async fn wait_until_ready(&self) -> Result<bool, Halt> {
+    async fn wait_until_ready(&self) -> Result<bool, HandoverError> {
         let deadline = Instant::now() + self.ostler.response_timeout();
         loop {
             let selector = ListParams::default()
@@ -278,14 +278,14 @@ impl Handover {
     }
 
     /// Finds the installation and its saved state, and checks the user's permissions.
-    async fn read(ostler: Ostler) -> Result<Self, Halt> {
+    async fn read(ostler: OstlerClient) -> Result<Self, HandoverError> {
         let installation = Installation::find(&objects(ostler.client()).await?, Access::ReadWrite)
             .await
-            .map_err(Halt::Refused)?;
+            .map_err(HandoverError::Refused)?;
         let annotation = installation.deployment["metadata"]["annotations"][SAVED_STATE].as_str();
         let saved = annotation.map(serde_json::from_str).transpose();
         let saved = saved.map_err(|error| {
-            Halt::Refused(format!(
+            HandoverError::Refused(format!(
                 "the annotation {SAVED_STATE} of its Deployment is damaged ({error}); remove it"
             ))
         })?;
@@ -297,7 +297,7 @@ impl Handover {
             Permission::new("patch", "apps", "deployments", Some(namespace)),
             Permission::new("list", "", "pods", Some(namespace)),
         ]);
-        require(handover.ostler.client(), wanted, "docs/guides/cluster-autoscaler.md").await?;
+        require_permissions(handover.ostler.client(), wanted, "docs/guides/cluster-autoscaler.md").await?;
         Ok(handover)
     }
 
@@ -357,7 +357,12 @@ impl Handover {
     }
 
     /// Sets the Deployment's replicas and its saved state in one patch. `None` removes the saved state.
-    async fn scale(&self, replicas: u64, saved: Option<&SavedState>, disown: Disown) -> Result<(), Halt> {
+    async fn scale(
+        &self,
+        replicas: u64,
+        saved: Option<&SavedState>,
+        disown: Disown,
+    ) -> Result<(), HandoverError> {
         let annotations = json!({SAVED_STATE: saved.map(|saved| json!(saved).to_string())});
         let patch = json!({"metadata": {"annotations": annotations}, "spec": {"replicas": replicas}});
 
@@ -367,7 +372,7 @@ impl Handover {
     }
 
     /// Whether a pod of Cluster Autoscaler is still running.
-    async fn has_pods(&self) -> Result<bool, Halt> {
+    async fn has_pods(&self) -> Result<bool, HandoverError> {
         let labels = self.installation.deployment["spec"]["template"]["metadata"]["labels"]
             .as_object()
             .into_iter()
@@ -380,7 +385,7 @@ impl Handover {
     }
 
     /// Removes Cluster Autoscaler's taints from all nodes. Returns `false` if a patch conflicted and must be retried.
-    async fn clear_taints(&self) -> Result<bool, Halt> {
+    async fn clear_taints(&self) -> Result<bool, HandoverError> {
         let nodes: Api<Node> = Api::all(self.client());
         let mut is_complete = true;
 
@@ -389,7 +394,7 @@ impl Handover {
             match ignore_not_found(
                 nodes.patch(&node.name_any(), &PatchParams::default(), &Patch::Merge(patch)).await,
             ) {
-                Err(error) if status(&error) == Some(409) => is_complete = false,
+                Err(error) if status_code(&error) == Some(409) => is_complete = false,
                 patched => patched.map_err(failed("untaint a node"))?,
             }
         }

@@ -28,7 +28,7 @@ impl Converted {
 
 /// The error for a Kubernetes object that cannot be converted.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Invalid {
+pub struct InvalidObject {
     /// The index of the object in the converter's input.
     pub object: usize,
     /// The invalid field, as a JSON pointer.
@@ -37,7 +37,7 @@ pub struct Invalid {
     pub message: String,
 }
 
-impl Invalid {
+impl InvalidObject {
     /// `problem` is a phrase that follows the field's name, such as "must be a list".
     pub fn new(index: usize, object: &Value, field: &str, problem: &str) -> Self {
         let kind = object["kind"].as_str().unwrap_or("object");
@@ -65,7 +65,7 @@ pub fn number(text: &str) -> Value {
 /// # Errors
 /// The duration is invalid or ambiguous. The message is a phrase that follows the name of the field.
 pub fn parse_seconds(text: &str) -> Result<u64, String> {
-    if let Some(nanos) = duration::nanos(text) {
+    if let Some(nanos) = duration::parse_nanos(text) {
         return Ok(u64::try_from(nanos.div_ceil(1_000_000_000)).unwrap_or(u64::MAX));
     }
 
@@ -103,21 +103,21 @@ pub fn format_duration(seconds: u64) -> Value {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use ostler_model::kube::quantity::quantity;
+    use ostler_model::kube::quantity::parse_amount;
 
     #[test]
     fn ambiguous_values_are_refused_with_both_readings() {
         assert_eq!(
-            [quantity("cpu", "1k"), quantity("memory", "1.5Mi"), quantity("memory", "0")],
+            [parse_amount("cpu", "1k"), parse_amount("memory", "1.5Mi"), parse_amount("memory", "0")],
             [Ok(1e3), Ok(1_572_864.0), Ok(0.0)]
         );
         for (text, one, other) in
             [("16", "16 bytes", "16Gi"), ("500m", "0.5 bytes", "500Mi"), ("16GB", "`16G`", "`16Gi`")]
         {
-            let error = quantity("memory", text).expect_err(text);
+            let error = parse_amount("memory", text).expect_err(text);
             assert!(error.contains(one) && error.contains(other), "{error}");
         }
-        assert!(["", "-1", "NaN", "inf", "4 cores"].iter().all(|text| quantity("cpu", text).is_err()));
+        assert!(["", "-1", "NaN", "inf", "4 cores"].iter().all(|text| parse_amount("cpu", text).is_err()));
 
         assert_eq!(
             ["1h30m", "0s", "0", "1.5h", "720h0m0s"].map(parse_seconds),
@@ -179,10 +179,10 @@ mod tests {
             ("1Ei", 1_152_921_504_606_846_976.0),
             ("100E", 1e20),
         ] {
-            assert_eq!(quantity("cpu", text), Ok(expected), "{text}");
+            assert_eq!(parse_amount("cpu", text), Ok(expected), "{text}");
         }
         for text in ["Gi", "1e", "1K", "1gi", "1GiB", "1 Gi", "1,5", "0x1", "-1m", "1.2.3"] {
-            assert!(quantity("cpu", text).is_err(), "{text}");
+            assert!(parse_amount("cpu", text).is_err(), "{text}");
         }
     }
 }

@@ -14,15 +14,15 @@ const NAMED_MAX: usize = 20;
 
 /// The schedulers and NodePools that the pods of a cluster depend on.
 #[derive(Debug, Default)]
-pub struct Survey {
+pub struct PodSurvey {
     schedulers: BTreeSet<String>,
     /// For each workload (`NAMESPACE/NAME`) that can run only on certain NodePools, the names of those NodePools.
     required_node_pools: BTreeMap<String, BTreeSet<String>>,
 }
 
-impl Survey {
+impl PodSurvey {
     /// Lists all pods of the cluster. The survey is empty if they cannot be listed.
-    pub async fn of(connection: &Connection) -> Self {
+    pub async fn read(connection: &Connection) -> Self {
         let mut survey = Self::default();
         let Ok(client) = connection.client() else { return survey };
 
@@ -47,7 +47,7 @@ impl Survey {
             .schedulers
             .iter()
             .map(String::as_str)
-            .filter(|name| !default_policy.follows_scheduler(name))
+            .filter(|name| !default_policy.serves_scheduler(name))
             .collect();
         if others.is_empty() {
             return;
@@ -59,7 +59,7 @@ impl Survey {
     }
 
     /// A warning about the workloads that require a NodePool, but accept none of the `served` ones.
-    pub fn tied_to_others(&self, served: &BTreeSet<String>) -> Option<String> {
+    pub fn unserved_workloads_warning(&self, served: &BTreeSet<String>) -> Option<String> {
         let mut names: Vec<String> = self
             .required_node_pools
             .iter()

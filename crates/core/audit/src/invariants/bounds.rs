@@ -22,7 +22,7 @@ pub(crate) fn check(replay: &ReplayedPlan<'_>) -> Vec<String> {
     let launched: BTreeSet<&OfferingId> = replay
         .transitions()
         .filter(|transition| matches!(transition.event, Event::LaunchRequested { .. }))
-        .map(|transition| &transition.step.pool)
+        .map(|transition| &transition.step.offering)
         .collect();
     if launched.is_empty() {
         return Vec::new();
@@ -136,7 +136,7 @@ fn check_workload_limits(replay: &ReplayedPlan<'_>, launched: &BTreeSet<&Offerin
         }
     }
 
-    let monthly_limit = limits.monthly_rate(snapshot.memory.spending, snapshot.now);
+    let monthly_limit = limits.max_hourly_price(snapshot.memory.spending, snapshot.now);
     for most in limits.per_hour.into_iter().chain(monthly_limit) {
         if launch_exceeds_limit(&counts, launched, most.0.into(), |offering| offering.price.0.into()) {
             violations.push(format!("the machines would cost more than {most} per hour"));

@@ -6,7 +6,7 @@ use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 use ostler_lifecycle::{Event, State};
-use ostler_model::{EndCause, InstanceId, NodeStatus};
+use ostler_model::{InstanceId, NodeStatus, RemovalCause};
 
 /// Reports busy nodes that are drained as if they were idle, and running machines that are terminated without a drain.
 pub(crate) fn check(replay: &ReplayedPlan<'_>) -> Vec<String> {
@@ -19,7 +19,7 @@ fn check_transition(replay: &ReplayedPlan<'_>, transition: Transition<'_>) -> Op
     match (transition.event, transition.from) {
         // Consolidating a Ray node is safe only if it runs nothing but tasks, and no deadline cuts them short.
         (
-            Event::DrainRequested { cause: EndCause::Consolidated, deadline, .. },
+            Event::DrainRequested { cause: RemovalCause::Consolidated, deadline, .. },
             State::Running { node, .. },
         ) if policy.ray().is_some() => {
             let has_only_tasks = replay.nodes.get(node).is_some_and(|node| node.only_tasks.is_some());
@@ -37,7 +37,9 @@ fn check_transition(replay: &ReplayedPlan<'_>, transition: Transition<'_>) -> Op
         }
         // Polars workers are not drained, because the scheduler's request says which of them may be removed.
         (Event::TerminationRequested { .. }, State::Running { .. }) if policy.polars().is_some() => None,
-        (Event::TerminationRequested { cause: EndCause::Shutdown }, _) if replay.shutdown_is_due() => None,
+        (Event::TerminationRequested { cause: RemovalCause::Shutdown }, _) if replay.shutdown_is_due() => {
+            None
+        }
         // Otherwise, a machine may be terminated only after its node has been observed as drained or gone.
         (Event::TerminationRequested { cause }, State::Running { .. } | State::Draining { .. }) => {
             Some(format!("{id} runs and would be terminated as {cause} without a drain"))
@@ -47,20 +49,22 @@ fn check_transition(replay: &ReplayedPlan<'_>, transition: Transition<'_>) -> Op
 }
 
 /// Whether the cause justifies draining a node that has work.
-fn may_drain_busy_node(replay: &ReplayedPlan<'_>, id: &InstanceId, cause: EndCause) -> bool {
+fn may_drain_busy_node(replay: &ReplayedPlan<'_>, id: &InstanceId, cause: RemovalCause) -> bool {
     match cause {
-        EndCause::MaxPerPool
-        | EndCause::MaxTotal
-        | EndCause::Outdated
-        | EndCause::Expired
-        | EndCause::Broken
-        | EndCause::PoolGone
-        | EndCause::Asked
-        | EndCause::Shutdown => true,
+        RemovalCause::MaxPerPool
+        | RemovalCause::MaxTotal
+        | RemovalCause::Outdated
+        | RemovalCause::Expired
+        | RemovalCause::Broken
+        | RemovalCause::PoolGone
+        | RemovalCause::Asked
+        | RemovalCause::Shutdown => true,
         // These causes move the pods of a Kubernetes node to other nodes.
-        EndCause::Underused | EndCause::Consolidated | EndCause::Unready => true,
+        RemovalCause::Underused | RemovalCause::Consolidated | RemovalCause::Unready => true,
         // The provider's listing must confirm the interruption.
-        EndCause::Reclaimed => replay.before.get(id).is_some_and(|record| replay.notice(record).is_some()),
+        RemovalCause::Reclaimed => {
+            replay.before.get(id).is_some_and(|record| replay.notice(record).is_some())
+        }
         _ => false,
     }
 }

@@ -9,7 +9,7 @@ use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 use ostler_lifecycle::{Event, Instance, StateName};
-use ostler_model::whereabouts::{Port, Vantage, host_of, is_loopback};
+use ostler_model::location::{ObserverLocation, PortState, host_of, is_loopback};
 use ostler_model::{CloudPhase, WorkloadState};
 
 /// Reports a plan that acts on a different cluster, or accepts it as its own, while a machine may be running elsewhere.
@@ -80,7 +80,7 @@ fn may_run_in_other_cluster(replay: &ReplayedPlan<'_>, record: &Instance) -> boo
 
 /// In a different cluster, `ostler down` may remove only the machines that belong to the store. Reports all others.
 fn check_shutdown_removals(replay: &ReplayedPlan<'_>) -> Vec<String> {
-    let removed = replay.plan.changed.iter().filter(|record| record.state().end_cause().is_some());
+    let removed = replay.plan.changed.iter().filter(|record| record.state().removal_cause().is_some());
     removed
         .filter(|record| is_foreign_machine(replay, record))
         .map(|record| {
@@ -99,7 +99,7 @@ fn is_foreign_machine(replay: &ReplayedPlan<'_>, record: &Instance) -> bool {
     let launch_tag = replay.machine(record).and_then(|machine| machine.launched_for.as_ref());
     let has_own_name = launch_tag.is_some_and(|(name, _)| name.as_str().starts_with(&own_prefix));
     let was_managed = replay.before.get(record.id()).is_some_and(|before| {
-        before.launched_for().is_some() || before.state().name() != StateName::Allocated
+        before.launch_cause().is_some() || before.state().name() != StateName::Allocated
     });
     !memory.is_adopted(cloud) && !has_own_name && !was_managed
 }
@@ -113,7 +113,7 @@ fn has_ray_restarted(replay: &ReplayedPlan<'_>, state: &WorkloadState) -> bool {
         return false;
     }
     // Without both locations, there is no evidence of a different cluster.
-    let (Some(stored), Some(current)) = (&identity.vantage, &policy.ownership.vantage) else { return true };
+    let (Some(stored), Some(current)) = (&identity.vantage, &policy.ownership.observer) else { return true };
     let is_same_route = has_same_route(stored, current);
     let (Some(old_head), Some(new_head)) = (&identity.head, &state.head) else {
         return is_same_route && identity.head.is_none();
@@ -125,12 +125,12 @@ fn has_ray_restarted(replay: &ReplayedPlan<'_>, state: &WorkloadState) -> bool {
     // A loopback address refers to the old head only from the host on which it was recorded.
     let is_address_meaningful = stored.host == current.host || !is_loopback(&old_head.raylet);
     let is_old_head_gone =
-        is_address_meaningful && (old_port == Some(Port::Closed) || old_head.raylet == new_head.raylet);
+        is_address_meaningful && (old_port == Some(PortState::Closed) || old_head.raylet == new_head.raylet);
 
     // Through a tunnel, a running head may be unreachable, so a silent port would prove nothing.
     let is_direct = !is_loopback(&current.endpoint) || old_head.is_local && new_head.is_local;
-    let is_replaced =
-        host_of(&old_head.raylet) == host_of(&new_head.raylet) || old_port == Some(Port::Silent) && is_direct;
+    let is_replaced = host_of(&old_head.raylet) == host_of(&new_head.raylet)
+        || old_port == Some(PortState::Silent) && is_direct;
 
     is_old_head_gone || is_same_route && is_replaced
 }
@@ -140,7 +140,7 @@ fn has_ray_restarted(replay: &ReplayedPlan<'_>, state: &WorkloadState) -> bool {
 fn is_unclaimed_store_copy(replay: &ReplayedPlan<'_>) -> bool {
     let policy = &replay.snapshot.policy;
     let memory = &replay.snapshot.memory;
-    let (Some(stored), Some(current)) = (&memory.identity.vantage, &policy.ownership.vantage) else {
+    let (Some(stored), Some(current)) = (&memory.identity.vantage, &policy.ownership.observer) else {
         return false;
     };
 
@@ -153,6 +153,6 @@ fn is_unclaimed_store_copy(replay: &ReplayedPlan<'_>) -> bool {
 }
 
 /// Whether Ostler runs on the same host and uses the same endpoint as when the store was written.
-fn has_same_route(stored: &Vantage, current: &Vantage) -> bool {
+fn has_same_route(stored: &ObserverLocation, current: &ObserverLocation) -> bool {
     stored.host == current.host && stored.endpoint == current.endpoint
 }

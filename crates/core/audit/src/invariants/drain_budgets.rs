@@ -8,8 +8,8 @@ use alloc::string::String;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 use ostler_lifecycle::{Event, Instance, StateName};
-use ostler_model::kube::{DrainBudget, DrainReason, Share};
-use ostler_model::{EndCause, Labels, NodeId};
+use ostler_model::kube::{DrainBudget, DrainReason, NodeAllowance};
+use ostler_model::{Labels, NodeId, RemovalCause};
 
 /// A drain that the plan begins, and that budgets apply to.
 struct NewDrain<'a> {
@@ -50,7 +50,7 @@ pub(crate) fn check(replay: &ReplayedPlan<'_>) -> Vec<String> {
 /// Returns the drain that a transition begins, unless an operator, an interruption or `ostler down` has forced it.
 fn budgeted_drain(transition: Transition<'_>) -> Option<NewDrain<'_>> {
     let Event::DrainRequested { cause, .. } = transition.event else { return None };
-    if matches!(cause, EndCause::Asked | EndCause::Reclaimed | EndCause::Shutdown) {
+    if matches!(cause, RemovalCause::Asked | RemovalCause::Reclaimed | RemovalCause::Shutdown) {
         return None;
     }
     Some(NewDrain { node: transition.from.node()?, reason: (*cause).into() })
@@ -95,8 +95,8 @@ fn check_budget(
 
     for usage in usages.into_values() {
         let most = match budget.nodes {
-            Share::Count(count) => count.into(),
-            Share::Percent(percent) => (usage.nodes * u64::from(percent)).div_ceil(100),
+            NodeAllowance::Count(count) => count.into(),
+            NodeAllowance::Percent(percent) => (usage.nodes * u64::from(percent)).div_ceil(100),
         };
         let drains = usage.earlier_drains + usage.new_drains;
         if usage.new_drains > 0 && drains > most {

@@ -8,7 +8,7 @@ use alloc::string::String;
 use alloc::vec::Vec;
 use ostler_lifecycle::{Event, State};
 use ostler_model::kube::DrainRules;
-use ostler_model::{EndCause, Motive, NodeId};
+use ostler_model::{DrainMotive, NodeId, RemovalCause};
 
 /// Reports the pods that should have prevented a drain of their node.
 pub(crate) fn check(replay: &ReplayedPlan<'_>) -> Vec<String> {
@@ -21,13 +21,13 @@ pub(crate) fn check(replay: &ReplayedPlan<'_>) -> Vec<String> {
             continue;
         };
         let rules = match cause {
-            EndCause::Idle => {
+            RemovalCause::Idle => {
                 removed_as_empty.insert(node);
                 continue;
             }
-            EndCause::Underused | EndCause::Consolidated => policy.drain,
-            EndCause::Expired => policy.drain.for_motive(Motive::Renewal),
-            EndCause::Broken => policy.drain.for_motive(Motive::Order),
+            RemovalCause::Underused | RemovalCause::Consolidated => policy.drain,
+            RemovalCause::Expired => policy.drain.for_motive(DrainMotive::Renewal),
+            RemovalCause::Broken => policy.drain.for_motive(DrainMotive::Mandatory),
             _ => continue,
         };
         rules_by_node.insert(node, rules);
@@ -40,7 +40,7 @@ pub(crate) fn check(replay: &ReplayedPlan<'_>) -> Vec<String> {
     for pod in &cluster.pods {
         let Some(node) = &pod.node else { continue };
         let is_expendable = cluster.spec(pod.spec).is_some_and(|spec| policy.is_expendable(spec));
-        if pod.is_of_node() || pod.terminating || is_expendable {
+        if pod.is_daemon_or_mirror() || pod.terminating || is_expendable {
             continue;
         }
 

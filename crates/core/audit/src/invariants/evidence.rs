@@ -9,7 +9,7 @@ use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 use ostler_lifecycle::{Event, Instance, State};
-use ostler_model::{CloudInstance, CloudPhase, ClusterMark, EndCause};
+use ostler_model::{CloudInstance, CloudPhase, ClusterMark, RemovalCause};
 
 /// Reports steps that lack evidence, and records that the plan treats as confirmed without evidence.
 pub(crate) fn check(replay: &ReplayedPlan<'_>) -> Vec<String> {
@@ -22,7 +22,7 @@ pub(crate) fn check(replay: &ReplayedPlan<'_>) -> Vec<String> {
     // A machine that Ostler found rather than launched must stay in the `unconfirmed` set until there is evidence.
     let unconfirmed_before = &replay.snapshot.memory.identity.unconfirmed;
     let unconfirmed_after = &replay.memory_after().identity.unconfirmed;
-    let newly_found = replay.new_records().filter(|record| record.launched_for().is_none());
+    let newly_found = replay.new_records().filter(|record| record.launch_cause().is_none());
     let previously_unconfirmed = unconfirmed_before.iter().filter_map(|id| replay.after.get(id));
     for record in newly_found.chain(previously_unconfirmed) {
         if !unconfirmed_after.contains(record.id())
@@ -41,11 +41,11 @@ pub(crate) fn check(replay: &ReplayedPlan<'_>) -> Vec<String> {
 fn check_transition(replay: &ReplayedPlan<'_>, transition: Transition<'_>) -> Option<String> {
     let Transition { step, event, from } = transition;
     let id = &step.instance;
-    let machine = replay.machines.get(&(from.cloud()?, &step.pool))?;
+    let machine = replay.machines.get(&(from.cloud()?, &step.offering))?;
 
     if let Event::DrainRequested { cause, .. } = event
-        && *cause != EndCause::Reclaimed
-        && machine.cannot_end.is_some()
+        && *cause != RemovalCause::Reclaimed
+        && machine.termination_blocker.is_some()
     {
         return Some(format!("{id} would be drained, and its provider cannot remove it"));
     }
@@ -58,7 +58,7 @@ fn check_transition(replay: &ReplayedPlan<'_>, transition: Transition<'_>) -> Op
     // The provider reports a node for the machine. That node is probably in another cluster, unless other machines of
     // the same offering have joined this one.
     if let Some(node) = &machine.joined_as
-        && !replay.machines.values().any(|other| other.pool == step.pool && replay.has_node(other))
+        && !replay.machines.values().any(|other| other.offering == step.offering && replay.has_node(other))
     {
         return Some(format!("{id} has joined some cluster as {node}, and would be removed by {event}"));
     }
@@ -76,7 +76,7 @@ fn assumes_no_node(event: &Event, from: &State) -> bool {
     }
     match event {
         Event::AllocationTimedOut | Event::InstallStarted => true,
-        Event::TerminationRequested { cause } => *cause != EndCause::Reclaimed,
+        Event::TerminationRequested { cause } => *cause != RemovalCause::Reclaimed,
         _ => false,
     }
 }
@@ -90,13 +90,14 @@ fn has_evidence(replay: &ReplayedPlan<'_>, record: &Instance, machine: &CloudIns
     });
     // Use the stored session rather than the observed one, which counts only once the planner has accepted it.
     let memory = replay.memory_after();
-    let mark_suffix = format!("-{}", memory.mark.unwrap_or_else(|| ClusterMark::of(&memory.session)));
+    let mark_suffix =
+        format!("-{}", memory.mark.unwrap_or_else(|| ClusterMark::from_identity(&memory.session)));
     let name = machine.launched_for.as_ref().map(|(name, _)| name);
 
     replay.has_node(machine)
         || name.is_some_and(|name| name.as_str().ends_with(&mark_suffix))
         || is_confirmed_by_provider(replay, machine)
-        || record.launched_for().is_some()
+        || record.launch_cause().is_some()
         || had_earlier_record
         || memory.is_adopted(&machine.id)
         || name.is_some_and(|name| is_own_name(replay, name))
@@ -121,7 +122,7 @@ fn is_confirmed_by_provider(replay: &ReplayedPlan<'_>, machine: &CloudInstance) 
 fn has_same_origin(machine: &CloudInstance, other: &CloudInstance) -> bool {
     match store_seed(machine) {
         Some(seed) if !machine.in_named_group => store_seed(other) == Some(seed),
-        _ => other.pool == machine.pool,
+        _ => other.offering == machine.offering,
     }
 }
 

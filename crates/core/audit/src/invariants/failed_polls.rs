@@ -32,7 +32,8 @@ pub(crate) fn check(replay: &ReplayedPlan<'_>) -> Vec<String> {
         } else if is_head_missing {
             violations.push(format!("{}: the workload has no head", step.instance));
         } else if needs_provider && !is_provider_listed(replay, step) {
-            violations.push(format!("{}: the provider of pool {} was not seen", step.instance, step.pool));
+            violations
+                .push(format!("{}: the provider of pool {} was not seen", step.instance, step.offering));
         }
     }
     violations
@@ -50,7 +51,7 @@ fn is_scaling_decision(step: &Step) -> bool {
 /// Whether the provider of the step's offering has a successful listing.
 fn is_provider_listed(replay: &ReplayedPlan<'_>, step: &Step) -> bool {
     let listings = &replay.snapshot.listings;
-    match replay.offering(&step.pool) {
+    match replay.offering(&step.offering) {
         Some(offering) => listings.get(&offering.pool.provider).is_some_and(|listing| listing.result.is_ok()),
         // The offering is no longer configured, so accept a listing of any provider.
         None => listings.values().any(|listing| listing.result.is_ok()),

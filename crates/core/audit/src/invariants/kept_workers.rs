@@ -6,7 +6,7 @@ use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 use ostler_lifecycle::{Event, Instance};
-use ostler_model::{EndCause, InstanceId};
+use ostler_model::{InstanceId, RemovalCause};
 
 /// Reports kept workers that the plan removes.
 pub(crate) fn check(replay: &ReplayedPlan<'_>) -> Vec<String> {
@@ -24,7 +24,7 @@ pub(crate) fn check(replay: &ReplayedPlan<'_>) -> Vec<String> {
 
         // Once the time of a termination notice has passed, the machine is lost anyway.
         let reclaimed_at = replay.notice(record).and_then(|notice| notice.at);
-        if matches!(event, Event::TerminationRequested { cause: EndCause::Reclaimed })
+        if matches!(event, Event::TerminationRequested { cause: RemovalCause::Reclaimed })
             && reclaimed_at.is_some_and(|at| at <= replay.snapshot.now)
         {
             continue;
@@ -53,7 +53,9 @@ fn is_removal(event: &Event) -> bool {
 /// The name by which the scheduler knows the worker: the instance id in its machine's tags, or else the record's name.
 fn worker_name<'r>(replay: &'r ReplayedPlan<'_>, record: &'r Instance) -> &'r InstanceId {
     let launch_tag = listed_machines(replay.snapshot)
-        .filter(|machine| Some(&machine.id) == record.state().cloud() && machine.pool == *record.offering())
+        .filter(|machine| {
+            Some(&machine.id) == record.state().cloud() && machine.offering == *record.offering()
+        })
         .find_map(|machine| machine.launched_for.as_ref());
     launch_tag.map_or(record.name(), |(name, _)| name)
 }

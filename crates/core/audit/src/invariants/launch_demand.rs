@@ -20,7 +20,7 @@ pub(crate) fn check(replay: &ReplayedPlan<'_>) -> Vec<String> {
 
     let mut violations = Vec::new();
     for record in replay.new_records() {
-        let is_justified = match record.launched_for() {
+        let is_justified = match record.launch_cause() {
             // An adopted machine is not a launch, and minimums are checked below.
             None | Some(LaunchCause::Min) => true,
             Some(LaunchCause::Demand) => *has_pending_work,
@@ -36,7 +36,7 @@ pub(crate) fn check(replay: &ReplayedPlan<'_>) -> Vec<String> {
                 let has_min =
                     replay.snapshot.offerings.iter().any(|offering| offering.min.max(offering.pool.min) > 0);
                 let polars = &replay.snapshot.memory.polars;
-                has_min || polars.target.is_some() || polars.found.is_some()
+                has_min || polars.target.is_some() || polars.initial_workers.is_some()
             }
         };
         if !is_justified {
@@ -45,7 +45,7 @@ pub(crate) fn check(replay: &ReplayedPlan<'_>) -> Vec<String> {
     }
 
     let launched_for_min: Vec<&Instance> =
-        replay.new_records().filter(|record| record.launched_for() == Some(LaunchCause::Min)).collect();
+        replay.new_records().filter(|record| record.launch_cause() == Some(LaunchCause::Min)).collect();
     for offering in &replay.snapshot.offerings {
         let count = launched_for_min.iter().filter(|record| record.offering() == &offering.id).count();
         let min = offering.min.max(offering.pool.min);
@@ -71,12 +71,12 @@ fn has_pending_work(replay: &ReplayedPlan<'_>, state: &WorkloadState) -> bool {
     let to_drain = &replay.snapshot.memory.overrides.to_drain;
     for record in replay.before.values() {
         if let Some(node) = record.state().node()
-            && (record.state().end_cause().is_some() || to_drain.contains(record.id()))
+            && (record.state().removal_cause().is_some() || to_drain.contains(record.id()))
         {
             departing.insert(node);
         }
     }
-    for request in cluster.questions.values().filter(|request| request.launches_first) {
+    for request in cluster.handover_requests.values().filter(|request| request.launches_first) {
         departing.extend(&request.nodes);
     }
 

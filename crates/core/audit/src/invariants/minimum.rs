@@ -6,12 +6,12 @@ use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 use ostler_lifecycle::{Event, State, StateName};
-use ostler_model::{EndCause, NodeId, OfferingId};
+use ostler_model::{NodeId, OfferingId, RemovalCause};
 
 /// Reports the offerings and pools that the plan scales down to below their minimum.
 pub(crate) fn check(replay: &ReplayedPlan<'_>) -> Vec<String> {
     let scaled_down: BTreeSet<&OfferingId> =
-        replay.transitions().filter(is_scale_down).map(|transition| &transition.step.pool).collect();
+        replay.transitions().filter(is_scale_down).map(|transition| &transition.step.offering).collect();
     // If the minimums add up to more than `max_workers`, the maximum takes precedence.
     let are_minimums_capped =
         replay.snapshot.policy.max_workers.is_some_and(|max| total_min(replay) > u64::from(max));
@@ -44,7 +44,7 @@ fn check_pool_minimums(
         if transition.from.name() != StateName::Running {
             continue;
         }
-        let Some(offering) = replay.offering(&transition.step.pool) else { continue };
+        let Some(offering) = replay.offering(&transition.step.offering) else { continue };
 
         let pool_name = offering.pool.name.as_str();
         let min = offering.pool.min;
@@ -70,7 +70,8 @@ fn is_scale_down(transition: &Transition<'_>) -> bool {
         ) => cause,
         _ => return false,
     };
-    cause.is_idle() || matches!(cause, EndCause::PendingIdle | EndCause::Underused | EndCause::Consolidated)
+    cause.is_idle()
+        || matches!(cause, RemovalCause::PendingIdle | RemovalCause::Underused | RemovalCause::Consolidated)
 }
 
 /// Counts the machines of each offering that are starting or running after the plan.
@@ -93,7 +94,7 @@ fn count_remaining_machines<'r>(replay: &'r ReplayedPlan<'_>) -> BTreeMap<&'r Of
         replay.nodes.values().filter(|node| node.status.is_up() && !nodes_with_record.contains(&node.id))
     {
         let head_offering = if node.head { replay.snapshot.policy.head_pool() } else { None };
-        if let Some(offering) = node.pool.as_ref().or(head_offering) {
+        if let Some(offering) = node.offering.as_ref().or(head_offering) {
             *remaining.entry(offering).or_insert(0) += 1;
         }
     }

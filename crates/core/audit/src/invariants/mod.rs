@@ -19,93 +19,93 @@ mod ownership;
 mod partition;
 mod stateful_work;
 
-use crate::Promise;
+use crate::Invariant;
 
 /// All invariants, in the order in which they are checked. Each code is part of the alarm for a violation.
-pub const PROMISES: &[Promise] = &[
-    Promise {
+pub const INVARIANTS: &[Invariant] = &[
+    Invariant {
         code: "bounds_kept",
-        says: "No launch takes a pool, the offerings of a pool, all pools together, or the launches under way above their maximum, or exceeds one of the `limits`.",
+        description: "No launch takes a pool, the offerings of a pool, all pools together, or the launches under way above their maximum, or exceeds one of the `limits`.",
         check: bounds::check,
     },
-    Promise {
+    Invariant {
         code: "busy_nodes_stay",
-        says: "A busy node is removed only for a limit, a new configuration, its age, an announced termination, an operator or `ostler down`, and is always drained first.",
+        description: "A busy node is removed only for a limit, a new configuration, its age, an announced termination, an operator or `ostler down`, and is always drained first.",
         check: busy_nodes::check,
     },
-    Promise {
+    Invariant {
         code: "pods_are_drained",
-        says: "No machine is terminated while pods run on its node, unless the node has not been ready for `unready`.",
+        description: "No machine is terminated while pods run on its node, unless the node has not been ready for `unready`.",
         check: drain_before_termination::check,
     },
-    Promise {
+    Invariant {
         code: "work_survives",
-        says: "Without a deadline, no node is drained that has actors, bundles, or a pod that runs to completion.",
+        description: "Without a deadline, no node is drained that has actors, bundles, or a pod that runs to completion.",
         check: stateful_work::check,
     },
-    Promise {
+    Invariant {
         code: "lost_nodes_get_their_time",
-        says: "A node that is not ready or missing is given up only after `unready`, which does not run while too many are.",
+        description: "A node that is not ready or missing is given up only after `unready`, which does not run while too many are.",
         check: partition::check,
     },
-    Promise {
+    Invariant {
         code: "addressed_machines_stay",
-        says: "No machine is terminated as one without a node, or set up, while a live node has its address.",
+        description: "No machine is terminated as one without a node, or set up, while a live node has its address.",
         check: node_addresses::check,
     },
-    Promise {
+    Invariant {
         code: "cluster_is_ours",
-        says: "Nothing is decided in a cluster with another identity while machines may be running in the former one.",
+        description: "Nothing is decided in a cluster with another identity while machines may be running in the former one.",
         check: cluster_identity::check,
     },
-    Promise {
+    Invariant {
         code: "ends_need_evidence",
-        says: "A missing node counts only against a machine of the observed cluster, and no machine is drained that its provider cannot remove.",
+        description: "A missing node counts only against a machine of the observed cluster, and no machine is drained that its provider cannot remove.",
         check: evidence::check,
     },
-    Promise {
+    Invariant {
         code: "kept_workers_stay",
-        says: "A worker that the scheduler's last request wants to keep is not terminated, unless its provider takes it away.",
+        description: "A worker that the scheduler's last request wants to keep is not terminated, unless its provider takes it away.",
         check: kept_workers::check,
     },
-    Promise {
+    Invariant {
         code: "minimum_kept",
-        says: "No idle machine is removed below the minimum of its pool.",
+        description: "No idle machine is removed below the minimum of its pool.",
         check: minimum::check,
     },
-    Promise {
+    Invariant {
         code: "launches_owed",
-        says: "Every launch serves an observed demand, floor or minimum.",
+        description: "Every launch serves an observed demand, floor or minimum.",
         check: launch_demand::check,
     },
-    Promise {
+    Invariant {
         code: "held_is_held",
-        says: "Nothing is launched or removed for a workload or a provider that could not be seen.",
+        description: "Nothing is launched or removed for a workload or a provider that could not be seen.",
         check: failed_polls::check,
     },
-    Promise {
+    Invariant {
         code: "pods_may_move",
-        says: "No node is drained to save money while a pod on it may not be moved, and a node that is removed as empty has no pods.",
+        description: "No node is drained to save money while a pod on it may not be moved, and a node that is removed as empty has no pods.",
         check: eviction_blockers::check,
     },
-    Promise {
+    Invariant {
         code: "machines_are_ours",
-        says: "No machine is managed, and so none is terminated, without proof that it belongs to this cluster.",
+        description: "No machine is managed, and so none is terminated, without proof that it belongs to this cluster.",
         check: ownership::check,
     },
-    Promise {
+    Invariant {
         code: "drain_budgets_kept",
-        says: "No drain that Ostler chooses to begin exceeds one of the `budgets`.",
+        description: "No drain that Ostler chooses to begin exceeds one of the `budgets`.",
         check: drain_budgets::check,
     },
-    Promise {
+    Invariant {
         code: "operators_obeyed",
-        says: "Nothing is launched or scaled down during a pause, and no protected node is scaled down.",
+        description: "Nothing is launched or scaled down during a pause, and no protected node is scaled down.",
         check: operator_overrides::check,
     },
-    Promise {
+    Invariant {
         code: "ids_are_new",
-        says: "A new record has an id and a serial number that were never used.",
+        description: "A new record has an id and a serial number that were never used.",
         check: ids::check,
     },
 ];

@@ -7,7 +7,7 @@ use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 use ostler_lifecycle::{Event, State};
-use ostler_model::{EndCause, NodeId, NodeStatus};
+use ostler_model::{NodeId, NodeStatus, RemovalCause};
 
 /// The live nodes that are not known to run on any particular machine, by their address.
 #[derive(Default)]
@@ -23,7 +23,7 @@ pub(crate) fn check(replay: &ReplayedPlan<'_>) -> Vec<String> {
         if assumes_no_node(event, from)
             && let Some(cloud) = from.cloud()
         {
-            events.insert((cloud, &step.pool), event);
+            events.insert((cloud, &step.offering), event);
         }
     }
     if events.is_empty() || replay.shutdown_is_due() {
@@ -33,7 +33,7 @@ pub(crate) fn check(replay: &ReplayedPlan<'_>) -> Vec<String> {
     let unmatched = find_unmatched_nodes(replay);
     let mut violations = Vec::new();
     for listed in listed_machines(replay.snapshot) {
-        let Some(&event) = events.get(&(&listed.id, &listed.pool)) else { continue };
+        let Some(&event) = events.get(&(&listed.id, &listed.offering)) else { continue };
         let address = listed.address.as_str();
         // A worker may be set up on the same host as the head, so the head matters only for terminations.
         let head = if *event == Event::InstallStarted { None } else { unmatched.heads.get(address) };
@@ -74,7 +74,7 @@ fn find_unmatched_nodes<'r>(replay: &'r ReplayedPlan<'_>) -> UnmatchedNodes<'r> 
 fn assumes_no_node(event: &Event, from: &State) -> bool {
     use State::{Allocated, AllocationTimedOut, InstallFailed, Installing};
     let is_termination =
-        matches!(event, Event::TerminationRequested { cause } if *cause != EndCause::Reclaimed);
+        matches!(event, Event::TerminationRequested { cause } if *cause != RemovalCause::Reclaimed);
     (is_termination || *event == Event::InstallStarted)
         && matches!(
             from,

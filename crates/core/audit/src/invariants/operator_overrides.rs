@@ -6,7 +6,7 @@ use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 use ostler_lifecycle::Event;
-use ostler_model::EndCause;
+use ostler_model::RemovalCause;
 use ostler_planner::{Reason, Step};
 
 /// Reports launches and removals during a pause, and removals of protected nodes.
@@ -23,13 +23,13 @@ fn check_step(replay: &ReplayedPlan<'_>, step: &Step) -> Option<String> {
     let is_launch = matches!(step.reason, Reason::Wanted { .. } | Reason::LaunchTurn);
 
     // An operator can still drain a node by hand during a pause.
-    let is_manual_drain = removal == Some(EndCause::Asked) && overrides.to_drain.contains(&step.instance);
+    let is_manual_drain = removal == Some(RemovalCause::Asked) && overrides.to_drain.contains(&step.instance);
     if overrides.paused && (is_launch || removal.is_some() && !is_manual_drain) {
         return Some(format!("{}: scaling is paused", step.instance));
     }
 
     // Neither pausing disruption nor protecting a node can prevent an interruption.
-    let is_avoidable_removal = removal.is_some_and(|cause| cause != EndCause::Reclaimed);
+    let is_avoidable_removal = removal.is_some_and(|cause| cause != RemovalCause::Reclaimed);
     if overrides.disruption_paused && is_avoidable_removal && !is_manual_drain {
         return Some(format!("{}: disruption is paused", step.instance));
     }
@@ -40,7 +40,7 @@ fn check_step(replay: &ReplayedPlan<'_>, step: &Step) -> Option<String> {
 }
 
 /// Returns the cause if the step is a removal that the planner has decided.
-fn removal_cause(step: &Step) -> Option<EndCause> {
+fn removal_cause(step: &Step) -> Option<RemovalCause> {
     match (&step.event, &step.reason) {
         (
             Some(Event::DrainRequested { .. } | Event::TerminationRequested { .. } | Event::NodeGone { .. }),

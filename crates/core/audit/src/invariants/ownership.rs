@@ -34,7 +34,7 @@ pub(crate) fn check(replay: &ReplayedPlan<'_>) -> Vec<String> {
     for (provider, listing) in &replay.snapshot.listings {
         for machine in listing.result.iter().flatten() {
             if ownership.needs_proof(provider, machine)
-                && let Some(record) = newly_recorded.get(&(&machine.id, &machine.pool))
+                && let Some(record) = newly_recorded.get(&(&machine.id, &machine.offering))
                 && !has_proof(replay, machine)
             {
                 violations.push(format!(
@@ -71,7 +71,7 @@ fn has_joined(replay: &ReplayedPlan<'_>, machine: &CloudInstance) -> bool {
 pub(super) fn is_own_name(replay: &ReplayedPlan<'_>, name: &InstanceId) -> bool {
     let memory = &replay.snapshot.memory;
     let session = replay.state.map_or(&memory.session, |state| &state.session);
-    let session_mark = if session.is_empty() { None } else { Some(ClusterMark::of(session)) };
+    let session_mark = if session.is_empty() { None } else { Some(ClusterMark::from_identity(session)) };
     let mark = replay.snapshot.policy.ownership.mark.or(session_mark);
     let request = memory.polars.target.as_ref().map(|target| &target.request);
 

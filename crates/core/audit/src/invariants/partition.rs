@@ -7,7 +7,7 @@ use alloc::string::String;
 use alloc::vec::Vec;
 use ostler_lifecycle::{Event, Instance, StateName};
 use ostler_model::kube::{Cluster, KubeNode, KubePolicy};
-use ostler_model::{CloudPhase, EndCause, Timestamp};
+use ostler_model::{CloudPhase, RemovalCause, Timestamp};
 
 /// Reports lost nodes that are given up during a partition or before their timeout, although their machine is running.
 pub(crate) fn check(replay: &ReplayedPlan<'_>) -> Vec<String> {
@@ -21,10 +21,10 @@ pub(crate) fn check(replay: &ReplayedPlan<'_>) -> Vec<String> {
     let mut violations = Vec::new();
     for Transition { step, event, from } in replay.transitions() {
         let lost_at = match (event, from.node()) {
-            (Event::NodeGone { cause: EndCause::Unready }, Some(node)) => {
+            (Event::NodeGone { cause: RemovalCause::Unready }, Some(node)) => {
                 memory.kube.nodes.get(node).unready_since.as_ref()
             }
-            (Event::NodeGone { cause: EndCause::NodeLost }, _) if from.name() == StateName::Running => {
+            (Event::NodeGone { cause: RemovalCause::NodeLost }, _) if from.name() == StateName::Running => {
                 memory.missing_since.get(&step.instance)
             }
             _ => continue,
@@ -58,7 +58,7 @@ fn is_partitioned(replay: &ReplayedPlan<'_>, policy: &KubePolicy, cluster: &Clus
     let missing = snapshot.instances.iter().filter(|record| is_node_missing(replay, record)).count();
     let leftover =
         cluster.nodes.iter().filter(|node| node.is_lost() && is_leftover_node(replay, node)).count();
-    let lost = cluster.lost_nodes().saturating_sub(leftover) + missing;
+    let lost = cluster.lost_node_count().saturating_sub(leftover) + missing;
     let nodes = cluster.nodes.len().saturating_sub(leftover) + missing;
 
     // Nodes that were added during a partition must not dilute the share of lost nodes.
@@ -85,7 +85,7 @@ fn is_leftover_node(replay: &ReplayedPlan<'_>, kube_node: &KubeNode) -> bool {
     let Some(cloud) = &node.cloud else { return false };
 
     let was_released = replay.snapshot.memory.kube.nodes.get(&node.id).released_at.is_some();
-    let was_managed = kube_node.draining || was_released || node.pool.is_some();
+    let was_managed = kube_node.draining || was_released || node.offering.is_some();
     let tracks_machine =
         |record: &Instance| !record.state().name().is_final() && record.state().cloud() == Some(cloud);
     was_managed

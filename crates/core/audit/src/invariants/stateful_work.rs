@@ -10,11 +10,11 @@ use alloc::string::String;
 use alloc::vec::Vec;
 use ostler_lifecycle::{Event, Instance, State};
 use ostler_model::kube::{Cluster, KubePolicy, Pod};
-use ostler_model::{EndCause, NodeId};
+use ostler_model::{NodeId, RemovalCause};
 
 /// Reports discretionary drains of nodes whose work would be lost.
 pub(crate) fn check(replay: &ReplayedPlan<'_>) -> Vec<String> {
-    let mut discretionary: BTreeMap<&NodeId, EndCause> = BTreeMap::new();
+    let mut discretionary: BTreeMap<&NodeId, RemovalCause> = BTreeMap::new();
     for Transition { step, event, from } in replay.transitions() {
         if let (Event::DrainRequested { cause, .. }, State::Running { node, .. }) = (event, from)
             && !is_forced(replay, replay.after.get(&step.instance), *cause)
@@ -50,10 +50,10 @@ pub(crate) fn check(replay: &ReplayedPlan<'_>) -> Vec<String> {
 
 /// Whether the removal cannot be deferred: it was explicitly requested, the node is broken, or the provider will
 /// reclaim the machine.
-fn is_forced(replay: &ReplayedPlan<'_>, record: Option<&Instance>, cause: EndCause) -> bool {
+fn is_forced(replay: &ReplayedPlan<'_>, record: Option<&Instance>, cause: RemovalCause) -> bool {
     match cause {
-        EndCause::Asked | EndCause::Shutdown | EndCause::Broken => true,
-        EndCause::Reclaimed => {
+        RemovalCause::Asked | RemovalCause::Shutdown | RemovalCause::Broken => true,
+        RemovalCause::Reclaimed => {
             record.and_then(|record| replay.notice(record)).is_some_and(|notice| !notice.is_request)
         }
         _ => false,

@@ -3,26 +3,26 @@
 use crate::fixture::*;
 use expect_test::expect;
 use ostler_lifecycle::Event;
-use ostler_model::whereabouts::Vantage;
-use ostler_model::{CloudInstance, ClusterMark, EndCause};
+use ostler_model::location::ObserverLocation;
+use ostler_model::{CloudInstance, ClusterMark, RemovalCause};
 use ostler_planner::{Reason, Snapshot};
 
 #[test]
 fn a_decision_in_another_cluster() {
     let elsewhere = |snapshot: &mut Snapshot| {
-        let vantage = |endpoint: &str| Vantage {
-            host: ClusterMark::of("host"),
+        let vantage = |endpoint: &str| ObserverLocation {
+            host: ClusterMark::from_identity("host"),
             endpoint: endpoint.into(),
             store: None,
         };
         snapshot.memory.identity.vantage = Some(vantage("first:6379"));
-        snapshot.policy.ownership.vantage = Some(vantage("second:6379"));
+        snapshot.policy.ownership.observer = Some(vantage("second:6379"));
         snapshot.memory.session = "first".into();
     };
     check(
         elsewhere,
         |snapshot, plan| {
-            let event = Event::NodeGone { cause: EndCause::NodeLost };
+            let event = Event::NodeGone { cause: RemovalCause::NodeLost };
             add(snapshot, plan, "i1", event, Reason::NodeLost { after: ostler_model::Millis(0) });
         },
         expect![[r#"
@@ -36,18 +36,18 @@ fn an_end_or_a_drain_without_evidence() {
     let doubtful = |snapshot: &mut Snapshot| {
         let machines = snapshot.listings.values_mut().flat_map(|listing| listing.result.iter_mut()).next();
         let machines = machines.expect("a listing");
-        machines[0].cannot_end = Some("a rollout".into());
+        machines[0].termination_blocker = Some("a rollout".into());
         machines.push(CloudInstance {
             id: "found".into(),
             launched_for: None,
-            pool: "b".into(),
+            offering: "b".into(),
             ..machine("i9")
         });
     };
     check(
         doubtful,
         |snapshot, plan| {
-            drain(snapshot, plan, "i1", EndCause::MaxPerPool);
+            drain(snapshot, plan, "i1", RemovalCause::MaxPerPool);
             add(snapshot, plan, "i-00000000-4", Event::InstallStarted, Reason::InstallBegins);
         },
         expect![[r#"

@@ -45,7 +45,7 @@ pub(super) fn pool(id: &str, resource: &str, min: u32, max: u32) -> Offering {
         min,
         max,
         launch_hash: "h".into(),
-        ..Offering::only_one_of(Pool::new(id.into(), "w".into(), "p".into()))
+        ..Offering::from_plain_pool(Pool::new(id.into(), "w".into(), "p".into()))
     }
 }
 
@@ -72,7 +72,7 @@ pub(super) fn machine(record: &str) -> CloudInstance {
     CloudInstance {
         id: format!("c-{record}").into(),
         workload: "w".into(),
-        pool: "a".into(),
+        offering: "a".into(),
         launched_for: Some((record.into(), 1)),
         kind: NodeKind::Worker,
         phase: CloudPhase::Running,
@@ -81,7 +81,7 @@ pub(super) fn machine(record: &str) -> CloudInstance {
         in_named_group: false,
         joined_as: None,
         outdated: None,
-        cannot_end: None,
+        termination_blocker: None,
         created_at: None,
         address: String::new(),
     }
@@ -92,7 +92,7 @@ pub(super) fn node(id: &str, status: NodeStatus) -> Node {
     Node {
         id: id.into(),
         cloud: None,
-        pool: Some(if id == "head" { "head" } else { "a" }.into()),
+        offering: Some(if id == "head" { "head" } else { "a" }.into()),
         head: id == "head",
         status,
         idle: ostler_model::Millis::secs(if status == NodeStatus::Idle { 900 } else { 0 }),
@@ -115,10 +115,10 @@ pub(super) fn add(snapshot: &Snapshot, plan: &mut Plan, id: &str, event: Event, 
     let pool = record.offering().clone();
     plan.changed.retain(|i| i.id() != record.id());
     plan.changed.push(record);
-    plan.steps.push(Step { instance: id.into(), pool, event: Some(event), reason });
+    plan.steps.push(Step { instance: id.into(), offering: pool, event: Some(event), reason });
 }
 
-pub(super) fn drain(snapshot: &Snapshot, plan: &mut Plan, id: &str, cause: EndCause) {
+pub(super) fn drain(snapshot: &Snapshot, plan: &mut Plan, id: &str, cause: RemovalCause) {
     add(
         snapshot,
         plan,
@@ -133,7 +133,7 @@ pub(super) fn launch(snapshot: &Snapshot, plan: &mut Plan, serial: u64, pool: &s
     let id = format!("n{serial}");
     let record = Instance::queued(id.clone().into(), serial, pool.into(), cause, snapshot.now);
     let (instance, pool) = (record.id().clone(), record.offering().clone());
-    plan.steps.push(Step { instance, pool, event: None, reason: Reason::Wanted { cause } });
+    plan.steps.push(Step { instance, offering: pool, event: None, reason: Reason::Wanted { cause } });
     plan.changed.push(record);
     plan.memory.get_or_insert(snapshot.memory.clone()).serial = serial;
     add(snapshot, plan, &id, Event::LaunchRequested { launch_hash: "h".into() }, Reason::LaunchTurn);

@@ -9,9 +9,9 @@ use fixture::*;
 use ostler_lifecycle::{Event, Instance};
 use ostler_model::kube::{Cluster, Eviction, Pod, PodSpec};
 use ostler_model::{
-    CloudInstance, CloudPhase, Demand, EndCause, Failure, FailureClass, Floor, LaunchCause, Node, NodeKind,
-    NodeStatus, Observed, Policy, PoolKind, Price, Quantity, RayPolicy, Resources, ScaleRequest, Shape,
-    SpecIx, Target, Task, Timestamp, Totals, WorkloadPolicy, WorkloadState,
+    CloudInstance, CloudPhase, Demand, Failure, FailureClass, Floor, LaunchCause, Node, NodeKind, NodeStatus,
+    Observed, Policy, PoolKind, Price, Quantity, RayPolicy, RemovalCause, Resources, ScaleRequest, Shape,
+    SpecIx, Target, Task, Timestamp, WorkloadLimits, WorkloadPolicy, WorkloadState,
 };
 use ostler_planner::{Memory, Plan, Reason, Snapshot, Step, plan};
 use std::sync::Arc;
@@ -39,7 +39,7 @@ fn every_promise_has_a_test_here() {
         include_str!("stateful_work_and_partitions.rs"),
     ]
     .concat();
-    for promise in ostler_audit::PROMISES {
+    for promise in ostler_audit::INVARIANTS {
         assert!(source.contains(&format!("[{}]", promise.code)), "{} is never broken", promise.code);
     }
 }
@@ -48,7 +48,12 @@ fn every_promise_has_a_test_here() {
 fn an_illegal_event_is_found() {
     let forged = |_: &Snapshot, plan: &mut Plan| {
         let event = Some(Event::DrainCancelled);
-        plan.steps.push(Step { instance: "i1".into(), pool: "a".into(), event, reason: Reason::LaunchTurn });
+        plan.steps.push(Step {
+            instance: "i1".into(),
+            offering: "a".into(),
+            event,
+            reason: Reason::LaunchTurn,
+        });
     };
     check(
         as_it_is,
@@ -64,7 +69,7 @@ fn a_record_that_is_not_what_its_steps_lead_to_is_found() {
     check(
         as_it_is,
         |world, plan| {
-            drain(world, plan, "i1", EndCause::MaxPerPool);
+            drain(world, plan, "i1", RemovalCause::MaxPerPool);
             plan.changed.retain(|i| i.id().as_str() != "i1");
             plan.changed.push(world.instances[0].clone());
         },
@@ -79,7 +84,7 @@ fn a_step_whose_record_is_not_written_is_found() {
     check(
         as_it_is,
         |world, plan| {
-            drain(world, plan, "i1", EndCause::MaxPerPool);
+            drain(world, plan, "i1", RemovalCause::MaxPerPool);
             plan.changed.retain(|i| i.id().as_str() != "i1");
         },
         expect![[r#"
@@ -154,7 +159,7 @@ fn a_launch_over_a_bound_is_found() {
 fn a_busy_node_that_is_drained_as_idle_is_found() {
     check(
         as_it_is,
-        |world, plan| drain(world, plan, "i1", EndCause::Idle),
+        |world, plan| drain(world, plan, "i1", RemovalCause::Idle),
         expect![[r#"
         i1 is busy and would be drained as idle [busy_nodes_stay]
     "#]],
@@ -173,7 +178,7 @@ fn a_node_that_came_up_in_the_same_plan_and_is_at_work_counts_too() {
     };
     check(
         coming,
-        |world, plan| drain(world, plan, "i3", EndCause::Idle),
+        |world, plan| drain(world, plan, "i3", RemovalCause::Idle),
         expect![[r#"
         i3 is busy and would be drained as idle [busy_nodes_stay]
     "#]],
@@ -182,7 +187,7 @@ fn a_node_that_came_up_in_the_same_plan_and_is_at_work_counts_too() {
 
 #[test]
 fn an_end_without_a_drain_is_found() {
-    let cause = EndCause::MaxPerPool;
+    let cause = RemovalCause::MaxPerPool;
     let end = |world: &Snapshot, plan: &mut Plan| {
         add(world, plan, "i1", Event::TerminationRequested { cause }, Reason::Removed { cause });
     };
@@ -211,7 +216,7 @@ fn a_pool_below_its_minimum_is_found() {
     let two = |world: &mut Snapshot| (world.offerings[0].min, world.offerings[0].max) = (3, 9);
     check(
         two,
-        |world, plan| drain(world, plan, "i2", EndCause::Idle),
+        |world, plan| drain(world, plan, "i2", RemovalCause::Idle),
         expect![[r#"
         pool a would be left with 2, its minimum is 3 [minimum_kept]
     "#]],
@@ -271,13 +276,13 @@ fn a_decision_for_what_was_not_seen_is_found() {
     let blind = move |world: &mut Snapshot| world.state = Some(Observed { at: NOW, result: Err(failure()) });
     check(
         blind,
-        |world, plan| drain(world, plan, "i2", EndCause::MaxPerPool),
+        |world, plan| drain(world, plan, "i2", RemovalCause::MaxPerPool),
         expect![[r#"
         i2: the workload was not seen [held_is_held]
     "#]],
     );
     let gone = |world: &Snapshot, plan: &mut Plan| {
-        let cause = EndCause::Vanished;
+        let cause = RemovalCause::Vanished;
         add(world, plan, "i2", Event::MachineGone { cause }, Reason::MachineVanished);
     };
     check(
@@ -292,7 +297,7 @@ fn a_decision_for_what_was_not_seen_is_found() {
     };
     check(
         unlisted,
-        |world, plan| drain(world, plan, "i2", EndCause::MaxPerPool),
+        |world, plan| drain(world, plan, "i2", RemovalCause::MaxPerPool),
         expect![[r#"
         i2: the provider of pool a was not seen [held_is_held]
     "#]],
@@ -336,12 +341,17 @@ fn a_number_that_was_given_before_is_found() {
 fn the_end_of_a_worker_that_must_stay_is_found() {
     let kept = |world: &mut Snapshot| {
         let request = ScaleRequest { amount: 0, keep: ["i1".into()].into(), ..ScaleRequest::default() };
-        world.memory.polars.target =
-            Some(Target { request, seq: 1, accepted_at: NOW, fewer: false, is_in_doubt: false });
+        world.memory.polars.target = Some(Target {
+            request,
+            seq: 1,
+            accepted_at: NOW,
+            is_scale_down: false,
+            reply_may_be_lost: false,
+        });
     };
     check(
         kept,
-        |world, plan| drain(world, plan, "i1", EndCause::MaxPerPool),
+        |world, plan| drain(world, plan, "i1", RemovalCause::MaxPerPool),
         expect![[r#"
         i1 must stay, and would be removed by drain_requested [kept_workers_stay]
     "#]],
@@ -371,7 +381,7 @@ fn with_pod(snapshot: &mut Snapshot) {
 /// However the plan gets there: here the node is said to be gone.
 #[test]
 fn the_end_of_a_machine_with_pods_is_found() {
-    let cause = EndCause::Unready;
+    let cause = RemovalCause::Unready;
     let forged = |snapshot: &Snapshot, plan: &mut Plan| {
         add(snapshot, plan, "i1", Event::NodeGone { cause }, Reason::Removed { cause });
         add(snapshot, plan, "i1", Event::TerminationRequested { cause }, Reason::MachineLeftOver);
@@ -400,7 +410,7 @@ fn a_shutdown_that_is_due_ends_machines_with_pods() {
 
 #[test]
 fn a_pod_that_may_not_be_moved_is_found() {
-    let forged = |snapshot: &Snapshot, plan: &mut Plan| drain(snapshot, plan, "i1", EndCause::Underused);
+    let forged = |snapshot: &Snapshot, plan: &mut Plan| drain(snapshot, plan, "i1", RemovalCause::Underused);
     check(
         with_pod,
         forged,
@@ -416,7 +426,7 @@ fn a_launch_above_the_limits() {
         snapshot.offerings[1].price = Price(2_000_000);
         let resources = Resources::from_iter([("GPU", Quantity::ZERO), ("CPU", Quantity::ONE)]);
         snapshot.policy.limits =
-            Some(Totals { resources, per_hour: Some(Price(1_000_000)), ..Totals::default() });
+            Some(WorkloadLimits { resources, per_hour: Some(Price(1_000_000)), ..WorkloadLimits::default() });
     };
     check(
         limited,
@@ -434,7 +444,8 @@ fn a_launch_above_the_limits_beside_the_machines_of_a_removed_pool() {
         snapshot.offerings.iter_mut().for_each(|offering| offering.price = Price(1_000_000));
         let former = snapshot.offerings.remove(0);
         snapshot.memory.known_offerings.insert(former.id.clone(), former);
-        snapshot.policy.limits = Some(Totals { per_hour: Some(Price(3_000_000)), ..Totals::default() });
+        snapshot.policy.limits =
+            Some(WorkloadLimits { per_hour: Some(Price(3_000_000)), ..WorkloadLimits::default() });
     };
     check(
         removed,
@@ -502,14 +513,14 @@ fn a_machine_with_the_address_of_a_live_node_is_not_terminated() {
 fn a_launch_during_a_pause_and_the_drain_of_a_protected_node() {
     check(
         |snapshot| snapshot.memory.overrides.paused = true,
-        |snapshot, plan| drain(snapshot, plan, "i2", EndCause::Idle),
+        |snapshot, plan| drain(snapshot, plan, "i2", RemovalCause::Idle),
         expect![[r#"
             i2: scaling is paused [operators_obeyed]
         "#]],
     );
     check(
         |snapshot| snapshot.memory.overrides.protected = ["i2".into()].into(),
-        |snapshot, plan| drain(snapshot, plan, "i2", EndCause::Idle),
+        |snapshot, plan| drain(snapshot, plan, "i2", RemovalCause::Idle),
         expect![[r#"
             i2 is protected [operators_obeyed]
         "#]],
@@ -521,7 +532,7 @@ fn a_drain_beyond_a_budget() {
     let frozen = |snapshot: &mut Snapshot| {
         with_pod(snapshot);
         let WorkloadPolicy::Kubernetes(policy) = &mut snapshot.policy.workload else { return };
-        let (nodes, reasons) = (ostler_model::kube::Share::Count(0), Default::default());
+        let (nodes, reasons) = (ostler_model::kube::NodeAllowance::Count(0), Default::default());
         policy.budgets = vec![ostler_model::kube::DrainBudget {
             labels: Default::default(),
             nodes,
@@ -548,7 +559,7 @@ fn a_drain_beyond_a_budget() {
     };
     check(
         frozen,
-        |snapshot, plan| drain(snapshot, plan, "i2", EndCause::Outdated),
+        |snapshot, plan| drain(snapshot, plan, "i2", RemovalCause::Outdated),
         expect![[r#"
             1 drains, a budget allows 0 [drain_budgets_kept]
         "#]],

@@ -2,7 +2,7 @@
 
 use super::*;
 use ostler_model::kube::Owner;
-use ostler_model::{EndNotice, Millis};
+use ostler_model::{Millis, TerminationNotice};
 
 fn state(snapshot: &mut Snapshot) -> &mut WorkloadState {
     snapshot.state.as_mut().and_then(|look| look.result.as_mut().ok()).expect("it was observed")
@@ -16,7 +16,7 @@ fn with_actors(snapshot: &mut Snapshot) {
 fn a_drain_by_choice_of_a_node_with_actors_is_found() {
     check(
         with_actors,
-        |snapshot, plan| drain(snapshot, plan, "i1", EndCause::Outdated),
+        |snapshot, plan| drain(snapshot, plan, "i1", RemovalCause::Outdated),
         expect![[r#"
             busy has actors or bundles, and would be drained as outdated [work_survives]
         "#]],
@@ -29,12 +29,12 @@ fn a_request_is_no_deadline() {
         with_actors(snapshot);
         Arc::make_mut(&mut state(snapshot).nodes)[1].cloud = Some("c-i1".into());
         let machines = snapshot.listings.values_mut().flat_map(|listing| listing.result.iter_mut().flatten());
-        let notice = EndNotice { at: Some(NOW), reason: "too old".into(), is_request: true };
+        let notice = TerminationNotice { at: Some(NOW), reason: "too old".into(), is_request: true };
         machines.take(1).for_each(|machine| machine.notice = Some(notice.clone()));
     };
     check(
         requested,
-        |snapshot, plan| drain(snapshot, plan, "i1", EndCause::Reclaimed),
+        |snapshot, plan| drain(snapshot, plan, "i1", RemovalCause::Reclaimed),
         expect![[r#"
             busy has actors or bundles, and would be drained as reclaimed [work_survives]
         "#]],
@@ -51,7 +51,7 @@ fn a_renewal_under_a_pod_that_runs_once_is_found() {
     };
     check(
         with_a_step,
-        |snapshot, plan| drain(snapshot, plan, "i1", EndCause::Outdated),
+        |snapshot, plan| drain(snapshot, plan, "i1", RemovalCause::Outdated),
         expect![[r#"
             pod db-0 would lose its work, because busy would be drained as outdated [work_survives]
         "#]],
@@ -68,7 +68,7 @@ fn delete_nodes(snapshot: &mut Snapshot, count: usize) {
 }
 
 fn give_up(snapshot: &Snapshot, plan: &mut Plan) {
-    let cause = EndCause::NodeLost;
+    let cause = RemovalCause::NodeLost;
     add(snapshot, plan, "i1", Event::NodeGone { cause }, Reason::Removed { cause });
 }
 
@@ -94,7 +94,7 @@ fn giving_up_deleted_nodes_early_is_found() {
 fn the_consolidation_of_a_node_with_unknown_work_is_found() {
     check(
         |_| {},
-        |snapshot, plan| drain(snapshot, plan, "i1", EndCause::Consolidated),
+        |snapshot, plan| drain(snapshot, plan, "i1", RemovalCause::Consolidated),
         expect![[r#"
         i1 would be consolidated, although that could cost work [busy_nodes_stay]
     "#]],

@@ -46,7 +46,7 @@ impl MissingMachineGuard {
         let mut missing = 0;
         for record in records {
             let Some(id) = record.state().cloud() else { continue };
-            if record.state().end_cause().is_some() || self.with_notice.contains(id) {
+            if record.state().removal_cause().is_some() || self.with_notice.contains(id) {
                 continue;
             }
             expected += 1;
@@ -82,13 +82,13 @@ impl MissingMachineGuard {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use ostler_model::{CloudPhase, EndNotice, NodeKind};
+    use ostler_model::{CloudPhase, NodeKind, TerminationNotice};
 
     fn machine(n: u64) -> CloudInstance {
         CloudInstance {
             id: format!("m{n}").into(),
             workload: "w".into(),
-            pool: "p".into(),
+            offering: "p".into(),
             launched_for: None,
             kind: NodeKind::Worker,
             phase: CloudPhase::Running,
@@ -99,7 +99,7 @@ mod tests {
             in_named_group: false,
             joined_as: None,
             outdated: None,
-            cannot_end: None,
+            termination_blocker: None,
         }
     }
 
@@ -140,7 +140,8 @@ mod tests {
     #[test]
     fn announced_ends_are_believed_at_once() {
         let (mut guard, now) = (MissingMachineGuard::default(), Timestamp(0));
-        let notice = Some(EndNotice { at: None, reason: "spot interruption".into(), is_request: false });
+        let notice =
+            Some(TerminationNotice { at: None, reason: "spot interruption".into(), is_request: false });
         assert!(accepts(
             &mut guard,
             (0..4).map(|n| CloudInstance { notice: notice.clone(), ..machine(n) }),

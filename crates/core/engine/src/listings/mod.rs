@@ -9,7 +9,7 @@ mod strays;
 
 pub use strays::add_own_strays;
 
-use crate::input::Caveats;
+use crate::input::ListingCaveats;
 use crate::workload_session::WorkloadSession;
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
@@ -34,12 +34,12 @@ pub(crate) struct ListingValidator {
 #[derive(Debug)]
 struct PendingListing {
     listing: Listing,
-    caveats: Caveats,
+    caveats: ListingCaveats,
 }
 
 impl ListingValidator {
     /// Stores a listing for validation, replacing an older pending listing of the same provider.
-    pub(crate) fn enqueue(&mut self, provider: ProviderId, listing: Listing, caveats: Caveats) {
+    pub(crate) fn enqueue(&mut self, provider: ProviderId, listing: Listing, caveats: ListingCaveats) {
         self.pending.insert(provider, PendingListing { listing, caveats });
     }
 
@@ -61,8 +61,9 @@ impl ListingValidator {
     ) {
         // Caveats are resolved with the records, so a listing with caveats waits until all records have been loaded.
         let are_all_loaded = sessions.values().all(|session| session.is_loaded);
-        let ready =
-            self.pending.extract_if(.., |_, pending| are_all_loaded || pending.caveats == Caveats::default());
+        let ready = self
+            .pending
+            .extract_if(.., |_, pending| are_all_loaded || pending.caveats == ListingCaveats::default());
 
         for (provider, PendingListing { mut listing, caveats }) in ready {
             if let Ok(machines) = &mut listing.result {
@@ -106,8 +107,9 @@ fn clamp_creation_times(listing: &mut Listing, previous: Option<&Listing>, now: 
     let previous_machines = previous.and_then(|previous| previous.result.as_deref().ok()).unwrap_or_default();
 
     for machine in machines.iter_mut().filter(|machine| machine.created_at > Some(now)) {
-        let earlier =
-            previous_machines.iter().find(|earlier| earlier.id == machine.id && earlier.pool == machine.pool);
+        let earlier = previous_machines
+            .iter()
+            .find(|earlier| earlier.id == machine.id && earlier.offering == machine.offering);
         machine.created_at = earlier.and_then(|earlier| earlier.created_at).or(Some(now));
     }
 }

@@ -22,7 +22,7 @@ pub fn add_own_strays<'r>(
 
     // The record of an adopted machine is no proof, because earlier releases adopted members of other clusters' groups.
     let launched_names: BTreeSet<_> =
-        records.filter(|record| record.launched_for().is_some()).map(Instance::name).collect();
+        records.filter(|record| record.launch_cause().is_some()).map(Instance::name).collect();
     let listed_ids: BTreeSet<_> = machines.iter().map(|machine| &machine.id).collect();
     strays.retain(|stray| {
         let is_own = stray.launched_for.as_ref().is_some_and(|(name, _)| launched_names.contains(name));

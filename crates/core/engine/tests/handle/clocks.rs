@@ -67,7 +67,7 @@ fn a_cluster_whose_clock_is_ahead_has_no_future() {
     l.seen("w", Ok(state), "a node is an hour ahead");
     let snapshot = asked(&mut l);
     let state = snapshot.state.as_ref().and_then(|look| look.result.as_ref().ok()).expect("it was seen");
-    assert_eq!(state.cluster.as_ref().expect("a cluster").latest(), snapshot.now);
+    assert_eq!(state.cluster.as_ref().expect("a cluster").latest_timestamp(), snapshot.now);
 }
 
 #[test]

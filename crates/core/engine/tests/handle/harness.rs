@@ -1,8 +1,8 @@
 //! A test harness that feeds inputs to an engine, and records its outputs as a transcript.
 
 use expect_test::Expect;
-use ostler_engine::{Alarm, Ask, Engine, Input, Output, Request, Setup, Source};
-use ostler_lifecycle::{Act, Instance};
+use ostler_engine::{Alarm, Engine, Input, Output, Request, RequestKind, Source, WorkloadSetup};
+use ostler_lifecycle::{EffectKind, Instance};
 use ostler_model::{
     CloudInstance, CloudPhase, Demand, EffectOutcome, EffectReport, Failure, FailureClass, Millis, Node,
     NodeKind, NodeStatus, Observed, Offering, PolarsPolicy, Policy, Pool, Quantity, RayPolicy, Resources,
@@ -61,11 +61,11 @@ impl Loop {
                 let steps = if steps.is_empty() { "no steps".to_owned() } else { steps.join(", ") };
                 format!("commit {workload} at version {expected_version}: {steps}")
             }
-            Output::Run { workload, effect } => format!("run {workload}: {}", act(&effect.act)),
+            Output::Run { workload, effect } => format!("run {workload}: {}", act(&effect.kind)),
             Output::Publish { workload, plan } => format!("publish {workload}: {} notes", plan.notes.len()),
-            Output::Reply { id, answer } => format!("reply {id}: {answer:?}"),
-            Output::Look(Source::Workload(id)) => format!("look at workload {id}"),
-            Output::Look(Source::Provider(id)) => format!("look at provider {id}"),
+            Output::Reply { id, result: answer } => format!("reply {id}: {answer:?}"),
+            Output::Observe(Source::Workload(id)) => format!("look at workload {id}"),
+            Output::Observe(Source::Provider(id)) => format!("look at provider {id}"),
             Output::WakeAt(at) => format!("wake in {}", at.since(Timestamp(self.now))),
             Output::Alarm(Alarm::PlanDropped { workload, findings }) => {
                 format!("alarm {workload}: plan dropped, {}", findings[0])
@@ -108,20 +108,23 @@ impl Loop {
 
     pub(crate) fn seen(&mut self, workload: &str, result: Result<WorkloadState, Failure>, words: &str) {
         let look = Observed { at: Timestamp(self.now), result };
-        self.happened(words, Input::Observed { workload: workload.into(), look });
+        self.happened(words, Input::Observed { workload: workload.into(), observation: look });
     }
 
     pub(crate) fn listed(&mut self, provider: &str, machines: Vec<CloudInstance>) {
         let words = format!("{provider} lists {} machines", machines.len());
         let look = Observed { at: Timestamp(self.now), result: Ok(machines) };
-        self.happened(&words, Input::Listed { provider: provider.into(), look, caveats: Default::default() });
+        self.happened(
+            &words,
+            Input::Listed { provider: provider.into(), listing: look, caveats: Default::default() },
+        );
     }
 
     pub(crate) fn not_listed(&mut self, provider: &str) {
         let look = Observed { at: Timestamp(self.now), result: Err(failure()) };
         self.happened(
             &format!("{provider} cannot be listed"),
-            Input::Listed { provider: provider.into(), look, caveats: Default::default() },
+            Input::Listed { provider: provider.into(), listing: look, caveats: Default::default() },
         );
     }
 
@@ -145,9 +148,10 @@ impl Loop {
     pub(crate) fn asked(&mut self, id: u64, amount: u32, keep: &[&str], patience: u64) {
         let keep = keep.iter().map(|name| (*name).into()).collect();
         let scale_to = ScaleRequest { amount, keep, ..ScaleRequest::default() };
-        let request = Request { id, ask: Ask::ScaleTo(scale_to), give_up_at: Timestamp(self.now + patience) };
+        let request =
+            Request { id, kind: RequestKind::ScaleTo(scale_to), deadline: Timestamp(self.now + patience) };
         let words = format!("request {id}: {amount} workers");
-        self.happened(&words, Input::Asked { workload: "target".into(), request });
+        self.happened(&words, Input::RequestReceived { workload: "target".into(), request });
         self.shown();
     }
 
@@ -176,14 +180,14 @@ impl Loop {
     }
 }
 
-pub(crate) fn setup(name: &str) -> Setup {
+pub(crate) fn setup(name: &str) -> WorkloadSetup {
     let (workload, provider) = name.split_once('/').expect("workload/provider");
     let by_target = workload.starts_with("target");
     let offering = Offering {
         resources: Resources::from_iter([("CPU", Quantity::ONE)]),
         max: 9,
         launch_hash: "h".into(),
-        ..Offering::only_one_of(Pool::new("a".into(), workload.into(), provider.into()))
+        ..Offering::from_plain_pool(Pool::new("a".into(), workload.into(), provider.into()))
     };
     let policy = match by_target {
         true => Policy { workload: WorkloadPolicy::Polars(PolarsPolicy::default()), ..Policy::default() },
@@ -193,7 +197,7 @@ pub(crate) fn setup(name: &str) -> Setup {
             ..RayPolicy::default()
         }),
     };
-    Setup { workload: workload.into(), policy, offerings: vec![offering] }
+    WorkloadSetup { workload: workload.into(), policy, offerings: vec![offering] }
 }
 
 fn shape() -> Shape {
@@ -206,7 +210,7 @@ pub(crate) fn node(id: &str, cloud: Option<&str>, status: NodeStatus) -> Node {
     Node {
         id: id.into(),
         cloud: cloud.map(Into::into),
-        pool: Some("a".into()).filter(|_| id != "head"),
+        offering: Some("a".into()).filter(|_| id != "head"),
         head: id == "head",
         status,
         idle,
@@ -225,7 +229,7 @@ pub(crate) fn machine(workload: &str, id: &str, record: &str) -> CloudInstance {
     CloudInstance {
         id: id.into(),
         workload: workload.into(),
-        pool: "a".into(),
+        offering: "a".into(),
         launched_for: Some((record.into(), 1)),
         kind: NodeKind::Worker,
         phase: CloudPhase::Running,
@@ -234,7 +238,7 @@ pub(crate) fn machine(workload: &str, id: &str, record: &str) -> CloudInstance {
         in_named_group: false,
         joined_as: None,
         outdated: None,
-        cannot_end: None,
+        termination_blocker: None,
         created_at: None,
         address: String::new(),
     }
@@ -249,12 +253,12 @@ fn step(step: &Step) -> String {
     format!("{} {event}", step.instance)
 }
 
-fn act(act: &Act) -> String {
+fn act(act: &EffectKind) -> String {
     match act {
-        Act::Launch { token, .. } => format!("launch {token}"),
-        Act::Install { cloud, .. } => format!("install {cloud}"),
-        Act::Drain { node, .. } => format!("drain {node}"),
-        Act::Undrain { node } => format!("undrain {node}"),
-        Act::Terminate { cloud, .. } => format!("terminate {cloud}"),
+        EffectKind::Launch { token, .. } => format!("launch {token}"),
+        EffectKind::Install { cloud, .. } => format!("install {cloud}"),
+        EffectKind::Drain { node, .. } => format!("drain {node}"),
+        EffectKind::Undrain { node } => format!("undrain {node}"),
+        EffectKind::Terminate { cloud, .. } => format!("terminate {cloud}"),
     }
 }

@@ -352,7 +352,7 @@ fn a_plan_that_breaks_a_promise_is_dropped_and_the_others_go_on() {
     let mut forged = ostler_planner::plan(&l.planning["v"]);
     forged.steps.push(Step {
         instance: "i-00000000-1".into(),
-        pool: "a".into(),
+        offering: "a".into(),
         event: Some(ostler_lifecycle::Event::DrainCancelled),
         reason: Reason::LaunchTurn,
     });
@@ -438,7 +438,7 @@ fn after_a_restart_everything_that_is_due_is_handed_out_again() {
 fn a_termination_that_is_refused_waits_before_it_is_asked_for_again() {
     let mut record =
         Instance::adopted("i1".into(), 1, "a".into(), NodeKind::Worker, "c1".into(), Timestamp(1));
-    let end = ostler_lifecycle::Event::TerminationRequested { cause: ostler_model::EndCause::Idle };
+    let end = ostler_lifecycle::Event::TerminationRequested { cause: ostler_model::RemovalCause::Idle };
     record.transition(&end, Timestamp(1)).expect("legal");
     let mut l = Loop::new(&["w/p"]);
     l.loaded("w", 0, vec![record]);
@@ -504,7 +504,7 @@ fn a_workload_that_leaves_the_configuration_is_left_alone() {
 fn terminating_in_an_hour() -> Vec<Instance> {
     let at = Timestamp(3_600_000);
     let mut record = Instance::adopted("i-1".into(), 1, "a".into(), NodeKind::Worker, "c1".into(), at);
-    let cause = ostler_model::EndCause::Idle;
+    let cause = ostler_model::RemovalCause::Idle;
     record.transition(&ostler_lifecycle::Event::TerminationRequested { cause }, at).expect("a legal event");
     vec![record]
 }

@@ -7,7 +7,7 @@ use ostler_model::{CloudInstance, Node, NodeStatus, WorkloadState};
 fn machine_under(cloud: &str, pool: Option<&str>, listed: &str) -> String {
     let mut l = Loop::new(&["w/p"]);
     l.listed("p", vec![CloudInstance { joined_as: Some("n".into()), ..machine("w", listed, "i-1") }]);
-    let nodes = vec![Node { pool: pool.map(Into::into), ..node("n", Some(cloud), NodeStatus::Running) }];
+    let nodes = vec![Node { offering: pool.map(Into::into), ..node("n", Some(cloud), NodeStatus::Running) }];
     let state =
         WorkloadState { nodes: nodes.into(), cluster: Some(Default::default()), ..Default::default() };
     l.seen("w", Ok(state), "a node");

@@ -1,7 +1,7 @@
 //! Drain budgets, which limit how many nodes Ostler drains, like Karpenter's NodePool disruption budgets.
 
 use crate::calendar::Window;
-use crate::cause::EndCause;
+use crate::cause::RemovalCause;
 use crate::label::Labels;
 use crate::time::{Millis, Timestamp};
 use alloc::collections::BTreeSet;
@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DrainBudget {
     /// How many nodes may be drained.
-    pub nodes: Share,
+    pub nodes: NodeAllowance,
     /// If set, the limit applies separately to each value of this label, such as `topology.kubernetes.io/zone`.
     pub per: Option<Arc<str>>,
     /// The reasons that the budget limits. An empty set means all reasons. Empty nodes count against the budget only if
@@ -48,7 +48,7 @@ pub enum DrainReason {
 /// The number of nodes that a budget allows to be drained.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum Share {
+pub enum NodeAllowance {
     Count(u32),
     /// A percentage of the nodes, rounded up.
     Percent(u32),
@@ -56,7 +56,7 @@ pub enum Share {
 
 /// A recent drain, for budgets with [`DrainBudget::within`].
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Disruption {
+pub struct RecentDrain {
     /// When the drain began.
     pub at: Timestamp,
     /// Why the node was removed.
@@ -67,7 +67,7 @@ pub struct Disruption {
 
 impl DrainBudget {
     /// Whether an earlier drain still counts against this budget.
-    pub fn counts(&self, drain: &Disruption, now: Timestamp) -> bool {
+    pub fn counts(&self, drain: &RecentDrain, now: Timestamp) -> bool {
         self.covers(drain.reason)
             && self.selects(&drain.labels)
             && self.within.is_some_and(|span| now.since(drain.at) < span)
@@ -89,9 +89,9 @@ impl DrainBudget {
     }
 }
 
-impl Share {
+impl NodeAllowance {
     /// How many out of `nodes` may be drained. A percentage is rounded up, so 10% of 3 nodes allows one drain.
-    pub const fn of(self, nodes: u64) -> u64 {
+    pub const fn resolve(self, nodes: u64) -> u64 {
         match self {
             Self::Count(count) => count as u64,
             Self::Percent(percent) => nodes.saturating_mul(percent as u64).div_ceil(100),
@@ -103,13 +103,13 @@ impl Share {
     }
 }
 
-impl From<EndCause> for DrainReason {
-    fn from(cause: EndCause) -> Self {
+impl From<RemovalCause> for DrainReason {
+    fn from(cause: RemovalCause) -> Self {
         match cause {
-            EndCause::Underused | EndCause::Consolidated => Self::Underused,
-            EndCause::Unready | EndCause::Broken => Self::Unready,
-            EndCause::MaxPerPool | EndCause::MaxTotal => Self::OverMax,
-            EndCause::Outdated | EndCause::Expired | EndCause::PoolGone => Self::Outdated,
+            RemovalCause::Underused | RemovalCause::Consolidated => Self::Underused,
+            RemovalCause::Unready | RemovalCause::Broken => Self::Unready,
+            RemovalCause::MaxPerPool | RemovalCause::MaxTotal => Self::OverMax,
+            RemovalCause::Outdated | RemovalCause::Expired | RemovalCause::PoolGone => Self::Outdated,
             _ => Self::Empty,
         }
     }

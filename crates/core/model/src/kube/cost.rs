@@ -33,7 +33,7 @@ pub struct CostPolicy {
 /// The terms that affect the cost of an offering's nodes besides their price.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(default)]
-pub struct Terms {
+pub struct PricingTerms {
     /// Whether the price is paid even if no node runs, as for a capacity reservation.
     pub prepaid: bool,
     /// Interruptions per 100 nodes and month.
@@ -58,7 +58,7 @@ impl Default for CostPolicy {
 impl CostPolicy {
     /// The effective hourly cost of one more node of the offering. Zero means that the price is unknown, so a prepaid
     /// node is given the smallest price above zero.
-    pub fn of_node(&self, offering: &Offering, price: Price) -> Price {
+    pub fn node_cost(&self, offering: &Offering, price: Price) -> Price {
         let terms = offering.node.as_ref().map(|node| node.terms).unwrap_or_default();
         let price = if terms.prepaid { Price(1) } else { price };
         if price.is_zero() {
@@ -70,7 +70,7 @@ impl CostPolicy {
     }
 
     /// The hourly saving that pays for moving this many pods within a node's `lifetime`.
-    pub fn of_moves(&self, pods: usize) -> Price {
+    pub fn hourly_move_cost(&self, pods: usize) -> Price {
         self.over_lifetime(self.per_move.times(pods as u64), HOUR)
     }
 

@@ -203,14 +203,15 @@ impl ReplicaGroups {
 /// The topology keys over which the replicas should be spread, by topology spread constraints or anti-affinity.
 fn topology_keys(spec: &PodSpec) -> BTreeSet<&str> {
     let spread_keys = spec.spread.iter().chain(&spec.soft_spread).map(|constraint| &*constraint.topology);
-    let anti_affinity_keys = spec.avoids.iter().chain(&spec.soft_anti_affinity).map(|term| &*term.topology);
+    let anti_affinity_keys =
+        spec.one_way_anti_affinity.iter().chain(&spec.soft_anti_affinity).map(|term| &*term.topology);
     spread_keys.chain(anti_affinity_keys).collect()
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::kube::{Spread, ZONE};
+    use crate::kube::{TopologySpread, ZONE};
 
     const UNNEEDED: Millis = Millis::secs(900);
 
@@ -278,7 +279,7 @@ mod tests {
     #[test]
     fn zones_stay_balanced() {
         let mut app = App::on(0..9);
-        app.spec.spread.push(Spread {
+        app.spec.spread.push(TopologySpread {
             topology: ZONE.into(),
             max_skew: 1,
             min_domains: 0,

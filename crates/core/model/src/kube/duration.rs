@@ -4,12 +4,12 @@ use super::quantity::{self, NANO};
 use crate::time::Millis;
 
 /// Parses a duration and rounds it down to milliseconds. Returns `None` if it is invalid, negative or too long.
-pub fn millis(text: &str) -> Option<Millis> {
-    u64::try_from(nanos(text)? / 1_000_000).ok().map(Millis)
+pub fn parse_millis(text: &str) -> Option<Millis> {
+    u64::try_from(parse_nanos(text)? / 1_000_000).ok().map(Millis)
 }
 
 /// Parses a duration into nanoseconds. Returns `None` if it is invalid or negative.
-pub fn nanos(text: &str) -> Option<u128> {
+pub fn parse_nanos(text: &str) -> Option<u128> {
     if text == "0" {
         return Some(0);
     }
@@ -26,7 +26,7 @@ pub fn nanos(text: &str) -> Option<u128> {
             after_number.split_at(after_number.find(is_in_number).unwrap_or(after_number.len()));
 
         // The number is in billionths, which is nanoseconds if the unit is a second.
-        let number = quantity::nanos(number).ok()?;
+        let number = quantity::parse_nanos(number).ok()?;
         let part = match unit {
             "h" => number * 3600,
             "m" => number * 60,
@@ -60,10 +60,10 @@ mod tests {
             ("2m0.5s", 120_500),
         ];
         for (text, expected) in cases {
-            assert_eq!(millis(text), Some(Millis(expected)), "{text}");
+            assert_eq!(parse_millis(text), Some(Millis(expected)), "{text}");
         }
         for text in ["", "5", "true", "-5s", "5d", "s", "5s5"] {
-            assert_eq!(millis(text), None, "{text}");
+            assert_eq!(parse_millis(text), None, "{text}");
         }
     }
 }

@@ -11,13 +11,13 @@ use alloc::string::String;
 use serde::{Deserialize, Serialize};
 
 /// The node annotation that holds a [`HandoverRequest`].
-pub const HANDOVER_QUESTION: &str = "ostler.dev/handover-question";
+pub const HANDOVER_REQUEST: &str = "ostler.dev/handover-question";
 /// The node annotation that holds a [`HandoverResponse`].
-pub const HANDOVER_ANSWER: &str = "ostler.dev/handover-answer";
+pub const HANDOVER_RESPONSE: &str = "ostler.dev/handover-answer";
 
 /// A request to check that the pods of some nodes could be scheduled without using any of Karpenter's nodes.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
-pub struct HandoverQuestion {
+pub struct HandoverRequest {
     /// Distinguishes the response to this request from earlier responses.
     pub id: String,
     /// The nodes that would be drained together.
@@ -41,9 +41,9 @@ pub struct Takeover {
 
 /// One page of the predicted results of a [`Takeover`].
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
-pub struct Preview {
+pub struct TakeoverPreview {
     /// The outcome for each node, including the nodes that Ostler already manages.
-    pub nodes: BTreeMap<NodeId, Prospect>,
+    pub nodes: BTreeMap<NodeId, TakeoverOutcome>,
     /// Whether another page follows.
     pub has_more: bool,
 }
@@ -51,7 +51,7 @@ pub struct Preview {
 /// The predicted result of a takeover for one node.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum Prospect {
+pub enum TakeoverOutcome {
     /// Ostler would manage the node.
     Managed {
         /// `None` if Ostler already manages the node.
@@ -74,12 +74,12 @@ pub struct Adoption {
 
 /// The response to a [`HandoverRequest`].
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct HandoverAnswer {
+pub struct HandoverResponse {
     /// The id of the request.
     pub id: String,
     pub verdict: HandoverVerdict,
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub preview: Option<Preview>,
+    pub preview: Option<TakeoverPreview>,
 }
 
 /// Whether `ostler handover` may evict the pods.

@@ -15,7 +15,7 @@ pub const NODE_POOL: &str = "karpenter.sh/nodepool";
 /// The label that names the NodePool from which a node's pool was converted. Converted budgets select by it.
 pub const CONVERTED_FROM: &str = "ostler.dev/nodepool";
 /// The label with which Ostler names the pool of a node that it creates.
-pub const OWN_POOL: &str = "ostler.dev/pool";
+pub const OSTLER_POOL_LABEL: &str = "ostler.dev/pool";
 /// Kubernetes' limit on the length of a label value.
 const VALUE_LENGTH_MAX: usize = 63;
 /// Google Cloud's machine series with Arm processors.

@@ -25,21 +25,23 @@ mod zones;
 
 pub use crate::calendar::Window;
 pub use crate::headroom::PoolHeadroom;
-pub use budget::{Disruption, DrainBudget, DrainReason, Share};
-pub use cost::{CostPolicy, Terms};
+pub use budget::{DrainBudget, DrainReason, NodeAllowance, RecentDrain};
+pub use cost::{CostPolicy, PricingTerms};
 pub use counts::PodCounts;
 pub use handover::{
-    Adoption, HANDOVER_ANSWER, HANDOVER_QUESTION, HandoverAnswer, HandoverQuestion, HandoverVerdict, Preview,
-    Prospect, Takeover,
+    Adoption, HANDOVER_REQUEST, HANDOVER_RESPONSE, HandoverRequest, HandoverResponse, HandoverVerdict,
+    Takeover, TakeoverOutcome, TakeoverPreview,
 };
-pub use labels::{ARCH, CONVERTED_FROM, NODE_POOL, OS, OWN_POOL, architecture, label_value, node_labels};
+pub use labels::{
+    ARCH, CONVERTED_FROM, NODE_POOL, OS, OSTLER_POOL_LABEL, architecture, label_value, node_labels,
+};
 pub use node::{KubeNode, NodeTemplate, Taint, TaintEffect};
 pub use pod::{
-    AffinityTerm, Compare, Eviction, HostPort, Owner, Pod, PodSpec, Preference, Protocol, Spread, Toleration,
-    VolumeNeed, Wave,
+    AffinityTerm, Compare, Eviction, EvictionWave, HostPort, Owner, Pod, PodSpec, Preference, Protocol,
+    Toleration, TopologySpread, VolumeConstraint,
 };
 pub use policy::{DrainRules, EvictionBlocker, Expander, Filter, KubePolicy, PoolRules, WhilePending};
-pub use provisioning::{Provisioning, ProvisioningRequest, RequestStage};
+pub use provisioning::{ProvisioningRequest, ProvisioningStatus, RequestStage};
 pub use repair::RepairPolicy;
 pub use selector::{
     Field, LabelOperator, LabelRequirement, LabelSelector, NodeOperator, NodeRequirement, NodeSelector,
@@ -47,7 +49,7 @@ pub use selector::{
 };
 pub use zones::{ZoneLabels, is_zone_label};
 
-use crate::gate::Motive;
+use crate::gate::DrainMotive;
 use crate::id::NodeId;
 use crate::index::SpecIx;
 use crate::label::Labels;
@@ -104,8 +106,8 @@ pub struct Cluster {
     /// The labels of each namespace.
     pub namespaces: BTreeMap<Arc<str>, Labels>,
     #[serde(rename = "daemons")]
-    pub daemons: Vec<Daemon>,
-    pub budgets: Vec<Budget>,
+    pub daemon_sets: Vec<DaemonSetTemplate>,
+    pub budgets: Vec<DisruptionBudget>,
     /// CapacityBuffers, which request spare capacity.
     pub headroom: Vec<Headroom>,
     /// ProvisioningRequests, in the order in which they are served.
@@ -119,7 +121,7 @@ pub struct Cluster {
     pub conditions: BTreeMap<NodeId, Arc<str>>,
     /// The pending requests of `ostler handover`, by the node whose annotation holds each.
     #[serde(rename = "questions", default, skip_serializing_if = "BTreeMap::is_empty")]
-    pub questions: BTreeMap<NodeId, HandoverQuestion>,
+    pub handover_requests: BTreeMap<NodeId, HandoverRequest>,
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub device_classes: DeviceClasses,
     /// Devices that were subtracted from each node's allocatable, because they are in use without any pod requesting
@@ -141,7 +143,7 @@ impl Cluster {
         &self,
         pod: &Pod,
         policy: &KubePolicy,
-        motive: Motive,
+        motive: DrainMotive,
         now: Timestamp,
     ) -> Option<EvictionBlocker> {
         let priority = self.spec(pod.spec).map_or(0, |spec| spec.priority);
@@ -156,13 +158,13 @@ impl Cluster {
     }
 
     /// The latest time at which a node or a pod was created, or a node's readiness changed.
-    pub fn latest(&self) -> Timestamp {
+    pub fn latest_timestamp(&self) -> Timestamp {
         let nodes = self.nodes.iter().map(|node| node.created_at.max(node.ready_since));
         nodes.chain(self.pods.iter().map(|pod| pod.created_at)).max().unwrap_or_default()
     }
 
     /// The number of nodes that are not ready, without those that are still booting.
-    pub fn lost_nodes(&self) -> usize {
+    pub fn lost_node_count(&self) -> usize {
         let mut lost = 0;
         let mut maybe_booting: BTreeSet<&NodeId> = BTreeSet::new();
         for node in self.nodes.iter().filter(|node| !node.ready) {
@@ -189,7 +191,7 @@ impl Cluster {
 
     /// Subtracts `span` from the timestamps of nodes and pods, to correct for a cluster clock that is ahead of
     /// Ostler's.
-    pub fn set_back(&mut self, span: Millis) {
+    pub fn shift_times_back(&mut self, span: Millis) {
         for node in &mut self.nodes {
             node.created_at = node.created_at - span;
             node.ready_since = node.ready_since - span;
@@ -203,7 +205,7 @@ impl Cluster {
 
 /// The pod template of a DaemonSet. One such pod runs on each node whose labels and taints allow it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Daemon {
+pub struct DaemonSetTemplate {
     /// The namespace and name, for display.
     pub name: Arc<str>,
     /// The spec of the pods, including the tolerations that the DaemonSet controller adds.
@@ -222,7 +224,7 @@ pub struct PodGroup {
 
 /// A PodDisruptionBudget, with the numbers from its status.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Budget {
+pub struct DisruptionBudget {
     pub namespace: Arc<str>,
     pub name: Arc<str>,
     /// Selects the pods that the budget covers. `None` selects no pods.
@@ -234,7 +236,7 @@ pub struct Budget {
     pub always_allows_unhealthy: bool,
 }
 
-impl Budget {
+impl DisruptionBudget {
     /// Whether the budget applies to pods with this spec.
     pub fn covers(&self, spec: &PodSpec) -> bool {
         self.namespace == spec.namespace

@@ -15,11 +15,11 @@ pub const IDLE: &str = "idle";
 /// Set by the worker autoscaler to `true` while a busy worker has actors or placement group bundles.
 pub const STATEFUL: &str = "ostler.dev/stateful";
 /// The annotations, with their values, that stop Karpenter and Cluster Autoscaler from removing a pod's node.
-pub const MARKS: [(&str, &str); 2] =
+pub const DO_NOT_DISRUPT_ANNOTATIONS: [(&str, &str); 2] =
     [("karpenter.sh/do-not-disrupt", "true"), ("cluster-autoscaler.kubernetes.io/safe-to-evict", "false")];
 /// Set by the worker autoscaler to the comma-separated keys of the [`DO_NOT_DISRUPT_ANNOTATIONS`] that it has added.
 /// Any others were set by the user.
-pub const OWN_MARKS: &str = "ostler.dev/marks";
+pub const MANAGED_ANNOTATIONS: &str = "ostler.dev/marks";
 /// Set by the node autoscaler to request that the worker leave its node. The value is the reason.
 pub const LEAVE: &str = "ostler.dev/leave";
 /// Set by the node autoscaler to the time at which the node's machine will be reclaimed (RFC 3339).
@@ -27,21 +27,22 @@ pub const LEAVE_BY: &str = "ostler.dev/leave-by";
 /// Set by the node autoscaler on a pending worker, to the reason why no node is launched for it.
 pub const NO_NODE: &str = "ostler.dev/no-node";
 /// Set by the node autoscaler on a pending worker, to the node that is being launched for it.
-pub const NODE_COMING: &str = "ostler.dev/node-coming";
+pub const NODE_STARTING: &str = "ostler.dev/node-coming";
 
 /// Whether the worker autoscaler set this annotation. `managed_keys` is the value of [`MANAGED_ANNOTATIONS`]. An
 /// annotation whose value the user has changed counts as the user's.
-pub fn is_own_mark(managed_keys: &str, key: &str, value: &str) -> bool {
-    MARKS.contains(&(key, value)) && managed_keys.split(',').any(|managed| managed == key)
+pub fn is_managed_annotation(managed_keys: &str, key: &str, value: &str) -> bool {
+    DO_NOT_DISRUPT_ANNOTATIONS.contains(&(key, value))
+        && managed_keys.split(',').any(|managed| managed == key)
 }
 
 /// A Ray worker that has the annotation [`WORKER`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Worker {
+pub struct RayWorker {
     pub is_busy: bool,
     /// Whether the worker was requested to leave. It then accepts no new work, and the worker autoscaler replaces it.
     #[serde(rename = "is_leaving")]
-    pub is_leaving: bool,
+    pub is_draining: bool,
     /// Whether the pod has the annotation [`STATEFUL`].
     #[serde(default, skip_serializing_if = "core::ops::Not::not")]
     pub is_stateful: bool,

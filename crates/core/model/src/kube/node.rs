@@ -90,7 +90,7 @@ pub struct NodeTemplate {
     /// Volumes that can be attached, by the driver's name.
     pub attach_limits: BTreeMap<Arc<str>, u32>,
     /// The terms that affect a node's cost besides its price.
-    pub terms: super::Terms,
+    pub terms: super::PricingTerms,
     /// Labels that the provider adds to those of the offering.
     pub provider_labels: Labels,
 }
@@ -106,7 +106,7 @@ impl KubeNode {
 impl Taint {
     /// Whether the taint reflects a node condition. Kubernetes removes such taints a few seconds after the condition
     /// ends.
-    pub fn is_of_a_condition(&self) -> bool {
+    pub fn is_node_condition(&self) -> bool {
         self.key.starts_with("node.kubernetes.io/")
     }
 }

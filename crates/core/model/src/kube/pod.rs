@@ -1,6 +1,6 @@
 //! Kubernetes pods: their scheduling constraints, their nodes, and the facts that decide whether they may be evicted.
 
-use super::moves::{Surge, Worker};
+use super::moves::{RayWorker, Surge};
 use super::selector::{LabelSelector, NodeSelector, NodeSelectorTerm};
 use crate::calendar::Window;
 use crate::id::NodeId;
@@ -35,12 +35,12 @@ pub struct PodSpec {
     /// Anti-affinity that is checked only when this pod is scheduled, so matching pods may join it later. Some
     /// schedulers treat required anti-affinity this way.
     #[serde(rename = "avoids", default)]
-    pub avoids: Vec<AffinityTerm>,
+    pub one_way_anti_affinity: Vec<AffinityTerm>,
     /// Topology spread constraints with `DoNotSchedule`.
-    pub spread: Vec<Spread>,
+    pub spread: Vec<TopologySpread>,
     /// Topology spread constraints with `ScheduleAnyway`, which exclude no node.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub soft_spread: Vec<Spread>,
+    pub soft_spread: Vec<TopologySpread>,
     /// Preferred node affinity.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub preferences: Vec<Preference>,
@@ -51,7 +51,7 @@ pub struct PodSpec {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub soft_anti_affinity: Vec<AffinityTerm>,
     /// The volumes that restrict where the pod can run.
-    pub volumes: Vec<VolumeNeed>,
+    pub volumes: Vec<VolumeConstraint>,
     /// Features that the node must declare.
     pub features: BTreeSet<Arc<str>>,
     /// A pod may preempt pods with a lower priority.
@@ -66,7 +66,7 @@ pub struct PodSpec {
     /// Why Ostler cannot simulate the scheduling of this pod, for example because it uses a shared device. Ostler
     /// reports such pods instead of guessing.
     #[serde(rename = "unjudged")]
-    pub unjudged: Option<Arc<str>>,
+    pub unsupported: Option<Arc<str>>,
 }
 
 /// A term of preferred node affinity.
@@ -138,7 +138,7 @@ pub struct AffinityTerm {
 
 /// A topology spread constraint.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-pub struct Spread {
+pub struct TopologySpread {
     /// The `topologyKey`. Nodes with the same value of this label form one topology domain.
     pub topology: Arc<str>,
     /// How many more matching pods a domain may have than the domain with the fewest.
@@ -156,7 +156,7 @@ pub struct Spread {
 /// A restriction that a volume puts on where its pod can run.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum VolumeNeed {
+pub enum VolumeConstraint {
     /// A bound PersistentVolume. It can be attached only to some nodes, and counts toward its driver's attach limit.
     Bound {
         /// Identifies the volume, so that it counts once on a node even if several pods share it.
@@ -251,7 +251,7 @@ pub struct Eviction {
     pub grace: Millis,
     /// Set for a Ray worker. The do-not-disrupt annotations that the worker autoscaler adds do not affect `safe`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub worker: Option<Worker>,
+    pub worker: Option<RayWorker>,
     /// Set for the only pod of a Deployment that requires its replacement to start first. A drain starts the
     /// replacement instead of evicting the pod.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -261,7 +261,7 @@ pub struct Eviction {
 /// A group of pods that a drain evicts together. Waves are evicted in ascending order, and each waits until the pods of
 /// the previous wave have terminated.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Wave {
+pub struct EvictionWave {
     /// Pods that tolerate the drain taint are evicted last. Their replacements may start on the same node, where they
     /// would run only until the machine is terminated.
     tolerates_drain_taint: bool,
@@ -270,7 +270,7 @@ pub struct Wave {
 
 impl PodSpec {
     /// Whether the scheduler may place a pod with this spec on a node that is being drained.
-    pub fn tolerates_a_drain(&self) -> bool {
+    pub fn tolerates_drain_taint(&self) -> bool {
         self.tolerations.iter().any(|toleration| {
             toleration.key.as_deref().is_none_or(|key| key == super::DRAIN_TAINT)
                 && toleration.effect.is_none_or(|effect| effect == super::TaintEffect::NoSchedule)
@@ -278,13 +278,13 @@ impl PodSpec {
     }
 
     /// The wave in which a drain evicts pods with this spec.
-    pub fn wave(&self) -> Wave {
-        Wave { tolerates_drain_taint: self.tolerates_a_drain(), priority: self.priority }
+    pub fn wave(&self) -> EvictionWave {
+        EvictionWave { tolerates_drain_taint: self.tolerates_drain_taint(), priority: self.priority }
     }
 
     /// The sort key for evictions. Within a wave, the pods that are hardest to reschedule come first: those with
     /// constraints on other pods or host ports, and then the largest by devices, CPU and memory.
-    pub fn eviction_order(&self) -> (Wave, Reverse<(bool, [Quantity; 3])>) {
+    pub fn eviction_order(&self) -> (EvictionWave, Reverse<(bool, [Quantity; 3])>) {
         let is_constrained = !(self.anti_affinity.is_empty()
             && self.affinity.is_empty()
             && self.spread.is_empty()
@@ -297,18 +297,18 @@ impl PodSpec {
 
 impl Pod {
     /// Whether the pod is waiting to be scheduled.
-    pub fn waits(&self) -> bool {
+    pub fn is_pending(&self) -> bool {
         self.node.is_none() && !self.terminating
     }
 
     /// Whether the pod is a DaemonSet pod or a mirror pod. Both are tied to their node, and never move.
-    pub fn is_of_node(&self) -> bool {
+    pub fn is_daemon_or_mirror(&self) -> bool {
         self.owner.as_ref().is_some_and(|owner| matches!(&*owner.kind, "DaemonSet" | "Node"))
     }
 
     /// Whether the pod would need another node if its node were removed.
     pub fn is_movable(&self) -> bool {
-        !self.is_of_node() && !self.terminating
+        !self.is_daemon_or_mirror() && !self.terminating
     }
 
     /// The StatefulSet that controls the pod, if any. A StatefulSet creates a replacement only after the pod has
@@ -319,14 +319,16 @@ impl Pod {
 
     /// Whether a drain may be unable to evict this pod until `other`, a pod on the same node, has finished terminating.
     /// That is the case if `other` belongs to the same StatefulSet or to an earlier wave.
-    pub fn waits_for_the_end_of(&self, spec: &PodSpec, other: &Self, other_spec: &PodSpec) -> bool {
+    pub fn may_wait_for_termination_of(&self, spec: &PodSpec, other: &Self, other_spec: &PodSpec) -> bool {
         let is_of_same_set = self.stateful_set().is_some() && self.stateful_set() == other.stateful_set();
-        other.terminating && !other.is_of_node() && (is_of_same_set || other_spec.wave() < spec.wave())
+        other.terminating
+            && !other.is_daemon_or_mirror()
+            && (is_of_same_set || other_spec.wave() < spec.wave())
     }
 
     /// Whether a replacement for the pod has been requested, by a surge or from the autoscaler of a Ray worker.
-    pub fn has_successor(&self) -> bool {
+    pub fn has_replacement(&self) -> bool {
         self.eviction.surge == Some(Surge::Begun)
-            || self.eviction.worker.is_some_and(|worker| worker.is_leaving)
+            || self.eviction.worker.is_some_and(|worker| worker.is_draining)
     }
 }

@@ -1,7 +1,7 @@
 //! The scaling settings that are specific to Kubernetes, with their defaults.
 
 use super::{CostPolicy, DrainBudget, PodSpec, RepairPolicy};
-use crate::gate::Motive;
+use crate::gate::DrainMotive;
 use crate::headroom::PoolHeadroom;
 use crate::id::OfferingId;
 use crate::id::PoolRef;
@@ -166,7 +166,7 @@ pub struct DrainRules {
     pub let_jobs_finish: bool,
     /// Why the node is drained. This is set for each drain, and not by the user.
     #[serde(skip)]
-    pub motive: Motive,
+    pub motive: DrainMotive,
 }
 
 impl DrainRules {
@@ -180,7 +180,7 @@ impl DrainRules {
     }
 
     /// The rules for a drain with this motive.
-    pub const fn for_motive(self, motive: Motive) -> Self {
+    pub const fn for_motive(self, motive: DrainMotive) -> Self {
         Self { motive, ..self }
     }
 }
@@ -309,7 +309,7 @@ impl Default for KubePolicy {
 impl KubePolicy {
     /// Whether nodes are launched for pods of this scheduler. GKE's `optimize-utilization` profile counts as the
     /// default scheduler, because it has the same filters.
-    pub fn follows_scheduler(&self, name: &str) -> bool {
+    pub fn serves_scheduler(&self, name: &str) -> bool {
         self.schedulers.contains(name)
             || name == "gke.io/optimize-utilization-scheduler"
                 && self.schedulers.contains("default-scheduler")

@@ -31,7 +31,7 @@ pub enum RequestStage {
 /// The status that Ostler reports for a ProvisioningRequest.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum Provisioning {
+pub enum ProvisioningStatus {
     /// There is no capacity for all of the pods, so none is reserved.
     NoCapacity,
     /// The pods would not fit even if the cluster were empty and every pool at its maximum.

@@ -18,7 +18,7 @@ const DIGITS_KEPT: usize = 19;
 ///
 /// # Errors
 /// Returns a message if the text is not a quantity.
-pub fn nanos(text: &str) -> Result<i128, String> {
+pub fn parse_nanos(text: &str) -> Result<i128, String> {
     let invalid = || format!("{text:?} is not an amount");
     let (negative, rest) = match text.as_bytes().first() {
         Some(b'-') => (true, &text[1..]),
@@ -37,7 +37,7 @@ pub fn nanos(text: &str) -> Result<i128, String> {
 }
 
 /// The factor of a suffix such as `Gi`, in billionths, for callers that parse the number themselves.
-pub fn suffix(text: &str) -> Option<i128> {
+pub fn suffix_factor(text: &str) -> Option<i128> {
     parse_scale(text).map(|scale| apply_scale("1", "", scale))
 }
 
@@ -45,12 +45,12 @@ pub fn suffix(text: &str) -> Option<i128> {
 ///
 /// # Errors
 /// Returns a message if the amount is invalid or ambiguous. The message is meant to follow the name of the field.
-pub fn quantity(resource: &str, text: &str) -> Result<f64, String> {
+pub fn parse_amount(resource: &str, text: &str) -> Result<f64, String> {
     const MIB: f64 = 1024.0 * 1024.0;
     let digits = text.trim_end_matches(|c: char| c.is_ascii_alphabetic());
     let unit = &text[digits.len()..];
-    let factor = suffix(unit).map(in_units);
-    let amount = nanos(digits).ok().filter(|&nanos| nanos >= 0).map(in_units);
+    let factor = suffix_factor(unit).map(in_units);
+    let amount = parse_nanos(digits).ok().filter(|&nanos| nanos >= 0).map(in_units);
     let is_bytes = matches!(resource, "memory" | "ephemeral-storage");
     // Kubernetes has no suffixes `MB`, `GB` or `TB`, but users often write them.
     let byte_prefix = unit.strip_suffix('B').filter(|prefix| matches!(*prefix, "M" | "G" | "T"));
@@ -182,7 +182,7 @@ mod tests {
             ("9007199254740993123", 9_007_199_254_740_993_123 * NANO),
         ];
         for (text, value) in cases {
-            assert_eq!(nanos(text), Ok(value), "{text}");
+            assert_eq!(parse_nanos(text), Ok(value), "{text}");
         }
     }
 }

@@ -1,7 +1,7 @@
 //! Derives the other zone and region labels of a node from its `topology.kubernetes.io/zone` label. Storage drivers set
 //! their own zone labels and select nodes by them, so Ostler has to predict those labels for new nodes.
 
-use super::{Cluster, Field, PodSpec, VolumeNeed, ZONE};
+use super::{Cluster, Field, PodSpec, VolumeConstraint, ZONE};
 use crate::label::Labels;
 use alloc::collections::BTreeSet;
 use alloc::sync::Arc;
@@ -20,7 +20,7 @@ pub struct ZoneLabels(BTreeSet<Arc<str>>);
 
 impl ZoneLabels {
     /// Collects the zone and region labels that the cluster's pods or their volumes refer to.
-    pub fn of(cluster: &Cluster) -> Self {
+    pub fn from_cluster(cluster: &Cluster) -> Self {
         let is_derived = |key: &&Arc<str>| is_zone_label(key) || REGIONS.contains(&&***key);
         Self(cluster.specs.iter().flat_map(node_label_keys).filter(is_derived).cloned().collect())
     }
@@ -39,9 +39,9 @@ impl ZoneLabels {
 /// The keys of the node labels that restrict where a pod with this spec can run.
 fn node_label_keys(spec: &PodSpec) -> impl Iterator<Item = &Arc<str>> {
     let volume_selectors = spec.volumes.iter().filter_map(|volume| match volume {
-        VolumeNeed::Bound { nodes, .. } | VolumeNeed::Unbound { nodes, .. } => nodes.as_ref(),
+        VolumeConstraint::Bound { nodes, .. } | VolumeConstraint::Unbound { nodes, .. } => nodes.as_ref(),
         // For a volume's zone labels, the scheduler also accepts the standard node labels.
-        VolumeNeed::Zone { .. } | VolumeNeed::Missing { .. } => None,
+        VolumeConstraint::Zone { .. } | VolumeConstraint::Missing { .. } => None,
     });
     let terms = spec.node_affinity.iter().chain(volume_selectors).flat_map(|selector| &selector.0);
     let required_keys =

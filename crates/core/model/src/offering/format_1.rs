@@ -5,7 +5,7 @@
 
 use super::Offering;
 use crate::id::{OfferingId, PoolName, ProviderId, WorkloadId};
-use crate::kube::{NodeTemplate, Taint, Terms};
+use crate::kube::{NodeTemplate, PricingTerms, Taint};
 use crate::label::Labels;
 use crate::pool::{Pool, PoolKind};
 use crate::price::Price;
@@ -47,7 +47,7 @@ struct StoredNode {
     startup_taints: Vec<Taint>,
     attach_limits: BTreeMap<Arc<str>, u32>,
     #[serde(default, skip_serializing_if = "is_default")]
-    terms: Terms,
+    terms: PricingTerms,
     /// The name of the pool, or `None` for a plain pool. `group_max` and `group_min` are the pool's bounds.
     group: Option<PoolName>,
     group_max: Option<u32>,

@@ -49,7 +49,7 @@ pub struct Offering {
 
 impl Offering {
     /// Creates the only offering of a plain pool, with no resources and a maximum of zero.
-    pub fn only_one_of(pool: Pool) -> Self {
+    pub fn from_plain_pool(pool: Pool) -> Self {
         Self::new(pool.name.as_str().into(), Arc::new(pool))
     }
 
@@ -119,11 +119,11 @@ impl OfferingId {
 impl PoolRef {
     /// Whether this is the name of the offering or of its pool.
     pub fn selects(&self, offering: &Offering) -> bool {
-        self.is_either(&offering.id, &offering.pool.name)
+        self.names_offering_or_pool(&offering.id, &offering.pool.name)
     }
 
     /// Like [`Self::selects`], for callers that have only the names.
-    pub fn is_either(&self, offering: &OfferingId, pool: &PoolName) -> bool {
+    pub fn names_offering_or_pool(&self, offering: &OfferingId, pool: &PoolName) -> bool {
         self.as_str() == offering.as_str() || self.as_str() == pool.as_str()
     }
 }

@@ -3,7 +3,7 @@
 
 use alloc::string::String;
 use ostler_model::kube::{ARCH, CAPACITY_TYPE, INSTANCE_TYPE, ZONE, architecture};
-use ostler_model::{Offering, Quantity, Scope};
+use ostler_model::{FailureScope, Offering, Quantity};
 
 /// The attribute values of one offering. An unknown value is an empty string, and so equal for all offerings.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -51,7 +51,7 @@ impl Attribute {
 }
 
 impl Attributes {
-    pub(crate) fn of(offering: &Offering) -> Self {
+    pub(crate) fn from_offering(offering: &Offering) -> Self {
         let label = |key: &str| offering.labels.get(key).map(|value| &**value);
         let instance_type = label(INSTANCE_TYPE).unwrap_or(&offering.instance_type);
         let capacity_type = offering.capacity_type.as_deref().or(label(CAPACITY_TYPE)).unwrap_or_default();
@@ -76,7 +76,7 @@ impl Attributes {
             Attribute::Architecture => self.is_arm == other.is_arm,
             Attribute::Platform => self.is_arm == other.is_arm && self.capacity_type == other.capacity_type,
             Attribute::Category => {
-                Scope::category(&self.instance_type) == Scope::category(&other.instance_type)
+                FailureScope::category(&self.instance_type) == FailureScope::category(&other.instance_type)
             }
             Attribute::Family => self.family() == other.family(),
             Attribute::InstanceType => self.instance_type == other.instance_type,

@@ -8,7 +8,7 @@ use crate::draft::Serial;
 use alloc::boxed::Box;
 use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
-use ostler_model::{Offering, OfferingId, Price, Scope, Timestamp};
+use ostler_model::{FailureScope, Offering, OfferingId, Price, Timestamp};
 
 /// Failures in more zones than this are not attributed to the zones.
 const ZONES_MAX: usize = 2;
@@ -27,14 +27,14 @@ pub(crate) struct Attempt {
     /// were launched earlier, so their success does not disprove the failure.
     pub(crate) batch: Serial,
     /// The offerings that the refusal covers, if the provider said so.
-    pub(crate) scope: Option<Box<Scope>>,
+    pub(crate) scope: Option<Box<FailureScope>>,
 }
 
 impl Attempt {
-    pub(crate) fn of(offering: &Offering, at: Timestamp) -> Self {
+    pub(crate) fn new(offering: &Offering, at: Timestamp) -> Self {
         Self {
             offering: offering.id.clone(),
-            attributes: Attributes::of(offering),
+            attributes: Attributes::from_offering(offering),
             price: offering.price,
             at,
             round: 1,

@@ -8,12 +8,12 @@ use ostler_model::{Backoff, FailureClass, Millis, Policy, Timestamp};
 use serde::{Deserialize, Serialize};
 
 /// The longest wait before a sold-out offering is tried again for work that fits nowhere else. A refusal costs nothing.
-pub(super) const SHORTAGE_PROBE: Millis = Millis::secs(3 * 60);
+pub(super) const SHORTAGE_PROBE_INTERVAL: Millis = Millis::secs(3 * 60);
 /// The longest back-off for lasting faults where each attempt costs money.
 pub(crate) const LONG_WAIT: Millis = Millis::secs(2 * 3600);
 const DAY: Millis = Millis::secs(24 * 3600);
 /// The back-off between trial launches, each of which costs a machine that will probably stay empty.
-pub(crate) const TRIALS: Backoff = Backoff { first: Millis::secs(10 * 60), most: DAY };
+pub(crate) const TRIAL_BACKOFF: Backoff = Backoff { initial: Millis::secs(10 * 60), max: DAY };
 /// A machine that is taken away sooner than this after its start counts as a failed launch.
 pub(super) const SHORT_LIFE: Millis = Millis::secs(30 * 60);
 /// How many early losses in a row are put down to chance, and have no effect.
@@ -59,13 +59,13 @@ impl Suspect {
             return until.min(self.at + DAY).max(self.at + policy.launch_backoff);
         }
 
-        let exponential = policy.launch_retries().after(self.in_a_row.max(1));
+        let exponential = policy.launch_retry_backoff().delay_after(self.in_a_row.max(1));
         let is_probed_shortage = self.is_shortage() && policy.probes_shortages && !policy.is_ray_exact();
         let backoff = match self.fault {
-            LaunchFault::Unusable => TRIALS.after(self.in_a_row),
+            LaunchFault::Unusable => TRIAL_BACKOFF.delay_after(self.in_a_row),
             LaunchFault::Lost | LaunchFault::Reclaimed => Millis(0),
             _ if self.is_isolated_failure(policy) => Millis(0),
-            _ if is_probed_shortage => exponential.min(SHORTAGE_PROBE),
+            _ if is_probed_shortage => exponential.min(SHORTAGE_PROBE_INTERVAL),
             _ => exponential,
         };
         self.at + backoff
@@ -84,19 +84,21 @@ impl Suspect {
     /// Until when the suspected offerings are a last resort.
     pub(crate) fn avoided_until(&self, policy: &Policy) -> Timestamp {
         let recovery = Backoff {
-            first: policy.availability_recovery,
-            most: LONG_WAIT.max(policy.availability_recovery),
+            initial: policy.availability_recovery,
+            max: LONG_WAIT.max(policy.availability_recovery),
         };
         let duration = match self.fault {
-            LaunchFault::Refused if self.is_shortage() => policy.launch_retries().after(self.in_a_row),
-            LaunchFault::Lost => recovery.after(self.in_a_row.saturating_sub(TOLERATED_LOSSES)),
-            LaunchFault::Reclaimed => recovery.first,
-            // Unusable nodes may suit other work, so they are avoided only if their pool has offerings that work.
-            LaunchFault::Unusable if self.is_wide() && !self.working.is_empty() => LONG_WAIT,
-            fault if fault.is_during_startup() && self.is_wide() => {
-                recovery.after(self.in_a_row.saturating_add(1))
+            LaunchFault::Refused if self.is_shortage() => {
+                policy.launch_retry_backoff().delay_after(self.in_a_row)
             }
-            LaunchFault::Late => recovery.after(self.in_a_row),
+            LaunchFault::Lost => recovery.delay_after(self.in_a_row.saturating_sub(TOLERATED_LOSSES)),
+            LaunchFault::Reclaimed => recovery.initial,
+            // Unusable nodes may suit other work, so they are avoided only if their pool has offerings that work.
+            LaunchFault::Unusable if self.is_widened() && !self.working.is_empty() => LONG_WAIT,
+            fault if fault.is_during_startup() && self.is_widened() => {
+                recovery.delay_after(self.in_a_row.saturating_add(1))
+            }
+            LaunchFault::Late => recovery.delay_after(self.in_a_row),
             _ => Millis(0),
         };
         self.at + duration

@@ -6,11 +6,11 @@
 use super::fault::SHORT_LIFE;
 use super::{FailedLaunch, LaunchFault, Suspect};
 use crate::draft::{Draft, Serial};
-use crate::fleet::{stage, stays};
+use crate::fleet::{is_starting_or_running, stage};
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 use ostler_lifecycle::{Instance, StateName};
-use ostler_model::{EndCause, NodeStatus, OfferingId, Timestamp};
+use ostler_model::{NodeStatus, OfferingId, RemovalCause, Timestamp};
 
 /// Records the machines that have ended too early and those that work, and drops the suspects that have expired.
 pub(crate) fn review(draft: &mut Draft<'_>) {
@@ -27,7 +27,7 @@ pub(crate) fn review(draft: &mut Draft<'_>) {
 pub(crate) fn review_timeouts(draft: &mut Draft<'_>) {
     let snapshot = draft.snapshot;
     draft.memory.attempts.suspects.retain(|suspect| snapshot.now < suspect.expires_at(&snapshot.policy));
-    record_successes(draft, LaunchFault::Late, |_, record| came_up(record).is_some());
+    record_successes(draft, LaunchFault::Late, |_, record| join_time(record).is_some());
 }
 
 /// Records the nodes that have taken work as successes against earlier unusable nodes.
@@ -49,14 +49,19 @@ fn has_proven_usable(draft: &Draft<'_>, record: &Instance) -> bool {
 }
 
 /// Records that the machine has failed, unless a failure of it has been recorded before.
-pub(crate) fn note_failure(draft: &mut Draft<'_>, serial: Serial, fault: LaunchFault, failed_at: Timestamp) {
+pub(crate) fn record_failure(
+    draft: &mut Draft<'_>,
+    serial: Serial,
+    fault: LaunchFault,
+    failed_at: Timestamp,
+) {
     let id = draft.instances[&serial].id();
     if draft.memory.attempts.machines.contains_key(id) {
         return;
     }
 
     draft.memory.attempts.machines.insert(id.clone(), fault);
-    if let Some(launch) = FailedLaunch::of_record(draft, serial, fault) {
+    if let Some(launch) = FailedLaunch::from_record(draft, serial, fault) {
         FailedLaunch { failed_at, ..launch }.record(draft);
     }
 }
@@ -68,9 +73,9 @@ pub(crate) fn is_probe(draft: &Draft<'_>, suspect: &Suspect, record: &Instance) 
         LaunchFault::Refused => state == StateName::Requested,
         // Most startup faults are brief, so the replacements for the first failed machines are launched together.
         fault if fault.is_during_startup() && suspect.in_a_row > 1 => {
-            let is_starting = stage(state).is_coming() && !draft.memory.attempts.is_overdue(record.id());
+            let is_starting = stage(state).is_starting() && !draft.memory.attempts.is_overdue(record.id());
             is_starting
-                && entered(record, StateName::Requested)
+                && first_entered_at(record, StateName::Requested)
                     .is_some_and(|requested_at| requested_at >= suspect.at)
         }
         _ => false,
@@ -83,7 +88,7 @@ pub(crate) fn is_probe(draft: &Draft<'_>, suspect: &Suspect, record: &Instance) 
 /// Records a failure for each machine that ended by itself before its node had stayed up for long enough.
 fn record_crashes(draft: &mut Draft<'_>) {
     for serial in
-        draft.serials(|record| has_ended_by_itself(record) || node_deleted_at(draft, record).is_some())
+        draft.serials_where(|record| has_ended_by_itself(record) || node_deleted_at(draft, record).is_some())
     {
         let record = &draft.instances[&serial];
         let Some(ended_at) = ended_at(draft, record) else { continue };
@@ -91,11 +96,11 @@ fn record_crashes(draft: &mut Draft<'_>) {
             continue;
         }
 
-        let fault = match record.state().end_cause() {
-            Some(EndCause::InstallFailed) => LaunchFault::SetupFailed,
+        let fault = match record.state().removal_cause() {
+            Some(RemovalCause::InstallFailed) => LaunchFault::SetupFailed,
             _ => LaunchFault::Crashed,
         };
-        note_failure(draft, serial, fault, ended_at);
+        record_failure(draft, serial, fault, ended_at);
     }
 }
 
@@ -112,7 +117,7 @@ fn record_successes(
 
     let mut newest_successes = BTreeMap::new();
     for (&serial, record) in draft.instances.range(first_failed_batch..) {
-        if record.launched_for().is_some()
+        if record.launch_cause().is_some()
             && attempts.machines.get(record.id()) != Some(&fault)
             && is_success(draft, record)
             && let Some(offering) = draft.offering(record.offering())
@@ -150,10 +155,10 @@ fn record_early_losses(draft: &mut Draft<'_>) {
         let still_running = draft.instances.values().filter(|record| {
             *record.offering() == id
                 && record.state().name() == StateName::Running
-                && draft.notices.get(record).is_none()
+                && draft.notices.termination_notice(record).is_none()
         });
         if lost.len() >= still_running.count() {
-            FailedLaunch::of_offering(draft, offering, LaunchFault::Lost).record(draft);
+            FailedLaunch::from_offering(draft, offering, LaunchFault::Lost).record(draft);
         }
     }
 }
@@ -162,15 +167,16 @@ fn record_early_losses(draft: &mut Draft<'_>) {
 /// ago than that.
 fn is_recent_early_loss(draft: &Draft<'_>, record: &Instance) -> bool {
     let now = draft.snapshot.now;
-    let lost_at = if has_ended_by_itself(record) || record.state().end_cause() == Some(EndCause::Reclaimed) {
-        left_service_at(record)
-    } else if draft.notices.get(record).is_some() {
-        Some(now)
-    } else {
-        None
-    };
+    let lost_at =
+        if has_ended_by_itself(record) || record.state().removal_cause() == Some(RemovalCause::Reclaimed) {
+            left_service_at(record)
+        } else if draft.notices.termination_notice(record).is_some() {
+            Some(now)
+        } else {
+            None
+        };
     let Some(lost_at) = lost_at else { return false };
-    let Some(joined_at) = came_up(record) else { return false };
+    let Some(joined_at) = join_time(record) else { return false };
     lost_at.since(joined_at) < SHORT_LIFE && now.since(lost_at) < SHORT_LIFE
 }
 
@@ -196,7 +202,7 @@ fn record_spot_reclaims(draft: &mut Draft<'_>) {
             .with_fault(LaunchFault::Reclaimed)
             .any(|suspect| suspect.at >= failed_at && suspect.has_failed(offering));
         if !is_recorded {
-            let launch = FailedLaunch::of_offering(draft, offering, LaunchFault::Reclaimed);
+            let launch = FailedLaunch::from_offering(draft, offering, LaunchFault::Reclaimed);
             FailedLaunch { failed_at, ..launch }.record(draft);
         }
     }
@@ -204,23 +210,23 @@ fn record_spot_reclaims(draft: &mut Draft<'_>) {
 
 /// When the provider took the machine away, or announced that it would. `None` if it has done neither.
 fn reclaimed_at(draft: &Draft<'_>, record: &Instance) -> Option<Timestamp> {
-    if matches!(record.state().end_cause(), Some(EndCause::Reclaimed | EndCause::Vanished)) {
+    if matches!(record.state().removal_cause(), Some(RemovalCause::Reclaimed | RemovalCause::Vanished)) {
         return left_service_at(record);
     }
-    draft.notices.get(record)?;
-    Some(draft.memory.announced.get(record.id()).copied().unwrap_or(draft.snapshot.now))
+    draft.notices.termination_notice(record)?;
+    Some(draft.memory.interruption_notices.get(record.id()).copied().unwrap_or(draft.snapshot.now))
 }
 
 fn has_ended_by_itself(record: &Instance) -> bool {
-    let cause = record.state().end_cause();
-    matches!(cause, Some(EndCause::Vanished | EndCause::NodeDead | EndCause::InstallFailed))
+    let cause = record.state().removal_cause();
+    matches!(cause, Some(RemovalCause::Vanished | RemovalCause::NodeDead | RemovalCause::InstallFailed))
 }
 
 /// When the Kubernetes node of a running machine that Ostler launched went missing. Its pods need a new node from then
 /// on, which can be before the provider stops listing the machine.
 fn node_deleted_at(draft: &Draft<'_>, record: &Instance) -> Option<Timestamp> {
     draft.snapshot.policy.kubernetes()?;
-    if record.state().name() != StateName::Running || record.launched_for().is_none() {
+    if record.state().name() != StateName::Running || record.launch_cause().is_none() {
         return None;
     }
     draft.memory.missing_since.get(record.id()).copied()
@@ -234,7 +240,7 @@ fn ended_at(draft: &Draft<'_>, record: &Instance) -> Option<Timestamp> {
 /// Whether the machine's node was up for at least `launch_backoff`.
 fn has_stayed_up(draft: &Draft<'_>, record: &Instance) -> bool {
     let until = ended_at(draft, record).unwrap_or(draft.snapshot.now);
-    came_up(record).is_some_and(|joined_at| until.since(joined_at) >= draft.snapshot.policy.launch_backoff)
+    join_time(record).is_some_and(|joined_at| until.since(joined_at) >= draft.snapshot.policy.launch_backoff)
 }
 
 /// When the record was created. All records that one plan creates have the same time.
@@ -243,17 +249,17 @@ pub(crate) fn planned_at(record: &Instance) -> Timestamp {
 }
 
 /// When the machine's node joined the cluster, if it has.
-pub(crate) fn came_up(record: &Instance) -> Option<Timestamp> {
-    entered(record, StateName::Running)
+pub(crate) fn join_time(record: &Instance) -> Option<Timestamp> {
+    first_entered_at(record, StateName::Running)
 }
 
 /// When the record first entered the state, if it has.
-pub(crate) fn entered(record: &Instance, state: StateName) -> Option<Timestamp> {
+pub(crate) fn first_entered_at(record: &Instance, state: StateName) -> Option<Timestamp> {
     record.history().iter().find(|entry| entry.state == state).map(|entry| entry.at)
 }
 
 /// When the record last left the states in which a machine is starting or running. `None` if it is in one of them.
 fn left_service_at(record: &Instance) -> Option<Timestamp> {
-    let later_states = record.history().iter().rev().take_while(|entry| !stays(entry.state));
+    let later_states = record.history().iter().rev().take_while(|entry| !is_starting_or_running(entry.state));
     later_states.last().map(|entry| entry.at)
 }

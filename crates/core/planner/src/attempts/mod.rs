@@ -16,7 +16,7 @@ mod suspect;
 
 pub(crate) use evidence::Attempt;
 pub use fault::LaunchFault;
-pub(crate) use fault::{LONG_WAIT, TRIALS};
+pub(crate) use fault::{LONG_WAIT, TRIAL_BACKOFF};
 pub(crate) use suspect::Suspect;
 
 use crate::draft::{Draft, Serial};
@@ -56,14 +56,14 @@ pub(crate) struct FailedLaunch<'a> {
 
 impl<'a> FailedLaunch<'a> {
     /// A failure of the offering in general, which no existing machine can disprove, but only a future launch.
-    pub(crate) const fn of_offering(draft: &Draft<'_>, offering: &'a Offering, fault: LaunchFault) -> Self {
+    pub(crate) const fn from_offering(draft: &Draft<'_>, offering: &'a Offering, fault: LaunchFault) -> Self {
         let now = draft.snapshot.now;
         let batch = draft.memory.serial + 1;
         Self { offering, fault, refusal: None, batch, planned_at: now, requested_at: now, failed_at: now }
     }
 
     /// The failure of one record's launch. `None` if its offering has been removed from the configuration.
-    pub(crate) fn of_record(draft: &Draft<'a>, serial: Serial, fault: LaunchFault) -> Option<Self> {
+    pub(crate) fn from_record(draft: &Draft<'a>, serial: Serial, fault: LaunchFault) -> Option<Self> {
         let record = &draft.instances[&serial];
         let offering = draft.offering(record.offering())?;
         let planned_at = machines::planned_at(record);
@@ -74,8 +74,8 @@ impl<'a> FailedLaunch<'a> {
         Some(Self {
             batch: same_batch.last().map_or(serial, |(&first, _)| first),
             planned_at,
-            requested_at: machines::entered(record, StateName::Requested).unwrap_or(planned_at),
-            ..Self::of_offering(draft, offering, fault)
+            requested_at: machines::first_entered_at(record, StateName::Requested).unwrap_or(planned_at),
+            ..Self::from_offering(draft, offering, fault)
         })
     }
 
@@ -89,7 +89,7 @@ impl<'a> FailedLaunch<'a> {
 
 /// Records that the provider has refused to launch the record's machine.
 pub(crate) fn record_refusal(draft: &mut Draft<'_>, serial: Serial, failure: &Failure) {
-    if let Some(launch) = FailedLaunch::of_record(draft, serial, LaunchFault::Refused) {
+    if let Some(launch) = FailedLaunch::from_record(draft, serial, LaunchFault::Refused) {
         FailedLaunch { refusal: Some(failure.clone()), ..launch }.record(draft);
     }
 }
@@ -113,9 +113,9 @@ pub(crate) fn record_allocation(draft: &mut Draft<'_>, serial: Serial) {
 
 /// Records a trial launch as failed, which doubles the wait for the pool's next trial. If the trial's node takes work,
 /// that success clears the failure again.
-pub(crate) fn note_trial(draft: &mut Draft<'_>, launch: FailedLaunch<'_>) {
+pub(crate) fn record_trial(draft: &mut Draft<'_>, launch: FailedLaunch<'_>) {
     let earlier_trials =
-        draft.memory.attempts.on_trial(&launch.offering.pool.name).map_or(0, |suspect| suspect.in_a_row);
+        draft.memory.attempts.trial_suspect(&launch.offering.pool.name).map_or(0, |suspect| suspect.in_a_row);
     launch.record(draft);
     // The suspect that has just been updated is the last one.
     if let Some(suspect) = draft.memory.attempts.suspects.last_mut() {
@@ -153,7 +153,7 @@ impl FailedAttempts {
     }
 
     /// The suspect whose back-off determines when the pool gets its next trial launch.
-    pub(crate) fn on_trial(&self, pool: &PoolName) -> Option<&Suspect> {
+    pub(crate) fn trial_suspect(&self, pool: &PoolName) -> Option<&Suspect> {
         self.with_fault(LaunchFault::Unusable)
             .filter(|suspect| suspect.pool == *pool)
             .max_by_key(|suspect| suspect.in_a_row)

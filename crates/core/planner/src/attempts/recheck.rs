@@ -6,9 +6,9 @@
 use super::LaunchFault;
 use crate::draft::{Draft, Serial};
 use crate::fleet::is_booting;
-use crate::steps::{launch_at_once, remove};
+use crate::steps::{launch_at_once, start_removal};
 use ostler_lifecycle::{Instance, StateName};
-use ostler_model::{EndCause, InstanceId, LaunchCause, OfferingId, Timestamp};
+use ostler_model::{InstanceId, LaunchCause, OfferingId, RemovalCause, Timestamp};
 
 /// A machine that was launched because a far cheaper offering was out of capacity.
 pub(crate) struct ExpensiveFallback {
@@ -20,7 +20,7 @@ pub(crate) struct ExpensiveFallback {
 /// The cheapest offering that was out of capacity, if the record's machine is a far more expensive fallback for it.
 pub(super) fn cheaper_offering(draft: &Draft<'_>, record: &Instance) -> Option<OfferingId> {
     let offering = draft.offering(record.offering())?;
-    if record.launched_for() != Some(LaunchCause::Demand) {
+    if record.launch_cause() != Some(LaunchCause::Demand) {
         return None;
     }
 
@@ -61,7 +61,7 @@ pub(crate) fn conclude(draft: &mut Draft<'_>, observed_at: Timestamp) {
             draft.written_off.insert(cheap);
             draft.memory.attempts.rechecks.insert(cheap_id, expensive_id);
         } else if is_booting(&draft.instances[&cheap]) && is_booting(&draft.instances[&expensive]) {
-            remove(draft, expensive, EndCause::PendingIdle, observed_at);
+            start_removal(draft, expensive, RemovalCause::PendingIdle, observed_at);
         }
     }
 }

@@ -10,7 +10,7 @@ use alloc::collections::BTreeSet;
 use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
-use ostler_model::Scope;
+use ostler_model::FailureScope;
 
 /// The most failed offerings that a warning lists by name.
 const EXAMPLES_MAX: usize = 3;
@@ -24,7 +24,7 @@ pub(crate) fn warn_about_suspects(draft: &mut Draft<'_>) {
     for suspect in &draft.memory.attempts.suspects {
         // The refusals and crashes of a single offering already show in that offering's row of the report.
         let needs_warning =
-            suspect.is_wide() || matches!(suspect.fault, LaunchFault::Late | LaunchFault::Unusable);
+            suspect.is_widened() || matches!(suspect.fault, LaunchFault::Late | LaunchFault::Unusable);
         let is_configured = suspect.failed.iter().any(|attempt| draft.offering(&attempt.offering).is_some());
         let retry_at = suspect.retry_at(policy);
         let restricted_until = retry_at.max(suspect.avoided_until(policy));
@@ -57,7 +57,7 @@ fn describe(draft: &Draft<'_>, suspect: &Suspect) -> String {
 
     let evidence = suspect.evidence(&suspect.failed);
     let of_pool = draft.snapshot.offerings.iter().filter(|offering| offering.pool.name == suspect.pool);
-    let mut covered: Vec<Attributes> = of_pool.map(Attributes::of).collect();
+    let mut covered: Vec<Attributes> = of_pool.map(Attributes::from_offering).collect();
     let mut terms = Vec::new();
     for attribute in evidence.blamed_attributes() {
         // An attribute that rules out no further offering would only make the selector longer.
@@ -90,7 +90,7 @@ fn selector_term(attribute: Attribute, failed: &[&Attributes]) -> String {
             format_values("capacity-type", failed, |attributes| &attributes.capacity_type)
         }
         Attribute::Category => {
-            format_values("category", failed, |attributes| Scope::category(&attributes.instance_type))
+            format_values("category", failed, |attributes| FailureScope::category(&attributes.instance_type))
         }
         Attribute::Family => format_values("family", failed, Attributes::family),
         Attribute::InstanceType => format_values("type", failed, |attributes| &attributes.instance_type),

@@ -7,7 +7,7 @@
 //! capacity.
 
 use super::evidence::{Attempt, Evidence};
-use super::fault::SHORTAGE_PROBE;
+use super::fault::SHORTAGE_PROBE_INTERVAL;
 use super::{FailedLaunch, LaunchFault, Suspect};
 use crate::attempts::attributes::{Attribute, Attributes};
 use ostler_model::{Millis, Offering, Policy, Timestamp};
@@ -59,7 +59,7 @@ impl Suspect {
             _ => is_new_attempt,
         };
         let follows_long_pause = launch.requested_at > self.retry_at(policy) + policy.launch_backoff_max;
-        if is_refusal && self.is_wide() && follows_long_pause {
+        if is_refusal && self.is_widened() && follows_long_pause {
             self.in_a_row = 1;
         } else if should_double {
             self.in_a_row = self.in_a_row.saturating_add(1);
@@ -85,7 +85,7 @@ impl Suspect {
     /// Whether the failed launch came after the end of the last back-off.
     fn begins_new_round(&self, launch: &FailedLaunch<'_>, policy: &Policy) -> bool {
         // A fallback belongs to the round in which it was requested, however long the response takes.
-        let is_fallback = self.is_wide() || !self.has_failed(launch.offering);
+        let is_fallback = self.is_widened() || !self.has_failed(launch.offering);
         let attempted_at = if is_fallback { launch.requested_at } else { launch.failed_at };
 
         let retry_at = self.retry_at(policy);
@@ -98,7 +98,7 @@ impl Suspect {
     fn next_round(&self, launch: &FailedLaunch<'_>) -> u32 {
         let next = self.round.saturating_add(1);
         let was_long_wait =
-            launch.requested_at.since(self.at).0 >= SHORTAGE_PROBE.0 * u64::from(ROUNDS_PER_SEARCH);
+            launch.requested_at.since(self.at).0 >= SHORTAGE_PROBE_INTERVAL.0 * u64::from(ROUNDS_PER_SEARCH);
         if self.is_shortage() && was_long_wait {
             next.checked_next_multiple_of(ROUNDS_PER_SEARCH).unwrap_or(next)
         } else {
@@ -130,7 +130,7 @@ impl Suspect {
 
     /// Whether the offering has failed in the current round. Until the suspect is widened, any earlier failure counts.
     fn has_failed_in_this_round(&self, offering: &Offering) -> bool {
-        self.failure_of(offering).is_some_and(|attempt| attempt.round == self.round || !self.is_wide())
+        self.failure_of(offering).is_some_and(|attempt| attempt.round == self.round || !self.is_widened())
     }
 
     /// The failures that still count as evidence. Capacity returns in one zone or market at a time, so for a shortage
@@ -173,7 +173,7 @@ impl Suspect {
     }
 
     /// Whether the offering must not be launched before the next round.
-    pub(crate) fn closes(&self, offering: &Offering, policy: &Policy, now: Timestamp) -> bool {
+    pub(crate) fn blocks(&self, offering: &Offering, policy: &Policy, now: Timestamp) -> bool {
         // Unusable nodes block no offering. What was learned from them keeps away only the work that they do not suit.
         if self.fault == LaunchFault::Unusable || now >= self.retry_at(policy) {
             return false;
@@ -186,7 +186,7 @@ impl Suspect {
         }
 
         // Once the round's attempts are used up, every offering that the evidence covers is blocked.
-        let attributes = Attributes::of(offering);
+        let attributes = Attributes::from_offering(offering);
         if self.tries >= self.tries_per_round() && self.current_evidence().covers(&attributes) {
             return true;
         }
@@ -204,7 +204,7 @@ impl Suspect {
     }
 
     /// Whether the offering is a last resort, which is launched only if no other suits the work.
-    pub(crate) fn defers(&self, offering: &Offering, policy: &Policy, now: Timestamp) -> bool {
+    pub(crate) fn makes_last_resort(&self, offering: &Offering, policy: &Policy, now: Timestamp) -> bool {
         if self.fault == LaunchFault::Refused && now < self.retry_at(policy) {
             return self.extends_to_pool_of(offering) && self.is_poor_fallback(offering, policy, now);
         }
@@ -223,7 +223,7 @@ impl Suspect {
         self.is_seeking_fallback(policy, now)
             && (self.has_failed_in_this_round(offering)
                 || self.is_far_more_expensive(offering)
-                || self.current_evidence().resembles(&Attributes::of(offering)))
+                || self.current_evidence().resembles(&Attributes::from_offering(offering)))
     }
 
     /// Whether launching the offering would reveal little about why machines fail during startup. Each attempt costs a
@@ -236,13 +236,13 @@ impl Suspect {
         };
         self.fault.is_during_startup()
             && self.working.is_empty()
-            && self.evidence(&self.failed).any_failure_shares(to_vary, &Attributes::of(offering))
+            && self.evidence(&self.failed).any_failure_shares(to_vary, &Attributes::from_offering(offering))
     }
 
     /// Whether the offering has accelerators although none of the failed ones has. Work should not end up on expensive
     /// accelerators just to avoid a suspect.
     fn adds_accelerators(&self, offering: &Offering) -> bool {
-        let attributes = Attributes::of(offering);
+        let attributes = Attributes::from_offering(offering);
         attributes.has_accelerators
             && !self.evidence(&self.failed).any_failure_shares(Attribute::Accelerators, &attributes)
     }

@@ -78,11 +78,11 @@ impl Suspect {
     pub(crate) fn implicates(&self, offering: &Offering) -> bool {
         self.has_failed(offering)
             || (self.extends_to_pool_of(offering)
-                && self.evidence(&self.failed).covers(&Attributes::of(offering)))
+                && self.evidence(&self.failed).covers(&Attributes::from_offering(offering)))
     }
 
     /// Whether the suspect has been widened, so that it also applies to offerings that have not failed themselves.
-    pub(crate) fn is_wide(&self) -> bool {
+    pub(crate) fn is_widened(&self) -> bool {
         self.failed.len() > 1 && self.may_widen()
     }
 
@@ -100,7 +100,7 @@ impl Suspect {
 
     /// Whether the suspect has been widened, and the offering is in its pool.
     pub(super) fn extends_to_pool_of(&self, offering: &Offering) -> bool {
-        self.is_wide() && self.pool == offering.pool.name
+        self.is_widened() && self.pool == offering.pool.name
     }
 
     /// Sets the given failures against the suspect's successes, to find the attributes that explain them.
@@ -147,7 +147,7 @@ impl Suspect {
         }
 
         // The enlarged group must not cover an offering that is known to work.
-        let attempt = Attempt::of(launch.offering, launch.failed_at);
+        let attempt = Attempt::new(launch.offering, launch.failed_at);
         !self.evidence(self.failed.iter().chain([&attempt])).is_refuted()
     }
 
@@ -171,7 +171,7 @@ impl Suspect {
             round: self.round,
             batch: launch.batch,
             scope: launch.refusal.as_ref().and_then(|refusal| refusal.scope.clone()),
-            ..Attempt::of(launch.offering, launch.failed_at)
+            ..Attempt::new(launch.offering, launch.failed_at)
         });
     }
 
@@ -196,7 +196,7 @@ impl Suspect {
             && self.failed.iter().any(precedes_success)
             && self.working.iter().all(|success| success.offering != offering.id);
         if is_new_evidence && (self.working.len() < ATTEMPTS_MAX || self.implicates(offering)) {
-            self.working.push(Attempt::of(offering, now));
+            self.working.push(Attempt::new(offering, now));
             if self.evidence(&self.failed).is_refuted() {
                 return self.split();
             }

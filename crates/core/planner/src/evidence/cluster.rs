@@ -7,22 +7,22 @@
 //! - A new Ray session counts as a restart only if there is evidence that the former head is gone.
 //! - Polars has no cluster id. There, a store that was copied to another place is treated as another cluster.
 
-use super::members::{self, Members};
+use super::members::{self, ClusterMembers};
 use crate::draft::Draft;
 use crate::fleet::{self, machine_key};
 use crate::memory::Identity;
 use crate::reason::HoldReason;
 use crate::snapshot::Snapshot;
-use crate::snapshot::looks::Looks;
+use crate::snapshot::listing_times::ListingTimes;
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 use ostler_lifecycle::{Instance, StateName};
-use ostler_model::whereabouts::{Port, Vantage, host_of, is_loopback};
+use ostler_model::location::{ObserverLocation, PortState, host_of, is_loopback};
 use ostler_model::{CloudId, CloudInstance, CloudPhase, NodeKind, OfferingId, WorkloadPolicy, WorkloadState};
 use ostler_scaling::fleet::Stage;
 
 /// How the observed cluster relates to the one that the store remembers.
-pub(crate) enum View {
+pub(crate) enum ClusterMatch {
     /// The cluster is the same, or could not be observed.
     Same,
     /// The cluster is the same, and has a new session.
@@ -41,11 +41,11 @@ pub(crate) struct Dispute {
 }
 
 /// Identifies the observed cluster, from the store's memory and from the nodes that the providers report.
-pub(crate) fn identify(snapshot: &Snapshot) -> View {
-    let Some((state, _)) = snapshot.seen() else { return View::Same };
+pub(crate) fn identify(snapshot: &Snapshot) -> ClusterMatch {
+    let Some((state, _)) = snapshot.observed_state() else { return ClusterMatch::Same };
     if snapshot.policy.shutdown.is_none() {
         return match find_nodes_elsewhere(snapshot) {
-            Some(dispute) => View::Disputed(dispute),
+            Some(dispute) => ClusterMatch::Disputed(dispute),
             None => compare_with_store(snapshot, state),
         };
     }
@@ -53,31 +53,31 @@ pub(crate) fn identify(snapshot: &Snapshot) -> View {
     // After the deadline of `ostler down`, machines are terminated wherever their nodes are. Only a mismatch with the
     // store still prevents that.
     let by_store = compare_with_store(snapshot, state);
-    if matches!(by_store, View::Disputed(_)) || snapshot.policy.shutdown_is_due(snapshot.now) {
+    if matches!(by_store, ClusterMatch::Disputed(_)) || snapshot.policy.shutdown_is_due(snapshot.now) {
         return by_store;
     }
-    find_nodes_elsewhere(snapshot).map_or(by_store, View::Disputed)
+    find_nodes_elsewhere(snapshot).map_or(by_store, ClusterMatch::Disputed)
 }
 
 /// Whether the listed machines could be those of another cluster. Providers use the same kubeconfig as the workload, so
 /// if a Kubernetes cluster cannot be observed, their listings may not be from the store's cluster either.
-pub(crate) fn may_be_another(draft: &Draft<'_>) -> bool {
+pub(crate) fn may_be_other_cluster(draft: &Draft<'_>) -> bool {
     let is_unobserved_kubernetes =
-        draft.snapshot.policy.kubernetes().is_some() && draft.snapshot.seen().is_none();
+        draft.snapshot.policy.kubernetes().is_some() && draft.snapshot.observed_state().is_none();
     draft.memory.identity.disputed || (is_unobserved_kubernetes && !draft.memory.session.is_empty())
 }
 
 /// Compares the observed cluster with the one that the store remembers.
-fn compare_with_store(snapshot: &Snapshot, state: &WorkloadState) -> View {
+fn compare_with_store(snapshot: &Snapshot, state: &WorkloadState) -> ClusterMatch {
     let memory = &snapshot.memory;
-    let vantage = snapshot.policy.ownership.vantage.as_ref();
+    let vantage = snapshot.policy.ownership.observer.as_ref();
     let is_same_session = memory.session.is_empty() || memory.session == state.session;
     let why = match snapshot.policy.workload {
         WorkloadPolicy::Polars(_) if is_copied_store(snapshot) => HoldReason::StoreCopied,
-        WorkloadPolicy::Polars(_) => return View::Same,
-        _ if is_same_session => return View::Same,
+        WorkloadPolicy::Polars(_) => return ClusterMatch::Same,
+        _ if is_same_session => return ClusterMatch::Same,
         WorkloadPolicy::Ray(_) if is_head_restart(&memory.identity, vantage, state) => {
-            return View::Restarted;
+            return ClusterMatch::Restarted;
         }
         // Ray's GCS responds a moment before the head node has registered.
         WorkloadPolicy::Ray(_) if state.head.is_none() && memory.identity.vantage.as_ref() == vantage => {
@@ -92,9 +92,9 @@ fn compare_with_store(snapshot: &Snapshot, state: &WorkloadState) -> View {
 
     let machines = machines_left_behind(snapshot);
     if machines.is_empty() && !must_not_switch(snapshot, state, &why) {
-        View::Switched
+        ClusterMatch::Switched
     } else {
-        View::Disputed(Dispute { why, machines })
+        ClusterMatch::Disputed(Dispute { why, machines })
     }
 }
 
@@ -127,7 +127,7 @@ fn is_launch_in_flight(snapshot: &Snapshot, record: &Instance) -> bool {
 
 /// Whether there is evidence that the Ray head of the former session is gone, and the observed head replaces it.
 /// `vantage` is the host on which Ostler now runs, and the endpoint through which it reaches the cluster.
-fn is_head_restart(identity: &Identity, vantage: Option<&Vantage>, state: &WorkloadState) -> bool {
+fn is_head_restart(identity: &Identity, vantage: Option<&ObserverLocation>, state: &WorkloadState) -> bool {
     // Earlier releases did not record where the head was, and upgrading them often restarts it.
     let Some((former_vantage, vantage)) = identity.vantage.as_ref().zip(vantage) else { return true };
     let is_same_host = former_vantage.host == vantage.host;
@@ -147,25 +147,25 @@ fn is_head_restart(identity: &Identity, vantage: Option<&Vantage>, state: &Workl
     }
 
     match former_head_port(&former_head.raylet, state) {
-        Some(Port::Closed) => true,
+        Some(PortState::Closed) => true,
         // The former host does not respond. The same DNS name may well lead to its replacement, but a loopback endpoint
         // may be a tunnel to any cluster.
-        Some(Port::Silent) => {
+        Some(PortState::Silent) => {
             is_same_route && (!is_loopback(&vantage.endpoint) || (former_head.is_local && head.is_local))
         }
-        Some(Port::Open) | None => false,
+        Some(PortState::Open) | None => false,
     }
 }
 
 /// The state of the former head's raylet port. `None` until a connection to it has been tried.
-fn former_head_port(raylet: &str, state: &WorkloadState) -> Option<Port> {
+fn former_head_port(raylet: &str, state: &WorkloadState) -> Option<PortState> {
     state.former_head.as_ref().filter(|former| former.raylet == raylet).map(|former| former.port)
 }
 
 /// Whether a Polars store is a copy that runs in another place, for a scheduler that has named none of its workers.
 fn is_copied_store(snapshot: &Snapshot) -> bool {
     let Some(former) = &snapshot.memory.identity.vantage else { return false };
-    let Some(current) = &snapshot.policy.ownership.vantage else { return false };
+    let Some(current) = &snapshot.policy.ownership.observer else { return false };
     let has_moved = former.host != current.host || former.endpoint != current.endpoint;
     let is_copy = former.store.zip(current.store).is_some_and(|(former, current)| former != current);
     has_moved && is_copy && snapshot.policy.shutdown.is_none() && !has_scheduler_named_a_worker(snapshot)
@@ -189,8 +189,8 @@ fn has_scheduler_named_a_worker(snapshot: &Snapshot) -> bool {
 /// by an operator.
 fn machines_left_behind(snapshot: &Snapshot) -> BTreeSet<(CloudId, OfferingId)> {
     let memory = &snapshot.memory;
-    let members = Members::new(snapshot);
-    let listing_times = Looks::new(snapshot);
+    let members = ClusterMembers::new(snapshot);
+    let listing_times = ListingTimes::new(snapshot);
     // The nodes of a Polars cluster are derived from the listings, so they do not show which cluster a worker serves.
     let is_polars = snapshot.policy.polars().is_some();
     let may_be_working = |machine: &CloudInstance| match machine.phase {
@@ -202,7 +202,7 @@ fn machines_left_behind(snapshot: &Snapshot) -> BTreeSet<(CloudId, OfferingId)> 
 
     let mut left_behind = BTreeSet::new();
     for record in &snapshot.instances {
-        let is_being_terminated = fleet::stage(record.state().name()) == Stage::Ending;
+        let is_being_terminated = fleet::stage(record.state().name()) == Stage::Terminating;
         if is_being_terminated || memory.identity.unconfirmed.contains(record.id()) {
             continue;
         }
@@ -228,7 +228,7 @@ fn machines_left_behind(snapshot: &Snapshot) -> BTreeSet<(CloudId, OfferingId)> 
         let would_be_adopted =
             has_own_seed || (is_polars && !snapshot.policy.ownership.needs_proof(provider, machine));
         if would_be_adopted && may_be_working(machine) && (is_polars || !members.has_node(machine)) {
-            let key = (machine.id.clone(), machine.pool.clone());
+            let key = (machine.id.clone(), machine.offering.clone());
             if !recorded.contains(&key) {
                 left_behind.insert(key);
             }
@@ -245,11 +245,11 @@ fn find_nodes_elsewhere(snapshot: &Snapshot) -> Option<Dispute> {
     let memory = &snapshot.memory;
     let joined = snapshot.listed_machines_with_provider().filter(|(_, machine)| is_joined_worker(machine));
     let (_, first) = joined.clone().next()?;
-    let (state, _) = snapshot.seen()?;
+    let (state, _) = snapshot.observed_state()?;
 
     // This runs in every plan. The first machine nearly always has a node, which saves building the index.
     let first_has_node = state.nodes.iter().any(|node| node.cloud.as_ref() == Some(&first.id));
-    if first_has_node || Members::new(snapshot).any_has_node() {
+    if first_has_node || ClusterMembers::new(snapshot).any_has_node() {
         return None;
     }
 
@@ -260,7 +260,7 @@ fn find_nodes_elsewhere(snapshot: &Snapshot) -> Option<Dispute> {
         .collect();
     let mut unconfirmed: Vec<&CloudInstance> = Vec::new();
     for (provider, machine) in joined {
-        let is_unconfirmed = match record_ids.get(&(&machine.id, &machine.pool)) {
+        let is_unconfirmed = match record_ids.get(&(&machine.id, &machine.offering)) {
             Some(&id) => {
                 memory.identity.unconfirmed.contains(id) && !memory.overrides.adopted.contains(&machine.id)
             }
@@ -272,7 +272,7 @@ fn find_nodes_elsewhere(snapshot: &Snapshot) -> Option<Dispute> {
     }
 
     let node = unconfirmed.iter().filter_map(|machine| machine.joined_as.clone()).min()?;
-    let machines = unconfirmed.iter().map(|machine| (machine.id.clone(), machine.pool.clone())).collect();
+    let machines = unconfirmed.iter().map(|machine| (machine.id.clone(), machine.offering.clone())).collect();
     Some(Dispute { why: HoldReason::NodesElsewhere { node }, machines })
 }
 

@@ -16,7 +16,7 @@ use ostler_lifecycle::Instance;
 use ostler_model::{CloudId, CloudInstance, Node, OfferingId, ProviderId};
 
 /// An index of the listed machines, and of the nodes that the observed cluster has on them.
-pub(crate) struct Members<'a> {
+pub(crate) struct ClusterMembers<'a> {
     machines: BTreeMap<(&'a CloudId, &'a OfferingId), &'a CloudInstance>,
     /// The node that reports each machine id. Of several, the most active one.
     nodes: BTreeMap<&'a CloudId, &'a Node>,
@@ -36,7 +36,7 @@ enum Origin<'a> {
     Store(u32),
 }
 
-impl<'a> Members<'a> {
+impl<'a> ClusterMembers<'a> {
     pub(crate) fn new(snapshot: &'a Snapshot) -> Self {
         let mut nodes: BTreeMap<&CloudId, &Node> = BTreeMap::new();
         for node in snapshot.observed_nodes() {
@@ -48,12 +48,12 @@ impl<'a> Members<'a> {
         let confirmed_origins = snapshot
             .listed_machines()
             .filter(|machine| nodes.contains_key(&machine.id))
-            .flat_map(|machine| [Origin::Offering(&machine.pool), origin(machine)])
+            .flat_map(|machine| [Origin::Offering(&machine.offering), origin(machine)])
             .collect();
         Self {
             machines: snapshot
                 .listed_machines()
-                .map(|machine| ((&machine.id, &machine.pool), machine))
+                .map(|machine| ((&machine.id, &machine.offering), machine))
                 .collect(),
             nodes,
             possible_occupants: addresses::possible_occupants(snapshot),
@@ -84,7 +84,7 @@ impl<'a> Members<'a> {
 
     /// Whether the record's machine, or another one of the same origin, has a node in the observed cluster.
     pub(crate) fn is_confirmed(&self, record: &Instance) -> bool {
-        let follows_its_offering = record.launched_for().is_some() && self.joins_by_itself(record);
+        let follows_its_offering = record.launch_cause().is_some() && self.joins_by_itself(record);
         self.node_on(record).is_some()
             || (follows_its_offering && self.offering_has_node(record.offering()))
             || self.machine(record).is_some_and(|machine| self.confirmed_origins.contains(&origin(machine)))
@@ -109,11 +109,11 @@ impl<'a> Members<'a> {
 fn origin(machine: &CloudInstance) -> Origin<'_> {
     if !machine.in_named_group
         && let Some((name, _)) = &machine.launched_for
-        && let Some(parts) = IdParts::of(name)
+        && let Some(parts) = IdParts::parse(name)
     {
         return Origin::Store(parts.seed);
     }
-    Origin::Offering(&machine.pool)
+    Origin::Offering(&machine.offering)
 }
 
 /// Whether a machine that Ostler has just found could be working in another cluster.
@@ -137,12 +137,12 @@ pub(crate) fn needs_confirmation(
     if memory.serial_of(name).is_some() {
         return false;
     }
-    if IdParts::of(name).is_some_and(|parts| Some(parts.seed) == memory.identity.former_seed) {
+    if IdParts::parse(name).is_some_and(|parts| Some(parts.seed) == memory.identity.former_seed) {
         return true;
     }
 
     // Another store launched the machine. That store may still be in use if another Ostler can reach the provider.
-    let mark = IdParts::of(name).and_then(|parts| parts.mark);
+    let mark = IdParts::parse(name).and_then(|parts| parts.mark);
     let has_cluster_mark = mark.is_some() && mark == memory.mark.map(|mark| mark.to_string()).as_deref();
     ownership.reachable.contains(provider) && !is_checked_by_proof && !has_cluster_mark
 }

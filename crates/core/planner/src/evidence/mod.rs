@@ -10,11 +10,11 @@
 //! - [`partition`] decides whether unready nodes point to their machines or to the network.
 
 pub(crate) mod cluster;
-pub(crate) mod departed;
 pub(crate) mod members;
+pub(crate) mod orphaned_nodes;
 pub(crate) mod ownership;
 pub(crate) mod partition;
-mod unmatched;
+mod unmatched_nodes;
 
 use crate::draft::{Draft, Serial};
 use crate::fleet;
@@ -22,17 +22,17 @@ use crate::reason::Reason;
 use alloc::collections::BTreeSet;
 use alloc::string::String;
 use ostler_lifecycle::{Event, Instance, State};
-use ostler_model::{CloudPhase, EndCause, Motive, NodeId};
+use ostler_model::{CloudPhase, DrainMotive, NodeId, RemovalCause};
 
 /// An action on a machine that could interrupt work.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Intent {
     /// Terminate the machine, or give up its node.
-    End(EndCause),
+    Terminate(RemovalCause),
     /// Run the setup and start commands, which stop whatever runs on the machine.
     SetUp,
     /// Drain the machine's running node.
-    Drain(EndCause),
+    Drain(RemovalCause),
 }
 
 impl Intent {
@@ -41,10 +41,10 @@ impl Intent {
         match event {
             Event::TerminationRequested { cause }
             | Event::DrainRequested { cause, starting: Some(_), .. }
-            | Event::NodeGone { cause: cause @ (EndCause::NodeLost | EndCause::Unready) } => {
-                Some(Self::End(*cause))
+            | Event::NodeGone { cause: cause @ (RemovalCause::NodeLost | RemovalCause::Unready) } => {
+                Some(Self::Terminate(*cause))
             }
-            Event::AllocationTimedOut => Some(Self::End(EndCause::NeverJoined)),
+            Event::AllocationTimedOut => Some(Self::Terminate(RemovalCause::NeverJoined)),
             Event::InstallStarted => Some(Self::SetUp),
             Event::DrainRequested { cause, .. } => Some(Self::Drain(*cause)),
             _ => None,
@@ -93,7 +93,7 @@ pub(crate) enum Hold {
     /// So many nodes are unready that the cause is probably not this machine.
     TooManyUnready,
     /// The Polars scheduler asked to keep the worker.
-    Kept,
+    KeptByScheduler,
     /// A Polars query or other work may be running on the machine.
     MayBeBusy,
 }
@@ -106,7 +106,11 @@ impl Hold {
             Self::JoinedElsewhere(node) => Some(Reason::JoinedElsewhere { node: node.clone() }),
             Self::Unconfirmed => Some(Reason::ClusterUnconfirmed),
             Self::Occupied(node) => Some(Reason::NodeUnmatched { node: node.clone() }),
-            Self::HasPods | Self::UnknownStatus | Self::TooManyUnready | Self::Kept | Self::MayBeBusy => None,
+            Self::HasPods
+            | Self::UnknownStatus
+            | Self::TooManyUnready
+            | Self::KeptByScheduler
+            | Self::MayBeBusy => None,
         }
     }
 }
@@ -116,22 +120,26 @@ pub(crate) fn find_evidence(draft: &Draft<'_>, serial: Serial, intent: Intent) -
     let snapshot = draft.snapshot;
     let record = &draft.instances[&serial];
     if let Intent::Drain(cause) = intent {
-        let may_drain = draft.node_of(record).is_none_or(|node| Motive::of(cause).may_drain(node));
+        let may_drain =
+            draft.node_of(record).is_none_or(|node| DrainMotive::from_cause(cause).may_drain(node));
         return if may_drain { Ok(Evidence::MayDrain) } else { Err(Hold::MayBeBusy) };
     }
 
     // The deadline of a shutdown and a provider's termination notice override the protection of running work.
     if snapshot.policy.shutdown_is_due(snapshot.now) {
         // A machine of another cluster looks as if it had never joined.
-        let may_have_joined = intent == Intent::End(EndCause::NeverJoined) && cluster::may_be_another(draft);
+        let may_have_joined =
+            intent == Intent::Terminate(RemovalCause::NeverJoined) && cluster::may_be_other_cluster(draft);
         return if may_have_joined { Err(Hold::MayBeBusy) } else { Ok(Evidence::Shutdown) };
     }
-    if intent == Intent::End(EndCause::Reclaimed) && fleet::stays(record.state().name()) {
+    if intent == Intent::Terminate(RemovalCause::Reclaimed)
+        && fleet::is_starting_or_running(record.state().name())
+    {
         return Ok(Evidence::TerminationNotice);
     }
 
-    if draft.is_protected(serial) && intent != Intent::SetUp {
-        return Err(Hold::Kept);
+    if draft.is_kept_by_scheduler(serial) && intent != Intent::SetUp {
+        return Err(Hold::KeptByScheduler);
     }
     // A record reaches these states only after its node has ended, or after an earlier check has passed.
     if matches!(record.state(), State::Drained { .. } | State::TerminationFailed { .. }) {
@@ -141,7 +149,11 @@ pub(crate) fn find_evidence(draft: &Draft<'_>, serial: Serial, intent: Intent) -
         return Err(Hold::OtherCluster);
     }
     if needs_release_by_polars(draft, intent) {
-        return if draft.is_released(serial) { Ok(Evidence::Released) } else { Err(Hold::MayBeBusy) };
+        return if draft.is_released_by_scheduler(serial) {
+            Ok(Evidence::Released)
+        } else {
+            Err(Hold::MayBeBusy)
+        };
     }
 
     if record.state().node().is_some() {
@@ -154,9 +166,9 @@ pub(crate) fn find_evidence(draft: &Draft<'_>, serial: Serial, intent: Intent) -
 /// Whether the action is a scale-down of a Polars worker. A worker may get a query before Ostler sees it ready, so only
 /// the scheduler knows that it is spare.
 fn needs_release_by_polars(draft: &Draft<'_>, intent: Intent) -> bool {
-    use EndCause::{Asked, MaxPerPool, PoolGone, Surplus};
+    use RemovalCause::{Asked, MaxPerPool, PoolGone, Surplus};
     draft.snapshot.policy.polars().is_some()
-        && matches!(intent, Intent::End(Asked | Surplus | PoolGone | MaxPerPool))
+        && matches!(intent, Intent::Terminate(Asked | Surplus | PoolGone | MaxPerPool))
 }
 
 /// Checks a machine whose node has joined the observed cluster at some time.
@@ -167,10 +179,10 @@ fn evidence_for_joined_machine(
 ) -> Result<Evidence, Hold> {
     let snapshot = draft.snapshot;
     // Polars has no drains, and the caller has checked that the scheduler does not want to keep this worker.
-    if intent == Intent::End(EndCause::Shutdown) && snapshot.policy.polars().is_some() {
+    if intent == Intent::Terminate(RemovalCause::Shutdown) && snapshot.policy.polars().is_some() {
         return Ok(Evidence::Shutdown);
     }
-    let is_for_unready_node = intent == Intent::End(EndCause::Unready);
+    let is_for_unready_node = intent == Intent::Terminate(RemovalCause::Unready);
     if is_for_unready_node && partition::is_suspected(draft) {
         return Err(Hold::TooManyUnready);
     }
@@ -206,7 +218,7 @@ fn evidence_for_unjoined_machine(
     record: &Instance,
     intent: Intent,
 ) -> Result<Evidence, Hold> {
-    let is_start_timeout = intent == Intent::End(EndCause::NeverJoined);
+    let is_start_timeout = intent == Intent::Terminate(RemovalCause::NeverJoined);
     let is_setup = intent == Intent::SetUp;
     if is_start_timeout && draft.memory.kube.partition.is_some() {
         return Err(Hold::TooManyUnready);
@@ -225,7 +237,7 @@ fn evidence_for_unjoined_machine(
     {
         return Err(Hold::Occupied(node.id.clone()));
     }
-    if !is_setup && let Some(node) = unmatched::possible_node(draft, record) {
+    if !is_setup && let Some(node) = unmatched_nodes::possible_node(draft, record) {
         return Err(Hold::Occupied(node.id.clone()));
     }
     if has_node_with_unknown_status(draft, record) {
@@ -274,9 +286,13 @@ fn may_have_stray_pods(draft: &Draft<'_>, record: &Instance) -> bool {
 
 fn has_node_with_unknown_status(draft: &Draft<'_>, record: &Instance) -> bool {
     // The set is nearly always empty, which saves the search through all nodes.
-    if draft.odd.is_empty() {
+    if draft.unknown_status_nodes.is_empty() {
         return false;
     }
     let cloud = record.state().cloud();
-    draft.snapshot.observed_nodes().iter().any(|node| node.cloud.as_ref() == cloud && draft.is_odd(&node.id))
+    draft
+        .snapshot
+        .observed_nodes()
+        .iter()
+        .any(|node| node.cloud.as_ref() == cloud && draft.has_unknown_status(&node.id))
 }

@@ -7,7 +7,7 @@
 //! - The machine has a node in the cluster, or the Polars scheduler names it.
 //! - An operator has adopted the machine.
 
-use crate::evidence::cluster::View;
+use crate::evidence::cluster::ClusterMatch;
 use crate::memory::Memory;
 use crate::polars::target_status::TargetStatus;
 use crate::snapshot::Snapshot;
@@ -30,7 +30,7 @@ pub struct UnownedMachine {
     pub cloud: CloudId,
     /// The offering that the machine's tags name.
     #[serde(rename = "pool")]
-    pub pool: OfferingId,
+    pub offering: OfferingId,
     /// The machine's address. Empty if the provider does not know it.
     pub address: String,
 }
@@ -46,7 +46,7 @@ pub(crate) struct IdParts<'a> {
 
 impl<'a> IdParts<'a> {
     /// Splits an id into its parts. `None` if the id does not have Ostler's format.
-    pub(crate) fn of(id: &'a InstanceId) -> Option<Self> {
+    pub(crate) fn parse(id: &'a InstanceId) -> Option<Self> {
         let mut parts = id.as_str().strip_prefix("i-")?.splitn(3, '-');
         let seed = parse_eight_hex_digits(parts.next()?)?;
         let serial = parts.next()?.parse().ok()?;
@@ -81,17 +81,17 @@ pub(crate) fn cluster_mark(
 
     // While the cluster cannot be observed, its last known session is used.
     let session = state.map_or(&memory.session, |state| &state.session);
-    (!session.is_empty()).then(|| ClusterMark::of(session))
+    (!session.is_empty()).then(|| ClusterMark::from_identity(session))
 }
 
 impl<'a> TargetStatus<'a> {
     /// The workers that have the workload's tags and no proof of ownership, in order of their providers and ids.
-    pub fn unowned(&self) -> Vec<UnownedMachine> {
+    pub fn unowned_machines(&self) -> Vec<UnownedMachine> {
         to_unowned_workers(&self.machines_without_proof())
     }
 
     /// The recorded machines that the last plan held for an operator, each with its offering.
-    pub fn held(&self) -> impl Iterator<Item = (&'a CloudId, &'a OfferingId)> {
+    pub fn held_machines(&self) -> impl Iterator<Item = (&'a CloudId, &'a OfferingId)> {
         let held = self.instances.iter().filter(|record| self.memory.identity.held.contains(record.id()));
         held.filter_map(|record| Some((record.state().cloud()?, record.offering())))
     }
@@ -135,7 +135,7 @@ impl<'a> TargetStatus<'a> {
         let proven_names = self.proven_names();
         let with_node = self.machines_with_node(state);
         machines.retain(|(_, machine)| {
-            let key = (&machine.id, &machine.pool);
+            let key = (&machine.id, &machine.offering);
             let is_proven = recorded.contains(&key)
                 || with_node.contains(&key)
                 || launch_name(machine).is_some_and(|name| proven_names.contains(name))
@@ -147,7 +147,7 @@ impl<'a> TargetStatus<'a> {
 
     /// Whether the machine's name contains the seed of this store, or the mark of this cluster.
     fn is_proven_by_name(&self, machine: &CloudInstance, mark: Option<&str>) -> bool {
-        let Some(parts) = launch_name(machine).and_then(IdParts::of) else { return false };
+        let Some(parts) = launch_name(machine).and_then(IdParts::parse) else { return false };
         parts.seed == self.memory.seed as u32 || (parts.mark.is_some() && parts.mark == mark)
     }
 
@@ -170,7 +170,7 @@ impl<'a> TargetStatus<'a> {
     /// Whether this store is a copy, and the original has launched the worker, which may then serve another scheduler.
     fn is_from_original_store(&self, name: &InstanceId) -> bool {
         let Some(original_seed) = seed_of_original_store(self.policy, self.memory) else { return false };
-        IdParts::of(name).is_some_and(|parts| parts.seed == original_seed)
+        IdParts::parse(name).is_some_and(|parts| parts.seed == original_seed)
     }
 
     /// The machines that have a worker node in the cluster.
@@ -186,7 +186,7 @@ impl<'a> TargetStatus<'a> {
 
         let mut offerings_by_machine: BTreeMap<&CloudId, Vec<&OfferingId>> = BTreeMap::new();
         for (_, machine) in self.machines() {
-            offerings_by_machine.entry(&machine.id).or_default().push(&machine.pool);
+            offerings_by_machine.entry(&machine.id).or_default().push(&machine.offering);
         }
 
         let mut with_node = BTreeSet::new();
@@ -197,7 +197,7 @@ impl<'a> TargetStatus<'a> {
             // Ids are unique only within a provider. If several machines share one, the node's own offering decides.
             let offering = match offerings.as_slice() {
                 [only] => Some(*only),
-                _ => node.pool.as_ref(),
+                _ => node.offering.as_ref(),
             };
             if let Some(offering) = offering {
                 with_node.insert((cloud, offering));
@@ -232,7 +232,7 @@ fn to_unowned_workers(without_proof: &[(&ProviderId, &CloudInstance)]) -> Vec<Un
         .map(|&(provider, machine)| UnownedMachine {
             provider: provider.clone(),
             cloud: machine.id.clone(),
-            pool: machine.pool.clone(),
+            offering: machine.offering.clone(),
             address: machine.address.clone(),
         })
         .collect();
@@ -242,7 +242,7 @@ fn to_unowned_workers(without_proof: &[(&ProviderId, &CloudInstance)]) -> Vec<Un
 /// Returns the snapshot without the machines that lack proof of ownership, and the workers among those for the report.
 pub(crate) fn hide_unowned<'s>(
     snapshot: &'s Snapshot,
-    cluster_match: &View,
+    cluster_match: &ClusterMatch,
 ) -> (Cow<'s, Snapshot>, Vec<UnownedMachine>) {
     if !may_lack_proof(&snapshot.policy, &snapshot.memory) {
         return (Cow::Borrowed(snapshot), Vec::new());
@@ -250,23 +250,25 @@ pub(crate) fn hide_unowned<'s>(
 
     // The nodes of a disputed cluster are no proof. Their machines would get records, and keep them after Ostler has
     // been pointed at the right cluster again.
-    let state = if matches!(cluster_match, View::Disputed(_)) { None } else { snapshot.state.as_ref() };
+    let state =
+        if matches!(cluster_match, ClusterMatch::Disputed(_)) { None } else { snapshot.state.as_ref() };
     let without_proof = TargetStatus { state, ..snapshot.target_status() }.machines_without_proof();
     if without_proof.is_empty() {
         return (Cow::Borrowed(snapshot), Vec::new());
     }
 
-    let hidden: BTreeSet<_> = without_proof.iter().map(|(_, machine)| (&machine.id, &machine.pool)).collect();
+    let hidden: BTreeSet<_> =
+        without_proof.iter().map(|(_, machine)| (&machine.id, &machine.offering)).collect();
     let mut filtered = snapshot.clone();
     for machines in filtered.listings.values_mut().flat_map(|listing| &mut listing.result) {
-        machines.retain(|machine| !hidden.contains(&(&machine.id, &machine.pool)));
+        machines.retain(|machine| !hidden.contains(&(&machine.id, &machine.offering)));
     }
     // The nodes of a Polars cluster are derived from the listings, so they are hidden with their machines.
     if let Some(Ok(state)) = filtered.state.as_mut().map(|observed| &mut observed.result)
         && snapshot.policy.polars().is_some()
     {
         let is_hidden = |node: &Node| {
-            node.cloud.as_ref().zip(node.pool.as_ref()).is_some_and(|key| hidden.contains(&key))
+            node.cloud.as_ref().zip(node.offering.as_ref()).is_some_and(|key| hidden.contains(&key))
         };
         Arc::make_mut(&mut state.nodes).retain(|node| !is_hidden(node));
     }

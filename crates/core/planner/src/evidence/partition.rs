@@ -4,13 +4,13 @@
 //! machines. No such machine is terminated while that lasts. Afterwards, each node's timeout starts again, because a
 //! partition does not heal everywhere at the same moment.
 
-use super::departed;
+use super::orphaned_nodes;
 use super::{Evidence, Hold};
 use crate::draft::Draft;
 use crate::memory::KubeMemory;
 use ostler_lifecycle::Instance;
 use ostler_model::kube::{Cluster, KubePolicy};
-use ostler_model::{CloudPhase, EndCause, Motive, Timestamp};
+use ostler_model::{CloudPhase, DrainMotive, RemovalCause, Timestamp};
 
 /// An ongoing partition: too many nodes are unready or missing.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -39,7 +39,7 @@ pub(crate) fn update(draft: &mut Draft<'_>) {
 
     let now = draft.snapshot.now;
     // The timeouts of nodes run only up to the last observation, which may be much older than this plan.
-    let observed_at = draft.snapshot.seen().map_or(now, |(_, observed_at)| observed_at);
+    let observed_at = draft.snapshot.observed_state().map_or(now, |(_, observed_at)| observed_at);
     let kube = &mut draft.memory.kube;
     kube.partition = partition;
     kube.healed_at = match partition {
@@ -66,8 +66,8 @@ fn detect(
     let missing =
         draft.instances.values().filter(|record| has_lost_node_object(draft, record, counted)).count();
     // The Node objects of machines that no longer exist are unready too, but are no sign of an outage.
-    let orphaned = departed::find(draft).into_iter().filter(|node| node.is_lost()).count();
-    let lost = cluster.lost_nodes().saturating_sub(orphaned) + missing;
+    let orphaned = orphaned_nodes::find(draft).into_iter().filter(|node| node.is_lost()).count();
+    let lost = cluster.lost_node_count().saturating_sub(orphaned) + missing;
 
     let current_size = cluster.nodes.len().saturating_sub(orphaned) + missing;
     let previous_size = draft.memory.kube.partition.map_or(usize::MAX, |partition| partition.nodes as usize);
@@ -86,7 +86,7 @@ fn has_lost_node_object(draft: &Draft<'_>, record: &Instance, counted: MissingNo
 
     // The Node of a terminated machine may be deleted a moment before the provider's listing shows the termination.
     let missing_for = draft.memory.missing_since.elapsed(record.id(), draft.snapshot.now);
-    let may_run = draft.members().machine(record).is_some() || !draft.is_seen(record.offering());
+    let may_run = draft.members().machine(record).is_some() || !draft.has_listing(record.offering());
     may_run
         && missing_for.is_some_and(|missing_for| missing_for >= draft.snapshot.policy.timeouts.node_missing)
 }
@@ -94,9 +94,10 @@ fn has_lost_node_object(draft: &Draft<'_>, record: &Instance, counted: MissingNo
 /// Whether the machine will be terminated regardless of the pods on it.
 fn is_forced_to_end(draft: &Draft<'_>, record: &Instance) -> bool {
     // A drain that Ostler found in progress may have been a voluntary one, which waits for its pods.
-    let is_forced = |cause| cause != EndCause::NodeDraining && !Motive::of(cause).is_choice();
+    let is_forced =
+        |cause| cause != RemovalCause::NodeDraining && !DrainMotive::from_cause(cause).is_discretionary();
     draft.snapshot.policy.shutdown.is_some()
-        || record.state().end_cause().is_some_and(is_forced)
+        || record.state().removal_cause().is_some_and(is_forced)
         || draft.members().machine(record).is_some_and(|machine| machine.phase == CloudPhase::Stopping)
 }
 
@@ -109,14 +110,14 @@ pub(super) fn evidence_for_deleted_node(
     missing_since: Timestamp,
 ) -> Result<Evidence, Hold> {
     // After a termination notice, the pods may run until the provider takes the machine away.
-    let runs_until_reclaimed = record.state().end_cause() == Some(EndCause::Reclaimed)
+    let runs_until_reclaimed = record.state().removal_cause() == Some(RemovalCause::Reclaimed)
         && draft.members().machine(record).is_some_and(|machine| machine.phase == CloudPhase::Running);
     if is_forced_to_end(draft, record) && !runs_until_reclaimed {
         return Ok(Evidence::NodeLeft);
     }
 
-    let observed_at = draft.snapshot.seen().map_or(missing_since, |(_, observed_at)| observed_at);
-    if observed_at.since(draft.memory.kube.wait_began(missing_since)) < policy.unready {
+    let observed_at = draft.snapshot.observed_state().map_or(missing_since, |(_, observed_at)| observed_at);
+    if observed_at.since(draft.memory.kube.timeout_start(missing_since)) < policy.unready {
         return Err(Hold::MayBeBusy);
     }
     if is_suspected(draft) {
@@ -128,7 +129,7 @@ pub(super) fn evidence_for_deleted_node(
 impl KubeMemory {
     /// When the timeout began for a node that has been unready or missing since `lost_at`. The end of a partition
     /// restarts the timeout.
-    pub(crate) fn wait_began(&self, lost_at: Timestamp) -> Timestamp {
+    pub(crate) fn timeout_start(&self, lost_at: Timestamp) -> Timestamp {
         self.healed_at.map_or(lost_at, |healed_at| healed_at.max(lost_at))
     }
 }

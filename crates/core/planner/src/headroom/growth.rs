@@ -25,7 +25,7 @@ const SHAPES_PER_PERIOD_MAX: usize = 16;
 ///
 /// The serialized names are part of the store's format, and must not change.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
-pub struct Growth<R> {
+pub struct GrowthHistory<R> {
     /// The last known boot time. It is stored here because it stays valid for longer than instance records are kept.
     #[serde(rename = "boot")]
     boot_time: Option<Millis>,
@@ -77,7 +77,7 @@ pub(super) struct Peak {
     pub(super) reached_at: Vec<Timestamp>,
 }
 
-impl<R> Growth<R> {
+impl<R> GrowthHistory<R> {
     pub(crate) const fn is_empty(&self) -> bool {
         self.last_sample.is_none()
     }

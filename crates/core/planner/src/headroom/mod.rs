@@ -11,8 +11,8 @@ mod slots;
 mod tests;
 
 pub(crate) use growth::DEFAULT_BOOT_TIME;
-pub use growth::Growth;
-pub use report::{HeadroomReport, Places};
+pub use growth::GrowthHistory;
+pub use report::{HeadroomReport, HeadroomSlots};
 
 use crate::draft::Draft;
 use alloc::vec::Vec;

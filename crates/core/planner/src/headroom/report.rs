@@ -9,10 +9,10 @@ use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 use ostler_lifecycle::StateName;
 use ostler_model::kube::PODS;
-use ostler_model::{LaunchCause, OfferingId, PoolRef, Price, counted};
+use ostler_model::{LaunchCause, OfferingId, PoolRef, Price, pluralize};
 use ostler_scaling::decision::Unfit;
-use ostler_scaling::kubernetes::problem::Keep as KubeKeepReason;
-use ostler_scaling::ray::problem::Keep;
+use ostler_scaling::kubernetes::types::KeepReason as KubeKeepReason;
+use ostler_scaling::ray::types::KeepReason;
 use serde::{Deserialize, Serialize};
 
 /// The most shapes that a summary names. Further ones are shown as an ellipsis.
@@ -23,7 +23,7 @@ const NAMED_SHAPES_MAX: usize = 3;
 pub struct HeadroomReport {
     /// The slots to keep free. A slot is room for one task or pod.
     #[serde(rename = "places")]
-    pub places: Vec<Places>,
+    pub slots: Vec<HeadroomSlots>,
     /// How many machines are running or starting only for headroom. Free room on other machines costs nothing extra.
     pub machines: u64,
     /// The total price of those machines per hour.
@@ -32,7 +32,7 @@ pub struct HeadroomReport {
 
 /// A number of headroom slots of the same shape.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Places {
+pub struct HeadroomSlots {
     /// The resources of one slot, formatted for display.
     pub shape: String,
     pub count: u64,
@@ -44,26 +44,26 @@ pub struct Places {
 impl HeadroomReport {
     /// A summary such as `Headroom: 2 × {CPU: 4}, with 1 spare node for 0.42 per hour`.
     pub fn text(&self, vocabulary: Vocabulary) -> String {
-        let slots = self.list();
+        let slots = self.slots_text();
         if slots.is_none() && self.machines == 0 {
             return "Headroom: none, because demand has not grown often enough".to_string();
         }
 
         let slots = slots.unwrap_or_else(|| "none".to_string());
-        let spares = counted(self.machines, &format!("spare {}", vocabulary.node()));
+        let spares = pluralize(self.machines, &format!("spare {}", vocabulary.node()));
         let cost = if self.price.is_zero() { String::new() } else { format!(" for {} per hour", self.price) };
         format!("Headroom: {slots}, with {spares}{cost}")
     }
 
     /// The slots as text, such as `2 × {CPU: 4} + 1 × {GPU: 1}`. `None` if there are none.
-    pub fn list(&self) -> Option<String> {
+    pub fn slots_text(&self) -> Option<String> {
         let mut parts: Vec<String> = self
-            .places
+            .slots
             .iter()
             .take(NAMED_SHAPES_MAX)
             .map(|slots| format!("{} × {}", slots.count, slots.shape))
             .collect();
-        if self.places.len() > NAMED_SHAPES_MAX {
+        if self.slots.len() > NAMED_SHAPES_MAX {
             parts.push("…".to_string());
         }
         (!parts.is_empty()).then(|| parts.join(" + "))
@@ -76,7 +76,7 @@ impl Report {
         let Some(mut headroom) = self.headroom.take() else { return };
         for instance in self.instances.iter().filter(|instance| is_only_for_headroom(instance)) {
             headroom.machines += 1;
-            headroom.price += self.price_of(&instance.pool);
+            headroom.price += self.price_of(&instance.offering);
         }
         self.headroom = Some(headroom);
     }
@@ -87,8 +87,10 @@ fn is_only_for_headroom(instance: &InstanceReport) -> bool {
 
     match (instance.kept, &instance.reason) {
         // Ray's policy gives its reason in `kept`, and that of Kubernetes in `reason`.
-        (Some(Keep::Headroom), _) | (_, Some(Reason::NodeKept { why: KubeKeepReason::Headroom })) => true,
-        (Some(Keep::NeededByDemand | Keep::NeededByFloor), _) => false,
+        (Some(KeepReason::Headroom), _) | (_, Some(Reason::NodeKept { why: KubeKeepReason::Headroom })) => {
+            true
+        }
+        (Some(KeepReason::NeededByDemand | KeepReason::NeededByFloor), _) => false,
         // A starting machine counts if it was launched for headroom.
         _ => {
             instance.launched_for == Some(LaunchCause::Headroom)
@@ -107,13 +109,17 @@ pub(crate) fn add_to_report(draft: &mut Draft<'_>, auto_slots: impl Iterator<Ite
         // Every pod takes one of a node's `pods`, which is not worth showing.
         let mut resources = configured.shape.clone();
         resources.0.remove(PODS);
-        let shape = Vocabulary::of(policy).resources(&resources);
-        slots.push(Places { shape, count: configured.count.into(), pool: Some(configured.pool.clone()) });
+        let shape = Vocabulary::from_policy(policy).resources(&resources);
+        slots.push(HeadroomSlots {
+            shape,
+            count: configured.count.into(),
+            pool: Some(configured.pool.clone()),
+        });
     }
-    slots.extend(auto_slots.map(|(shape, count)| Places { shape, count, pool: None }));
+    slots.extend(auto_slots.map(|(shape, count)| HeadroomSlots { shape, count, pool: None }));
 
     if policy.auto_headroom.is_some() || !slots.is_empty() {
-        draft.report.headroom = Some(HeadroomReport { places: slots, machines: 0, price: Price::ZERO });
+        draft.report.headroom = Some(HeadroomReport { slots, machines: 0, price: Price::ZERO });
     }
 }
 

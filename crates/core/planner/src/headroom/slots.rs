@@ -5,7 +5,7 @@
 //! into it, and the requests that it serves are then subtracted from each period. Rare shapes would get no slot on
 //! their own, so shapes of a similar size count together, and the largest of them determines the slot's size.
 
-use super::{Growth, Request, count_covering, count_fitting, paired_amounts};
+use super::{GrowthHistory, Request, count_covering, count_fitting, paired_amounts};
 use alloc::vec::Vec;
 use core::cmp::Reverse;
 use ostler_model::{AutoHeadroom, Millis, Offering, Price, Resources, Timestamp};
@@ -23,7 +23,7 @@ const SIMILAR_PRICE_PERCENT: u64 = 45;
 /// The fixed-point value of [`fill_ratio`] that means 100 %.
 const FULL: u128 = 1 << 32;
 
-impl<R> Growth<R> {
+impl<R> GrowthHistory<R> {
     /// Drops the history that is too old, and returns the shapes of the slots to keep with their counts, largest first.
     pub(crate) fn slots_to_keep(
         &mut self,

@@ -1,6 +1,6 @@
 //! Tests which slots `headroom: auto` keeps free after a given history of demand.
 
-use super::Growth;
+use super::GrowthHistory;
 use alloc::vec::Vec;
 use ostler_model::{AutoHeadroom, Millis, Quantity, Resources, Shape, Timestamp};
 
@@ -12,14 +12,14 @@ fn cpus(count: i64) -> Resources {
 
 /// A growth history, with the time and the demand of its last observation.
 struct Fixture {
-    growth: Growth<Shape>,
+    growth: GrowthHistory<Shape>,
     now: Timestamp,
     demand_cpus: i64,
 }
 
 impl Fixture {
     fn new() -> Self {
-        let mut fixture = Self { growth: Growth::default(), now: Timestamp(0), demand_cpus: 0 };
+        let mut fixture = Self { growth: GrowthHistory::default(), now: Timestamp(0), demand_cpus: 0 };
         fixture.observe(0, 1, 0);
         fixture
     }

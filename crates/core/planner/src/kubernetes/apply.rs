@@ -9,15 +9,15 @@ use super::{changes, co_scheduling, move_backoff};
 use crate::draft::{Draft, Serial};
 use crate::memory::ActiveChange;
 use crate::reason::Reason;
-use crate::steps::scale::carry_out;
+use crate::steps::scale::execute;
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 use ostler_lifecycle::{Event, StateName};
-use ostler_model::kube::Disruption;
-use ostler_model::{EndCause, Labels, LaunchCause, NodeId, OfferingIx, Timestamp};
+use ostler_model::kube::RecentDrain;
+use ostler_model::{Labels, LaunchCause, NodeId, OfferingIx, RemovalCause, Timestamp};
 use ostler_scaling::decision::{Launch, Removal};
 use ostler_scaling::fleet::MachineIx;
-use ostler_scaling::kubernetes::problem::{Change, Decision, Place, Problem};
+use ostler_scaling::kubernetes::types::{Change, Decision, PlannedNode, ScalingInput};
 
 /// The most planned placements that are stored. This limits them to about a megabyte for a very large plan.
 const STORED_PLACEMENTS_MAX: usize = 50_000;
@@ -48,7 +48,7 @@ pub(super) fn apply_decision(
 }
 
 fn cancel_drains(draft: &mut Draft<'_>, prepared: &PreparedInput<'_>, decision: &Decision) {
-    for serial in decision.stays.iter().filter_map(|&machine| prepared.serials[machine]) {
+    for serial in decision.cancelled_drains.iter().filter_map(|&machine| prepared.serials[machine]) {
         let state = draft.instances[&serial].state().name();
         if matches!(state, StateName::DrainRequested | StateName::Draining) {
             draft.apply(serial, Event::UndrainRequested, Reason::DrainTakenBack);
@@ -60,16 +60,16 @@ fn cancel_drains(draft: &mut Draft<'_>, prepared: &PreparedInput<'_>, decision: 
 fn launch_nodes(draft: &mut Draft<'_>, prepared: &PreparedInput<'_>, decision: &Decision) {
     let mut launched: BTreeMap<OfferingIx, Vec<Serial>> = BTreeMap::new();
     for launch in &decision.launches {
-        launched.entry(launch.offering).or_default().extend(carry_out::launch(draft, launch));
+        launched.entry(launch.offering).or_default().extend(execute::queue_launch(draft, launch));
     }
 
     // The decision refers to a new node as "the nth of its offering", since the node had no record yet.
-    let serial_at = |place: Place| match place {
-        Place::Machine(machine) => prepared.serials[machine],
-        Place::New(offering, nth) => launched.get(&offering)?.get(nth).copied(),
+    let serial_at = |place: PlannedNode| match place {
+        PlannedNode::Machine(machine) => prepared.serials[machine],
+        PlannedNode::New(offering, nth) => launched.get(&offering)?.get(nth).copied(),
     };
     store_planned_placements(draft, decision, serial_at);
-    draft.behind_a_probe = co_scheduling::launches_waiting_for_probe(draft, prepared, decision, serial_at);
+    draft.blocked_by_probe = co_scheduling::launches_waiting_for_probe(draft, prepared, decision, serial_at);
 }
 
 /// Stores which pending pods each new node is for. The next plan starts from these placements, because it might not
@@ -77,11 +77,11 @@ fn launch_nodes(draft: &mut Draft<'_>, prepared: &PreparedInput<'_>, decision: &
 fn store_planned_placements(
     draft: &mut Draft<'_>,
     decision: &Decision,
-    serial_at: impl Fn(Place) -> Option<Serial>,
+    serial_at: impl Fn(PlannedNode) -> Option<Serial>,
 ) {
     let mut stored = BTreeMap::new();
     let mut total = 0;
-    for (place, placements) in &decision.seats {
+    for (place, placements) in &decision.planned_placements {
         let Some(serial) = serial_at(*place) else { continue };
         total += placements.len();
         if total > STORED_PLACEMENTS_MAX {
@@ -89,7 +89,7 @@ fn store_planned_placements(
         }
         stored.insert(draft.instances[&serial].id().clone(), placements.clone());
     }
-    draft.memory.kube.seats = stored;
+    draft.memory.kube.planned_placements = stored;
 }
 
 /// Begins the removals. Returns the machines whose pods are now being moved to save money.
@@ -105,13 +105,13 @@ fn remove_nodes(
 
         // A removal may have to wait, or may concern a machine that never ran. Neither begins a drain.
         let was_running = is_running(draft, serial);
-        carry_out::remove(draft, serial, removal.cause, observed_at);
+        execute::start_removal(draft, serial, removal.cause, observed_at);
         if !was_running || is_running(draft, serial) {
             continue;
         }
 
         count_toward_budgets(draft, &prepared.input, removal);
-        if matches!(removal.cause, EndCause::Underused | EndCause::Consolidated) {
+        if matches!(removal.cause, RemovalCause::Underused | RemovalCause::Consolidated) {
             drained_to_save.push(removal.machine);
         }
         let node_id = NodeId::new(&*prepared.input.machines[removal.machine].name);
@@ -125,7 +125,7 @@ fn is_running(draft: &Draft<'_>, serial: Serial) -> bool {
 }
 
 /// Stores a drain that has just begun, if a disruption budget limits such drains over time.
-fn count_toward_budgets(draft: &mut Draft<'_>, input: &Problem<'_>, removal: &Removal) {
+fn count_toward_budgets(draft: &mut Draft<'_>, input: &ScalingInput<'_>, removal: &Removal) {
     let budgets = &input.policy.budgets;
 
     // The drain counts even after its node is gone, so store the labels by which budgets select and group nodes.
@@ -139,7 +139,7 @@ fn count_toward_budgets(draft: &mut Draft<'_>, input: &Problem<'_>, removal: &Re
         }
     }
 
-    let drain = Disruption { at: input.now, reason: removal.cause.into(), labels };
+    let drain = RecentDrain { at: input.now, reason: removal.cause.into(), labels };
     if budgets.iter().any(|budget| budget.counts(&drain, input.now)) {
         let recent_drains = &mut draft.memory.kube.recent_drains;
         recent_drains.push(drain);
@@ -148,7 +148,7 @@ fn count_toward_budgets(draft: &mut Draft<'_>, input: &Problem<'_>, removal: &Re
 }
 
 /// Launches the new machines of a replacement. A later plan drains the old nodes, once the new ones are ready.
-fn launch_replacement(draft: &mut Draft<'_>, input: &Problem<'_>, replacement: &Change) {
+fn launch_replacement(draft: &mut Draft<'_>, input: &ScalingInput<'_>, replacement: &Change) {
     let old_nodes: BTreeSet<NodeId> = replacement
         .remove
         .iter()
@@ -158,7 +158,8 @@ fn launch_replacement(draft: &mut Draft<'_>, input: &Problem<'_>, replacement: &
 
     let mut new_instances = BTreeSet::new();
     for &(offering, count) in &replacement.add {
-        let serials = carry_out::launch(draft, &Launch { offering, count, cause: LaunchCause::Replacement });
+        let serials =
+            execute::queue_launch(draft, &Launch { offering, count, cause: LaunchCause::Replacement });
         new_instances.extend(serials.iter().map(|serial| draft.instances[serial].id().clone()));
     }
 

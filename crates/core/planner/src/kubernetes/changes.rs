@@ -15,7 +15,7 @@ use ostler_model::ChangeIx;
 use ostler_model::kube::{Cluster, KubePolicy, Pod};
 use ostler_model::{InstanceId, Millis, NodeId, Timestamp};
 use ostler_scaling::fleet::Stage;
-use ostler_scaling::kubernetes::problem::Decision;
+use ostler_scaling::kubernetes::types::Decision;
 
 /// The most expected pod moves that are stored. This limits them to about a megabyte for a very large plan.
 const STORED_MOVES_MAX: usize = 10_000;
@@ -61,7 +61,7 @@ impl<'d> Stages<'d> {
             instances.insert(instance.id(), InstanceProgress { stage, since: instance.since() });
             if let Some(node) = instance.state().node()
                 && existing_nodes.contains(node)
-                && stage != Stage::Ending
+                && stage != Stage::Terminating
             {
                 nodes.insert(node, stage);
             }
@@ -92,7 +92,7 @@ impl ActiveChange {
             self.old.retain(|node| !stages.vacated_nodes.contains(node));
         } else {
             // Without new machines, only the drains that have already begun continue.
-            self.old.retain(|node| stages.nodes[node].is_leaving());
+            self.old.retain(|node| stages.nodes[node].is_draining());
         }
 
         if self.old.len() < old_count {
@@ -107,10 +107,10 @@ impl ActiveChange {
         }
 
         let new_instances = self.new.iter().map(|id| stages.instances[id]);
-        if new_instances.clone().any(|instance| instance.stage.is_coming()) {
+        if new_instances.clone().any(|instance| instance.stage.is_starting()) {
             return Phase::Launching;
         }
-        if self.old.iter().any(|node| stages.nodes[node].is_leaving()) {
+        if self.old.iter().any(|node| stages.nodes[node].is_draining()) {
             return Phase::Draining;
         }
 
@@ -169,7 +169,7 @@ pub(super) fn record_expected_moves<'p>(
     let changes = &mut draft.memory.kube.changes;
 
     let mut change_by_node: BTreeMap<&NodeId, ChangeIx> = BTreeMap::new();
-    for instance in draft.instances.values().filter(|instance| draft.notices.stage(instance).is_leaving()) {
+    for instance in draft.instances.values().filter(|instance| draft.notices.stage(instance).is_draining()) {
         let Some(node) = instance.state().node() else { continue };
         let index = match ChangeIx::find(changes, |change| change.old.contains(node)) {
             Some(index) => index,
@@ -205,12 +205,16 @@ pub(super) fn abandon_useless_replacements(
         .iter()
         .filter(|(_, reason)| reason.only_delays_a_replacement())
         .map(|(machine, _)| machine);
-    let mut viable: BTreeSet<ChangeIx> =
-        decision.unneeded.iter().chain(delayed).filter_map(|&machine| machines[machine].old_in).collect();
+    let mut viable: BTreeSet<ChangeIx> = decision
+        .unneeded
+        .iter()
+        .chain(delayed)
+        .filter_map(|&machine| machines[machine].replaced_by)
+        .collect();
 
     // A replacement is not judged while one of its new machines is still starting.
-    let starting = machines.iter().filter(|machine| machine.stage.is_coming());
-    viable.extend(starting.filter_map(|machine| machine.new_in));
+    let starting = machines.iter().filter(|machine| machine.stage.is_starting());
+    viable.extend(starting.filter_map(|machine| machine.launched_by));
 
     let changes = &mut draft.memory.kube.changes;
     let change_count = changes.len();

@@ -10,7 +10,7 @@ use alloc::collections::{BTreeMap, BTreeSet};
 use ostler_lifecycle::StateName;
 use ostler_model::SpecIx;
 use ostler_model::kube::Cluster;
-use ostler_scaling::kubernetes::problem::{Decision, Place};
+use ostler_scaling::kubernetes::types::{Decision, PlannedNode};
 
 /// Identifies a set of pods whose scheduling depends on each other.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -38,7 +38,7 @@ pub(super) fn launches_waiting_for_probe(
     draft: &Draft<'_>,
     prepared: &PreparedInput<'_>,
     decision: &Decision,
-    serial_at: impl Fn(Place) -> Option<Serial>,
+    serial_at: impl Fn(PlannedNode) -> Option<Serial>,
 ) -> BTreeSet<Serial> {
     let cluster = prepared.input.cluster;
 

@@ -10,15 +10,15 @@ use crate::kubernetes::veto::ActiveDrain;
 use crate::reason::Reason;
 use alloc::collections::BTreeSet;
 use ostler_lifecycle::{Event, Instance, StateName};
-use ostler_model::{EndCause, NodeId, NodeStatus, Timestamp, WorkloadState};
+use ostler_model::{NodeId, NodeStatus, RemovalCause, Timestamp, WorkloadState};
 
 /// Cancels the drains that are no longer allowed. A veto is not a failure, so the nodes do not back off afterwards.
 pub(crate) fn stop_vetoed_drains(draft: &mut Draft<'_>) {
     let snapshot = draft.snapshot;
     let Some((policy, cluster)) = snapshot.kubernetes() else { return };
 
-    for serial in draft.serials(|instance| ActiveDrain::of(instance).is_some()) {
-        let Some(drain) = ActiveDrain::of(&draft.instances[&serial]) else { continue };
+    for serial in draft.serials_where(|instance| ActiveDrain::from_instance(instance).is_some()) {
+        let Some(drain) = ActiveDrain::from_instance(&draft.instances[&serial]) else { continue };
         let Some(node) = cluster.nodes.iter().find(|node| node.id == *drain.node) else { continue };
         let Some(why) = drain.veto(policy, &draft.memory.overrides, node, snapshot.now) else { continue };
 
@@ -29,13 +29,13 @@ pub(crate) fn stop_vetoed_drains(draft: &mut Draft<'_>) {
 
 /// Compares each instance record with the drain status of its node, and corrects the record. Records that have changed
 /// since `observed_at` are skipped, because the observation cannot reflect the change yet.
-pub(crate) fn follow_drains(draft: &mut Draft<'_>, state: &WorkloadState, observed_at: Timestamp) {
+pub(crate) fn reconcile_drains(draft: &mut Draft<'_>, state: &WorkloadState, observed_at: Timestamp) {
     let Some(cluster) = state.cluster.as_deref() else { return };
     let marked_as_draining: BTreeSet<&NodeId> =
         cluster.nodes.iter().filter(|node| node.draining).map(|node| &node.id).collect();
 
     for serial in
-        draft.serials(|instance| instance.state().node().is_some() && instance.since() < observed_at)
+        draft.serials_where(|instance| instance.state().node().is_some() && instance.since() < observed_at)
     {
         let instance = &draft.instances[&serial];
         let Some(node) = draft.node_of(instance) else { continue };
@@ -45,7 +45,7 @@ pub(crate) fn follow_drains(draft: &mut Draft<'_>, state: &WorkloadState, observ
         match instance.state().name() {
             // The workload has cancelled the drain: it timed out, or a pod arrived that must not be evicted.
             StateName::Draining if in_service => {
-                remember_failed_drain(draft, serial);
+                record_failed_drain(draft, serial);
                 draft.apply(serial, Event::DrainCancelled, Reason::NodeBack);
             }
             // The provider cannot terminate the machine at the moment, so the drained node would only sit empty.
@@ -67,8 +67,8 @@ pub(crate) fn follow_drains(draft: &mut Draft<'_>, state: &WorkloadState, observ
 
 /// Detects a drain that began and was cancelled between two observations. The workload has accepted the drain, but the
 /// node is not marked as draining although there was enough time for the mark to appear.
-pub(crate) fn follow_accepted_drain(draft: &mut Draft<'_>, serial: Serial, accepted_at: Timestamp) {
-    let Some((state, observed_at)) = draft.snapshot.seen() else { return };
+pub(crate) fn check_accepted_drain(draft: &mut Draft<'_>, serial: Serial, accepted_at: Timestamp) {
+    let Some((state, observed_at)) = draft.snapshot.observed_state() else { return };
     if observed_at.since(accepted_at) <= draft.snapshot.policy.timeouts.node_missing {
         return;
     }
@@ -76,7 +76,7 @@ pub(crate) fn follow_accepted_drain(draft: &mut Draft<'_>, serial: Serial, accep
     let id = draft.instances[&serial].state().node();
     let node = state.cluster.iter().flat_map(|cluster| &cluster.nodes).find(|node| Some(&node.id) == id);
     if node.is_some_and(|node| !node.draining) {
-        remember_failed_drain(draft, serial);
+        record_failed_drain(draft, serial);
         draft.apply(serial, Event::DrainCancelled, Reason::NodeBack);
     }
 }
@@ -84,12 +84,12 @@ pub(crate) fn follow_accepted_drain(draft: &mut Draft<'_>, serial: Serial, accep
 /// Whether the provider could not terminate the machine after its drain. A drain before an interruption or a shutdown
 /// is useful even then.
 fn is_drain_pointless(draft: &Draft<'_>, instance: &Instance) -> bool {
-    draft.notices.cannot_end(instance)
-        && !matches!(instance.state().end_cause(), Some(EndCause::Reclaimed | EndCause::Shutdown))
+    draft.notices.cannot_terminate(instance)
+        && !matches!(instance.state().removal_cause(), Some(RemovalCause::Reclaimed | RemovalCause::Shutdown))
 }
 
 /// Records that the drain of an instance has failed, so that its node backs off. Does nothing outside of Kubernetes.
-pub(crate) fn remember_failed_drain(draft: &mut Draft<'_>, serial: Serial) {
+pub(crate) fn record_failed_drain(draft: &mut Draft<'_>, serial: Serial) {
     let Some(node) = draft.instances[&serial].state().node().cloned() else { return };
     if draft.snapshot.policy.kubernetes().is_none() {
         return;

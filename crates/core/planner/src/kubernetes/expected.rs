@@ -8,7 +8,7 @@ mod zone;
 
 use super::unscheduled_pods;
 use crate::draft::Draft;
-use crate::memory::Learned;
+use crate::memory::LearnedNode;
 use crate::steps::scale::samples::Samples;
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::sync::Arc;
@@ -37,23 +37,23 @@ pub(super) struct ExpectedNode {
 
 /// Everything that was learned from nodes, indexed so that the next node of any offering can be predicted.
 pub(super) struct NodePredictor<'a> {
-    learned: &'a BTreeMap<OfferingId, Learned>,
+    learned: &'a BTreeMap<OfferingId, LearnedNode>,
     /// The offerings whose learned data is stale, because newer nodes have turned out to be unusable.
     superseded: BTreeSet<&'a OfferingId>,
     /// The allocatable resources of the offerings that are not superseded.
     pub(super) allocatable_samples: Samples<'a, Resources>,
     /// The learned data of all configured offerings, including superseded ones.
-    all_samples: Samples<'a, &'a Learned>,
+    all_samples: Samples<'a, &'a LearnedNode>,
     /// The learned data whose taints and missing labels can be trusted.
-    settled_samples: Samples<'a, &'a Learned>,
+    settled_samples: Samples<'a, &'a LearnedNode>,
     /// The pools with `requirements` that have offerings for specific zones.
     zonal_pools: BTreeSet<&'a PoolName>,
     guessed_zones: BTreeMap<OfferingId, Arc<str>>,
 }
 
 impl<'a> NodePredictor<'a> {
-    pub(super) fn new<'d: 'a>(draft: &Draft<'d>, learned: &'a BTreeMap<OfferingId, Learned>) -> Self {
-        let mut newest_first: Vec<(&Offering, &Learned)> =
+    pub(super) fn new<'d: 'a>(draft: &Draft<'d>, learned: &'a BTreeMap<OfferingId, LearnedNode>) -> Self {
+        let mut newest_first: Vec<(&Offering, &LearnedNode)> =
             learned.iter().filter_map(|(id, learned)| Some((draft.offering(id)?, learned))).collect();
         newest_first.sort_by_key(|(_, learned)| Reverse(learned.newest_serial));
         let all_samples = Samples::new(newest_first.iter().copied());
@@ -109,7 +109,7 @@ impl<'a> NodePredictor<'a> {
             && !own.is_unsettled
         {
             expected.undeclared_taints = own.taints.clone();
-            expected.missing_labels = own.lacks.clone();
+            expected.missing_labels = own.missing_labels.clone();
         } else {
             self.add_defects_of_similar_offerings(offering, &mut expected);
         }
@@ -140,7 +140,7 @@ impl<'a> NodePredictor<'a> {
     }
 
     /// The observed labels of the offering's nodes that its next node will have too.
-    fn recurring_labels(&self, offering: &Offering, own: &Learned) -> Labels {
+    fn recurring_labels(&self, offering: &Offering, own: &LearnedNode) -> Labels {
         let mut labels = own.labels.clone();
 
         // A label that the provider now leaves empty may still have a value on older or adopted nodes.
@@ -161,12 +161,12 @@ impl<'a> NodePredictor<'a> {
     /// Sets the undeclared taints and the missing labels on which the most similar offerings agree.
     fn add_defects_of_similar_offerings(&self, offering: &Offering, expected: &mut ExpectedNode) {
         // There are at most two samples.
-        let similar = self.settled_samples.speaking_for(offering);
+        let similar = self.settled_samples.closest_observations(offering);
         let (Some(first), Some(last)) = (similar.first(), similar.last()) else { return };
 
         expected.undeclared_taints =
             first.taints.iter().filter(|taint| last.taints.contains(taint)).cloned().collect();
-        expected.missing_labels = &first.lacks & &last.lacks;
+        expected.missing_labels = &first.missing_labels & &last.missing_labels;
     }
 }
 

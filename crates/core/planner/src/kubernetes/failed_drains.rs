@@ -26,8 +26,8 @@ impl FailedDrains {
 
         // Start from the duration of the last drain if that is longer. Otherwise a node whose drains take an hour to
         // fail would be draining most of the time.
-        let backoff = Backoff { first: delay.max(self.lasted), most: delay.max(BACKOFF_MAX) };
-        self.at + backoff.after(self.in_a_row)
+        let backoff = Backoff { initial: delay.max(self.lasted), max: delay.max(BACKOFF_MAX) };
+        self.at + backoff.delay_after(self.in_a_row)
     }
 }
 

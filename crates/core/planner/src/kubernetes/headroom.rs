@@ -5,14 +5,14 @@
 //! free.
 
 use crate::draft::Draft;
-use crate::headroom::{Growth, Request, boot_time, count_fitting, multiply, report};
+use crate::headroom::{GrowthHistory, Request, boot_time, count_fitting, multiply, report};
 use crate::reason::Vocabulary;
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 use core::cmp::Reverse;
 use ostler_model::kube::{Cluster, KubePolicy, PODS, Pod, PodSpec};
 use ostler_model::{Millis, Resources, SpecIx, Timestamp};
-use ostler_scaling::kubernetes::problem::Decision;
+use ostler_scaling::kubernetes::types::Decision;
 
 /// How long an observation may take. It can include pods that were created this long after its timestamp.
 const OBSERVATION_DURATION: Millis = Millis::secs(1);
@@ -45,8 +45,8 @@ pub(crate) fn plan_auto_headroom(
 
 /// Warns of each pool that cannot provide its configured headroom.
 pub(crate) fn warn_of_shortfall(draft: &mut Draft<'_>, decision: &Decision) {
-    for shortfall in &decision.pool_headroom_short {
-        report::warn_of_shortfall(draft, shortfall.count, &shortfall.why);
+    for shortfall in &decision.missing_pool_headroom {
+        report::warn_of_shortfall(draft, shortfall.count, &shortfall.reasons);
     }
 }
 
@@ -59,7 +59,7 @@ fn track_demand(
 ) -> Vec<(PodSpec, u64)> {
     let snapshot = draft.snapshot;
     let Some(auto) = snapshot.policy.auto_headroom else {
-        draft.memory.kube.growth = Growth::default();
+        draft.memory.kube.growth = GrowthHistory::default();
         return Vec::new();
     };
 
@@ -91,7 +91,7 @@ fn track_demand(
 ///
 /// Volumes, pod affinities and topology spread constraints are left out, because they are specific to this pod.
 fn placeholder_spec(draft: &Draft<'_>, policy: &KubePolicy, spec: &PodSpec) -> Option<PodSpec> {
-    if policy.is_expendable(spec) || spec.unjudged.is_some() || !policy.follows_scheduler(&spec.scheduler) {
+    if policy.is_expendable(spec) || spec.unsupported.is_some() || !policy.serves_scheduler(&spec.scheduler) {
         return None;
     }
 

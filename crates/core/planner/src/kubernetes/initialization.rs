@@ -11,13 +11,13 @@ use ostler_model::{Node, NodeId, Offering, WorkloadState};
 
 /// Checks the readiness and initialization of nodes. For Ray and Polars, every node passes the checks.
 #[derive(Default)]
-pub(crate) struct Promises<'a> {
+pub(crate) struct Initialization<'a> {
     /// Empty unless the workload is a Kubernetes cluster.
     kube_nodes: BTreeMap<&'a NodeId, &'a KubeNode>,
 }
 
-impl<'a> Promises<'a> {
-    pub(crate) fn of(state: &'a WorkloadState) -> Self {
+impl<'a> Initialization<'a> {
+    pub(crate) fn new(state: &'a WorkloadState) -> Self {
         let nodes = state.cluster.iter().flat_map(|cluster| &cluster.nodes);
         Self { kube_nodes: nodes.map(|node| (&node.id, node)).collect() }
     }
@@ -29,11 +29,12 @@ impl<'a> Promises<'a> {
 
     /// Whether the node is ready and initialized, so that it could run pods if it were not being drained.
     pub(crate) fn is_usable(&self, draft: &Draft<'_>, serial: Serial, node: &Node) -> bool {
-        self.kube_nodes.get(&node.id).is_none_or(|node| node.ready) && self.are_kept(draft, serial, node)
+        self.kube_nodes.get(&node.id).is_none_or(|node| node.ready)
+            && self.is_initialized(draft, serial, node)
     }
 
     /// Whether the node of the instance `serial` has its declared resources and no startup taint.
-    pub(crate) fn are_kept(&self, draft: &Draft<'_>, serial: Serial, node: &Node) -> bool {
+    pub(crate) fn is_initialized(&self, draft: &Draft<'_>, serial: Serial, node: &Node) -> bool {
         let offering = draft.instances.get(&serial).and_then(|instance| draft.offering(instance.offering()));
         let (Some(offering), Some(node)) = (offering, self.kube_nodes.get(&node.id)) else { return true };
 
@@ -68,6 +69,6 @@ fn must_wait_for_resource(draft: &Draft<'_>, offering: &Offering, node: &KubeNod
     let is_optional = [POD_ENI, NEURON_CORE, WINDOWS_ADDRESS].contains(&resource)
         || cluster.device_classes.contains_key(resource);
     let mut pending_specs =
-        cluster.pods.iter().filter(|pod| pod.waits()).filter_map(|pod| cluster.spec(pod.spec));
+        cluster.pods.iter().filter(|pod| pod.is_pending()).filter_map(|pod| cluster.spec(pod.spec));
     !is_optional || pending_specs.any(|spec| !spec.requests.get(resource).is_zero())
 }

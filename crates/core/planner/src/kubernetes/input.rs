@@ -7,18 +7,18 @@
 use super::repair::BrokenNodes;
 use super::{machines, offerings};
 use crate::draft::{Draft, Serial};
-use crate::supply::places;
+use crate::supply::machine_slots;
 use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 use ostler_model::kube::{Cluster, KubePolicy, PodSpec};
 use ostler_model::{LaunchCause, Timestamp};
-use ostler_scaling::kubernetes::problem::{Machine, Problem, Turn, WORK};
 use ostler_scaling::kubernetes::tuning::Tuning;
-use ostler_scaling::markets::Markets;
+use ostler_scaling::kubernetes::types::{Machine, ScalingInput, ScanCursor, WORK_LIMIT};
+use ostler_scaling::markets::SpotMarkets;
 
 /// The input of the scaling policy, with the mapping from its machines back to instance records.
 pub(super) struct PreparedInput<'a> {
-    pub(super) input: Problem<'a>,
+    pub(super) input: ScalingInput<'a>,
     /// The instance record of each machine in `input`, by the same index. `None` for an unmanaged node.
     pub(super) serials: Vec<Option<Serial>>,
 }
@@ -37,33 +37,34 @@ impl<'a> PreparedInput<'a> {
 
         // When a maximum allows only a few more machines, pending pods should not use them up with small ones.
         let mut too_small = BTreeSet::new();
-        if tuning.saves_the_last_places && cluster.pods.iter().any(|pod| pod.waits()) {
-            too_small = places::too_small(draft);
+        if tuning.avoids_small_nodes_near_maximum && cluster.pods.iter().any(|pod| pod.is_pending()) {
+            too_small = machine_slots::undersized_offerings(draft);
         }
         let offerings = offerings::offering_options(draft, cluster, &too_small);
         let (machines, serials) = machines::describe_machines(draft, policy, cluster, &offerings, broken);
         let offerings = offerings::with_reserved_room(offerings, policy, &machines);
 
-        let refuses_deletion_costs = snapshot.seen().is_some_and(|(state, _)| state.refuses_deletion_costs);
-        let input = Problem {
+        let refuses_deletion_costs =
+            snapshot.observed_state().is_some_and(|(state, _)| state.refuses_deletion_costs);
+        let input = ScalingInput {
             now: snapshot.now,
             cluster,
             policy,
             tuning,
-            quiet_until: last_node_created_at(cluster, &machines).map(|at| at + policy.delay_after_add),
+            cooldown_until: last_node_created_at(cluster, &machines).map(|at| at + policy.delay_after_add),
             offerings,
             machines,
             max_machines: snapshot.policy.max_workers.map(u64::from),
             allowances: draft.allowances(|_| true),
-            markets: Markets::of(&snapshot.offerings, snapshot.policy.max_spot_share),
+            markets: SpotMarkets::new(&snapshot.offerings, snapshot.policy.max_spot_share),
             too_many_unready: memory.partition.is_some(),
-            moves: memory.expected_moves(),
+            planned_moves: memory.expected_moves(),
             is_growing: has_recent_scale_up(draft, policy),
             sets_deletion_costs: policy.deletion_costs && !refuses_deletion_costs,
             auto_headroom: auto_headroom.to_vec(),
-            disruptions: memory.recent_drains.clone(),
-            work: WORK,
-            turn: scan_cursor(draft),
+            recent_disruptions: memory.recent_drains.clone(),
+            work_limit: WORK_LIMIT,
+            scan_cursor: scan_cursor(draft),
         };
         Self { input, serials }
     }
@@ -84,14 +85,14 @@ fn has_recent_scale_up(draft: &Draft<'_>, policy: &KubePolicy) -> bool {
     draft.instances.values().any(|instance| {
         let age = instance.history().first().map(|first| draft.snapshot.now.since(first.at));
         !instance.state().name().is_final()
-            && instance.launched_for() == Some(LaunchCause::Demand)
+            && instance.launch_cause() == Some(LaunchCause::Demand)
             && age.is_some_and(|age| age < policy.cost.lifetime)
     })
 }
 
 /// The node at which scale-down begins its scan, if the cluster is too large to examine in one plan.
-fn scan_cursor(draft: &Draft<'_>) -> Turn {
-    let Some(last_scan) = &draft.memory.kube.turn else { return Turn::default() };
+fn scan_cursor(draft: &Draft<'_>) -> ScanCursor {
+    let Some(last_scan) = &draft.memory.kube.last_scan else { return ScanCursor::default() };
 
     // Planning the same moment twice must give the same plan, so the scan advances only when time does.
     if last_scan.at == draft.snapshot.now { last_scan.from.clone() } else { last_scan.next.clone() }

@@ -9,7 +9,7 @@ use super::overhead::Overhead;
 use super::unusable_nodes;
 use crate::draft::{Draft, Serial};
 use crate::fleet::is_outdated;
-use crate::memory::Learned;
+use crate::memory::LearnedNode;
 use crate::plan::Subject;
 use crate::reason::Reason;
 use alloc::collections::{BTreeMap, BTreeSet};
@@ -32,7 +32,7 @@ struct ReadyNodes<'a> {
 /// Updates what the memory knows about the nodes of each offering, and warns of nodes that differ from the declaration.
 pub(super) fn learn_from_ready_nodes(draft: &mut Draft<'_>, policy: &KubePolicy, cluster: &Cluster) {
     let overhead = Overhead::new(cluster);
-    let zone_labels = ZoneLabels::of(cluster);
+    let zone_labels = ZoneLabels::from_cluster(cluster);
 
     let mut observed = Vec::new();
     for (id, ready) in ready_nodes_by_offering(draft, cluster) {
@@ -93,12 +93,16 @@ fn is_superseded(draft: &Draft<'_>, instance: &Instance) -> bool {
 }
 
 /// Whether `learned` was observed under the offering's current configuration.
-fn matches_configuration(learned: &Learned, offering: &Offering) -> bool {
+fn matches_configuration(learned: &LearnedNode, offering: &Offering) -> bool {
     learned.launch_hash == offering.launch_hash && learned.declared == offering.resources
 }
 
 /// Learns everything about the nodes except their undeclared taints and missing labels.
-fn summarize_nodes(ready: &ReadyNodes<'_>, previous: Option<&Learned>, overhead: &Overhead) -> Learned {
+fn summarize_nodes(
+    ready: &ReadyNodes<'_>,
+    previous: Option<&LearnedNode>,
+    overhead: &Overhead,
+) -> LearnedNode {
     let ReadyNodes { offering, nodes, newest_serial } = ready;
 
     // A CSI driver reports its limit some time after the node is ready, so start from the limits that are known.
@@ -110,7 +114,7 @@ fn summarize_nodes(ready: &ReadyNodes<'_>, previous: Option<&Learned>, overhead:
     // Take the features of the two newest nodes, so that one faulty node cannot remove a feature from the offering.
     let features = nodes.iter().rev().take(2).flat_map(|node| node.features.iter().cloned()).collect();
 
-    Learned {
+    LearnedNode {
         allocatable: typical_allocatable(offering, nodes, overhead),
         labels: common_labels(nodes),
         launch_hash: offering.launch_hash.clone(),
@@ -118,7 +122,7 @@ fn summarize_nodes(ready: &ReadyNodes<'_>, previous: Option<&Learned>, overhead:
         attach_limits,
         features,
         newest_serial: *newest_serial,
-        ..Learned::default()
+        ..LearnedNode::default()
     }
 }
 
@@ -176,9 +180,9 @@ fn learn_taints_and_missing_labels(
     draft: &Draft<'_>,
     policy: &KubePolicy,
     ready: &ReadyNodes<'_>,
-    previous: Option<&Learned>,
+    previous: Option<&LearnedNode>,
     zone_labels: &ZoneLabels,
-    learned: &mut Learned,
+    learned: &mut LearnedNode,
 ) {
     let offering = ready.offering;
 
@@ -194,7 +198,7 @@ fn learn_taints_and_missing_labels(
         learned.is_unsettled = true;
         if let Some(previous) = previous {
             learned.taints = previous.taints.clone();
-            learned.lacks = previous.lacks.clone();
+            learned.missing_labels = previous.missing_labels.clone();
             learned.is_unsettled = previous.is_unsettled;
         }
         return;
@@ -217,7 +221,7 @@ fn learn_taints_and_missing_labels(
     expected_labels.extend(offering.labels.clone());
     for (key, value) in &expected_labels {
         if settled.iter().all(|node| node.labels.get(key) != Some(value)) {
-            learned.lacks.insert(key.clone());
+            learned.missing_labels.insert(key.clone());
         }
     }
 }
@@ -225,7 +229,7 @@ fn learn_taints_and_missing_labels(
 /// Whether a taint marks a passing condition, and is not a property of the offering.
 fn is_temporary(taint: &Taint) -> bool {
     let prefixes = ["node.cloudprovider.kubernetes.io/", "DeletionCandidateOf"];
-    taint.is_of_a_condition() || prefixes.iter().any(|prefix| taint.key.starts_with(prefix))
+    taint.is_node_condition() || prefixes.iter().any(|prefix| taint.key.starts_with(prefix))
 }
 
 /// Forgets what was learned about offerings that are now configured differently, or are no longer known at all.
@@ -263,7 +267,7 @@ fn warn_of_differences(draft: &mut Draft<'_>) {
     for offering in &snapshot.offerings {
         let Some(learned) = draft.memory.kube.learned.get(&offering.id) else { continue };
         let taints: Vec<String> = learned.taints.iter().map(ToString::to_string).collect();
-        let missing_declared = learned.lacks.iter().filter(|key| offering.labels.contains_key(*key));
+        let missing_declared = learned.missing_labels.iter().filter(|key| offering.labels.contains_key(*key));
         let labels: Vec<String> = missing_declared.map(ToString::to_string).collect();
         if !taints.is_empty() || !labels.is_empty() {
             draft.warn(Subject::Pool((&offering.id).into()), Reason::NodesDiffer { taints, labels });
@@ -303,7 +307,8 @@ pub(super) fn is_settling(
             .any(|(key, value)| may_appear_later(key) && node.labels.get(key) != Some(value));
 
     // Once the node runs other pods than DaemonSet and static pods, it counts as it is.
-    differs && !cluster.pods.iter().any(|pod| pod.node.as_ref() == Some(&node.id) && !pod.is_of_node())
+    differs
+        && !cluster.pods.iter().any(|pod| pod.node.as_ref() == Some(&node.id) && !pod.is_daemon_or_mirror())
 }
 
 #[cfg(test)]

@@ -17,10 +17,10 @@ use alloc::vec::Vec;
 use ostler_lifecycle::{Instance, StateName};
 use ostler_model::kube::{Cluster, KubeNode, KubePolicy, PoolRules};
 use ostler_model::{
-    ChangeIx, EndCause, InstanceId, NodeId, Offering, OfferingId, OfferingIx, PoolName, Price, Timestamp,
+    ChangeIx, InstanceId, NodeId, Offering, OfferingId, OfferingIx, PoolName, Price, RemovalCause, Timestamp,
 };
 use ostler_scaling::fleet::Stage;
-use ostler_scaling::kubernetes::problem::{Keep, Machine, OfferingOption};
+use ostler_scaling::kubernetes::types::{KeepReason, Machine, OfferingOption};
 
 /// A live instance record, matched with its offering and its node.
 struct MatchedInstance<'a> {
@@ -42,7 +42,7 @@ struct MachineBuilder<'a, 'd> {
     broken: &'a BrokenNodes,
     recent_moves: RecentMoves<'a>,
     /// The pools that are in a rollout, each with the reason to report for keeping its nodes.
-    rollouts: BTreeMap<&'a PoolName, Keep>,
+    rollouts: BTreeMap<&'a PoolName, KeepReason>,
     /// The replacement in progress that will remove each node.
     replacement_by_old_node: BTreeMap<&'a NodeId, ChangeIx>,
     /// The replacement in progress that has launched each instance.
@@ -120,7 +120,7 @@ fn match_instances<'a>(
         let offering = offerings_by_id.get(instance.offering()).copied();
 
         let mut stage = managed_stage(draft, instance, node);
-        if let (Stage::Up, Some(offering), Some(node)) = (stage, offering, node)
+        if let (Stage::Running, Some(offering), Some(node)) = (stage, offering, node)
             && learn::is_settling(draft, policy, cluster, &cluster.nodes[node], &offerings[offering].template)
         {
             stage = Stage::Settling;
@@ -136,7 +136,7 @@ fn pools_in_rollout<'a>(
     cluster: &Cluster,
     offerings: &'a [OfferingOption],
     records: &[MatchedInstance<'_>],
-) -> BTreeMap<&'a PoolName, Keep> {
+) -> BTreeMap<&'a PoolName, KeepReason> {
     let mut rollouts = BTreeMap::new();
     for record in records {
         let (Some(offering), Some(rules), Some(node)) = (record.offering, record.rules, record.node) else {
@@ -145,7 +145,7 @@ fn pools_in_rollout<'a>(
         let node = &cluster.nodes[node];
         let key = rules.rollout_taints.iter().find(|&key| node.taints.iter().any(|taint| taint.key == *key));
         if let Some(key) = key {
-            let reason = Keep::Rollout { node: node.id.as_str().into(), taint: key.clone() };
+            let reason = KeepReason::Rollout { node: node.id.as_str().into(), taint: key.clone() };
             rollouts.insert(&offerings[offering].pool.name, reason);
         }
     }
@@ -166,13 +166,14 @@ impl MachineBuilder<'_, '_> {
         });
 
         // An unready node may have recovered since the last observation, so that time does not count against it.
-        let observation_age = draft.snapshot.seen().map(|(_, at)| now.since(at)).unwrap_or_default();
+        let observation_age =
+            draft.snapshot.observed_state().map(|(_, at)| now.since(at)).unwrap_or_default();
         let unready_since = memory
             .and_then(|memory| memory.unready_since)
-            .map(|since| draft.memory.kube.wait_began(since) + observation_age);
+            .map(|since| draft.memory.kube.timeout_start(since) + observation_age);
 
         // The launch time of an adopted machine is unknown.
-        let launched_at = match instance.launched_for() {
+        let launched_at = match instance.launch_cause() {
             Some(_) => instance.history().first().map(|first| first.at),
             None => None,
         };
@@ -183,18 +184,28 @@ impl MachineBuilder<'_, '_> {
             node: record.node,
             price: record.offering.map_or(Price::ZERO, |offering| self.offerings[offering].price),
             is_spot: draft.offering(instance.offering()).and_then(Offering::spot_market).is_some(),
-            renewal: self.forced_replacement_cause(record, node, launched_at),
-            keep: keep_reason(draft, policy, instance, node).or_else(|| self.pool_keep_reason(record)),
+            forced_replacement: self.forced_replacement_cause(record, node, launched_at),
+            keep_reason: keep_reason(draft, policy, instance, node).or_else(|| self.pool_keep_reason(record)),
             unneeded_since,
             overspend: memory.and_then(|memory| memory.overspend),
             unready_since,
             launched_at,
             apps_moved_at: self.recent_moves.all_apps_moved_at(&name),
-            has_bounced_pods: self.recent_moves.has_pods_in_backoff(&name),
-            new_in: self.replacement_by_new_instance.get(instance.id()).copied(),
-            old_in: instance.state().node().and_then(|node| self.replacement_by_old_node.get(node)).copied(),
-            leaving_for: cancellable_drain_cause(draft, instance),
-            seats: draft.memory.kube.seats.get(instance.id()).cloned().unwrap_or_default(),
+            in_move_backoff: self.recent_moves.has_pods_in_backoff(&name),
+            launched_by: self.replacement_by_new_instance.get(instance.id()).copied(),
+            replaced_by: instance
+                .state()
+                .node()
+                .and_then(|node| self.replacement_by_old_node.get(node))
+                .copied(),
+            drain_cause: cancellable_drain_cause(draft, instance),
+            planned_placements: draft
+                .memory
+                .kube
+                .planned_placements
+                .get(instance.id())
+                .cloned()
+                .unwrap_or_default(),
             name,
         }
     }
@@ -205,9 +216,9 @@ impl MachineBuilder<'_, '_> {
         let name = node.id.as_str();
         let stage = unmanaged_stage(self.cluster, node);
         Machine {
-            keep: Some(Keep::NotOurs),
+            keep_reason: Some(KeepReason::Unmanaged),
             apps_moved_at: self.recent_moves.all_apps_moved_at(name),
-            has_bounced_pods: self.recent_moves.has_pods_in_backoff(name),
+            in_move_backoff: self.recent_moves.has_pods_in_backoff(name),
             ..Machine::new(name.into(), None, stage, Some(index), Price::ZERO)
         }
     }
@@ -218,28 +229,28 @@ impl MachineBuilder<'_, '_> {
         record: &MatchedInstance<'_>,
         node: Option<&KubeNode>,
         launched_at: Option<Timestamp>,
-    ) -> Option<EndCause> {
-        if self.offerings[record.offering?].gone {
-            return Some(EndCause::PoolGone);
+    ) -> Option<RemovalCause> {
+        if self.offerings[record.offering?].removed_from_config {
+            return Some(RemovalCause::PoolGone);
         }
         if let Some(node) = node {
             if self.broken.is_due_for_replacement(self.draft, self.policy, &node.id) {
-                return Some(EndCause::Broken);
+                return Some(RemovalCause::Broken);
             }
 
             // A node cannot be older than its launch, even if the API server's clock is behind.
             let age = self.draft.snapshot.now.since(node.created_at.max(launched_at.unwrap_or_default()));
             if record.rules.and_then(|rules| rules.max_age).is_some_and(|max_age| age >= max_age) {
-                return Some(EndCause::Expired);
+                return Some(RemovalCause::Expired);
             }
         }
-        is_outdated(self.draft, record.instance).then_some(EndCause::Outdated)
+        is_outdated(self.draft, record.instance).then_some(RemovalCause::Outdated)
     }
 
     /// Why the settings of the machine's pool forbid its removal: scale-down is off, or a rollout is in progress.
-    fn pool_keep_reason(&self, record: &MatchedInstance<'_>) -> Option<Keep> {
+    fn pool_keep_reason(&self, record: &MatchedInstance<'_>) -> Option<KeepReason> {
         if record.rules?.keep {
-            return Some(Keep::Off);
+            return Some(KeepReason::ScaleDownDisabled);
         }
         self.rollouts.get(&self.offerings[record.offering?].pool.name).cloned()
     }
@@ -250,7 +261,7 @@ fn index_nodes_by_cloud_id<'a>(
     draft: &Draft<'a>,
     nodes_by_id: &BTreeMap<&NodeId, usize>,
 ) -> BTreeMap<&'a str, usize> {
-    let nodes = draft.snapshot.seen().map(|(state, _)| state.nodes.as_slice()).unwrap_or_default();
+    let nodes = draft.snapshot.observed_state().map(|(state, _)| state.nodes.as_slice()).unwrap_or_default();
     nodes
         .iter()
         .filter_map(|node| Some((node.cloud.as_ref()?.as_str(), *nodes_by_id.get(&node.id)?)))
@@ -264,13 +275,13 @@ fn managed_stage(draft: &Draft<'_>, instance: &Instance, node: Option<usize>) ->
 
     let counts_as_capacity = if stage == Stage::Queued {
         is_configured
-    } else if stage.is_coming() {
+    } else if stage.is_starting() {
         // If the offering is neither configured nor remembered, the size of the future node is unknown.
         is_configured || draft.memory.known_offerings.contains_key(instance.offering())
     } else {
         node.is_some()
     };
-    if counts_as_capacity { stage } else { Stage::Ending }
+    if counts_as_capacity { stage } else { Stage::Terminating }
 }
 
 /// Whether the machine has drifted: its offering has changed or is no longer configured, or its provider reports it as
@@ -287,59 +298,62 @@ fn keep_reason(
     policy: &KubePolicy,
     instance: &Instance,
     node: Option<&KubeNode>,
-) -> Option<Keep> {
-    if !draft.is_seen(instance.offering()) || !draft.has_provider(instance.offering()) {
-        return Some(Keep::Unseen);
+) -> Option<KeepReason> {
+    if !draft.has_listing(instance.offering()) || !draft.has_provider(instance.offering()) {
+        return Some(KeepReason::NotObserved);
     }
     if draft.memory.overrides.protected.contains(instance.id()) {
-        return Some(Keep::Held);
+        return Some(KeepReason::Held);
     }
-    if draft.memory.overrides.keeps(instance) {
-        return Some(Keep::Paused);
+    if draft.memory.overrides.forbids_removal(instance) {
+        return Some(KeepReason::Paused);
     }
-    if draft.notices.cannot_end(instance) {
-        return Some(Keep::CannotRemove);
+    if draft.notices.cannot_terminate(instance) {
+        return Some(KeepReason::CannotRemove);
     }
 
     // No pods are planned for a trial launch or a launch for a minimum, so the policy would withdraw them.
-    if trials::is_on_trial(draft, instance) || minimum::is_coming_for(draft, instance) {
-        return Some(Keep::Coming);
+    if trials::is_on_trial(draft, instance) || minimum::is_starting_for_minimum(draft, instance) {
+        return Some(KeepReason::Starting);
     }
 
     // A node cannot be drained until it has been observed since its record last changed. Its pods must not reserve room
     // on other nodes before then.
     if is_outdated(draft, instance)
-        && !draft.is_observed(instance)
+        && !draft.is_observed_since_transition(instance)
         && instance.state().name() == StateName::Running
     {
-        return Some(Keep::Coming);
+        return Some(KeepReason::Starting);
     }
 
     let node = node?;
     if node.held.is_some() {
-        return Some(Keep::Held);
+        return Some(KeepReason::Held);
     }
     let failed_at = draft.memory.kube.nodes.get(&node.id).drain_failed_at;
     let has_just_failed =
         failed_at.is_some_and(|at| draft.snapshot.now.since(at) < policy.delay_after_failure);
-    (has_just_failed || failed_drains::is_in_backoff(draft, policy, node)).then_some(Keep::DrainFailed)
+    (has_just_failed || failed_drains::is_in_backoff(draft, policy, node)).then_some(KeepReason::DrainFailed)
 }
 
 /// Why the machine is draining, if the drain may be cancelled to make room for pods. `None` for drains that enforce a
 /// limit, apply a new configuration or follow a provider's notice.
-fn cancellable_drain_cause(draft: &Draft<'_>, instance: &Instance) -> Option<EndCause> {
+fn cancellable_drain_cause(draft: &Draft<'_>, instance: &Instance) -> Option<RemovalCause> {
     let is_draining = matches!(instance.state().name(), StateName::DrainRequested | StateName::Draining);
-    if !is_draining || draft.notices.get(instance).is_some() {
+    if !is_draining || draft.notices.termination_notice(instance).is_some() {
         return None;
     }
-    let cause = instance.state().end_cause()?;
-    matches!(cause, EndCause::Idle | EndCause::Underused | EndCause::Consolidated).then_some(cause)
+    let cause = instance.state().removal_cause()?;
+    matches!(cause, RemovalCause::Idle | RemovalCause::Underused | RemovalCause::Consolidated)
+        .then_some(cause)
 }
 
 /// The stage of an unmanaged node. A node that `ostler handover` is about to drain already counts as draining, so that
 /// capacity is launched for its pods first.
 fn unmanaged_stage(cluster: &Cluster, node: &KubeNode) -> Stage {
-    let is_handed_over =
-        cluster.questions.values().any(|request| request.launches_first && request.nodes.contains(&node.id));
-    if node.draining || is_handed_over { Stage::Draining } else { Stage::Up }
+    let is_handed_over = cluster
+        .handover_requests
+        .values()
+        .any(|request| request.launches_first && request.nodes.contains(&node.id));
+    if node.draining || is_handed_over { Stage::Draining } else { Stage::Running }
 }

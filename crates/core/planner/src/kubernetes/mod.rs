@@ -32,28 +32,28 @@ mod unusable_nodes;
 pub(crate) mod veto;
 pub(crate) mod zones;
 
-pub(crate) use drains::{follow_accepted_drain, follow_drains, remember_failed_drain, stop_vetoed_drains};
-pub(crate) use initialization::Promises;
-pub(crate) use offerings::could_take_pods_of;
+pub(crate) use drains::{check_accepted_drain, reconcile_drains, record_failed_drain, stop_vetoed_drains};
+pub(crate) use initialization::Initialization;
+pub(crate) use offerings::offerings_suiting_pods_on;
 
 use crate::draft::{Draft, Serial};
-use crate::evidence::departed;
+use crate::evidence::orphaned_nodes;
 use crate::evidence::partition::Partition;
 use crate::plan::Subject;
 use crate::reason::Reason;
 use crate::steps::overrides::hold_if_paused;
-use crate::steps::scale::carry_out;
+use crate::steps::scale::execute;
 use crate::supply::minimum;
 use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 use input::PreparedInput;
 use ostler_lifecycle::Event;
 use ostler_model::kube::{Cluster, KubePolicy};
-use ostler_model::{EndCause, NodeId, Timestamp};
+use ostler_model::{NodeId, RemovalCause, Timestamp};
 use ostler_scaling::fleet::Stage;
 use ostler_scaling::kubernetes;
-use ostler_scaling::kubernetes::problem::{Decision, Keep};
-use ostler_scaling::supply::Supply;
+use ostler_scaling::kubernetes::types::{Decision, KeepReason};
+use ostler_scaling::limits::LaunchLimits;
 use repair::BrokenNodes;
 
 /// How often one plan may correct its state and decide again. The next plan makes any further revisions.
@@ -71,7 +71,7 @@ pub(crate) fn scale(draft: &mut Draft<'_>, policy: &KubePolicy, cluster: &Cluste
     learn::learn_from_ready_nodes(draft, policy, cluster);
     failed_drains::expire_and_report(draft, policy, cluster);
     node_timers::update_unready_timers(draft, cluster);
-    departed::review(draft, cluster);
+    orphaned_nodes::review(draft, cluster);
     if let Some(Partition { lost, nodes }) = draft.memory.kube.partition {
         draft.warn(Subject::Workload, Reason::TooManyUnready { unready: lost, nodes });
     }
@@ -95,7 +95,7 @@ pub(crate) fn scale(draft: &mut Draft<'_>, policy: &KubePolicy, cluster: &Cluste
 
         unscheduled_pods::warn_while_pending(draft, cluster);
         report_and_apply(draft, &prepared, &decision, &broken, observed_at);
-        carry_out::quote(draft, decision.quote);
+        execute::report_launch_cost(draft, decision.quote);
         return;
     }
 }
@@ -134,7 +134,7 @@ fn report_and_apply(
     observed_at: Timestamp,
 ) {
     // The report and the timers are kept up to date even if Ostler may not act.
-    draft.displaced = decision.displaced;
+    draft.has_displaced_work = decision.has_displaced_pods;
     report::report_decision(draft, prepared, decision);
     headroom::warn_of_shortfall(draft, decision);
     report::report_drain_first_nodes(draft, prepared, decision);
@@ -143,7 +143,7 @@ fn report_and_apply(
 
     if prepared.input.policy.shadow {
         let mut decision = decision.clone();
-        decision.launches.extend(minimum::lacking(draft, &decision.launches, &[]));
+        decision.launches.extend(minimum::launches_for_minimums(draft, &decision.launches, &[]));
         report::report_shadow_actions(draft, prepared, &decision);
         return;
     }
@@ -156,8 +156,8 @@ fn report_and_apply(
     apply::apply_decision(draft, prepared, decision, observed_at);
 
     // The policy keeps the nodes that a pool's minimum needs, but leaves it to the planner to launch missing ones.
-    for launch in minimum::lacking(draft, &[], &kept_only_for_minimum(prepared, decision)) {
-        carry_out::launch(draft, &launch);
+    for launch in minimum::launches_for_minimums(draft, &[], &kept_only_for_minimum(prepared, decision)) {
+        execute::queue_launch(draft, &launch);
     }
     unusable_nodes::launch_trial_node(draft, &prepared.input, decision);
 }
@@ -167,7 +167,9 @@ fn kept_only_for_minimum(prepared: &PreparedInput<'_>, decision: &Decision) -> V
     decision
         .kept
         .iter()
-        .filter(|(machine, reason)| *reason == Keep::Min && !decision.with_headroom.contains(machine))
+        .filter(|(machine, reason)| {
+            *reason == KeepReason::AtMinimum && !decision.with_headroom.contains(machine)
+        })
         .filter_map(|&(machine, _)| prepared.serials[machine])
         .collect()
 }
@@ -182,26 +184,26 @@ fn withdraw_surplus_launches(draft: &mut Draft<'_>, prepared: &PreparedInput<'_>
     }
 
     // Ready and starting machines count toward the maximums first. Draining and unready ones do not count.
-    let mut limits =
-        Supply::new(offerings.iter().map(|offering| offering.max.into()), None).in_pools(&draft.pools);
+    let mut limits = LaunchLimits::new(offerings.iter().map(|offering| offering.max.into()), None)
+        .with_pool_maximums(&draft.pools);
     let mut queued = Vec::new();
     for (machine, serial) in machines.iter().zip(&prepared.serials) {
         // Offerings that are no longer configured come after the configured ones, and are skipped.
         let Some(offering) = machine.offering.filter(|&offering| offering.0 < offerings.len()) else {
             continue;
         };
-        let is_ready = machine.stage == Stage::Up && machine.unready_since.is_none();
+        let is_ready = machine.stage == Stage::Running && machine.unready_since.is_none();
         match serial {
             Some(serial) if machine.stage == Stage::Queued => queued.push((offering, *serial)),
-            _ => limits.take(offering, (is_ready || machine.stage.is_coming()).into()),
+            _ => limits.reserve(offering, (is_ready || machine.stage.is_starting()).into()),
         }
     }
 
     // The queued launches share the remaining room, oldest first.
     let mut has_withdrawn = false;
     for (offering, serial) in queued {
-        if limits.take_up_to(offering, 1) == 0 {
-            let cause = EndCause::MaxPerPool;
+        if limits.reserve_up_to(offering, 1) == 0 {
+            let cause = RemovalCause::MaxPerPool;
             draft.apply(serial, Event::Withdrawn { cause }, Reason::Removed { cause });
             has_withdrawn = true;
         }

@@ -15,10 +15,10 @@ use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 use ostler_model::kube::{Cluster, EvictionBlocker, KubePolicy, Pod};
-use ostler_model::{LaunchCause, Millis, Motive, NodeId, Price, Timestamp};
+use ostler_model::{DrainMotive, LaunchCause, Millis, NodeId, Price, Timestamp};
 use ostler_scaling::fleet::{MachineIx, Stage};
-use ostler_scaling::kubernetes::problem::{Change, Decision, Place, Problem};
-use ostler_scaling::kubernetes::tuning::{BOUNCE_BACKOFF, SAME_LOAD_PERCENT, Tuning};
+use ostler_scaling::kubernetes::tuning::{MOVE_BACKOFF, SAME_LOAD_PERCENT, Tuning};
+use ostler_scaling::kubernetes::types::{Change, Decision, PlannedNode, ScalingInput};
 
 /// The most bounced pods that are stored for one controller. At this number, all of its pods count as bounced.
 const BOUNCED_PODS_MAX: usize = 20;
@@ -48,7 +48,7 @@ impl<'c> RecentMoves<'c> {
         }
 
         let now = draft.snapshot.now;
-        let is_backoff_enabled = Tuning::without(&policy.ablated_rules).backs_off_after_a_bounce;
+        let is_backoff_enabled = Tuning::without(&policy.ablated_rules).backs_off_after_failed_move;
         let counts = PodCounts::new(now, policy, cluster, stages);
         for (controller, pod) in pods_with_controller(cluster) {
             let Some(node) = pod.node.as_ref().map(NodeId::as_str) else { continue };
@@ -84,7 +84,7 @@ impl<'c> RecentMoves<'c> {
 /// Checks the stored moves for bounces, and stores new moves for the machines that this plan drains to save money.
 pub(super) fn update_moves(
     draft: &mut Draft<'_>,
-    input: &Problem<'_>,
+    input: &ScalingInput<'_>,
     decision: &Decision,
     drained_to_save: &[MachineIx],
 ) {
@@ -110,7 +110,12 @@ pub(super) fn update_moves(
 }
 
 /// Stores a move for each controller that has pods on one of the machines.
-fn record_moves(draft: &mut Draft<'_>, input: &Problem<'_>, counts: &PodCounts<'_>, machines: &[MachineIx]) {
+fn record_moves(
+    draft: &mut Draft<'_>,
+    input: &ScalingInput<'_>,
+    counts: &PodCounts<'_>,
+    machines: &[MachineIx],
+) {
     let last_moves = &mut draft.memory.kube.last_moves;
     for controller in controllers_on(input, machines) {
         if last_moves.len() < CONTROLLERS_MAX || last_moves.contains_key(controller) {
@@ -123,7 +128,7 @@ fn record_moves(draft: &mut Draft<'_>, input: &Problem<'_>, counts: &PodCounts<'
 /// Records a bounce for each pod that was recreated by a move and now needs more capacity.
 fn detect_bounced_pods(
     draft: &mut Draft<'_>,
-    input: &Problem<'_>,
+    input: &ScalingInput<'_>,
     decision: &Decision,
     counts: &PodCounts<'_>,
 ) {
@@ -132,9 +137,9 @@ fn detect_bounced_pods(
     // Pending pods that wait for a new machine, or for a drain to be cancelled.
     for &(pod, place) in &decision.placed {
         let needs_more_capacity = match place {
-            Place::New(..) => true,
-            Place::Machine(machine) => {
-                decision.stays.contains(&machine) || input.machines[machine].stage.is_coming()
+            PlannedNode::New(..) => true,
+            PlannedNode::Machine(machine) => {
+                decision.cancelled_drains.contains(&machine) || input.machines[machine].stage.is_starting()
             }
         };
         if needs_more_capacity {
@@ -165,11 +170,11 @@ fn record_bounce_if_recreated(draft: &mut Draft<'_>, pod: &Pod, counts: &PodCoun
 
 /// Records a bounce for all controllers on nodes that are replaced by more expensive ones, since that undoes the saving
 /// of their last move. The forced replacement of a broken, expired or outdated node does not count.
-fn detect_undone_moves(draft: &mut Draft<'_>, input: &Problem<'_>, replacement: &Change) {
+fn detect_undone_moves(draft: &mut Draft<'_>, input: &ScalingInput<'_>, replacement: &Change) {
     let old_machines = replacement.remove.iter().map(|&machine| &input.machines[machine]);
     let new_price: Price =
         replacement.add.iter().map(|&(offering, count)| input.offerings[offering].price.times(count)).sum();
-    if old_machines.clone().any(|machine| machine.needs_renewal())
+    if old_machines.clone().any(|machine| machine.must_be_replaced())
         || new_price <= old_machines.map(|machine| machine.price).sum()
     {
         return;
@@ -187,7 +192,7 @@ fn detect_undone_moves(draft: &mut Draft<'_>, input: &Problem<'_>, replacement: 
 /// Records a bounced move for the pods on `nodes`, whose replacements were launched but whose drains never began.
 pub(super) fn record_stalled_replacement(
     draft: &mut Draft<'_>,
-    input: &Problem<'_>,
+    input: &ScalingInput<'_>,
     nodes: &BTreeSet<NodeId>,
 ) {
     let machines: Vec<MachineIx> = (0..input.machines.len())
@@ -266,12 +271,12 @@ impl LastMove {
     }
 
     fn backoff_until(&self) -> Timestamp {
-        self.bounced_at + BOUNCE_BACKOFF.after(self.bounces)
+        self.bounced_at + MOVE_BACKOFF.delay_after(self.bounces)
     }
 
     /// Whether the entry is still needed. A move has succeeded once it has lasted as long as the next backoff would.
     fn is_recent(&self, now: Timestamp) -> bool {
-        now < self.at.max(self.backoff_until()) + BOUNCE_BACKOFF.after(self.bounces.saturating_add(1))
+        now < self.at.max(self.backoff_until()) + MOVE_BACKOFF.delay_after(self.bounces.saturating_add(1))
     }
 }
 
@@ -293,14 +298,14 @@ impl<'c> PodCounts<'c> {
         cluster: &'c Cluster,
         mut stages: impl Iterator<Item = Stage>,
     ) -> Self {
-        let is_stable = !stages.any(|stage| stage.is_leaving() || stage == Stage::Ending);
+        let is_stable = !stages.any(|stage| stage.is_draining() || stage == Stage::Terminating);
         let mut counts = Self { replicas: BTreeMap::new(), load: 0, is_stable };
 
         for (controller, pod) in pods_with_controller(cluster) {
             // A pod and its replacement count as one.
-            let count = u32::from(!pod.has_successor());
+            let count = u32::from(!pod.has_replacement());
             *counts.replicas.entry(controller).or_default() += count;
-            if cluster.eviction_blocker(pod, policy, Motive::Saving, now)
+            if cluster.eviction_blocker(pod, policy, DrainMotive::Saving, now)
                 != Some(EvictionBlocker::MustComplete)
             {
                 counts.load += count;
@@ -309,7 +314,7 @@ impl<'c> PodCounts<'c> {
         counts
     }
 
-    fn from_input(input: &Problem<'c>) -> Self {
+    fn from_input(input: &ScalingInput<'c>) -> Self {
         let stages = input.machines.iter().map(|machine| machine.stage);
         Self::new(input.now, input.policy, input.cluster, stages)
     }
@@ -330,7 +335,7 @@ fn pods_with_controller(cluster: &Cluster) -> impl Iterator<Item = (&Arc<str>, &
 }
 
 /// The UIDs of the controllers that have movable pods on the machines.
-fn controllers_on<'c>(input: &Problem<'c>, machines: &[MachineIx]) -> BTreeSet<&'c Arc<str>> {
+fn controllers_on<'c>(input: &ScalingInput<'c>, machines: &[MachineIx]) -> BTreeSet<&'c Arc<str>> {
     let nodes: BTreeSet<&str> = machines.iter().map(|&machine| &*input.machines[machine].name).collect();
     pods_with_controller(input.cluster)
         .filter(|(_, pod)| pod.node.as_ref().is_some_and(|node| nodes.contains(node.as_str())))

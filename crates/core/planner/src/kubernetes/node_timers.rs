@@ -5,14 +5,14 @@
 
 use super::input::PreparedInput;
 use crate::draft::Draft;
-use crate::memory::{KubeMemory, TakenTurn, UnneededTimer};
+use crate::memory::{KubeMemory, ScanProgress, UnneededTimer};
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 use core::cmp::Reverse;
 use ostler_model::kube::Cluster;
 use ostler_model::{Millis, NodeId};
 use ostler_scaling::fleet::MachineIx;
-use ostler_scaling::kubernetes::problem::{Decision, Problem, Turn};
+use ostler_scaling::kubernetes::types::{Decision, ScalingInput, ScanCursor};
 
 /// The most nodes whose overspend is stored. The nodes that overspend the most per hour are kept.
 const OVERSPEND_ENTRIES_MAX: usize = 1_000;
@@ -53,16 +53,17 @@ pub(super) fn update_from_decision(draft: &mut Draft<'_>, prepared: &PreparedInp
     memory.recent_drains.retain(|drain| input.policy.budgets.iter().any(|budget| budget.counts(drain, now)));
 
     // No cursor is needed while one plan can examine all nodes.
-    let examined_all = input.turn == Turn::default() && decision.turn == Turn::default();
-    memory.turn = if examined_all {
+    let examined_all =
+        input.scan_cursor == ScanCursor::default() && decision.scan_cursor == ScanCursor::default();
+    memory.last_scan = if examined_all {
         None
     } else {
-        Some(TakenTurn { at: now, from: input.turn.clone(), next: decision.turn.clone() })
+        Some(ScanProgress { at: now, from: input.scan_cursor.clone(), next: decision.scan_cursor.clone() })
     };
 }
 
 /// Stores how much each node has cost beyond the value of its pods.
-fn update_overspend(memory: &mut KubeMemory, input: &Problem<'_>, decision: &Decision) {
+fn update_overspend(memory: &mut KubeMemory, input: &ScalingInput<'_>, decision: &Decision) {
     let mut entries = decision.overspend.clone();
     entries.sort_by_key(|(_, overspend)| Reverse(overspend.per_hour));
     entries.truncate(OVERSPEND_ENTRIES_MAX);
@@ -74,14 +75,14 @@ fn update_overspend(memory: &mut KubeMemory, input: &Problem<'_>, decision: &Dec
 }
 
 /// Counts up the timers of the nodes that the decision found unneeded, and lets all other timers decay.
-fn update_unneeded_timers(memory: &mut KubeMemory, input: &Problem<'_>, decision: &Decision) {
+fn update_unneeded_timers(memory: &mut KubeMemory, input: &ScalingInput<'_>, decision: &Decision) {
     // The configured wait of each node that has a timer. It caps the time that the timer keeps while it decays.
     let mut configured_waits: BTreeMap<&NodeId, Millis> = BTreeMap::new();
     for machine in (0..input.machines.len()).map(MachineIx) {
         if input.machines[machine].unneeded_since.is_some()
             && let Some(id) = node_id(input, machine)
         {
-            configured_waits.insert(id, input.unneeded_for(machine, false));
+            configured_waits.insert(id, input.unneeded_time(machine, false));
         }
     }
     let configured_wait = |id: &NodeId| configured_waits.get(id).copied().unwrap_or_default();
@@ -91,7 +92,7 @@ fn update_unneeded_timers(memory: &mut KubeMemory, input: &Problem<'_>, decision
         let Some(id) = node_id(input, machine) else { continue };
         let mut timer =
             UnneededTimer::start_or_resume(memory.nodes.get(id).unneeded, input.now, configured_wait(id));
-        timer.is_above_threshold = decision.used.binary_search(&machine).is_ok();
+        timer.is_above_threshold = decision.above_threshold.binary_search(&machine).is_ok();
         counting.insert(id, timer);
     }
 
@@ -99,7 +100,7 @@ fn update_unneeded_timers(memory: &mut KubeMemory, input: &Problem<'_>, decision
     for &(machine, waste) in &decision.waste {
         if let Some(timer) = node_id(input, machine).and_then(|id| counting.get_mut(id)) {
             let wait = waste.until.since(waste.since);
-            timer.long_wait = if wait > input.unneeded_for(machine, false) { Some(wait) } else { None };
+            timer.long_wait = if wait > input.unneeded_time(machine, false) { Some(wait) } else { None };
         }
     }
 
@@ -112,7 +113,7 @@ fn update_unneeded_timers(memory: &mut KubeMemory, input: &Problem<'_>, decision
     }
 }
 
-fn node_id<'a>(input: &Problem<'a>, machine: MachineIx) -> Option<&'a NodeId> {
+fn node_id<'a>(input: &ScalingInput<'a>, machine: MachineIx) -> Option<&'a NodeId> {
     let node = input.cluster.nodes.get(input.machines[machine].node?)?;
     Some(&node.id)
 }

@@ -13,8 +13,8 @@ use alloc::vec::Vec;
 use ostler_model::kube::{Cluster, KubeNode, KubePolicy, PodSpec, ZoneLabels};
 use ostler_model::{NodeId, Offering, OfferingId, OfferingIx, Pool, Price, SpecIx};
 use ostler_scaling::fleet::Stage;
-use ostler_scaling::kubernetes::problem::{Machine, OfferingOption};
-use ostler_scaling::kubernetes::scheduler::ledger::Ledger;
+use ostler_scaling::kubernetes::scheduler::cluster::SimulatedCluster;
+use ostler_scaling::kubernetes::types::{Machine, OfferingOption};
 
 /// The configured offerings in their order, followed by the former offerings that still have machines. `too_small` are
 /// the offerings that should not use up the last machines below a maximum.
@@ -23,12 +23,13 @@ pub(super) fn offering_options(
     cluster: &Cluster,
     too_small: &BTreeSet<OfferingIx>,
 ) -> Vec<OfferingOption> {
-    let zone_labels = ZoneLabels::of(cluster);
+    let zone_labels = ZoneLabels::from_cluster(cluster);
     let predictor = NodePredictor::new(draft, &draft.memory.kube.learned);
     let template_node =
         |offering: &Offering| predictor.predict(offering).into_template_node(draft, offering, &zone_labels);
 
-    let with_prices = draft.snapshot.offerings.iter().zip(generations::prices(&draft.snapshot.offerings));
+    let with_prices =
+        draft.snapshot.offerings.iter().zip(generations::ranking_prices(&draft.snapshot.offerings));
     let mut options = Vec::new();
     for (index, (offering, price)) in OfferingIx::enumerate(with_prices) {
         options.push(OfferingOption {
@@ -38,17 +39,17 @@ pub(super) fn offering_options(
             min: offering.min,
             max: offering.max,
             pool: offering.pool.clone(),
-            unavailable: draft.unavailable(&offering.id).is_some() || !draft.is_seen(&offering.id),
+            unavailable: draft.active_backoff(&offering.id).is_some() || !draft.has_listing(&offering.id),
             recently_failed: draft.health(offering).is_last_resort(),
             is_too_small: too_small.contains(&index),
-            gone: false,
+            removed_from_config: false,
         });
     }
 
     for former in draft.former_offerings() {
         // The size in `former` may be an estimate. That is good enough for the limits, but not for placing pods.
         let id = former.offering.id;
-        let unknown = Offering::new(id.clone(), Pool::named(id.presumed_pool()).into());
+        let unknown = Offering::new(id.clone(), Pool::from_name(id.presumed_pool()).into());
         let offering = draft.memory.known_offerings.get(&id).unwrap_or(&unknown);
         options.push(former_offering_option(draft, offering, template_node(offering)));
     }
@@ -72,10 +73,10 @@ pub(super) fn with_reserved_room(
 
         let mut pool_size = 0;
         let mut due_for_replacement = 0;
-        for machine in machines.iter().filter(|machine| machine.stage <= Stage::Up) {
+        for machine in machines.iter().filter(|machine| machine.stage <= Stage::Running) {
             if machine.offering.is_some_and(|offering| is_in_pool(&offerings[offering])) {
                 pool_size += 1;
-                due_for_replacement += u32::from(machine.needs_renewal());
+                due_for_replacement += u32::from(machine.must_be_replaced());
             }
         }
         let reserved = if rules.is_suspended {
@@ -88,7 +89,9 @@ pub(super) fn with_reserved_room(
 
         // Lower the pool's maximum, which its offerings share. If it has none, lower that of each offering.
         let mut lowered_pool = None;
-        for offering in offerings.iter_mut().filter(|offering| is_in_pool(offering) && !offering.gone) {
+        for offering in
+            offerings.iter_mut().filter(|offering| is_in_pool(offering) && !offering.removed_from_config)
+        {
             let Some(max) = offering.pool.max else {
                 offering.max = lower(offering.max);
                 continue;
@@ -103,7 +106,7 @@ pub(super) fn with_reserved_room(
 }
 
 /// The offerings whose next node would suit at least one of the movable pods on `node`. Other pods are not considered.
-pub(crate) fn could_take_pods_of(
+pub(crate) fn offerings_suiting_pods_on(
     draft: &Draft<'_>,
     policy: &KubePolicy,
     cluster: &Cluster,
@@ -114,7 +117,7 @@ pub(crate) fn could_take_pods_of(
     let options = offering_options(draft, cluster, &BTreeSet::new());
 
     let empty_cluster = Cluster::default();
-    let mut simulated = Ledger::with(&empty_cluster, policy, &specs);
+    let mut simulated = SimulatedCluster::with_extra_specs(&empty_cluster, policy, &specs);
     let mut template_nodes = Vec::new();
     for option in &options {
         template_nodes.push(simulated.add_node(&option.template));
@@ -123,14 +126,14 @@ pub(crate) fn could_take_pods_of(
     options
         .iter()
         .zip(template_nodes)
-        .filter(|&(_, node)| SpecIx::all(specs.len()).any(|spec| simulated.static_fit(spec, node)))
+        .filter(|&(_, node)| SpecIx::all(specs.len()).any(|spec| simulated.passes_static_filters(spec, node)))
         .map(|(option, _)| option.id.clone())
         .collect()
 }
 
 /// The cost of one node as the scaling policy compares it: `price`, adjusted by the cost settings.
 fn node_cost(draft: &Draft<'_>, offering: &Offering, price: Price) -> Price {
-    draft.snapshot.policy.kubernetes().map_or(price, |policy| policy.cost.of_node(offering, price))
+    draft.snapshot.policy.kubernetes().map_or(price, |policy| policy.cost.node_cost(offering, price))
 }
 
 /// Describes an offering that is no longer configured. Its nodes are removed, and no new ones are launched.
@@ -145,6 +148,6 @@ fn former_offering_option(draft: &Draft<'_>, offering: &Offering, template: Kube
         unavailable: true,
         recently_failed: false,
         is_too_small: false,
-        gone: true,
+        removed_from_config: true,
     }
 }

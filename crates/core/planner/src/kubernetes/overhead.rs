@@ -14,12 +14,12 @@ pub(super) struct Overhead(BTreeMap<NodeId, Resources>);
 impl Overhead {
     pub(super) fn new(cluster: &Cluster) -> Self {
         let templates: BTreeMap<&str, SpecIx> =
-            cluster.daemons.iter().map(|daemon_set| (&*daemon_set.name, daemon_set.spec)).collect();
+            cluster.daemon_sets.iter().map(|daemon_set| (&*daemon_set.name, daemon_set.spec)).collect();
 
         // Most nodes run the same pods, so cache the excess by the pod's spec and its template.
         let mut excess_cache: BTreeMap<(SpecIx, Option<SpecIx>), Resources> = BTreeMap::new();
         let mut by_node: BTreeMap<NodeId, Resources> = BTreeMap::new();
-        for pod in cluster.pods.iter().filter(|pod| pod.is_of_node()) {
+        for pod in cluster.pods.iter().filter(|pod| pod.is_daemon_or_mirror()) {
             let (Some(node), Some(spec)) = (&pod.node, cluster.spec(pod.spec)) else {
                 continue;
             };
@@ -70,7 +70,7 @@ fn excess_requests(spec: &PodSpec, template: Option<&PodSpec>) -> Resources {
 mod tests {
     use super::*;
     use alloc::sync::Arc;
-    use ostler_model::kube::{Daemon, Eviction, Owner};
+    use ostler_model::kube::{DaemonSetTemplate, Eviction, Owner};
 
     #[test]
     fn overhead_is_static_pods_plus_requests_beyond_the_template() {
@@ -93,7 +93,7 @@ mod tests {
         let cluster = Cluster {
             specs: alloc::vec![spec(1), spec(3)],
             pods: alloc::vec![pod("DaemonSet", 1), pod("Node", 0), pod("ReplicaSet", 1)],
-            daemons: alloc::vec![Daemon { name: "agent".into(), spec: SpecIx(0) }],
+            daemon_sets: alloc::vec![DaemonSetTemplate { name: "agent".into(), spec: SpecIx(0) }],
             ..Cluster::default()
         };
         // The DaemonSet pod requests 0.3 CPUs instead of 0.1, and the static pod adds 0.1.

@@ -13,8 +13,8 @@ use alloc::string::ToString;
 use alloc::vec::Vec;
 use ostler_lifecycle::StateName;
 use ostler_model::kube::{Cluster, KubeNode, KubePolicy};
-use ostler_model::{EndCause, NodeId, Offering, PoolName, Resources};
-use ostler_scaling::kubernetes::problem::Closed;
+use ostler_model::{NodeId, Offering, PoolName, RemovalCause, Resources};
+use ostler_scaling::kubernetes::types::CloseReason;
 
 /// The broken nodes that should be repaired. Nodes that broke together with too many others are not included.
 pub(super) struct BrokenNodes(BTreeSet<NodeId>);
@@ -76,7 +76,7 @@ fn store_health(draft: &mut Draft<'_>, checked: &[NodeHealth<'_>]) {
     memory.set_all(|node| &mut node.broken_since, broken_since);
 
     let peaks = checked.iter().filter_map(|health| Some((health.node.clone(), health.peak_devices.clone()?)));
-    memory.set_all(|node| &mut node.most_devices, peaks);
+    memory.set_all(|node| &mut node.peak_devices, peaks);
 }
 
 /// Returns whether too many nodes of `pool` are broken to repair them, and warns if so. `None` means the whole cluster.
@@ -126,7 +126,7 @@ fn check_nodes<'c, 'd: 'c>(
         let Some(&offering) = offerings.get(instance.offering()) else { continue };
 
         let peak = if checks_devices {
-            peak_devices(cluster, offering, node, draft.memory.kube.nodes.get(&node.id).most_devices.as_ref())
+            peak_devices(cluster, offering, node, draft.memory.kube.nodes.get(&node.id).peak_devices.as_ref())
         } else {
             Resources::default()
         };
@@ -207,15 +207,18 @@ impl BrokenNodes {
         }
 
         // Broken nodes should be the first to become empty.
-        draft.report.emptying.sort_by_key(|node| !self.0.contains(node));
+        draft.report.emptying_order.sort_by_key(|node| !self.0.contains(node));
 
         for (machine, &serial) in input.machines.iter().zip(&prepared.serials) {
             let is_broken = machine.node.is_some_and(|node| self.0.contains(&input.cluster.nodes[node].id));
             if let Some(serial) = serial
                 && is_broken
-                && machine.keep.is_none()
+                && machine.keep_reason.is_none()
             {
-                draft.close(serial, Closed::Due { cause: EndCause::Broken, signals_operators: false });
+                draft.explain_closed_node(
+                    serial,
+                    CloseReason::Due { cause: RemovalCause::Broken, signals_operators: false },
+                );
             }
         }
     }

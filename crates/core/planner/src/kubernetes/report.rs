@@ -17,10 +17,12 @@ use alloc::format;
 use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 use ostler_model::kube::{Cluster, PODS, Pod};
-use ostler_model::{EndCause, LaunchCause, NodeId, Offering, OfferingIx, Resources, SpecIx};
+use ostler_model::{LaunchCause, NodeId, Offering, OfferingIx, RemovalCause, Resources, SpecIx};
 use ostler_scaling::decision::Unfit;
 use ostler_scaling::fleet::{MachineIx, Stage};
-use ostler_scaling::kubernetes::problem::{Decision, Keep, Overdue, Place, Problem, Unplaced};
+use ostler_scaling::kubernetes::types::{
+    Decision, KeepReason, Overdue, PlannedNode, ScalingInput, UnplacedPods,
+};
 
 /// The most pods that each list of the report names. Further pods are only counted.
 const NAMED_PODS_MAX: usize = 500;
@@ -36,46 +38,46 @@ pub(super) fn report_decision(draft: &mut Draft<'_>, prepared: &PreparedInput<'_
 /// Reports why each node is kept, which nodes need attention, and what unneeded and overpriced nodes cost.
 fn report_nodes(draft: &mut Draft<'_>, prepared: &PreparedInput<'_>, decision: &Decision) {
     // A machine that is already being removed shows the cause of its removal instead.
-    for (machine, why) in decision.kept.iter().filter(|(_, why)| *why != Keep::Leaving) {
+    for (machine, why) in decision.kept.iter().filter(|(_, why)| *why != KeepReason::BeingRemoved) {
         if let Some(serial) = prepared.serials[*machine] {
             draft.explain(serial, None, Some(Reason::NodeKept { why: why.clone() }));
         }
     }
 
     warn_of_unready_nodes(draft, &prepared.input);
-    for Overdue { machine, cause, pod, by } in &decision.overdue {
+    for Overdue { machine, cause, pod, blocker: by } in &decision.overdue {
         let node = NodeId::new(&*prepared.input.machines[*machine].name);
         draft.warn(Subject::Node(node), Reason::Overdue { cause: *cause, pod: pod.to_string(), by: *by });
     }
 
     for &(machine, waste) in &decision.waste {
         if let Some(serial) = prepared.serials[machine] {
-            draft.wastes(serial, waste);
+            draft.report_waste(serial, waste);
         }
     }
     for &(machine, overspend) in &decision.overspend {
         if let Some(serial) = prepared.serials[machine] {
-            draft.overspends(serial, overspend);
+            draft.report_overspend(serial, overspend);
         }
     }
 }
 
-fn warn_of_unready_nodes(draft: &mut Draft<'_>, input: &Problem<'_>) {
+fn warn_of_unready_nodes(draft: &mut Draft<'_>, input: &ScalingInput<'_>) {
     // If too many nodes are unready, there is already one warning for the whole cluster.
     if input.too_many_unready {
         return;
     }
 
     for machine in &input.machines {
-        if machine.stage == Stage::Up && machine.unready_since.is_some() {
+        if machine.stage == Stage::Running && machine.unready_since.is_some() {
             draft.warn(Subject::Node(NodeId::new(&*machine.name)), Reason::NodeUnready);
         }
     }
 }
 
 /// Reports the offerings that still have machines but are no longer configured.
-fn report_former_offerings(draft: &mut Draft<'_>, input: &Problem<'_>) {
-    for offering in input.offerings.iter().filter(|offering| offering.gone) {
+fn report_former_offerings(draft: &mut Draft<'_>, input: &ScalingInput<'_>) {
+    for offering in input.offerings.iter().filter(|offering| offering.removed_from_config) {
         draft.note(Subject::Pool((&offering.id).into()), Severity::Warning, Reason::PoolGone);
         if let Some(remembered) = draft.memory.known_offerings.get(&offering.id) {
             draft.report.pools.push(PoolReport::new(&Offering { min: 0, max: 0, ..remembered.clone() }));
@@ -90,20 +92,20 @@ fn report_unschedulable_pods(draft: &mut Draft<'_>, cluster: &Cluster, decision:
     let observed_specs = draft.snapshot.kubernetes().map_or(&[][..], |(_, observed)| &observed.specs);
 
     for mut unplaced in decision.unplaced.iter().cloned().map(hide_exclusion_label) {
-        for offering_reason in &mut unplaced.why {
+        for offering_reason in &mut unplaced.reasons {
             add_declared_amount(draft, offering_reason);
         }
         let demand = describe_pods(cluster, unplaced.spec, &examples);
-        let reason = Reason::Infeasible { why: unplaced.why.clone() };
+        let reason = Reason::Infeasible { why: unplaced.reasons.clone() };
         draft.note(Subject::Demand(demand.clone()), Severity::Warning, reason);
         draft.report.unplaced.push(DemandReport {
             kind: LaunchCause::Demand,
-            key: observed_specs.get(unplaced.spec.index()).map(DemandKey::of_pods).unwrap_or_default(),
+            key: observed_specs.get(unplaced.spec.index()).map(DemandKey::from_pod_spec).unwrap_or_default(),
             index: unplaced.spec.index(),
             demand,
             count: unplaced.count,
             impossible: false,
-            why: unplaced.why,
+            why: unplaced.reasons,
             remedy: unplaced.remedy,
         });
     }
@@ -111,11 +113,11 @@ fn report_unschedulable_pods(draft: &mut Draft<'_>, cluster: &Cluster, decision:
 }
 
 /// Replaces mismatches of the internal label of [`super::unscheduled_pods`], which users cannot see, by their meaning.
-fn hide_exclusion_label(mut unplaced: Unplaced) -> Unplaced {
+fn hide_exclusion_label(mut unplaced: UnplacedPods) -> UnplacedPods {
     let is_exclusion =
         |unfit: &Unfit| matches!(unfit, Unfit::NodeSelector { label, .. } if is_exclusion_label(label));
 
-    for (_, unfit) in &mut unplaced.why {
+    for (_, unfit) in &mut unplaced.reasons {
         if is_exclusion(unfit) {
             *unfit = Unfit::NotTaken;
         }
@@ -125,9 +127,9 @@ fn hide_exclusion_label(mut unplaced: Unplaced) -> Unplaced {
     unplaced
 }
 
-fn pods_report(input: &Problem<'_>, decision: &Decision) -> PodsReport {
+fn pods_report(input: &ScalingInput<'_>, decision: &Decision) -> PodsReport {
     let cluster = input.cluster;
-    let pending = cluster.pods.iter().filter(|pod| pod.waits());
+    let pending = cluster.pods.iter().filter(|pod| pod.is_pending());
 
     let triggering_scale_up = decision.placed.iter().filter_map(|&(pod, place)| {
         let offering = input.offerings.get(new_node_offering(input, place)?.0)?;
@@ -137,9 +139,9 @@ fn pods_report(input: &Problem<'_>, decision: &Decision) -> PodsReport {
     let request_uids = cluster.requests.iter().map(|request| request.uid.to_string());
 
     PodsReport {
-        waiting: pending.count() as u64,
+        pending: pending.count() as u64,
         placed: decision.placed.len() as u64,
-        bring_nodes: triggering_scale_up.take(NAMED_PODS_MAX).collect(),
+        triggering_scale_up: triggering_scale_up.take(NAMED_PODS_MAX).collect(),
         ignored: ignored.take(NAMED_PODS_MAX).collect(),
         unneeded_nodes: decision.unneeded.len() as u64,
         requests: request_uids.zip(decision.requests.iter().copied()).collect(),
@@ -148,22 +150,22 @@ fn pods_report(input: &Problem<'_>, decision: &Decision) -> PodsReport {
 }
 
 /// The offering of the node at `place`, if that node is launched now or is still starting.
-fn new_node_offering(input: &Problem<'_>, place: Place) -> Option<OfferingIx> {
+fn new_node_offering(input: &ScalingInput<'_>, place: PlannedNode) -> Option<OfferingIx> {
     match place {
-        Place::New(offering, _) => Some(offering),
-        Place::Machine(machine) if input.machines[machine].stage.is_coming() => {
+        PlannedNode::New(offering, _) => Some(offering),
+        PlannedNode::Machine(machine) if input.machines[machine].stage.is_starting() => {
             input.machines[machine].offering
         }
-        Place::Machine(_) => None,
+        PlannedNode::Machine(_) => None,
     }
 }
 
 /// Why a pending pod does not trigger a scale-up. `None` if it does.
-fn why_ignored(input: &Problem<'_>, pod: &Pod) -> Option<String> {
+fn why_ignored(input: &ScalingInput<'_>, pod: &Pod) -> Option<String> {
     if let Some(why) = &pod.ignored {
         return Some(why.to_string());
     }
-    if pod.is_of_node() {
+    if pod.is_daemon_or_mirror() {
         return Some("it belongs to a DaemonSet, so it waits for room on its own node".to_string());
     }
 
@@ -173,14 +175,14 @@ fn why_ignored(input: &Problem<'_>, pod: &Pod) -> Option<String> {
         let bound = input.policy.expendable_below;
         return Some(format!("its priority {own} is below `expendable_below: {bound}`"));
     }
-    let has_other_scheduler = !input.policy.follows_scheduler(&spec.scheduler);
+    let has_other_scheduler = !input.policy.serves_scheduler(&spec.scheduler);
     has_other_scheduler.then(|| format!("its scheduler {} is not listed in `schedulers`", spec.scheduler))
 }
 
 /// One pending pod of each spec to name in messages: the first in alphabetical order.
 fn example_pods(cluster: &Cluster) -> BTreeMap<SpecIx, &Pod> {
     let mut examples: BTreeMap<SpecIx, &Pod> = BTreeMap::new();
-    for pod in cluster.pods.iter().filter(|pod| pod.waits()) {
+    for pod in cluster.pods.iter().filter(|pod| pod.is_pending()) {
         let example = examples.entry(pod.spec).or_insert(pod);
         if pod.name < example.name {
             *example = pod;
@@ -217,13 +219,13 @@ fn pod_name(cluster: &Cluster, pod: &Pod) -> String {
 pub(super) fn report_closed_nodes(draft: &mut Draft<'_>, prepared: &PreparedInput<'_>, decision: &Decision) {
     for &(machine, why) in &decision.closed {
         if let Some(serial) = prepared.serials[machine] {
-            draft.close(serial, why);
+            draft.explain_closed_node(serial, why);
         }
     }
 
     let machines = &prepared.input.machines;
-    draft.report.emptying =
-        decision.emptying.iter().map(|&machine| NodeId::new(machines[machine].name.clone())).collect();
+    draft.report.emptying_order =
+        decision.emptying_order.iter().map(|&machine| NodeId::new(machines[machine].name.clone())).collect();
 }
 
 /// While pods have no node, explains which nodes are drained before their replacement because of `drain_first`.
@@ -232,19 +234,19 @@ pub(super) fn report_drain_first_nodes(
     prepared: &PreparedInput<'_>,
     decision: &Decision,
 ) {
-    if !decision.displaced && decision.unplaced.is_empty() {
+    if !decision.has_displaced_pods && decision.unplaced.is_empty() {
         return;
     }
 
     for (index, &serial) in prepared.serials.iter().enumerate() {
         let Some(serial) = serial else { continue };
-        if !prepared.input.rules(MachineIx(index)).is_some_and(|rules| rules.drain_first) {
+        if !prepared.input.pool_rules(MachineIx(index)).is_some_and(|rules| rules.drain_first) {
             continue;
         }
 
         let instance = &draft.instances[&serial];
-        if let Some(cause @ (EndCause::Outdated | EndCause::Expired | EndCause::Broken)) =
-            instance.state().end_cause()
+        if let Some(cause @ (RemovalCause::Outdated | RemovalCause::Expired | RemovalCause::Broken)) =
+            instance.state().removal_cause()
         {
             draft.note(
                 Subject::Instance(instance.id().clone()),
@@ -284,14 +286,22 @@ pub(super) fn report_shadow_actions(
         let Some(offering) = input.offerings.get(launch.offering.0) else { continue };
         let nodes = Vocabulary::Kubernetes.nodes(launch.count);
         let action = format!("would launch {nodes} {}", Vocabulary::Kubernetes.launch_cause(launch.cause));
-        draft.would(Subject::Pool((&offering.id).into()), &format!("pool {}", offering.id), action);
+        draft.report_shadow_action(
+            Subject::Pool((&offering.id).into()),
+            &format!("pool {}", offering.id),
+            action,
+        );
     }
 
     for removal in &decision.removals {
         let machine = &input.machines[removal.machine];
         let why = Vocabulary::Kubernetes.end_cause(removal.cause);
         let action = format!("would be removed: {why}");
-        draft.would(Subject::Node(NodeId::new(&*machine.name)), &format!("node {}", machine.name), action);
+        draft.report_shadow_action(
+            Subject::Node(NodeId::new(&*machine.name)),
+            &format!("node {}", machine.name),
+            action,
+        );
     }
 
     for replacement in &decision.replacements {
@@ -301,13 +311,17 @@ pub(super) fn report_shadow_actions(
             let Some(offering) = input.offerings.get(offering.0) else { continue };
             let nodes = Vocabulary::Kubernetes.nodes(*count);
             let action = format!("would launch {nodes} to replace {}", old_nodes.join(", "));
-            draft.would(Subject::Pool((&offering.id).into()), &format!("pool {}", offering.id), action);
+            draft.report_shadow_action(
+                Subject::Pool((&offering.id).into()),
+                &format!("pool {}", offering.id),
+                action,
+            );
         }
     }
 }
 
 /// Fills in the machine-readable form of the shadow actions. A replacement counts as launches and removals.
-fn add_shadow_totals(report: &mut PodsReport, input: &Problem<'_>, decision: &Decision) {
+fn add_shadow_totals(report: &mut PodsReport, input: &ScalingInput<'_>, decision: &Decision) {
     let launches = decision.launches.iter().map(|launch| (launch.offering, launch.count));
     let replacing = decision.replacements.iter().flat_map(|replacement| replacement.add.iter().copied());
     for (offering, count) in launches.chain(replacing) {

@@ -8,7 +8,7 @@
 use super::co_scheduling::{SchedulingGroup, scheduling_group};
 use super::input::PreparedInput;
 use crate::draft::Draft;
-use crate::memory::NotTaken;
+use crate::memory::UnscheduledPods;
 use crate::plan::Subject;
 use crate::reason::Reason;
 use alloc::borrow::Cow;
@@ -22,7 +22,7 @@ use ostler_model::kube::{
 };
 use ostler_model::{NodeId, Offering, OfferingId, Timestamp};
 use ostler_scaling::fleet::Stage;
-use ostler_scaling::kubernetes::problem::{Decision, Place, Problem};
+use ostler_scaling::kubernetes::types::{Decision, PlannedNode, ScalingInput};
 
 /// Once a spec is excluded from this many offerings of a pool, it is excluded from the whole pool.
 const EXCLUDED_OFFERINGS_PER_POOL: usize = 3;
@@ -31,7 +31,7 @@ const EXCLUSION_LABEL: &str = "ostler.dev/takes-pods-of";
 
 /// The cluster for the scaling policy, with the exclusions expressed as labels and node affinities.
 pub(super) fn with_exclusions<'c>(draft: &Draft<'_>, cluster: &'c Cluster) -> Cow<'c, Cluster> {
-    let exclusions = &draft.memory.kube.not_taken;
+    let exclusions = &draft.memory.kube.unscheduled_pods;
     if exclusions.is_empty() {
         return Cow::Borrowed(cluster);
     }
@@ -43,13 +43,13 @@ pub(super) fn with_exclusions<'c>(draft: &Draft<'_>, cluster: &'c Cluster) -> Co
     }
 
     for spec in &mut cluster.specs {
-        let entries: Vec<&NotTaken> = exclusions.iter().filter(|entry| entry.spec == *spec).collect();
+        let entries: Vec<&UnscheduledPods> = exclusions.iter().filter(|entry| entry.spec == *spec).collect();
         if entries.is_empty() {
             continue;
         }
 
         // A pool may have hundreds of offerings, so do not try them all one by one.
-        let mut excluded: Vec<Arc<str>> = entries.iter().map(|entry| entry.by.clone()).collect();
+        let mut excluded: Vec<Arc<str>> = entries.iter().map(|entry| entry.exclusion_key.clone()).collect();
         for (pool, members) in draft.pools.iter() {
             let excluded_in_pool = entries
                 .iter()
@@ -67,7 +67,7 @@ pub(super) fn with_exclusions<'c>(draft: &Draft<'_>, cluster: &'c Cluster) -> Co
 
 /// Adds the internal label to a template node, so that exclusions also apply to new nodes of its offering.
 pub(super) fn label_template_node(draft: &Draft<'_>, template: &mut KubeNode) {
-    if !draft.memory.kube.not_taken.is_empty() {
+    if !draft.memory.kube.unscheduled_pods.is_empty() {
         template.labels.insert(EXCLUSION_LABEL.into(), template.id.as_str().into());
     }
 }
@@ -115,22 +115,22 @@ fn exclusion_key(offering_by_node: &BTreeMap<NodeId, OfferingId>, node: &NodeId)
 
 /// Drops an exclusion if its offering was reconfigured, if more of its pods run there now, or after `not_taken_retry`.
 pub(super) fn expire_entries(draft: &mut Draft<'_>, policy: &KubePolicy, cluster: &Cluster) {
-    if draft.memory.kube.not_taken.is_empty() {
+    if draft.memory.kube.unscheduled_pods.is_empty() {
         return;
     }
 
     let now = draft.snapshot.now;
     let offering_by_node = offering_by_node(draft);
-    let mut exclusions = core::mem::take(&mut draft.memory.kube.not_taken);
+    let mut exclusions = core::mem::take(&mut draft.memory.kube.unscheduled_pods);
     exclusions.retain(|entry| {
         let is_unchanged = entry.offering.as_ref().is_none_or(|stored| {
             draft.offering(&stored.id).is_some_and(|current| produces_same_nodes(current, stored))
         });
         let has_new_pods =
-            count_bound_pods(cluster, &offering_by_node, &entry.spec, &entry.by) > entry.running;
+            count_bound_pods(cluster, &offering_by_node, &entry.spec, &entry.exclusion_key) > entry.running;
         is_unchanged && !has_new_pods && now.since(entry.at) < policy.not_taken_retry
     });
-    draft.memory.kube.not_taken = exclusions;
+    draft.memory.kube.unscheduled_pods = exclusions;
 }
 
 /// Whether two versions of an offering agree in everything that could matter to kube-scheduler.
@@ -171,7 +171,7 @@ pub(super) fn detect(
     let mut cached_offerings = None;
     let mut new_entries = Vec::new();
     for &(pod, place) in &decision.placed {
-        let (Some(pod), Place::Machine(machine)) = (cluster.pods.get(pod), place) else { continue };
+        let (Some(pod), PlannedNode::Machine(machine)) = (cluster.pods.get(pod), place) else { continue };
         let machine = &input.machines[machine];
         let Some(node) = machine.node.and_then(|node| cluster.nodes.get(node)) else { continue };
 
@@ -180,7 +180,7 @@ pub(super) fn detect(
         let group_since =
             scheduling_group(cluster, pod.spec).and_then(|group| group_ready_since.get(&group)).copied();
         let schedulable_since = node.ready_since.max(pod.created_at).max(group_since.unwrap_or_default());
-        let is_overdue = machine.stage == Stage::Up
+        let is_overdue = machine.stage == Stage::Running
             && node.ready
             && pod.nominated.is_none()
             && now.since(schedulable_since) >= input.policy.pending_hold;
@@ -191,13 +191,19 @@ pub(super) fn detect(
         let Some(spec) = cluster.spec(pod.spec) else { continue };
         let offerings = cached_offerings.get_or_insert_with(|| offering_by_node(draft));
         let key = exclusion_key(offerings, &node.id);
-        if draft.memory.kube.not_taken.iter().any(|entry| entry.spec == *spec && entry.by == key) {
+        if draft
+            .memory
+            .kube
+            .unscheduled_pods
+            .iter()
+            .any(|entry| entry.spec == *spec && entry.exclusion_key == key)
+        {
             continue;
         }
-        new_entries.push(NotTaken {
+        new_entries.push(UnscheduledPods {
             spec: spec.clone(),
             running: count_bound_pods(cluster, offerings, spec, &key),
-            by: key,
+            exclusion_key: key,
             node: node.id.clone(),
             at: now,
             offering: offerings.get(&node.id).and_then(|offering| draft.offering(offering)).cloned(),
@@ -205,10 +211,11 @@ pub(super) fn detect(
     }
 
     // Sort first, so that the result does not depend on the order of the pods.
-    new_entries.sort_by(|a, b| (&a.spec, &a.by, &a.node).cmp(&(&b.spec, &b.by, &b.node)));
-    new_entries.dedup_by(|a, b| a.spec == b.spec && a.by == b.by);
+    new_entries
+        .sort_by(|a, b| (&a.spec, &a.exclusion_key, &a.node).cmp(&(&b.spec, &b.exclusion_key, &b.node)));
+    new_entries.dedup_by(|a, b| a.spec == b.spec && a.exclusion_key == b.exclusion_key);
     let has_new_entries = !new_entries.is_empty();
-    draft.memory.kube.not_taken.extend(new_entries);
+    draft.memory.kube.unscheduled_pods.extend(new_entries);
     has_new_entries
 }
 
@@ -216,7 +223,7 @@ pub(super) fn detect(
 /// kube-scheduler may be right to place none of them.
 fn groups_ready_since<'c>(
     cluster: &'c Cluster,
-    input: &Problem<'_>,
+    input: &ScalingInput<'_>,
     decision: &Decision,
 ) -> BTreeMap<SchedulingGroup<'c>, Timestamp> {
     let mut ready_since: BTreeMap<SchedulingGroup<'c>, Timestamp> = BTreeMap::new();
@@ -224,7 +231,7 @@ fn groups_ready_since<'c>(
         let pod = &cluster.pods[pod];
         let Some(group) = scheduling_group(cluster, pod.spec) else { continue };
         let node = match place {
-            Place::Machine(machine) if input.machines[machine].stage == Stage::Up => {
+            PlannedNode::Machine(machine) if input.machines[machine].stage == Stage::Running => {
                 input.machines[machine].node.and_then(|index| cluster.nodes.get(index))
             }
             _ => None,
@@ -254,13 +261,13 @@ fn groups_ready_since<'c>(
 
 /// Warns of each exclusion for as long as a pod of its spec is pending.
 pub(super) fn warn_while_pending(draft: &mut Draft<'_>, cluster: &Cluster) {
-    for entry in draft.memory.kube.not_taken.clone() {
+    for entry in draft.memory.kube.unscheduled_pods.clone() {
         let pending =
-            cluster.pods.iter().filter(|pod| pod.waits() && cluster.spec(pod.spec) == Some(&entry.spec));
+            cluster.pods.iter().filter(|pod| pod.is_pending() && cluster.spec(pod.spec) == Some(&entry.spec));
         let Some(example) = pending.min_by(|a, b| a.name.cmp(&b.name)) else { continue };
 
         let name = alloc::format!("{}/{}", entry.spec.namespace, example.name);
-        let reason = Reason::NotTaken { by: entry.by.to_string(), node: entry.node.clone() };
+        let reason = Reason::NotTaken { by: entry.exclusion_key.to_string(), node: entry.node.clone() };
         draft.warn(Subject::Demand(name), reason);
     }
 }

@@ -6,9 +6,9 @@
 
 use super::expected::{ExpectedNode, NodePredictor};
 use super::{learn, repair};
-use crate::attempts::{FailedLaunch, LaunchFault, machines, note_trial};
+use crate::attempts::{FailedLaunch, LaunchFault, machines, record_trial};
 use crate::draft::Draft;
-use crate::memory::Learned;
+use crate::memory::LearnedNode;
 use crate::steps::scale::trials;
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
@@ -16,15 +16,16 @@ use ostler_lifecycle::StateName;
 use ostler_model::kube::{Cluster, KubeNode, KubePolicy, PodSpec, ZoneLabels};
 use ostler_model::{LaunchCause, NodeId, Offering, OfferingId, Resources, SpecIx};
 use ostler_scaling::decision::Unfit;
-use ostler_scaling::kubernetes::problem::{Decision, Problem};
-use ostler_scaling::kubernetes::scheduler::ledger::Ledger;
+use ostler_scaling::kubernetes::scheduler::cluster::SimulatedCluster;
+use ostler_scaling::kubernetes::types::{Decision, ScalingInput};
 
 /// Counts a failed launch for each new node that fits none of the pods that its template fits. This must run before
 /// anything is learned from the node, since learning changes the template.
 pub(super) fn check_new_nodes(draft: &mut Draft<'_>, policy: &KubePolicy, cluster: &Cluster) {
     // A node keeps its planned placements until it has settled, so those identify the new nodes.
-    let new_serials = draft.serials(|instance| {
-        instance.state().name() == StateName::Running && draft.memory.kube.seats.contains_key(instance.id())
+    let new_serials = draft.serials_where(|instance| {
+        instance.state().name() == StateName::Running
+            && draft.memory.kube.planned_placements.contains_key(instance.id())
     });
     if new_serials.is_empty() {
         return;
@@ -33,8 +34,9 @@ pub(super) fn check_new_nodes(draft: &mut Draft<'_>, policy: &KubePolicy, cluste
     // Headroom is for future pods like the running ones, so test those too if a node was launched for headroom.
     let is_for_headroom = new_serials
         .iter()
-        .any(|serial| draft.instances[serial].launched_for() == Some(LaunchCause::Headroom));
-    let pods = cluster.pods.iter().filter(|pod| !pod.is_of_node() && (pod.waits() || is_for_headroom));
+        .any(|serial| draft.instances[serial].launch_cause() == Some(LaunchCause::Headroom));
+    let pods =
+        cluster.pods.iter().filter(|pod| !pod.is_daemon_or_mirror() && (pod.is_pending() || is_for_headroom));
     let tester = FitTester::new(policy, cluster, pods.map(|pod| pod.spec).collect::<BTreeSet<_>>());
     let predictor = NodePredictor::new(draft, &draft.memory.kube.learned);
     let nodes: BTreeMap<&NodeId, &KubeNode> = cluster.nodes.iter().map(|node| (&node.id, node)).collect();
@@ -57,13 +59,13 @@ pub(super) fn check_new_nodes(draft: &mut Draft<'_>, policy: &KubePolicy, cluste
     }
 
     for serial in unusable {
-        machines::note_failure(draft, serial, LaunchFault::Unusable, draft.snapshot.now);
+        machines::record_failure(draft, serial, LaunchFault::Unusable, draft.snapshot.now);
     }
 }
 
 /// Launches one trial node if an unschedulable pod would fit an offering as declared, but not as its nodes were
 /// observed.
-pub(super) fn launch_trial_node(draft: &mut Draft<'_>, input: &Problem<'_>, decision: &Decision) {
+pub(super) fn launch_trial_node(draft: &mut Draft<'_>, input: &ScalingInput<'_>, decision: &Decision) {
     if decision.unplaced.is_empty() || draft.memory.kube.partition.is_some() {
         return;
     }
@@ -84,7 +86,7 @@ pub(super) fn launch_trial_node(draft: &mut Draft<'_>, input: &Problem<'_>, deci
 
     let learned = draft.memory.kube.learned.clone();
     let predictor = NodePredictor::new(draft, &learned);
-    trials::launch_one(draft, LaunchCause::Demand, &predictor.allocatable_samples, |draft, offering| {
+    trials::launch_trial(draft, LaunchCause::Demand, &predictor.allocatable_samples, |draft, offering| {
         let expected = predictor.predict(offering);
         (expected.affects_labels_or_taints() || smaller_than_declared.contains(&offering.id))
             && tester.any_fits_only_as_declared(draft, offering, expected)
@@ -103,11 +105,15 @@ struct FitTester<'a> {
 
 impl<'a> FitTester<'a> {
     fn new(policy: &'a KubePolicy, cluster: &Cluster, tested: impl IntoIterator<Item = SpecIx>) -> Self {
-        let mut specs: Vec<PodSpec> =
-            cluster.daemons.iter().filter_map(|daemon_set| cluster.spec(daemon_set.spec)).cloned().collect();
+        let mut specs: Vec<PodSpec> = cluster
+            .daemon_sets
+            .iter()
+            .filter_map(|daemon_set| cluster.spec(daemon_set.spec))
+            .cloned()
+            .collect();
         let daemon_set_count = specs.len();
         specs.extend(tested.into_iter().filter_map(|spec| cluster.spec(spec)).cloned());
-        Self { policy, zone_labels: ZoneLabels::of(cluster), specs, daemon_set_count }
+        Self { policy, zone_labels: ZoneLabels::from_cluster(cluster), specs, daemon_set_count }
     }
 
     /// Whether some spec does not fit the `expected` node, but would fit if the node were as its offering declares.
@@ -131,12 +137,12 @@ impl<'a> FitTester<'a> {
     /// The tested specs of which one pod would fit on the node, as indexes into `self.specs`.
     fn fitting_specs(&self, node: &KubeNode) -> Vec<SpecIx> {
         let empty_cluster = Cluster::default();
-        let mut simulated = Ledger::with(&empty_cluster, self.policy, &self.specs);
+        let mut simulated = SimulatedCluster::with_extra_specs(&empty_cluster, self.policy, &self.specs);
         let node_index = simulated.add_node(node);
 
         let mut daemon_set_requests = Resources::default();
         for index in SpecIx::all(self.daemon_set_count) {
-            if simulated.static_fit(index, node_index) {
+            if simulated.passes_static_filters(index, node_index) {
                 daemon_set_requests.add(&self.specs[index].requests);
             }
         }
@@ -145,7 +151,7 @@ impl<'a> FitTester<'a> {
         let mut fitting = Vec::new();
         for index in SpecIx::all(self.specs.len()).skip(self.daemon_set_count) {
             let spec = &self.specs[index];
-            if !simulated.static_fit(index, node_index) {
+            if !simulated.passes_static_filters(index, node_index) {
                 continue;
             }
             // The full check adds volumes and topology keys. A pod with a required affinity would always fail it,
@@ -170,7 +176,8 @@ pub(super) fn forget_stale_defects(draft: &mut Draft<'_>) {
             continue;
         }
 
-        let mut cleared = Learned { taints: Vec::new(), lacks: BTreeSet::new(), ..learned.clone() };
+        let mut cleared =
+            LearnedNode { taints: Vec::new(), missing_labels: BTreeSet::new(), ..learned.clone() };
         cleared
             .allocatable
             .0
@@ -179,7 +186,7 @@ pub(super) fn forget_stale_defects(draft: &mut Draft<'_>) {
             cleared.is_unsettled = true;
             draft.memory.kube.learned.insert(offering.id.clone(), cleared);
             // The next launch is in effect a trial. Count it, so that the wait grows if the defect is still there.
-            note_trial(draft, FailedLaunch::of_offering(draft, offering, LaunchFault::Unusable));
+            record_trial(draft, FailedLaunch::from_offering(draft, offering, LaunchFault::Unusable));
         }
     }
 }

@@ -7,23 +7,23 @@
 use crate::action::Overrides;
 use ostler_lifecycle::{Instance, State};
 use ostler_model::kube::{DrainBudget, KubeNode, KubePolicy};
-use ostler_model::{EndCause, NodeId, Timestamp};
-use ostler_scaling::kubernetes::problem::Keep;
+use ostler_model::{NodeId, RemovalCause, Timestamp};
+use ostler_scaling::kubernetes::types::KeepReason;
 
 /// A drain that has been requested or is in progress, according to its instance record.
 #[derive(Debug, Clone, Copy)]
 pub struct ActiveDrain<'r> {
-    pub record: &'r Instance,
+    pub instance: &'r Instance,
     pub node: &'r NodeId,
-    pub cause: EndCause,
+    pub cause: RemovalCause,
 }
 
 impl<'r> ActiveDrain<'r> {
     /// Returns `None` unless the record's node is being drained.
-    pub fn of(record: &'r Instance) -> Option<Self> {
+    pub fn from_instance(record: &'r Instance) -> Option<Self> {
         match record.state() {
             State::DrainRequested { node, cause, .. } | State::Draining { node: Some(node), cause, .. } => {
-                Some(Self { record, node, cause: *cause })
+                Some(Self { instance: record, node, cause: *cause })
             }
             _ => None,
         }
@@ -36,18 +36,18 @@ impl<'r> ActiveDrain<'r> {
         overrides: &Overrides,
         node: &KubeNode,
         now: Timestamp,
-    ) -> Option<Keep> {
+    ) -> Option<KeepReason> {
         if !self.cause.is_voluntary() {
             return None;
         }
         if overrides.has_a_pause() {
-            return Some(Keep::Paused);
+            return Some(KeepReason::Paused);
         }
-        if overrides.protected.contains(self.record.id()) || node.held.is_some() {
-            return Some(Keep::Held);
+        if overrides.protected.contains(self.instance.id()) || node.held.is_some() {
+            return Some(KeepReason::Held);
         }
-        if !policy.scale_down || policy.rules(self.record.offering()).is_some_and(|rules| rules.keep) {
-            return Some(Keep::Off);
+        if !policy.scale_down || policy.rules(self.instance.offering()).is_some_and(|rules| rules.keep) {
+            return Some(KeepReason::ScaleDownDisabled);
         }
 
         // Only a budget of zero stops a drain. Any other budget limits how many drains may begin.
@@ -57,16 +57,16 @@ impl<'r> ActiveDrain<'r> {
                 && budget.selects(&node.labels)
                 && self.is_covered_by(budget)
         });
-        is_forbidden.then_some(Keep::DrainBudget)
+        is_forbidden.then_some(KeepReason::DrainBudget)
     }
 
     /// Whether the budget applies to the cause of this drain.
     fn is_covered_by(&self, budget: &DrainBudget) -> bool {
         match self.cause {
             // Budgets do not limit the removal of a node that is still starting.
-            EndCause::PendingIdle => false,
+            RemovalCause::PendingIdle => false,
             // The drain was found in progress and its original cause is unknown, so every budget applies.
-            EndCause::NodeDraining => true,
+            RemovalCause::NodeDraining => true,
             cause => budget.covers(cause.into()),
         }
     }

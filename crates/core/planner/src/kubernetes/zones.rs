@@ -6,7 +6,7 @@
 use alloc::collections::BTreeSet;
 use ostler_model::SpecIx;
 use ostler_model::kube::{
-    Cluster, Field, KubeNode, NodeRequirement, PodSpec, VolumeNeed, ZONE, is_zone_label,
+    Cluster, Field, KubeNode, NodeRequirement, PodSpec, VolumeConstraint, ZONE, is_zone_label,
 };
 
 /// The zones of the nodes, and the zones of the same region that pending pods or their volumes name.
@@ -31,7 +31,10 @@ pub(crate) fn zone_of(node: &KubeNode) -> Option<&str> {
 
 /// The distinct specs of the pending pods, each with its index. Ignored pods and DaemonSet pods are left out.
 pub(crate) fn pending_specs(cluster: &Cluster) -> impl Iterator<Item = (SpecIx, &PodSpec)> {
-    let pending = cluster.pods.iter().filter(|pod| pod.waits() && pod.ignored.is_none() && !pod.is_of_node());
+    let pending = cluster
+        .pods
+        .iter()
+        .filter(|pod| pod.is_pending() && pod.ignored.is_none() && !pod.is_daemon_or_mirror());
     let indexes: BTreeSet<SpecIx> = pending.map(|pod| pod.spec).collect();
     indexes.into_iter().filter_map(|index| Some((index, cluster.spec(index)?)))
 }
@@ -54,9 +57,9 @@ fn named_zones(spec: &PodSpec) -> impl Iterator<Item = &str> {
 /// The requirements on zone labels in the node affinity of the pod and of its volumes.
 fn zone_requirements(spec: &PodSpec) -> impl Iterator<Item = &NodeRequirement> {
     let volume_selectors = spec.volumes.iter().filter_map(|volume| match volume {
-        VolumeNeed::Bound { nodes, .. } | VolumeNeed::Unbound { nodes, .. } => nodes.as_ref(),
-        VolumeNeed::Zone { nodes, .. } => Some(nodes),
-        VolumeNeed::Missing { .. } => None,
+        VolumeConstraint::Bound { nodes, .. } | VolumeConstraint::Unbound { nodes, .. } => nodes.as_ref(),
+        VolumeConstraint::Zone { nodes, .. } => Some(nodes),
+        VolumeConstraint::Missing { .. } => None,
     });
     let terms = spec.node_affinity.iter().chain(volume_selectors).flat_map(|selector| &selector.0);
     terms

@@ -32,7 +32,7 @@ pub(crate) fn idle_timeout_of(configured: Option<&Offering>, policy: &RayPolicy)
 }
 
 /// Stores the current configuration of each offering that has live machines.
-pub(crate) fn remember(draft: &mut Draft<'_>) {
+pub(crate) fn store_offerings_in_use(draft: &mut Draft<'_>) {
     let live_instances = draft.instances.values().filter(|instance| !instance.state().name().is_final());
     let live_ids: BTreeSet<&OfferingId> = live_instances.map(Instance::offering).collect();
     let in_use: Vec<&Offering> = live_ids.into_iter().filter_map(|id| draft.offering(id)).collect();
@@ -102,7 +102,7 @@ fn estimate_offering(
         resources,
         labels: most_expensive.map_or_else(Labels::new, |offering| offering.labels.clone()),
         price: most_expensive.map_or(Price::ZERO, |offering| offering.price),
-        ..Offering::only_one_of(Pool::new(
+        ..Offering::from_plain_pool(Pool::new(
             id.as_str().into(),
             most_expensive.map_or_else(|| "".into(), |offering| offering.pool.workload.clone()),
             most_expensive.map_or_else(|| "".into(), |offering| offering.pool.provider.clone()),
@@ -131,7 +131,7 @@ fn declares_size(offering: &Offering, observed: &Resources) -> bool {
 impl Draft<'_> {
     /// The workload's former offerings. In every indexed list of offerings, they follow the configured ones.
     pub(crate) fn former_offerings(&self) -> Vec<FormerOffering> {
-        let state = self.snapshot.seen().map(|(state, _)| state);
+        let state = self.snapshot.observed_state().map(|(state, _)| state);
         former_offerings(&self.snapshot.offerings, &self.memory, state, self.instances.values())
     }
 }

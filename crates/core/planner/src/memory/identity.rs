@@ -2,14 +2,14 @@
 //! pointed at another cluster, its machines would seem to have no nodes, and must not be terminated for that.
 
 use alloc::collections::BTreeSet;
-use ostler_model::whereabouts::{Head, Vantage};
+use ostler_model::location::{Head, ObserverLocation};
 use ostler_model::{CloudId, InstanceId};
 
 /// Identifies the cluster of the managed machines, and lists the machines whose cluster is uncertain.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Identity {
     /// From where the cluster was last observed. `None` in stores of release 0.2.0 and earlier.
-    pub vantage: Option<Vantage>,
+    pub vantage: Option<ObserverLocation>,
     /// The cluster's head node. Ray only.
     pub head: Option<Head>,
     /// Whether the last observation showed what may be a different cluster.

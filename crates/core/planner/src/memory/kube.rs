@@ -3,14 +3,14 @@
 
 use super::Nodes;
 use crate::evidence::partition::Partition;
-use crate::headroom::Growth;
+use crate::headroom::GrowthHistory;
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::string::String;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
-use ostler_model::kube::{Disruption, PodSpec, Taint};
+use ostler_model::kube::{PodSpec, RecentDrain, Taint};
 use ostler_model::{InstanceId, Labels, NodeId, Offering, OfferingId, Resources, Timestamp};
-use ostler_scaling::kubernetes::problem::{Seats, Turn};
+use ostler_scaling::kubernetes::types::{PlannedPlacements, ScanCursor};
 use serde::Serialize;
 
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize)]
@@ -29,17 +29,17 @@ pub struct KubeMemory {
     /// When the last partition ended. Cleared once the `unready` timeout has passed.
     pub healed_at: Option<Timestamp>,
     /// The recent drains that disruption budgets still count, oldest first.
-    pub recent_drains: Vec<Disruption>,
+    pub recent_drains: Vec<RecentDrain>,
     /// What was observed on the nodes of each offering.
-    pub learned: BTreeMap<OfferingId, Learned>,
+    pub learned: BTreeMap<OfferingId, LearnedNode>,
     /// The pods that kube-scheduler has left pending although they fit in the simulation.
-    pub not_taken: Vec<NotTaken>,
+    pub unscheduled_pods: Vec<UnscheduledPods>,
     /// The planned placements: the pending pods for which each new machine was launched.
-    pub seats: BTreeMap<InstanceId, Seats>,
+    pub planned_placements: BTreeMap<InstanceId, PlannedPlacements>,
     /// The recent growth of demand, for `headroom: auto`.
-    pub growth: Growth<PodSpec>,
+    pub growth: GrowthHistory<PodSpec>,
     /// The progress of scale-down through a cluster that is too large to examine in one plan. `None` for smaller ones.
-    pub turn: Option<TakenTurn>,
+    pub last_scan: Option<ScanProgress>,
 }
 
 /// One removal or replacement of nodes, from the plan that chooses it until its nodes are gone or it has failed.
@@ -100,18 +100,18 @@ pub struct LastMove {
 /// The range of nodes that one plan has examined for scale-down. The start is stored too, because planning the same
 /// moment again must give the same plan.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct TakenTurn {
+pub struct ScanProgress {
     /// The time of the plan.
     pub at: Timestamp,
     /// Where the plan began its scan.
-    pub from: Turn,
+    pub from: ScanCursor,
     /// Where a later plan continues.
-    pub next: Turn,
+    pub next: ScanCursor,
 }
 
 /// What was observed on the nodes of one offering, which may differ from what the offering declares.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct Learned {
+pub struct LearnedNode {
     /// The nodes' median allocatable, minus what static pods request and what DaemonSet pods request beyond their
     /// template.
     pub allocatable: Resources,
@@ -120,7 +120,7 @@ pub struct Learned {
     /// The undeclared taints that all of the nodes have.
     pub taints: Vec<Taint>,
     /// The keys of the expected labels that none of the nodes has.
-    pub lacks: BTreeSet<Arc<str>>,
+    pub missing_labels: BTreeSet<Arc<str>>,
     /// The offering's launch hash at the time of the observation.
     pub launch_hash: String,
     /// The resources that the offering declared at the time of the observation.
@@ -140,11 +140,11 @@ pub struct Learned {
 /// Pods that kube-scheduler did not place on a node although they fit in the simulation. While this entry exists, no
 /// node of the same offering is launched for them.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct NotTaken {
+pub struct UnscheduledPods {
     /// The requests and constraints of the pods.
     pub spec: PodSpec,
     /// The id of the excluded offering, or the name of the node if it is unmanaged.
-    pub by: Arc<str>,
+    pub exclusion_key: Arc<str>,
     /// The node on which the pods should have fitted.
     pub node: NodeId,
     /// When the entry was created.

@@ -15,10 +15,10 @@ mod timers;
 mod unneeded;
 
 pub use identity::Identity;
-pub use kube::{ActiveChange, KubeMemory, LastMove, Learned, NotTaken, TakenTurn};
+pub use kube::{ActiveChange, KubeMemory, LastMove, LearnedNode, ScanProgress, UnscheduledPods};
 pub use nodes::{FailedDrains, NodeMemory, Nodes};
 pub use polars::{PolarsMemory, RefusedRequest};
-pub use ray::{Idle, PassedOver, RayMemory, Underused};
+pub use ray::{Idle, RayMemory, Underused, UnscheduledTasks};
 use retries::Retries;
 pub use timers::Timers;
 pub use unneeded::UnneededTimer;
@@ -32,7 +32,7 @@ use crate::supply::health::Shortage;
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::string::String;
 use ostler_model::{
-    CloudId, ClusterMark, InstanceId, Offering, OfferingId, PoolRef, Resources, Spending, Timestamp,
+    CloudId, ClusterMark, InstanceId, MonthlySpend, Offering, OfferingId, PoolRef, Resources, Timestamp,
 };
 use ostler_scaling::quote::Quote;
 use serde::{Deserialize, Serialize};
@@ -59,15 +59,15 @@ pub struct Memory {
     /// The recent failed launches, from which backoffs are computed.
     pub attempts: FailedAttempts,
     /// The trial launch in progress. It tests an offering whose nodes were worse than declared.
-    pub on_trial: Option<InstanceId>,
+    pub trial_instance: Option<InstanceId>,
     /// The last configuration of each offering that has machines, even if the offering has since been removed.
     pub known_offerings: BTreeMap<OfferingId, Offering>,
     /// Since when the workload has not listed the node of each instance.
     pub missing_since: Timers<InstanceId>,
     /// The cost of the current month so far. `None` without `limits.per_month`.
-    pub spending: Option<Spending>,
+    pub spending: Option<MonthlySpend>,
     /// Since when each instance has had an interruption notice from its provider.
-    pub announced: Timers<InstanceId>,
+    pub interruption_notices: Timers<InstanceId>,
     /// The keys of the notes that were logged and still apply, so that they are not logged again.
     pub reported: BTreeSet<String>,
     /// The manual overrides of operators, such as pauses and protected nodes.
@@ -101,9 +101,9 @@ pub struct OfferingMemory {
     /// Set when the provider has refused to grow the offering beyond its size at the time. Cleared once it has grown.
     pub shortage: Option<Shortage>,
     /// How many times the start timeout is doubled for the offering's next machines, because earlier ones were slow.
-    pub late: u32,
+    pub timeout_doublings: u32,
     /// Set if the offering's Ray nodes have fewer resources than it declares.
-    pub smaller: Option<Smaller>,
+    pub size_shortfall: Option<SizeShortfall>,
     /// When a machine last exceeded its start timeout. Cleared when a node comes up. Ray's availability scores use it.
     pub timed_out_at: Option<Timestamp>,
     /// Since when no demand has needed the offering's starting machines.
@@ -112,9 +112,9 @@ pub struct OfferingMemory {
 
 /// The observation that an offering's nodes have fewer resources than it declares.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Smaller {
+pub struct SizeShortfall {
     /// For each resource that falls short, the largest amount on any of the nodes.
-    pub has: Resources,
+    pub observed: Resources,
     /// The resources that the offering declared at the time.
     pub declared: Resources,
     /// The offering's launch hash at the time.
@@ -126,7 +126,7 @@ pub struct Smaller {
 impl Memory {
     /// Records that requests of a Polars scheduler may have been missed up to `until`. An old list of workers to delete
     /// is dropped, since the scheduler may have started using those workers again.
-    pub fn missed_requests(&mut self, until: Timestamp) {
+    pub fn record_missed_requests(&mut self, until: Timestamp) {
         if let Some(target) = &mut self.polars.target
             && until.since(target.accepted_at) > KEEP_LIST_VALIDITY
         {
@@ -136,9 +136,9 @@ impl Memory {
 
     /// Records that the Ostler process stalled at `since`. If it had just accepted a Polars request, the response may
     /// have reached the scheduler too late.
-    pub fn stalled(&mut self, since: Timestamp) {
+    pub fn record_stall(&mut self, since: Timestamp) {
         if let Some(target) = &mut self.polars.target {
-            target.is_in_doubt |=
+            target.reply_may_be_lost |=
                 (target.accepted_at..=target.accepted_at + KEEP_LIST_VALIDITY).contains(&since);
         }
     }
@@ -151,7 +151,7 @@ impl Memory {
     /// Ensures that no further worker is terminated on the strength of the last Polars request.
     fn expire_scale_down_request(&mut self) {
         if let Some(target) = &mut self.polars.target {
-            target.fewer = false;
+            target.is_scale_down = false;
             target.request.delete.clear();
         }
     }
@@ -166,11 +166,11 @@ impl Memory {
 
     /// The serial number in an instance id. `None` if the id was not issued by this store.
     pub(crate) fn serial_of(&self, id: &InstanceId) -> Option<u64> {
-        IdParts::of(id).filter(|parts| parts.seed == self.seed as u32).map(|parts| parts.serial)
+        IdParts::parse(id).filter(|parts| parts.seed == self.seed as u32).map(|parts| parts.serial)
     }
 
     /// Whether the name has the form of an id from [`next_id`](Self::next_id), of this or any other store.
     pub(crate) fn may_have_issued(name: &InstanceId) -> bool {
-        IdParts::of(name).is_some()
+        IdParts::parse(name).is_some()
     }
 }

@@ -17,7 +17,7 @@ pub struct NodeMemory {
     /// Since when Ostler has observed that the node is Ready but broken.
     pub broken_since: Option<Timestamp>,
     /// The highest count of each device that the node has had. A lower count means that the node is broken.
-    pub most_devices: Option<Resources>,
+    pub peak_devices: Option<Resources>,
     /// When the node's last drain failed. Cleared after `delay_after_failure`.
     pub drain_failed_at: Option<Timestamp>,
     /// The node's consecutive failed drains. They are kept for longer than `drain_failed_at`, so that the backoff can
@@ -33,7 +33,7 @@ static EMPTY: NodeMemory = NodeMemory {
     overspend: None,
     unready_since: None,
     broken_since: None,
-    most_devices: None,
+    peak_devices: None,
     drain_failed_at: None,
     failed_drains: None,
     released_at: None,

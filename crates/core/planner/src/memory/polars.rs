@@ -8,7 +8,7 @@ pub struct PolarsMemory {
     pub target: Option<Target>,
     /// Until the first request: the number of workers that already existed. The scheduler relies on that number, so
     /// Ostler maintains it.
-    pub found: Option<u32>,
+    pub initial_workers: Option<u32>,
     /// The last refused request, if it came after `target`.
     pub refused: Option<RefusedRequest>,
 }

@@ -1,7 +1,7 @@
 //! The planner's state for a Ray cluster: measured node sizes, the timers of nodes, and the history of demand.
 
 use super::{Retries, Timers};
-use crate::headroom::Growth;
+use crate::headroom::GrowthHistory;
 use alloc::collections::{BTreeMap, BTreeSet};
 use ostler_model::{InstanceId, NodeId, OfferingId, Resources, Shape, Timestamp};
 use serde::{Deserialize, Serialize};
@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct RayMemory {
     /// The measured sizes of the node types that declare no resources, or no memory.
-    pub measured: BTreeMap<OfferingId, crate::ray::sizes::Measured>,
+    pub measured: BTreeMap<OfferingId, crate::ray::sizes::MeasuredSize>,
     /// The nodes that the last plan kept for pending demand or headroom.
     pub needed: BTreeSet<NodeId>,
     /// When each idle node was last in `needed`. Its idle timeout counts from then.
@@ -17,7 +17,7 @@ pub struct RayMemory {
     /// Since when each instance has been unneeded, if that began during its boot.
     pub unneeded_since: Timers<InstanceId>,
     /// The idle nodes on which pending tasks fit but have not started.
-    pub passed_over: BTreeMap<NodeId, PassedOver>,
+    pub unscheduled_tasks: BTreeMap<NodeId, UnscheduledTasks>,
     /// How often tasks that started on no node have been given a new one.
     pub task_retries: Retries,
     /// Since when pending tasks have seemed to fit on the partly used accelerators of each node.
@@ -25,7 +25,7 @@ pub struct RayMemory {
     /// The nodes whose tasks could run elsewhere. Empty without `consolidate`.
     pub underused: BTreeMap<NodeId, Underused>,
     /// The recent growth of demand, for `headroom: auto`.
-    pub growth: Growth<Shape>,
+    pub growth: GrowthHistory<Shape>,
     /// Set while the whole cluster is idle. Always `None` without `idle_stop`.
     pub idle: Option<Idle>,
 }
@@ -49,7 +49,7 @@ pub struct Idle {
 
 /// Pending tasks that Ray has not started on an idle node although they fit.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct PassedOver {
+pub struct UnscheduledTasks {
     /// The resources and label selectors of each task.
     pub shape: Shape,
     /// The lowest number of pending tasks of this shape at any observation since `since`.

@@ -5,7 +5,7 @@ use alloc::vec::Vec;
 use ostler_model::{Backoff, Millis, Shape};
 use serde::{Deserialize, Serialize};
 
-const BACKOFF: Backoff = Backoff { first: Millis::secs(3600), most: Millis::secs(24 * 3600) };
+const BACKOFF: Backoff = Backoff { initial: Millis::secs(3600), max: Millis::secs(24 * 3600) };
 
 /// The number of retries for each shape of task. This is a list and not a map, because JSON keys must be strings.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
@@ -24,7 +24,7 @@ impl Retries {
     /// How long tasks of the shape must wait for their next retry.
     pub(crate) fn backoff(&self, shape: &Shape) -> Millis {
         let retries = self.0.iter().find(|(known, _)| known == shape).map_or(0, |(_, count)| *count);
-        BACKOFF.after(retries.saturating_add(1))
+        BACKOFF.delay_after(retries.saturating_add(1))
     }
 
     pub(crate) fn record_retry(&mut self, shape: Shape) {

@@ -65,7 +65,7 @@ enum TimeBase {
 impl Memory {
     /// Replaces timestamps after `now` by `now`. They were taken before the clock was set back, and would make their
     /// timeouts last too long.
-    pub fn not_after(&mut self, now: Timestamp) {
+    pub fn clamp_times_to(&mut self, now: Timestamp) {
         if self.polars.target.as_ref().is_some_and(|target| target.accepted_at > now) {
             self.expire_scale_down_request();
         }
@@ -73,7 +73,7 @@ impl Memory {
     }
 
     /// Excludes a `span` without observations from the timers of conditions that must be observed for a certain time.
-    pub fn skip(&mut self, span: Millis, now: Timestamp) {
+    pub fn skip_unobserved_time(&mut self, span: Millis, now: Timestamp) {
         self.ray.idle = None;
         self.expire_scale_down_request();
         self.visit_timestamps(&mut |time_base, time| {
@@ -93,7 +93,7 @@ impl Memory {
             self.missing_since.retain(|_, since| now.since(*since) < policy.unready);
         }
         if policy.polars().is_some() {
-            for since in self.announced.values_mut() {
+            for since in self.interruption_notices.values_mut() {
                 *since = now;
             }
         }
@@ -104,10 +104,10 @@ impl Memory {
     #[rustfmt::skip]
     fn visit_timestamps(&mut self, visit: &mut impl FnMut(TimeBase, &mut Timestamp)) {
         let Self {
-            offerings, attempts, missing_since, spending, announced, overrides, ray, kube,
-            polars: PolarsMemory { target, refused, found: _ },
+            offerings, attempts, missing_since, spending, interruption_notices: announced, overrides, ray, kube,
+            polars: PolarsMemory { target, refused, initial_workers: _ },
             seed: _, serial: _, session: _, reported: _, last_launch: _, mark: _, sites: _,
-            identity: _, known_offerings: _, on_trial: _,
+            identity: _, known_offerings: _, trial_instance: _,
         } = self;
         ray.visit_timestamps(visit);
         kube.visit_timestamps(visit);
@@ -131,7 +131,7 @@ impl Memory {
 impl OfferingMemory {
     #[rustfmt::skip]
     fn times_mut(&mut self) -> impl Iterator<Item = &mut Timestamp> {
-        let Self { shortage, smaller, timed_out_at, pending_unneeded_since, late: _ } = self;
+        let Self { shortage, size_shortfall: smaller, timed_out_at, pending_unneeded_since, timeout_doublings: _ } = self;
         timed_out_at.iter_mut().chain(pending_unneeded_since)
             .chain(shortage.as_mut().map(|shortage| &mut shortage.at))
             .chain(smaller.as_mut().map(|shortfall| &mut shortfall.at))
@@ -142,7 +142,7 @@ impl RayMemory {
     #[rustfmt::skip]
     fn visit_timestamps(&mut self, visit: &mut impl FnMut(TimeBase, &mut Timestamp)) {
         let Self {
-            needed_until, unneeded_since, passed_over, fragmented_since, underused, growth, idle,
+            needed_until, unneeded_since, unscheduled_tasks: passed_over, fragmented_since, underused, growth, idle,
             measured: _, needed: _, task_retries: _,
         } = self;
 
@@ -165,8 +165,8 @@ impl KubeMemory {
     #[rustfmt::skip]
     fn visit_timestamps(&mut self, visit: &mut impl FnMut(TimeBase, &mut Timestamp)) {
         let Self {
-            nodes, changes, healed_at, recent_drains, learned, not_taken, growth, turn,
-            last_moves, partition: _, seats: _, retired: _,
+            nodes, changes, healed_at, recent_drains, learned, unscheduled_pods: not_taken, growth, last_scan: turn,
+            last_moves, partition: _, planned_placements: _, retired: _,
         } = self;
         nodes.update_each(|_, node| node.visit_timestamps(visit));
 
@@ -196,7 +196,7 @@ impl NodeMemory {
             drain_failed_at,
             failed_drains,
             released_at,
-            most_devices: _,
+            peak_devices: _,
         } = self;
 
         // A decaying timer is skipped. It stores a time in the future, which clamping would erase, and has its own cap.

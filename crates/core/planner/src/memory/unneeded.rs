@@ -98,7 +98,7 @@ mod tests {
         memory.kube.nodes.update(&id, |node| node.unneeded = timer);
 
         let mut effective_since = |now| {
-            memory.not_after(now);
+            memory.clamp_times_to(now);
             memory.kube.nodes.get(&id).unneeded?.effective_since(now, CONFIGURED_WAIT)
         };
         assert_eq!(effective_since(at(10_425)), Some(at(10_125)));

@@ -12,12 +12,12 @@ use crate::plan::{Severity, Subject};
 use crate::reason::Reason;
 use crate::report::TargetReport;
 use crate::steps::overrides::hold_if_paused;
-use crate::steps::scale::carry_out;
+use crate::steps::scale::execute;
 use crate::supply::{generations, markets};
 use alloc::vec::Vec;
 use ostler_model::Timestamp;
-use ostler_scaling::polars::{self, Answer, Worker};
-use ostler_scaling::ray::problem::Keep;
+use ostler_scaling::polars::{self, Decision, Worker};
+use ostler_scaling::ray::types::KeepReason;
 use target_status::TargetStatus;
 
 /// Launches or removes workers until their number matches the last accepted request.
@@ -31,10 +31,10 @@ pub(crate) fn scale(draft: &mut Draft<'_>, observed_at: Timestamp) {
     // A scheduler that has read the current size does not request it again. So until the first request, remember that
     // size, and replace workers that terminate on their own.
     if draft.memory.polars.target.is_none() {
-        let workers = decision.goal.saturating_add(decision.held);
-        draft.memory.polars.found = if workers > 0 { Some(workers) } else { None };
+        let workers = decision.goal.saturating_add(decision.unremovable_surplus);
+        draft.memory.polars.initial_workers = if workers > 0 { Some(workers) } else { None };
     }
-    draft.displaced = decision.short > 0;
+    draft.has_displaced_work = decision.shortfall > 0;
     for (worker, serial) in input.workers.iter().zip(&serials) {
         draft.explain(*serial, Some(keep_reason(worker)), None);
     }
@@ -43,15 +43,15 @@ pub(crate) fn scale(draft: &mut Draft<'_>, observed_at: Timestamp) {
     }
 
     for (&index, &cause) in &decision.removals {
-        carry_out::remove(draft, serials[index], cause, observed_at);
+        execute::start_removal(draft, serials[index], cause, observed_at);
     }
 
     // The policy does not compare prices, so prefer newer instance types and spread spot launches here.
-    let launches = generations::newest(draft, &decision.launches);
+    let launches = generations::upgrade_launches(draft, &decision.launches);
     for launch in
         markets::spread(draft, &launches, false, |offering| &draft.snapshot.offerings[offering].resources)
     {
-        carry_out::launch(draft, &launch);
+        execute::queue_launch(draft, &launch);
     }
     report_missed_target(draft, &decision);
 }
@@ -72,25 +72,29 @@ fn target_status<'d>(draft: &'d Draft<'_>) -> TargetStatus<'d> {
 }
 
 /// The reason to report for a worker that this plan does not remove.
-fn keep_reason(worker: &Worker) -> Keep {
-    if worker.keep {
-        Keep::Kept
-    } else if worker.unseen {
-        Keep::Protected
-    } else if worker.stage.is_coming() {
-        Keep::Coming
+fn keep_reason(worker: &Worker) -> KeepReason {
+    if worker.protected {
+        KeepReason::KeptByScheduler
+    } else if worker.provider_unreachable {
+        KeepReason::Protected
+    } else if worker.stage.is_starting() {
+        KeepReason::Starting
     } else {
-        Keep::Counted
+        KeepReason::CountsTowardTarget
     }
 }
 
 /// Reports workers that cannot be launched, and surplus workers that cannot be removed.
-fn report_missed_target(draft: &mut Draft<'_>, decision: &Answer) {
-    if decision.short > 0 {
-        let reason = Reason::TargetShort { missing: decision.short };
+fn report_missed_target(draft: &mut Draft<'_>, decision: &Decision) {
+    if decision.shortfall > 0 {
+        let reason = Reason::TargetShort { missing: decision.shortfall };
         draft.note(Subject::Workload, Severity::Warning, reason);
     }
-    if decision.held > 0 {
-        draft.note(Subject::Workload, Severity::Info, Reason::TargetHeld { surplus: decision.held });
+    if decision.unremovable_surplus > 0 {
+        draft.note(
+            Subject::Workload,
+            Severity::Info,
+            Reason::TargetHeld { surplus: decision.unremovable_surplus },
+        );
     }
 }

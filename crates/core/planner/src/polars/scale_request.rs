@@ -2,7 +2,7 @@
 //! to keep and to delete. The result is a plan that only stores the request; the next plan launches and removes
 //! workers.
 
-use crate::fleet::stays;
+use crate::fleet::is_starting_or_running;
 use crate::memory::PolarsMemory;
 use crate::memory::RefusedRequest;
 use crate::plan::{Note, Plan, Severity, Subject};
@@ -12,7 +12,7 @@ use crate::report::Report;
 use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 use ostler_model::{InstanceId, Millis, OfferingId, ScaleRequest, Target, Timestamp};
-use ostler_scaling::polars::{Bounds, Question};
+use ostler_scaling::polars::{Bounds, ScalingInput};
 use serde::{Deserialize, Serialize};
 
 /// The most names in one list of a request. Until the providers have been listed, all names have to be stored.
@@ -34,9 +34,9 @@ pub enum Refusal {
 
 /// The outcome of a scale request.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Verdict {
+pub struct ScaleOutcome {
     /// The response to send to the scheduler.
-    pub answer: Result<(), Refusal>,
+    pub response: Result<(), Refusal>,
     /// The plan to commit before responding. `None` if nothing has changed.
     pub plan: Option<Plan>,
 }
@@ -51,9 +51,9 @@ struct UnsafeScaleDown {
 
 impl TargetStatus<'_> {
     /// Accepts or refuses a request, and returns the plan that stores the outcome.
-    pub fn accept(&self, request: &ScaleRequest) -> Verdict {
+    pub fn handle_scale_request(&self, request: &ScaleRequest) -> ScaleOutcome {
         if request.keep.len().max(request.delete.len()) > NAMES_MAX {
-            return Verdict { answer: Err(Refusal::TooManyNames), plan: None };
+            return ScaleOutcome { response: Err(Refusal::TooManyNames), plan: None };
         }
 
         let request = &self.resolve_machine_ids(request);
@@ -75,35 +75,35 @@ impl TargetStatus<'_> {
     }
 
     /// Accepts the request as the new target.
-    fn store_request(&self, request: &ScaleRequest) -> Verdict {
+    fn store_request(&self, request: &ScaleRequest) -> ScaleOutcome {
         let (request, unknown_names) = self.without_unknown_names(request);
         let last = self.memory.polars.target.as_ref();
 
         // Only a scale-down releases the workers that it does not keep. The request is one if there are surplus or
         // failed workers, and no query is about to start. The retry of a request that was no scale-down releases no
         // surplus.
-        let is_retry = last.is_some_and(|last| !last.fewer && self.is_retry(&request, last));
+        let is_retry = last.is_some_and(|last| !last.is_scale_down && self.is_retry(&request, last));
         let has_failed_worker =
             last.is_some_and(|last| self.has_newly_failed_worker(&request, last.accepted_at, is_retry));
         let has_surplus = self.active_worker_count() > request.keep.len().max(request.amount as usize);
         let is_scale_down =
             !self.may_precede_query(&request) && (has_failed_worker || (has_surplus && !is_retry));
 
-        let is_repeated = last.is_some_and(|last| last.request == request && !last.is_in_doubt);
+        let is_repeated = last.is_some_and(|last| last.request == request && !last.reply_may_be_lost);
         if is_repeated && self.memory.polars.refused.is_none() && !is_scale_down {
-            return Verdict { answer: Ok(()), plan: None };
+            return ScaleOutcome { response: Ok(()), plan: None };
         }
 
         let seq = last.map_or(1, |last| last.seq + 1);
         let mut notes = self.acceptance_notes(&request, seq, unknown_names);
         notes.sort_by_key(|note| note.severity);
         let target =
-            Some(Target { request, seq, accepted_at: self.now, fewer: is_scale_down, is_in_doubt: false });
+            Some(Target { request, seq, accepted_at: self.now, is_scale_down, reply_may_be_lost: false });
         let memory = crate::Memory {
-            polars: PolarsMemory { target, found: None, refused: None },
+            polars: PolarsMemory { target, initial_workers: None, refused: None },
             ..self.memory.clone()
         };
-        Verdict { answer: Ok(()), plan: Some(self.plan(memory, notes)) }
+        ScaleOutcome { response: Ok(()), plan: Some(self.memory_only_plan(memory, notes)) }
     }
 
     /// Whether the request may exceed the size that the scheduler assumes. A query is then about to start, on any
@@ -113,7 +113,7 @@ impl TargetStatus<'_> {
             return request.amount > self.inherited_worker_count();
         };
         let wants_free_workers = request.delete.is_empty() && request.amount as usize > request.keep.len();
-        request.amount > last.request.amount || (last.is_in_doubt && wants_free_workers)
+        request.amount > last.request.amount || (last.reply_may_be_lost && wants_free_workers)
     }
 
     /// Whether the scheduler may only be repeating its last request because it missed the response.
@@ -126,14 +126,15 @@ impl TargetStatus<'_> {
 
     /// How many workers are starting or running.
     fn active_worker_count(&self) -> usize {
-        self.instances.iter().filter(|instance| stays(instance.state().name())).count()
+        self.instances.iter().filter(|instance| is_starting_or_running(instance.state().name())).count()
     }
 
     /// How many active workers were launched under an earlier store. The scheduler may have read the cluster's size
     /// when only these existed.
     fn inherited_worker_count(&self) -> u32 {
         let names = self.worker_names();
-        let workers = self.instances.iter().filter(|instance| stays(instance.state().name()));
+        let workers =
+            self.instances.iter().filter(|instance| is_starting_or_running(instance.state().name()));
         let inherited =
             workers.filter(|instance| self.memory.serial_of(names.worker_name(instance)).is_none());
         u32::try_from(inherited.count()).unwrap_or(u32::MAX)
@@ -156,13 +157,13 @@ impl TargetStatus<'_> {
                     && (last_request_at..=self.now).contains(&timeout_at)
             });
             let has_new_notice =
-                self.memory.announced.get(instance.id()).is_some_and(|&at| at >= last_request_at);
+                self.memory.interruption_notices.get(instance.id()).is_some_and(|&at| at >= last_request_at);
             (has_timed_out || has_new_notice) && !request.keep.contains(names.worker_name(instance))
         })
     }
 
     /// Refuses the request. The refusal is stored and logged, unless it repeats the last one.
-    fn refuse(&self, request: &ScaleRequest, cause: UnsafeScaleDown) -> Verdict {
+    fn refuse(&self, request: &ScaleRequest, cause: UnsafeScaleDown) -> ScaleOutcome {
         let UnsafeScaleDown { offering, unknown_worker } = cause;
         let amount = request.amount;
         let refused = RefusedRequest {
@@ -182,13 +183,13 @@ impl TargetStatus<'_> {
             ),
         };
         if self.memory.polars.refused.as_ref().is_some_and(|last| last.equals_except_time(&refused)) {
-            return Verdict { answer: Err(refusal), plan: None };
+            return ScaleOutcome { response: Err(refusal), plan: None };
         }
 
         let mut memory = self.memory.clone();
         memory.polars.refused = Some(refused);
         let notes = alloc::vec![workload_note(Severity::Warning, reason)];
-        Verdict { answer: Err(refusal), plan: Some(self.plan(memory, notes)) }
+        ScaleOutcome { response: Err(refusal), plan: Some(self.memory_only_plan(memory, notes)) }
     }
 
     /// Checks whether carrying out the request could terminate a worker that it keeps. `None` if the request is safe.
@@ -198,7 +199,7 @@ impl TargetStatus<'_> {
         }
         let (input, records) = self.scaling_input();
         let names = self.worker_names();
-        let Bounds { min, max } = Bounds::of(&input);
+        let Bounds { min, max } = Bounds::from_input(&input);
         let surplus = input.workers.len().saturating_sub(request.amount.clamp(min, max) as usize);
 
         // An unknown name could be any worker. Only the workers that are listed for deletion are then safe to remove.
@@ -264,7 +265,7 @@ impl TargetStatus<'_> {
     ) -> Vec<Note> {
         let amount = request.amount;
         let (input, _) = self.scaling_input();
-        let Bounds { min, max } = Bounds::of(&Question { amount: Some(amount), ..input });
+        let Bounds { min, max } = Bounds::from_input(&ScalingInput { requested: Some(amount), ..input });
         let clamped = amount.clamp(min, max);
         let keep = u32::try_from(request.keep.len()).unwrap_or(u32::MAX);
         let delete = u32::try_from(request.delete.len()).unwrap_or(u32::MAX);
@@ -283,7 +284,7 @@ impl TargetStatus<'_> {
     }
 
     /// A plan that changes no instance record, and only stores the memory and logs the notes.
-    pub(crate) fn plan(&self, memory: crate::Memory, notes: Vec<Note>) -> Plan {
+    pub(crate) fn memory_only_plan(&self, memory: crate::Memory, notes: Vec<Note>) -> Plan {
         let report = Report::empty(self.now);
         Plan {
             steps: Vec::new(),

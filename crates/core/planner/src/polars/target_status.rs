@@ -1,13 +1,13 @@
 //! Builds the input of `scaling::polars` from the state of a Polars cluster. The planner, the handling of new requests
 //! and the scale that is reported to the scheduler all use this input, so that they agree.
 
-use crate::fleet::exists;
+use crate::fleet::is_launched;
 use crate::memory::Memory;
 use crate::memory::former_offerings::former_offerings;
 use crate::polars::worker_protection::Protection;
 use crate::snapshot::notices::Notices;
 use crate::supply::health::OfferingHealth;
-use crate::supply::{allowances, max_within};
+use crate::supply::{allowances, max_within_limits};
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 use ostler_lifecycle::{Instance, State};
@@ -16,8 +16,8 @@ use ostler_model::{
     Scale, Timestamp, WorkloadId, WorkloadState,
 };
 use ostler_scaling::fleet::Stage;
-use ostler_scaling::polars::{self, Bounds, Question, Worker};
-use ostler_scaling::supply::Allowance;
+use ostler_scaling::limits::WeightedLimit;
+use ostler_scaling::polars::{self, Bounds, ScalingInput, Worker};
 
 /// The most recent listing of each provider's machines.
 pub type Listings = BTreeMap<ProviderId, Observed<Vec<CloudInstance>>>;
@@ -48,21 +48,22 @@ impl TargetStatus<'_> {
 
     fn scale_from_records(&self) -> Scale {
         let (input, _) = self.scaling_input();
-        let Bounds { min, max } = Bounds::of(&input);
+        let Bounds { min, max } = Bounds::from_input(&input);
         let available = u32::try_from(self.ready_worker_count()).unwrap_or(u32::MAX);
 
         // Surplus workers that may be busy count as desired. Only a scale-down request can release them, and the
         // scheduler would not send one if it did not know about them.
         let decision = polars::decide(&input);
         let remaining = input.workers.iter().enumerate().filter(|(index, worker)| {
-            (worker.stage == Stage::Up || !worker.unseen) && !decision.removals.contains_key(index)
+            (worker.stage == Stage::Running || !worker.provider_unreachable)
+                && !decision.removals.contains_key(index)
         });
         let remaining = u32::try_from(remaining.count()).unwrap_or(u32::MAX);
         Scale { desired: decision.goal.max(remaining), available, min, max }
     }
 
     /// Returns the policy's input and, by the same index as its workers, their instance records.
-    pub(crate) fn scaling_input(&self) -> (Question, Vec<&Instance>) {
+    pub(crate) fn scaling_input(&self) -> (ScalingInput, Vec<&Instance>) {
         let names = self.worker_names();
         let notices = self.notices();
         let request = self.memory.polars.target.as_ref().map(|target| &target.request);
@@ -72,27 +73,30 @@ impl TargetStatus<'_> {
         for instance in &self.instances {
             let stage = match notices.stage(instance) {
                 // The scheduler may give a worker a query before Ostler has observed that it is ready.
-                Stage::Allocated | Stage::Installing => Stage::Up,
+                Stage::Allocated | Stage::Installing => Stage::Running,
                 stage => stage,
             };
             // Leave out workers that are terminating or presumed dead, and interrupted ones that are no longer listed.
-            if stage > Stage::Up
+            if stage > Stage::Running
                 || self.is_presumed_dead(instance)
-                || (self.memory.announced.contains_key(instance.id()) && !names.lists(instance))
+                || (self.memory.interruption_notices.contains_key(instance.id())
+                    && !names.has_machine_of(instance))
             {
                 continue;
             }
 
             let name = names.worker_name(instance);
             let protection = self.memory.worker_protection(name, None, self.now);
-            let keep = protection == Some(Protection::Kept) || self.memory.overrides.keeps(instance);
+            let keep =
+                protection == Some(Protection::Kept) || self.memory.overrides.forbids_removal(instance);
             workers.push(Worker {
                 offering: OfferingIx::find(self.offerings, |offering| offering.id == *instance.offering()),
                 stage,
-                keep,
+                protected: keep,
                 may_be_busy: protection.is_some(),
-                listed: !keep && request.is_some_and(|request| request.delete.contains(name)),
-                unseen: !self.is_seen(instance) || notices.cannot_end(instance),
+                delete_requested: !keep && request.is_some_and(|request| request.delete.contains(name)),
+                provider_unreachable: !self.is_provider_reachable(instance)
+                    || notices.cannot_terminate(instance),
             });
             records.push(*instance);
         }
@@ -104,8 +108,17 @@ impl TargetStatus<'_> {
         let offerings = OfferingIx::all(self.offerings.len())
             .map(|index| self.describe_offering(index, &allowances))
             .collect();
-        let amount = request.map(|request| request.amount).or(self.memory.polars.found);
-        (Question { amount, max_total: self.policy.max_workers, allowances, offerings, workers }, records)
+        let amount = request.map(|request| request.amount).or(self.memory.polars.initial_workers);
+        (
+            ScalingInput {
+                requested: amount,
+                max_total: self.policy.max_workers,
+                weighted_limits: allowances,
+                offerings,
+                workers,
+            },
+            records,
+        )
     }
 
     /// Whether the worker is overdue in starting, or had stopped responding before the last request, and that request
@@ -122,12 +135,12 @@ impl TargetStatus<'_> {
             && !target.request.keep.contains(instance.name())
     }
 
-    pub(crate) fn worker_names(&self) -> Names<'_> {
-        Names::of_listings(self.listings, self.workload)
+    pub(crate) fn worker_names(&self) -> WorkerNames<'_> {
+        WorkerNames::from_listings(self.listings, self.workload)
     }
 
     fn notices(&self) -> Notices<'_> {
-        Notices::of(self.listings, self.policy)
+        Notices::from_listings(self.listings, self.policy)
     }
 
     /// The names of all existing workers, whether they have a live instance record or only a listed machine.
@@ -151,7 +164,7 @@ impl TargetStatus<'_> {
     }
 
     /// Whether the last listing of the instance's provider has succeeded.
-    pub(crate) fn is_seen(&self, instance: &Instance) -> bool {
+    pub(crate) fn is_provider_reachable(&self, instance: &Instance) -> bool {
         match self.offerings.iter().find(|offering| offering.id == *instance.offering()) {
             Some(offering) => self.is_provider_listed(offering),
             // Any provider may have the machines of a removed offering, so all listings must have succeeded.
@@ -170,16 +183,17 @@ impl TargetStatus<'_> {
 
         let ready = self.instances.iter().filter(|instance| {
             let State::Running { node, .. } = instance.state() else { return false };
-            notices.get(instance).is_none() && responding.as_ref().is_none_or(|nodes| nodes.contains(node))
+            notices.termination_notice(instance).is_none()
+                && responding.as_ref().is_none_or(|nodes| nodes.contains(node))
         });
         ready.count()
     }
 
     /// The current bounds and availability of one offering.
-    fn describe_offering(&self, index: OfferingIx, allowances: &[Allowance]) -> polars::Offering {
+    fn describe_offering(&self, index: OfferingIx, allowances: &[WeightedLimit]) -> polars::Offering {
         let offering = &self.offerings[index];
         let health = OfferingHealth { memory: self.memory, offering, policy: self.policy, now: self.now };
-        let backoff = health.closed();
+        let backoff = health.active_backoff();
 
         // For Polars, the minimums apply to all pools together. So it is enough that a pool's first offering carries
         // it.
@@ -192,9 +206,10 @@ impl TargetStatus<'_> {
             .instances
             .iter()
             .filter(|instance| *instance.offering() == offering.id && !instance.state().name().is_final());
-        let mut max =
-            max_within(allowances, index, offering, || live.clone().count() + self.count_above_maximums())
-                .max(min.min(offering.max));
+        let mut max = max_within_limits(allowances, index, offering, || {
+            live.clone().count() + self.count_above_maximums()
+        })
+        .max(min.min(offering.max));
 
         // After a quota error, the machines that exist are all that the quota allows.
         let refusal = backoff.as_ref().and_then(|backoff| backoff.refusal);
@@ -207,11 +222,11 @@ impl TargetStatus<'_> {
             max,
             unavailable: backoff.is_some() || !self.is_provider_listed(offering),
             recently_failed: health.is_last_resort(),
-            leaving: self.count_terminating(offering),
+            terminating: self.count_terminating(offering),
             provider_picks_victims: self
                 .policy
                 .polars()
-                .is_some_and(|polars| polars.blind_pools.contains(&offering.id)),
+                .is_some_and(|polars| polars.untargetable_offerings.contains(&offering.id)),
         }
     }
 
@@ -226,7 +241,7 @@ impl TargetStatus<'_> {
             .map(|offering| self.count_existing(offering).saturating_sub(offering.max) as usize)
             .sum();
         let unconfigured = self.instances.iter().filter(|instance| {
-            exists(instance) && self.offerings.iter().all(|offering| offering.id != *instance.offering())
+            is_launched(instance) && self.offerings.iter().all(|offering| offering.id != *instance.offering())
         });
         above_maximum + unconfigured.count()
     }
@@ -236,33 +251,35 @@ impl TargetStatus<'_> {
         let notices = self.notices();
         let terminating = self.instances.iter().filter(|instance| {
             *instance.offering() == offering.id
-                && exists(instance)
-                && (notices.stage(instance) > Stage::Up || self.is_presumed_dead(instance))
+                && is_launched(instance)
+                && (notices.stage(instance) > Stage::Running || self.is_presumed_dead(instance))
         });
         u32::try_from(terminating.count()).unwrap_or(u32::MAX)
     }
 
     /// How many machines of the offering exist or have been requested.
     fn count_existing(&self, offering: &Offering) -> u32 {
-        let existing =
-            self.instances.iter().filter(|instance| *instance.offering() == offering.id && exists(instance));
+        let existing = self
+            .instances
+            .iter()
+            .filter(|instance| *instance.offering() == offering.id && is_launched(instance));
         u32::try_from(existing.count()).unwrap_or(u32::MAX)
     }
 }
 
 /// The names by which the scheduler knows its workers. A worker is named after the instance record for which its
 /// machine was launched, which may not be the machine's current record.
-pub(crate) struct Names<'a> {
+pub(crate) struct WorkerNames<'a> {
     /// The name of each listed machine, by the provider's id of the machine and by its offering.
     by_machine: BTreeMap<(&'a str, &'a str), &'a InstanceId>,
 }
 
-impl<'a> Names<'a> {
-    pub(crate) fn of_listings(listings: &'a Listings, workload: &WorkloadId) -> Self {
+impl<'a> WorkerNames<'a> {
+    pub(crate) fn from_listings(listings: &'a Listings, workload: &WorkloadId) -> Self {
         let machines = listings.values().filter_map(|listing| listing.result.as_ref().ok()).flatten();
         let named = machines.filter(|machine| machine.workload == *workload).filter_map(|machine| {
             let (name, _) = machine.launched_for.as_ref()?;
-            Some(((machine.id.as_str(), machine.pool.as_str()), name))
+            Some(((machine.id.as_str(), machine.offering.as_str()), name))
         });
         Self { by_machine: named.collect() }
     }
@@ -276,7 +293,7 @@ impl<'a> Names<'a> {
     }
 
     /// Whether a provider lists the instance's machine with a worker name.
-    pub(crate) fn lists(&self, instance: &Instance) -> bool {
+    pub(crate) fn has_machine_of(&self, instance: &Instance) -> bool {
         instance.state().cloud().is_some_and(|cloud| {
             self.by_machine.contains_key(&(cloud.as_str(), instance.offering().as_str()))
         })

@@ -3,7 +3,7 @@
 
 use crate::draft::{Draft, Serial};
 use crate::memory::Memory;
-use crate::polars::target_status::Names;
+use crate::polars::target_status::WorkerNames;
 use ostler_lifecycle::StateName;
 use ostler_model::{InstanceId, Millis, Timestamp};
 
@@ -35,7 +35,7 @@ impl Memory {
 
         let is_recent = now.since(target.accepted_at) <= KEEP_LIST_VALIDITY
             && since.is_none_or(|since| since < target.accepted_at);
-        if target.fewer && is_recent { None } else { Some(Protection::MayBeBusy) }
+        if target.is_scale_down && is_recent { None } else { Some(Protection::MayBeBusy) }
     }
 }
 
@@ -46,18 +46,18 @@ impl Draft<'_> {
         let instance = self.instances.get(&serial)?;
         snapshot.policy.polars()?;
 
-        let names = Names::of_listings(&snapshot.listings, &snapshot.workload);
+        let names = WorkerNames::from_listings(&snapshot.listings, &snapshot.workload);
         self.memory.worker_protection(names.worker_name(instance), since, snapshot.now)
     }
 
     /// Whether the last request lists the worker as one to keep.
-    pub(crate) fn is_protected(&self, serial: Serial) -> bool {
+    pub(crate) fn is_kept_by_scheduler(&self, serial: Serial) -> bool {
         self.worker_protection(serial, None) == Some(Protection::Kept)
     }
 
     /// Whether the scheduler has asked to delete the worker, or has just requested a scale-down that does not keep it.
-    pub(crate) fn is_released(&self, serial: Serial) -> bool {
-        let names = Names::of_listings(&self.snapshot.listings, &self.snapshot.workload);
+    pub(crate) fn is_released_by_scheduler(&self, serial: Serial) -> bool {
+        let names = WorkerNames::from_listings(&self.snapshot.listings, &self.snapshot.workload);
         let name = names.worker_name(&self.instances[&serial]);
         self.memory.polars.target.as_ref().is_some_and(|target| target.request.delete.contains(name))
             || self.memory.worker_protection(name, None, self.snapshot.now).is_none()
@@ -70,8 +70,8 @@ impl Draft<'_> {
 
         let terminating = instance.history().iter().find(|entered| entered.state == StateName::Terminating);
         terminating.is_some_and(|entered| entered.at < target.accepted_at)
-            && !target.fewer
-            && !self.is_released(serial)
+            && !target.is_scale_down
+            && !self.is_released_by_scheduler(serial)
     }
 
     /// Whether a query may be running on a worker that stopped responding, or got an interruption notice, at `since`.

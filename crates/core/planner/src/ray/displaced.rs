@@ -11,7 +11,9 @@ use ostler_model::{NodeStatus, Offering, Operator, Quantity, Resources, Selector
 /// Synthetic tasks that request the resources in use on each machine with a notice.
 pub(super) fn estimate_displaced_tasks(draft: &Draft<'_>) -> Vec<Task> {
     let mut tasks = Vec::new();
-    for instance in draft.instances.values().filter(|instance| draft.notices.get(instance).is_some()) {
+    for instance in
+        draft.instances.values().filter(|instance| draft.notices.termination_notice(instance).is_some())
+    {
         let Some(node) = draft.node_of(instance).filter(|node| node.status != NodeStatus::Dead) else {
             continue;
         };
@@ -41,13 +43,18 @@ fn split_into_tasks(offerings: &[Offering], interrupted: &Offering, used: &Resou
     let accelerator_tasks = round_up(used.accelerators());
     let all_tasks = round_up(used.get("CPU")).max(accelerator_tasks).max(1);
     if accelerator_tasks == 0 {
-        return alloc::vec![synthetic_task(offerings, interrupted, divided(used, all_tasks), all_tasks)];
+        return alloc::vec![synthetic_task(
+            offerings,
+            interrupted,
+            divide_resources(used, all_tasks),
+            all_tasks
+        )];
     }
 
     // All tasks share the CPUs and the memory. The tasks with accelerators also share every other resource.
-    let mut cpu_shape = divided(used, all_tasks);
+    let mut cpu_shape = divide_resources(used, all_tasks);
     cpu_shape.0.retain(|name, _| ["CPU", "memory"].contains(&&**name));
-    let mut accelerator_shape = divided(used, accelerator_tasks);
+    let mut accelerator_shape = divide_resources(used, accelerator_tasks);
     accelerator_shape.overwrite(&cpu_shape);
     alloc::vec![
         synthetic_task(offerings, interrupted, accelerator_shape, accelerator_tasks),
@@ -70,7 +77,7 @@ fn synthetic_task(offerings: &[Offering], interrupted: &Offering, resources: Res
 }
 
 /// One of `parts` equal parts of the amounts, rounded down. Resources that become zero are left out.
-pub(super) fn divided(amounts: &Resources, parts: i128) -> Resources {
+pub(super) fn divide_resources(amounts: &Resources, parts: i128) -> Resources {
     amounts
         .iter()
         .map(|(name, amount)| (name.clone(), Quantity::ten_thousandths(amount.as_ten_thousandths() / parts)))

@@ -7,11 +7,11 @@ use alloc::vec::Vec;
 use ostler_model::{Bundle, Floor};
 use ostler_scaling::decision::Unfit;
 use ostler_scaling::ray;
-use ostler_scaling::ray::problem::{Decision, Problem};
+use ostler_scaling::ray::types::{Decision, ScalingInput};
 
 /// Calls the scaling policy. If a duplicated placement group is blocked by a limit or by a provider, calls the policy
 /// again without the duplicate.
-pub(super) fn decide(input: &Problem) -> Decision {
+pub(super) fn decide(input: &ScalingInput) -> Decision {
     let with_duplicates = ray::decide(input);
     let floors = without_blocked_duplicates(input, &with_duplicates);
     if floors == input.floors {
@@ -19,17 +19,17 @@ pub(super) fn decide(input: &Problem) -> Decision {
     }
 
     // The original request is still unmet, and is reported as such.
-    let without_duplicates = ray::decide(&Problem { floors, ..input.clone() });
+    let without_duplicates = ray::decide(&ScalingInput { floors, ..input.clone() });
     Decision { unmet_floors: with_duplicates.unmet_floors, ..without_duplicates }
 }
 
 /// The `request_resources` calls without the bundles of the placement groups that `decision` could not place.
-fn without_blocked_duplicates(input: &Problem, decision: &Decision) -> Vec<Floor> {
+fn without_blocked_duplicates(input: &ScalingInput, decision: &Decision) -> Vec<Floor> {
     let mut floors = input.floors.clone();
     for gang in &decision.unplaced_gangs {
         // While a provider refuses launches, the group alone should determine how long its nodes are kept. So the
         // duplicate is then dropped even from a request that is met.
-        let is_refused = gang.why.iter().any(|(_, unfit)| *unfit == Unfit::BackingOff);
+        let is_refused = gang.reasons.iter().any(|(_, unfit)| *unfit == Unfit::BackingOff);
         for (index, floor) in floors.iter_mut().enumerate() {
             if (is_refused || decision.unmet_floors.iter().any(|unmet| unmet.index == index))
                 && let Some(remainder) = subtract_bundles(floor, &input.gangs[gang.index].bundles)

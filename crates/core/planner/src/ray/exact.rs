@@ -2,40 +2,40 @@
 //! Ostler's `limits`, and nodes whose type is no longer configured.
 
 use crate::memory::former_offerings::idle_timeout_of;
-use crate::supply::max_within;
+use crate::supply::max_within_limits;
 use alloc::vec::Vec;
-use ostler_model::{EndCause, LaunchCause, NodeKind, OfferingId, OfferingIx, RayPolicy};
+use ostler_model::{LaunchCause, NodeKind, OfferingId, OfferingIx, RayPolicy, RemovalCause};
 use ostler_scaling::decision::{Removal, Unfit};
 use ostler_scaling::fleet::MachineIx;
-use ostler_scaling::ray::problem::{Decision, Problem, Unplaced};
+use ostler_scaling::limits::LaunchLimits;
+use ostler_scaling::ray::types::{Decision, ScalingInput, Unplaced};
 use ostler_scaling::ray_exact::adapter;
-use ostler_scaling::supply::Supply;
 
-pub(super) fn decide(input: &Problem, policy: &RayPolicy) -> Decision {
+pub(super) fn decide(input: &ScalingInput, policy: &RayPolicy) -> Decision {
     let mut decision =
-        if input.allowances.is_empty() { adapter::decide(input) } else { decide_within_limits(input) };
+        if input.weighted_limits.is_empty() { adapter::decide(input) } else { decide_within_limits(input) };
 
     // Ray's policy would leave nodes of an unconfigured type running for ever, so remove them once they are idle.
     let timeout = idle_timeout_of(None, policy);
     for (index, machine) in input.machines.iter().enumerate() {
-        let is_idle = machine.up.as_ref().zip(timeout).is_some_and(|(node, timeout)| node.idle > timeout);
+        let is_idle = machine.node.as_ref().zip(timeout).is_some_and(|(node, timeout)| node.idle > timeout);
         if is_idle && input.offerings.iter().all(|option| option.offering.id != machine.offering) {
-            decision.removals.push(Removal { machine: MachineIx(index), cause: EndCause::Idle });
+            decision.removals.push(Removal { machine: MachineIx(index), cause: RemovalCause::Idle });
         }
     }
     decision
 }
 
 /// Enforces the `limits`, which span offerings, on a policy that knows only a maximum for each offering.
-fn decide_within_limits(input: &Problem) -> Decision {
+fn decide_within_limits(input: &ScalingInput) -> Decision {
     let unlimited = input.offerings.iter().map(|_| u64::MAX);
-    let mut limits = Supply::new(unlimited, None).within(&input.allowances);
+    let mut limits = LaunchLimits::new(unlimited, None).with_weighted_limits(&input.weighted_limits);
 
     // Lower each offering's maximum to what the limits would allow if no other offering grew.
     let mut limited_input = input.clone();
     for (index, option) in OfferingIx::enumerate(&mut limited_input.offerings) {
         option.offering.max =
-            max_within(&input.allowances, index, &option.offering, || worker_count(input, index));
+            max_within_limits(&input.weighted_limits, index, &option.offering, || worker_count(input, index));
     }
 
     // The offerings together may still exceed a limit. A placement group must get all of its nodes or none, so postpone
@@ -47,13 +47,13 @@ fn decide_within_limits(input: &Problem) -> Decision {
         limited_input.gangs.truncate(limited_input.gangs.len() / 2);
     };
     for index in limited_input.gangs.len()..input.gangs.len() {
-        decision.unplaced_gangs.push(Unplaced { index, count: 1, why: tightest_limits(input) });
+        decision.unplaced_gangs.push(Unplaced { index, count: 1, reasons: tightest_limits(input) });
     }
 
     // Cut the launches to the limits, in the order of their causes.
     decision.launches.sort_by_key(|launch| launch.cause);
     for launch in &mut decision.launches {
-        launch.count = limits.take_up_to(launch.offering, launch.count);
+        launch.count = limits.reserve_up_to(launch.offering, launch.count);
     }
 
     report_limits_instead_of_maximums(input, &mut decision);
@@ -61,13 +61,13 @@ fn decide_within_limits(input: &Problem) -> Decision {
 }
 
 /// Where demand is blocked by a maximum that was only lowered for a limit, names the limit as the reason.
-fn report_limits_instead_of_maximums(input: &Problem, decision: &mut Decision) {
+fn report_limits_instead_of_maximums(input: &ScalingInput, decision: &mut Decision) {
     let all_unplaced = decision
         .unplaced_tasks
         .iter_mut()
         .chain(&mut decision.unplaced_gangs)
         .chain(&mut decision.unmet_floors);
-    for (id, unfit) in all_unplaced.flat_map(|unplaced| &mut unplaced.why) {
+    for (id, unfit) in all_unplaced.flat_map(|unplaced| &mut unplaced.reasons) {
         let Some(index) = OfferingIx::find(&input.offerings, |option| option.offering.id == *id) else {
             continue;
         };
@@ -80,20 +80,21 @@ fn report_limits_instead_of_maximums(input: &Problem, decision: &mut Decision) {
 }
 
 /// The [`tightest_limit`] of every offering.
-fn tightest_limits(input: &Problem) -> Vec<(OfferingId, Unfit)> {
+fn tightest_limits(input: &ScalingInput) -> Vec<(OfferingId, Unfit)> {
     OfferingIx::enumerate(&input.offerings)
         .filter_map(|(index, option)| Some((option.offering.id.clone(), tightest_limit(input, index)?)))
         .collect()
 }
 
 /// The limit that leaves room for the fewest machines of the offering, as a reason. `None` without limits.
-fn tightest_limit(input: &Problem, offering: OfferingIx) -> Option<Unfit> {
-    let tightest = input.allowances.iter().min_by_key(|allowance| allowance.room(offering))?;
+fn tightest_limit(input: &ScalingInput, offering: OfferingIx) -> Option<Unfit> {
+    let tightest =
+        input.weighted_limits.iter().min_by_key(|allowance| allowance.machines_allowed(offering))?;
     Some(Unfit::AtLimit { limit: tightest.limit.clone() })
 }
 
 /// A decision whose placement groups get all of their nodes within the limits. `None` if none is found.
-fn decide_with_whole_gangs(input: &Problem, limits: &Supply) -> Option<Decision> {
+fn decide_with_whole_gangs(input: &ScalingInput, limits: &LaunchLimits) -> Option<Decision> {
     // Launches for single tasks are left out, since they can be cut afterwards.
     let fits_limits = |decision: &Decision| {
         let launches = decision.launches.iter().filter(|launch| launch.cause != LaunchCause::Demand);
@@ -106,7 +107,8 @@ fn decide_with_whole_gangs(input: &Problem, limits: &Supply) -> Option<Decision>
     }
 
     // Ray's mix of node types exceeds a limit. Try each type alone, and take the first that places some group.
-    for offering in OfferingIx::all(input.offerings.len()).filter(|&offering| limits.left(offering) > 0) {
+    for offering in OfferingIx::all(input.offerings.len()).filter(|&offering| limits.remaining(offering) > 0)
+    {
         let decision = adapter::decide(&with_single_growing_offering(input, offering));
         if decision.unplaced_gangs.len() < input.gangs.len() && fits_limits(&decision) {
             return Some(decision);
@@ -116,7 +118,7 @@ fn decide_with_whole_gangs(input: &Problem, limits: &Supply) -> Option<Decision>
 }
 
 /// A copy of the input in which every offering except `growing` can grow only to its minimum.
-fn with_single_growing_offering(input: &Problem, growing: OfferingIx) -> Problem {
+fn with_single_growing_offering(input: &ScalingInput, growing: OfferingIx) -> ScalingInput {
     let mut restricted = input.clone();
     for (index, option) in OfferingIx::enumerate(&mut restricted.offerings) {
         if index != growing {
@@ -127,7 +129,7 @@ fn with_single_growing_offering(input: &Problem, growing: OfferingIx) -> Problem
     restricted
 }
 
-fn worker_count(input: &Problem, offering: OfferingIx) -> usize {
+fn worker_count(input: &ScalingInput, offering: OfferingIx) -> usize {
     let id = &input.offerings[offering].offering.id;
     input
         .machines

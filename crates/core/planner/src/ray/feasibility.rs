@@ -3,7 +3,7 @@
 
 use crate::snapshot::Snapshot;
 use alloc::vec::Vec;
-use ostler_model::{Bundle, Labels, Resources, Selector, Shape, Strategy, Want, WorkloadState};
+use ostler_model::{Bundle, DemandRequest, Labels, Resources, Selector, Shape, Strategy, WorkloadState};
 
 /// Prefixes of the resources and labels that Ray detects when a node starts. A node type that does not declare them may
 /// still have them.
@@ -37,8 +37,8 @@ impl<'a> NodeShapes<'a> {
     }
 
     /// Whether the request, or one of its fallbacks, could run on enough of these nodes.
-    pub(super) fn can_run(&self, request: Want<'_>) -> bool {
-        request.versions().any(|bundles| match request.strategy() {
+    pub(super) fn can_run(&self, request: DemandRequest<'_>) -> bool {
+        request.alternatives().any(|bundles| match request.strategy() {
             Some(Strategy::StrictPack) => self.fit_on_one_node(bundles),
             _ => bundles.iter().all(|bundle| self.fit_on_one_node(&[Bundle { count: 1, ..bundle.clone() }])),
         })

@@ -11,9 +11,11 @@ use crate::draft::Draft;
 use alloc::borrow::Cow;
 use alloc::collections::BTreeSet;
 use alloc::sync::Arc;
-use ostler_model::demand::{ACCELERATORS, SHARES};
-use ostler_model::{Bundle, Millis, Node, NodeId, NodeStatus, Quantity, Resources, Want, WorkloadState};
-use ostler_scaling::ray::problem::{Problem, Up};
+use ostler_model::demand::{ACCELERATOR_SHARES, ACCELERATORS};
+use ostler_model::{
+    Bundle, DemandRequest, Millis, Node, NodeId, NodeStatus, Quantity, Resources, WorkloadState,
+};
+use ostler_scaling::ray::types::{RunningNode, ScalingInput};
 
 /// One whole accelerator, in ten-thousandths.
 const ONE: i128 = Quantity::ONE.as_ten_thousandths();
@@ -25,9 +27,9 @@ const SHARE_RESOURCES_MAX: usize = 16;
 const START_TIMEOUT: Millis = Millis::secs(15);
 
 /// The input with a share resource for each requested fraction that does not divide an accelerator evenly.
-pub(super) fn with_share_resources(input: &Problem) -> Cow<'_, Problem> {
-    let demand = input.wants().flat_map(Want::versions).flatten();
-    let headroom = input.headroom.iter().map(|headroom| &headroom.places);
+pub(super) fn with_share_resources(input: &ScalingInput) -> Cow<'_, ScalingInput> {
+    let demand = input.demands().flat_map(DemandRequest::alternatives).flatten();
+    let headroom = input.headroom.iter().map(|headroom| &headroom.tasks);
 
     // Ordered by the number of shares per accelerator, so the largest fractions come first.
     let mut share_kinds = BTreeSet::new();
@@ -42,7 +44,7 @@ pub(super) fn with_share_resources(input: &Problem) -> Cow<'_, Problem> {
 
     let mut input = Cow::Borrowed(input);
     for (per_accelerator, accelerator) in share_kinds.into_iter().take(SHARE_RESOURCES_MAX) {
-        let name = alloc::format!("{accelerator}{SHARES}{}", per_accelerator + 1).into();
+        let name = alloc::format!("{accelerator}{ACCELERATOR_SHARES}{}", per_accelerator + 1).into();
         ShareResource { name, accelerator, per_accelerator }.add_to_input(input.to_mut());
     }
     input
@@ -58,12 +60,12 @@ struct ShareResource<'a> {
 
 impl ShareResource<'_> {
     /// Adds the shares to every offering, node and request that has the accelerator.
-    fn add_to_input(&self, input: &mut Problem) {
+    fn add_to_input(&self, input: &mut ScalingInput) {
         for option in &mut input.offerings {
             self.add_capacity(&mut option.offering.resources);
         }
 
-        for node in input.machines.iter_mut().filter_map(|machine| machine.up.as_mut()) {
+        for node in input.machines.iter_mut().filter_map(|machine| machine.node.as_mut()) {
             self.add_capacity(&mut node.total);
             // On a single accelerator, the free amount is in one piece. Count it like a request of that size, so that
             // the shares never reject a request that fits.
@@ -79,7 +81,7 @@ impl ShareResource<'_> {
             .gangs
             .iter_mut()
             .flat_map(|gang| gang.fallbacks.iter_mut().flatten().chain(&mut gang.bundles));
-        let headroom = input.headroom.iter_mut().map(|headroom| &mut headroom.places);
+        let headroom = input.headroom.iter_mut().map(|headroom| &mut headroom.tasks);
         for request in input.tasks.iter_mut().chain(requested).chain(bundles).chain(headroom) {
             self.add_request(&mut request.shape.resources);
         }
@@ -153,8 +155,8 @@ fn is_fragmented(draft: &Draft<'_>, node: &NodeId) -> bool {
 }
 
 /// Removes the accelerators from the free resources of a fragmented node, so that the demand gets another node.
-pub(super) fn hide_fragmented_accelerators(draft: &Draft<'_>, node: &mut Up) {
-    if is_fragmented(draft, &node.node) {
+pub(super) fn hide_fragmented_accelerators(draft: &Draft<'_>, node: &mut RunningNode) {
+    if is_fragmented(draft, &node.id) {
         node.available.0.retain(|name, _| !ACCELERATORS.contains(&&**name));
     }
 }

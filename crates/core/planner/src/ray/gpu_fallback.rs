@@ -12,10 +12,14 @@ use ostler_lifecycle::StateName;
 use ostler_model::{NodeKind, Offering, OfferingId, OfferingIx, Quantity};
 use ostler_scaling::decision::Unfit;
 use ostler_scaling::fleet::Stage;
-use ostler_scaling::ray::problem::{Decision, Problem};
+use ostler_scaling::ray::types::{Decision, ScalingInput};
 
 /// Calls `decide`, but launches no more accelerators than it would if the briefly refused node types were available.
-pub(super) fn decide(draft: &Draft<'_>, input: &Problem, decide: fn(&Problem) -> Decision) -> Decision {
+pub(super) fn decide(
+    draft: &Draft<'_>,
+    input: &ScalingInput,
+    decide: fn(&ScalingInput) -> Decision,
+) -> Decision {
     let with_fallback = decide(input);
     if !input.conserve_gpu || launched_accelerators(input, &with_fallback).is_zero() {
         return with_fallback;
@@ -38,8 +42,8 @@ pub(super) fn decide(draft: &Draft<'_>, input: &Problem, decide: fn(&Problem) ->
         .iter_mut()
         .chain(&mut decision.unplaced_gangs)
         .chain(&mut decision.unmet_floors)
-        .chain(&mut decision.headroom_short);
-    for (offering, unfit) in all_unplaced.flat_map(|unplaced| &mut unplaced.why) {
+        .chain(&mut decision.unmet_headroom);
+    for (offering, unfit) in all_unplaced.flat_map(|unplaced| &mut unplaced.reasons) {
         if matches!(unfit, Unfit::PoolAtMax { .. }) && capped_offerings.contains(offering) {
             *unfit = Unfit::AwaitsRetry;
         }
@@ -47,7 +51,7 @@ pub(super) fn decide(draft: &Draft<'_>, input: &Problem, decide: fn(&Problem) ->
     decision
 }
 
-fn launched_accelerators(input: &Problem, decision: &Decision) -> Quantity {
+fn launched_accelerators(input: &ScalingInput, decision: &Decision) -> Quantity {
     decision
         .launches
         .iter()
@@ -56,7 +60,7 @@ fn launched_accelerators(input: &Problem, decision: &Decision) -> Quantity {
 }
 
 /// The input without the refusals and shortages that may soon be over. `None` if there are none.
-fn without_transient_failures(draft: &Draft<'_>, input: &Problem) -> Option<Problem> {
+fn without_transient_failures(draft: &Draft<'_>, input: &ScalingInput) -> Option<ScalingInput> {
     let mut recovered = None;
     for (index, offering) in OfferingIx::enumerate(&draft.snapshot.offerings) {
         let health = draft.health(offering);
@@ -66,7 +70,7 @@ fn without_transient_failures(draft: &Draft<'_>, input: &Problem) -> Option<Prob
         };
 
         // An offering whose machines keep being interrupted is not worth waiting for.
-        if may_recover && health.loses_machines().is_none() {
+        if may_recover && health.avoided_for_losses_until().is_none() {
             let recovered = recovered.get_or_insert_with(|| input.clone());
             recovered.offerings[index].backing_off = false;
             recovered.last_resort.remove(&index);
@@ -84,10 +88,11 @@ fn is_retried_soon(draft: &Draft<'_>, offering: &Offering, refusal: &Suspect) ->
 
     // Add up the current backoff and those after the earlier refusals.
     let retry_at =
-        draft.unavailable(&offering.id).map_or(draft.snapshot.now, |unavailable| unavailable.until);
+        draft.active_backoff(&offering.id).map_or(draft.snapshot.now, |unavailable| unavailable.until);
     let mut backoffs_ms = retry_at.since(refusal.at).0;
     for failures in 1..refusal.in_a_row {
-        backoffs_ms = backoffs_ms.saturating_add(draft.snapshot.policy.launch_retries().after(failures).0);
+        backoffs_ms =
+            backoffs_ms.saturating_add(draft.snapshot.policy.launch_retry_backoff().delay_after(failures).0);
     }
 
     // The attempts themselves can be slow: a worker pod counts as refused only after it has waited minutes for a node.
@@ -103,7 +108,7 @@ fn is_retried_soon(draft: &Draft<'_>, offering: &Offering, refusal: &Suspect) ->
 
 /// Lowers the maximum of each offering with accelerators to the number of workers that it would have after `decision`.
 /// Returns the offerings whose maximum was lowered.
-fn cap_accelerator_offerings(input: &mut Problem, decision: &Decision) -> BTreeSet<OfferingId> {
+fn cap_accelerator_offerings(input: &mut ScalingInput, decision: &Decision) -> BTreeSet<OfferingId> {
     let mut capped = BTreeSet::new();
     for (index, option) in OfferingIx::enumerate(&mut input.offerings) {
         let offering = &mut option.offering;
@@ -112,7 +117,9 @@ fn cap_accelerator_offerings(input: &mut Problem, decision: &Decision) -> BTreeS
         }
 
         let workers = input.machines.iter().filter(|machine| {
-            machine.offering == offering.id && machine.kind == NodeKind::Worker && machine.stage <= Stage::Up
+            machine.offering == offering.id
+                && machine.kind == NodeKind::Worker
+                && machine.stage <= Stage::Running
         });
         let launched: u64 = decision
             .launches

@@ -5,16 +5,18 @@
 
 use crate::draft::Draft;
 use crate::headroom::growth::Rise;
-use crate::headroom::{Growth, Request, boot_time, count_covering, count_fitting, excess, multiply, report};
+use crate::headroom::{
+    GrowthHistory, Request, boot_time, count_covering, count_fitting, excess, multiply, report,
+};
 use crate::reason::Vocabulary;
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 use ostler_model::{
-    NodeStatus, Offering, OfferingIx, Quantity, RayPolicy, Resources, Scoring, Shape, Task, Timestamp, Want,
-    WorkloadState,
+    DemandRequest, NodeStatus, Offering, OfferingIx, Quantity, RayPolicy, Resources, Scoring, Shape, Task,
+    Timestamp, WorkloadState,
 };
-use ostler_scaling::ray::problem::{Decision, Headroom};
+use ostler_scaling::ray::types::{Decision, Headroom};
 
 impl Request for Shape {
     fn resources(&self) -> &Resources {
@@ -35,7 +37,7 @@ pub(crate) fn plan_headroom(
     observed_at: Timestamp,
 ) -> Vec<Headroom> {
     if policy.scoring == Scoring::RayExact {
-        draft.memory.ray.growth = Growth::default();
+        draft.memory.ray.growth = GrowthHistory::default();
         return Vec::new();
     }
 
@@ -51,19 +53,19 @@ pub(crate) fn plan_headroom(
             OfferingIx::find(&draft.snapshot.offerings, |offering| configured.pool.selects(offering));
         if offering.is_some() {
             let shape = Shape { resources: configured.shape.clone(), selectors: Vec::new() };
-            headroom.push(Headroom { places: Task { shape, count: configured.count.into() }, offering });
+            headroom.push(Headroom { tasks: Task { shape, count: configured.count.into() }, offering });
         }
     }
     for (shape, count) in auto_slots {
-        headroom.push(Headroom { places: Task { shape, count }, offering: None });
+        headroom.push(Headroom { tasks: Task { shape, count }, offering: None });
     }
     headroom
 }
 
 /// Warns of each pool that cannot provide its configured headroom.
 pub(crate) fn warn_of_shortfall(draft: &mut Draft<'_>, decision: &Decision) {
-    for shortfall in &decision.headroom_short {
-        report::warn_of_shortfall(draft, shortfall.count, &shortfall.why);
+    for shortfall in &decision.unmet_headroom {
+        report::warn_of_shortfall(draft, shortfall.count, &shortfall.reasons);
     }
 }
 
@@ -71,7 +73,7 @@ pub(crate) fn warn_of_shortfall(draft: &mut Draft<'_>, decision: &Decision) {
 fn track_demand(draft: &mut Draft<'_>, state: &WorkloadState, observed_at: Timestamp) -> Vec<(Shape, u64)> {
     let snapshot = draft.snapshot;
     let Some(auto) = snapshot.policy.auto_headroom else {
-        draft.memory.ray.growth = Growth::default();
+        draft.memory.ray.growth = GrowthHistory::default();
         return Vec::new();
     };
 
@@ -91,7 +93,8 @@ fn track_demand(draft: &mut Draft<'_>, state: &WorkloadState, observed_at: Times
 /// The number of pending tasks and bundles of each shape that fits on a new node.
 fn pending_shapes<'s>(state: &'s WorkloadState, offerings: &[&Offering]) -> BTreeMap<&'s Shape, u64> {
     let mut pending: BTreeMap<&Shape, u64> = BTreeMap::new();
-    for bundle in Want::all(&state.demand.tasks, &state.demand.gangs, &[]).flat_map(|request| request.bundles)
+    for bundle in
+        DemandRequest::all(&state.demand.tasks, &state.demand.gangs, &[]).flat_map(|request| request.bundles)
     {
         let count = pending.entry(&bundle.shape).or_default();
         *count = count.saturating_add(bundle.count);

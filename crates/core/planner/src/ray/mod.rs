@@ -19,11 +19,11 @@ mod feasibility;
 mod fractional_gpus;
 mod gpu_fallback;
 pub(crate) mod headroom;
+mod input;
 mod needed_nodes;
 mod never_needed;
 mod overdue;
 mod probes;
-mod problem;
 mod removals;
 mod report;
 pub(crate) mod sizes;
@@ -37,12 +37,12 @@ use crate::draft::Draft;
 use crate::plan::{Severity, Subject};
 use crate::reason::{HoldReason, Reason};
 use crate::steps::overrides::hold_if_paused;
-use crate::steps::scale::carry_out;
+use crate::steps::scale::execute;
 use crate::supply::{markets, minimum};
 use alloc::collections::BTreeSet;
+use input::PreparedInput;
 use ostler_model::{OfferingIx, OtherAutoscaler, RayPolicy, Scoring, Timestamp, WorkloadState};
-use ostler_scaling::ray::problem::{Decision, Problem};
-use problem::Question;
+use ostler_scaling::ray::types::{Decision, ScalingInput};
 
 /// A raylet reports at most this many shapes of demand (`RAY_max_resource_shapes_per_load_report`).
 const REPORTED_SHAPES_MAX: usize = 100;
@@ -67,23 +67,24 @@ pub(super) fn scale(
     }
 
     let headroom = headroom::plan_headroom(draft, policy, state, observed_at);
-    let prepared = Question::new(draft, policy, state, headroom);
+    let prepared = PreparedInput::new(draft, policy, state, headroom);
     let mut decision = match policy.scoring {
         Scoring::Ray => decide(draft, policy, &prepared),
-        Scoring::RayExact => exact::decide(&prepared.problem, policy),
+        Scoring::RayExact => exact::decide(&prepared.input, policy),
     };
 
     // After Ray's own tasks, the input has estimated ones for nodes that are about to be interrupted. Those are not
     // reported as demand.
     let reported_tasks = prepared.demand_order.task_count();
-    draft.displaced = decision.unplaced_tasks.iter().any(|unplaced| unplaced.index >= reported_tasks);
+    draft.has_displaced_work =
+        decision.unplaced_tasks.iter().any(|unplaced| unplaced.index >= reported_tasks);
     decision.unplaced_tasks.retain(|unplaced| unplaced.index < reported_tasks);
     report::report_decision(draft, state, &prepared, &decision);
     headroom::warn_of_shortfall(draft, &decision);
 
     // Ray should be able to start the pending tasks now, and the placement groups that fit on the running nodes.
     let startable_gangs: BTreeSet<_> =
-        decision.startable_gangs.iter().map(|&index| &prepared.problem.gangs[index].id).collect();
+        decision.startable_gangs.iter().map(|&index| &prepared.input.gangs[index].id).collect();
     let startable = state.demand.pending(|gang| startable_gangs.contains(&gang.id));
     if is_default_policy {
         fractional_gpus::update_timers(draft, state, &startable);
@@ -116,8 +117,8 @@ pub(super) fn scale(
 }
 
 /// Calls `scaling::ray`, after expressing the features that it does not model as resources and label selectors.
-fn decide(draft: &Draft<'_>, policy: &RayPolicy, prepared: &Question) -> Decision {
-    let mut input = fractional_gpus::with_share_resources(&prepared.problem);
+fn decide(draft: &Draft<'_>, policy: &RayPolicy, prepared: &PreparedInput) -> Decision {
+    let mut input = fractional_gpus::with_share_resources(&prepared.input);
     topology::expand_topology_strategies(&mut input);
     slice_heads::reserve_whole_slices(draft, policy, &prepared.serials, &mut input);
 
@@ -126,7 +127,7 @@ fn decide(draft: &Draft<'_>, policy: &RayPolicy, prepared: &Question) -> Decisio
         probes::decide(draft, &input, |input| gpu_fallback::decide(draft, input, duplicate_requests::decide));
 
     // Drop the entries for demand that was appended above, which the caller does not know.
-    let original = &prepared.problem;
+    let original = &prepared.input;
     decision.unplaced_tasks.retain(|unplaced| unplaced.index < original.tasks.len());
     decision.unplaced_gangs.retain(|unplaced| unplaced.index < original.gangs.len());
     decision.startable_gangs.retain(|&index| index < original.gangs.len());
@@ -137,11 +138,11 @@ fn decide(draft: &Draft<'_>, policy: &RayPolicy, prepared: &Question) -> Decisio
 fn apply_decision(
     draft: &mut Draft<'_>,
     policy: &RayPolicy,
-    prepared: &Question,
+    prepared: &PreparedInput,
     decision: &Decision,
     observed_at: Timestamp,
 ) {
-    let input = &prepared.problem;
+    let input = &prepared.input;
 
     let kept_for_minimum = removals::apply_removals(draft, prepared, decision, observed_at);
     overdue::warn_of_blocked_removals(draft, prepared);
@@ -149,14 +150,14 @@ fn apply_decision(
     // Add the launches that the policy does not plan: cheaper replacements, and the minimums of whole pools.
     let mut launches = decision.launches.clone();
     launches.extend(consolidation::consolidate(draft, policy, prepared, decision, observed_at));
-    launches.extend(minimum::lacking(draft, &launches, &kept_for_minimum));
+    launches.extend(minimum::launches_for_minimums(draft, &launches, &kept_for_minimum));
 
     // Spread spot launches over several markets.
     let expected_size = |offering: OfferingIx| &input.offerings[offering].offering.resources;
     for launch in markets::spread(draft, &launches, demand_depends_on_labels(input), expected_size) {
-        carry_out::launch(draft, &launch);
+        execute::queue_launch(draft, &launch);
     }
-    carry_out::quote(draft, decision.quote);
+    execute::report_launch_cost(draft, decision.quote);
 
     if policy.scoring == Scoring::Ray {
         undersized_nodes::launch_trial_node(draft, policy, prepared, decision);
@@ -166,9 +167,9 @@ fn apply_decision(
 
 /// Whether the labels of a new node could matter to the demand. That is assumed for every placement group, since it may
 /// require its bundles to be near each other.
-fn demand_depends_on_labels(input: &Problem) -> bool {
-    let demand = input.wants().flat_map(|want| want.bundles);
-    let headroom = input.headroom.iter().map(|headroom| &headroom.places);
+fn demand_depends_on_labels(input: &ScalingInput) -> bool {
+    let demand = input.demands().flat_map(|want| want.bundles);
+    let headroom = input.headroom.iter().map(|headroom| &headroom.tasks);
     !input.gangs.is_empty() || demand.chain(headroom).any(|bundle| !bundle.shape.selectors.is_empty())
 }
 

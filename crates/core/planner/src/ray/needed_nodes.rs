@@ -1,11 +1,11 @@
 //! Corrects the idle time of Ray nodes. Ray counts from the end of a node's last task, but a pending placement group or
 //! headroom may have needed the node since. The idle timeout should start only when that need ends.
 
-use super::problem::Question;
+use super::input::PreparedInput;
 use crate::draft::Draft;
 use alloc::collections::BTreeSet;
 use ostler_model::{Millis, Node, NodeId, WorkloadState};
-use ostler_scaling::ray::problem::{Decision, Keep};
+use ostler_scaling::ray::types::{Decision, KeepReason};
 
 /// For how long the node has been both idle and not needed by pending demand or headroom.
 pub(super) fn idle_time(draft: &Draft<'_>, node: &Node) -> Millis {
@@ -21,13 +21,18 @@ pub(super) fn idle_time(draft: &Draft<'_>, node: &Node) -> Millis {
 }
 
 /// Stores which nodes the decision keeps for pending demand or headroom, and when that ended for the others.
-pub(super) fn update(draft: &mut Draft<'_>, state: &WorkloadState, prepared: &Question, decision: &Decision) {
+pub(super) fn update(
+    draft: &mut Draft<'_>,
+    state: &WorkloadState,
+    prepared: &PreparedInput,
+    decision: &Decision,
+) {
     let needed: BTreeSet<NodeId> = decision
         .kept
         .iter()
-        .filter(|(_, reason)| matches!(reason, Keep::NeededByDemand | Keep::Headroom))
-        .filter_map(|&(machine, _)| prepared.problem.machines[machine].up.as_ref())
-        .map(|running| running.node.clone())
+        .filter(|(_, reason)| matches!(reason, KeepReason::NeededByDemand | KeepReason::Headroom))
+        .filter_map(|&(machine, _)| prepared.input.machines[machine].node.as_ref())
+        .map(|running| running.id.clone())
         .collect();
 
     let memory = &mut draft.memory.ray;

@@ -3,12 +3,12 @@
 //! The machine is still allowed to join first. A starting node can join and receive tasks at any moment, and only a
 //! drain gives Ray the chance to refuse the removal in that case.
 
-use super::problem::Question;
+use super::input::PreparedInput;
 use crate::draft::Draft;
 use alloc::collections::BTreeSet;
 use ostler_lifecycle::{Instance, StateName};
-use ostler_model::{EndCause, Millis, RayPolicy, Timestamp};
-use ostler_scaling::ray::problem::{Decision, Keep};
+use ostler_model::{Millis, RayPolicy, RemovalCause, Timestamp};
+use ostler_scaling::ray::types::{Decision, KeepReason};
 
 /// A machine must have been unneeded for longer than this. Demand often pauses for seconds between the stages of a job.
 const UNNEEDED_MIN: Millis = Millis::secs(30);
@@ -17,11 +17,11 @@ const UNNEEDED_MIN: Millis = Millis::secs(30);
 pub(super) fn update_timers(
     draft: &mut Draft<'_>,
     policy: &RayPolicy,
-    prepared: &Question,
+    prepared: &PreparedInput,
     decision: &Decision,
 ) {
     let timers = &mut draft.memory.ray.unneeded_since;
-    if !policy.gives_up_unneeded {
+    if !policy.removes_unneeded_on_join {
         timers.clear();
         return;
     }
@@ -36,9 +36,11 @@ pub(super) fn update_timers(
         let instance = &draft.instances[&serial];
         let is_timed = match keep_reason {
             // A timer starts only for a machine that Ostler launched, that exists, and that is kept only for starting.
-            Some(Keep::Coming) => instance.state().cloud().is_some() && instance.launched_for().is_some(),
+            Some(KeepReason::Starting) => {
+                instance.state().cloud().is_some() && instance.launch_cause().is_some()
+            }
             // After the node has joined, a running timer continues while the node is idle.
-            Some(Keep::NotIdleLongEnough) | None => timers.contains_key(instance.id()),
+            Some(KeepReason::NotIdleLongEnough) | None => timers.contains_key(instance.id()),
             Some(_) => false,
         };
         if is_timed {
@@ -67,7 +69,7 @@ fn follows_early_removal(draft: &Draft<'_>, queued_at: Timestamp) -> bool {
     draft
         .instances
         .values()
-        .filter(|instance| instance.state().end_cause() == Some(EndCause::NeverNeeded))
+        .filter(|instance| instance.state().removal_cause() == Some(RemovalCause::NeverNeeded))
         .filter_map(|instance| entered_at(instance, StateName::DrainRequested))
         .any(|removed_at| removed_at < queued_at && queued_at.since(removed_at) < idle_timeout)
 }

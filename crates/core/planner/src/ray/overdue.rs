@@ -1,25 +1,25 @@
 //! Warns of Ray nodes that are outdated or exceed a maximum, but are not removed because they hold actors or placement
 //! group bundles.
 
-use super::problem::Question;
+use super::input::PreparedInput;
 use crate::draft::Draft;
 use crate::plan::Subject;
 use crate::reason::Reason;
 use alloc::collections::BTreeMap;
-use ostler_model::{EndCause, OfferingId};
+use ostler_model::{OfferingId, RemovalCause};
 use ostler_scaling::fleet::Stage;
 
 /// Call this after the plan's removals, so that only the nodes that are still in excess are reported.
-pub(super) fn warn_of_blocked_removals(draft: &mut Draft<'_>, prepared: &Question) {
-    let machines = prepared.problem.machines.iter().zip(&prepared.serials);
+pub(super) fn warn_of_blocked_removals(draft: &mut Draft<'_>, prepared: &PreparedInput) {
+    let machines = prepared.input.machines.iter().zip(&prepared.serials);
     let mut stateful =
-        machines.filter(|(machine, _)| machine.up.as_ref().is_some_and(|node| node.stateful)).peekable();
+        machines.filter(|(machine, _)| machine.node.as_ref().is_some_and(|node| node.stateful)).peekable();
     if stateful.peek().is_none() {
         return;
     }
 
     let mut running_by_offering: BTreeMap<OfferingId, u32> = BTreeMap::new();
-    for instance in draft.instances.values().filter(|instance| draft.stage(instance) == Stage::Up) {
+    for instance in draft.instances.values().filter(|instance| draft.stage(instance) == Stage::Running) {
         *running_by_offering.entry(instance.offering().clone()).or_default() += 1;
     }
     let mut running_in_total: u32 = running_by_offering.values().sum();
@@ -27,17 +27,17 @@ pub(super) fn warn_of_blocked_removals(draft: &mut Draft<'_>, prepared: &Questio
     let policy = &draft.snapshot.policy;
     for (machine, &serial) in stateful {
         let Some(serial) = serial else { continue };
-        if draft.stage(&draft.instances[&serial]) != Stage::Up || machine.keep {
+        if draft.stage(&draft.instances[&serial]) != Stage::Running || machine.protected {
             continue;
         }
         let Some(running) = running_by_offering.get_mut(&machine.offering) else { continue };
 
         let cause = if machine.outdated && policy.replace_outdated {
-            EndCause::Outdated
+            RemovalCause::Outdated
         } else if draft.offering(&machine.offering).is_some_and(|offering| *running > offering.max) {
-            EndCause::MaxPerPool
+            RemovalCause::MaxPerPool
         } else if policy.max_workers.is_some_and(|max| running_in_total > max) {
-            EndCause::MaxTotal
+            RemovalCause::MaxTotal
         } else {
             continue;
         };

@@ -11,11 +11,15 @@ use crate::draft::Draft;
 use alloc::collections::BTreeSet;
 use ostler_model::{OfferingId, OfferingIx};
 use ostler_scaling::fleet::Stage;
-use ostler_scaling::ray::problem::{Decision, Keep, Machine, Problem};
+use ostler_scaling::ray::types::{Decision, KeepReason, Machine, ScalingInput};
 
 /// Calls `decide`. If a placement group in the result depends on a probe, decides again without the refused offerings,
 /// and adds only the probe itself to that decision.
-pub(super) fn decide(draft: &Draft<'_>, input: &Problem, decide: impl Fn(&Problem) -> Decision) -> Decision {
+pub(super) fn decide(
+    draft: &Draft<'_>,
+    input: &ScalingInput,
+    decide: impl Fn(&ScalingInput) -> Decision,
+) -> Decision {
     let if_probes_succeed = decide(input);
     if input.gangs.is_empty() {
         return if_probes_succeed;
@@ -25,7 +29,7 @@ pub(super) fn decide(draft: &Draft<'_>, input: &Problem, decide: impl Fn(&Proble
         .snapshot
         .offerings
         .iter()
-        .filter(|offering| draft.health(offering).is_refused_again_and_again())
+        .filter(|offering| draft.health(offering).is_persistently_refused())
         .map(|offering| &offering.id)
         .collect();
     let is_pending_probe =
@@ -43,7 +47,7 @@ pub(super) fn decide(draft: &Draft<'_>, input: &Problem, decide: impl Fn(&Proble
     }
     for machine in without_probes.machines.iter_mut().filter(|machine| is_pending_probe(machine)) {
         // The probe still counts toward the limits, but no demand is placed on it.
-        machine.stage = Stage::Ending;
+        machine.stage = Stage::Terminating;
     }
     let mut decision = decide(&without_probes);
 
@@ -55,7 +59,7 @@ pub(super) fn decide(draft: &Draft<'_>, input: &Problem, decide: impl Fn(&Proble
     // The second decision saw the probes as terminating, but they must be reported as starting.
     for (machine, reason) in &mut decision.kept {
         if is_pending_probe(&input.machines[*machine]) {
-            *reason = Keep::Coming;
+            *reason = KeepReason::Starting;
         }
     }
 

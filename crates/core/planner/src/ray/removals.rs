@@ -1,39 +1,39 @@
 //! Applies the removals that a Ray scaling policy proposes. The planner adds the checks that the policies lack:
 //! protected machines stay, a TPU slice is removed only as a whole, and no offering or pool falls below its minimum.
 
+use super::input::PreparedInput;
 use super::never_needed;
-use super::problem::Question;
 use super::slices::Slices;
 use crate::draft::{Draft, Serial};
-use crate::fleet::stays;
+use crate::fleet::is_starting_or_running;
 use crate::memory::former_offerings::idle_timeout_of;
-use crate::steps::scale::carry_out::remove;
+use crate::steps::scale::execute::start_removal;
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 use core::cmp::Reverse;
 use ostler_lifecycle::{Instance, StateName};
-use ostler_model::{EndCause, InstanceId, OfferingId, Pool, PoolName, Timestamp};
+use ostler_model::{InstanceId, OfferingId, Pool, PoolName, RemovalCause, Timestamp};
 use ostler_scaling::decision::{Removal, Unfit};
 use ostler_scaling::fleet::Stage;
-use ostler_scaling::ray::problem::{Decision, Keep, Machine};
+use ostler_scaling::ray::types::{Decision, KeepReason, Machine};
 
 /// Whether a machine is removed for being idle, as opposed to a forced removal for a limit or a new configuration.
 pub(super) const fn is_idle_removal(removal: &Removal) -> bool {
-    matches!(removal.cause, EndCause::Idle | EndCause::PendingIdle)
+    matches!(removal.cause, RemovalCause::Idle | RemovalCause::PendingIdle)
 }
 
 /// Applies the forced removals, and then removes idle machines down to the minimums. Returns the idle machines that
 /// stay for the minimum of a pool with `requirements`.
 pub(crate) fn apply_removals(
     draft: &mut Draft<'_>,
-    prepared: &Question,
+    prepared: &PreparedInput,
     decision: &Decision,
     observed_at: Timestamp,
 ) -> Vec<Serial> {
     if decision.removals.is_empty() {
         return Vec::new();
     }
-    let machines = &prepared.problem.machines;
+    let machines = &prepared.input.machines;
     let slices = Slices::new(draft);
     let (mut idle, forced): (Vec<&Removal>, Vec<&Removal>) =
         decision.removals.iter().partition(|removal| is_idle_removal(removal));
@@ -42,7 +42,7 @@ pub(crate) fn apply_removals(
     for removal in forced {
         let Some(serial) = removable_instance(prepared, removal) else { continue };
         for member in slices.slice_members(serial) {
-            remove(draft, member, removal.cause, observed_at);
+            start_removal(draft, member, removal.cause, observed_at);
         }
     }
 
@@ -50,7 +50,7 @@ pub(crate) fn apply_removals(
     let idle_serials: BTreeSet<Serial> =
         idle.iter().filter_map(|removal| removable_instance(prepared, removal)).collect();
     let in_needed_slice = slices.members_of_remaining_slices(&idle_serials);
-    let mut offering_surplus = Spare::of(draft, prepared);
+    let mut offering_surplus = OfferingSurplus::new(draft, prepared);
     let mut pool_surplus = surplus_by_pool(draft, prepared, decision);
 
     // In a pool with a minimum, remove the most expensive machines first, so that the cheapest ones stay.
@@ -64,7 +64,7 @@ pub(crate) fn apply_removals(
     for removal in idle {
         let Some(serial) = removable_instance(prepared, removal) else { continue };
         let machine = &machines[removal.machine];
-        if in_needed_slice.contains(&serial) || !offering_surplus.has(machine) {
+        if in_needed_slice.contains(&serial) || !offering_surplus.allows_removing(machine) {
             continue;
         }
 
@@ -74,7 +74,7 @@ pub(crate) fn apply_removals(
             None
         };
         if surplus.as_deref() == Some(&0) {
-            draft.explain(serial, Some(Keep::Min), None);
+            draft.explain(serial, Some(KeepReason::Min), None);
             kept_for_minimum.push(serial);
             continue;
         }
@@ -83,15 +83,15 @@ pub(crate) fn apply_removals(
         let cause = if is_before_idle_timeout(draft, machine) {
             early_removal_cause
         } else if never_needed::skips_idle_timeout(draft, &draft.instances[&serial]) {
-            EndCause::NeverNeeded
+            RemovalCause::NeverNeeded
         } else {
             removal.cause
         };
-        remove(draft, serial, cause, observed_at);
+        start_removal(draft, serial, cause, observed_at);
 
         // The removal may have to wait for a later plan. The machine then still counts.
-        if !stays(draft.instances[&serial].state().name()) {
-            offering_surplus.take(machine);
+        if !is_starting_or_running(draft.instances[&serial].state().name()) {
+            offering_surplus.subtract(machine);
             if let Some(surplus) = surplus {
                 *surplus -= 1;
             }
@@ -103,10 +103,10 @@ pub(crate) fn apply_removals(
 /// The requested launches that no demand has needed for longer than `pending_idle_timeout`, newest first.
 pub(super) fn unneeded_launches(
     draft: &Draft<'_>,
-    prepared: &Question,
+    prepared: &PreparedInput,
     decision: &Decision,
 ) -> Vec<InstanceId> {
-    let input = &prepared.problem;
+    let input = &prepared.input;
     let Some(timeout) = input.pending_idle_timeout else { return Vec::new() };
     let timed_out: BTreeSet<&OfferingId> = input
         .offerings
@@ -115,13 +115,15 @@ pub(super) fn unneeded_launches(
         .map(|option| &option.offering.id)
         .collect();
 
-    let mut surplus = Spare::of(draft, prepared);
+    let mut surplus = OfferingSurplus::new(draft, prepared);
     let mut unneeded = Vec::new();
-    for &(machine, _) in decision.kept.iter().rev().filter(|(_, reason)| *reason == Keep::Coming) {
+    for &(machine, _) in decision.kept.iter().rev().filter(|(_, reason)| *reason == KeepReason::Starting) {
         let machine = &input.machines[machine];
-        if machine.stage == Stage::Requested && timed_out.contains(&machine.offering) && surplus.has(machine)
+        if machine.stage == Stage::Requested
+            && timed_out.contains(&machine.offering)
+            && surplus.allows_removing(machine)
         {
-            surplus.take(machine);
+            surplus.subtract(machine);
             unneeded.push(machine.instance.clone());
         }
     }
@@ -132,42 +134,47 @@ pub(super) fn unneeded_launches(
 fn is_before_idle_timeout(draft: &Draft<'_>, machine: &Machine) -> bool {
     let policy = &draft.snapshot.policy;
     let Some(ray_policy) = policy.ray() else { return false };
-    if policy.is_ray_exact() || machine.stage != Stage::Up {
+    if policy.is_ray_exact() || machine.stage != Stage::Running {
         return false;
     }
 
     let timeout = idle_timeout_of(draft.offering(&machine.offering), ray_policy);
-    machine.up.as_ref().is_some_and(|node| timeout.is_none_or(|timeout| node.idle <= timeout))
+    machine.node.as_ref().is_some_and(|node| timeout.is_none_or(|timeout| node.idle <= timeout))
 }
 
 /// The cause to report for nodes that are removed to make room: the limit that the launches would exceed otherwise.
-fn early_removal_cause(draft: &Draft<'_>, decision: &Decision) -> EndCause {
-    let mut limits = draft.supply(|instance| stays(instance.state().name()));
+fn early_removal_cause(draft: &Draft<'_>, decision: &Decision) -> RemovalCause {
+    let mut limits = draft.launch_limits(|instance| is_starting_or_running(instance.state().name()));
     let mut blocker = None;
     for launch in &decision.launches {
-        if limits.take_up_to(launch.offering, launch.count) < launch.count {
-            blocker = limits.blocker(launch.offering);
+        if limits.reserve_up_to(launch.offering, launch.count) < launch.count {
+            blocker = limits.blocking_limit(launch.offering);
             break;
         }
     }
 
     match blocker {
-        Some(Unfit::AtLimit { .. }) => EndCause::RoomInLimits,
-        Some(Unfit::PoolAtMax { .. } | Unfit::GroupAtMax { .. }) => EndCause::RoomInPool,
-        _ if draft.snapshot.policy.max_workers.is_some() => EndCause::RoomInCluster,
-        _ => EndCause::RoomInPool,
+        Some(Unfit::AtLimit { .. }) => RemovalCause::RoomInLimits,
+        Some(Unfit::PoolAtMax { .. } | Unfit::GroupAtMax { .. }) => RemovalCause::RoomInPool,
+        _ if draft.snapshot.policy.max_workers.is_some() => RemovalCause::RoomInCluster,
+        _ => RemovalCause::RoomInPool,
     }
 }
 
 /// For each pool whose offerings share a minimum, how many running nodes may be removed.
-fn surplus_by_pool(draft: &Draft<'_>, prepared: &Question, decision: &Decision) -> BTreeMap<PoolName, u64> {
+fn surplus_by_pool(
+    draft: &Draft<'_>,
+    prepared: &PreparedInput,
+    decision: &Decision,
+) -> BTreeMap<PoolName, u64> {
     let mut surplus = BTreeMap::new();
     for (pool, _) in draft.pools.iter().filter(|(pool, _)| pool.min > 0) {
-        let machines = prepared.problem.machines.iter().zip(&prepared.serials);
+        let machines = prepared.input.machines.iter().zip(&prepared.serials);
         let running = machines.filter(|(machine, serial)| {
             draft.pool_name(&machine.offering) == pool.name.as_str()
                 && counts_toward_pool_minimum(draft, machine)
-                && serial.is_some_and(|serial| stays(draft.instances[&serial].state().name()))
+                && serial
+                    .is_some_and(|serial| is_starting_or_running(draft.instances[&serial].state().name()))
         });
         let count = running.count() as u64 + u64::from(must_free_a_machine(draft, pool, decision));
         surplus.insert(pool.name.clone(), count.saturating_sub(pool.min.into()));
@@ -176,21 +183,22 @@ fn surplus_by_pool(draft: &Draft<'_>, prepared: &Question, decision: &Decision) 
 }
 
 fn counts_toward_pool_minimum(draft: &Draft<'_>, machine: &Machine) -> bool {
-    machine.stage == Stage::Up && !machine.takes_no_work() && draft.offering(&machine.offering).is_some()
+    machine.stage == Stage::Running && !machine.takes_no_work() && draft.offering(&machine.offering).is_some()
 }
 
 /// Whether a pool of fixed size may drop one node below its minimum, because the launches have no room otherwise.
 fn must_free_a_machine(draft: &Draft<'_>, pool: &Pool, decision: &Decision) -> bool {
     let launches = decision.launches.iter().map(|launch| (launch.offering, launch.count));
-    pool.has_fixed_size() && !draft.supply(|instance| stays(instance.state().name())).allows(launches)
+    pool.has_fixed_size()
+        && !draft.launch_limits(|instance| is_starting_or_running(instance.state().name())).allows(launches)
 }
 
 /// The instance record of the removal's machine. `None` if the machine is unmanaged or must stay: `ray-exact` does not
 /// know protected machines, and may call a busy node idle.
-fn removable_instance(prepared: &Question, removal: &Removal) -> Option<Serial> {
-    let machine = &prepared.problem.machines[removal.machine];
-    let is_busy = machine.up.as_ref().is_some_and(|node| node.busy);
-    if machine.keep || (is_busy && removal.cause == EndCause::Idle) {
+fn removable_instance(prepared: &PreparedInput, removal: &Removal) -> Option<Serial> {
+    let machine = &prepared.input.machines[removal.machine];
+    let is_busy = machine.node.as_ref().is_some_and(|node| node.busy);
+    if machine.protected || (is_busy && removal.cause == RemovalCause::Idle) {
         return None;
     }
     prepared.serials[removal.machine]
@@ -200,34 +208,34 @@ fn removable_instance(prepared: &Question, removal: &Removal) -> Option<Serial> 
 ///
 /// The policies count a machine until it is gone. Without this check, they could remove a second machine while the
 /// first is still draining, and end up below the minimum.
-pub(super) struct Spare {
+pub(super) struct OfferingSurplus {
     /// The surplus of starting and running machines together.
     active: BTreeMap<OfferingId, u64>,
     /// The surplus of running machines alone. A running node is removed only from this, since a launch may still fail.
     running: BTreeMap<OfferingId, u64>,
 }
 
-impl Spare {
-    pub(super) fn of(draft: &Draft<'_>, prepared: &Question) -> Self {
+impl OfferingSurplus {
+    pub(super) fn new(draft: &Draft<'_>, prepared: &PreparedInput) -> Self {
         Self {
-            active: surplus_by_offering(draft, prepared, stays),
+            active: surplus_by_offering(draft, prepared, is_starting_or_running),
             running: surplus_by_offering(draft, prepared, |state| state == StateName::Running),
         }
     }
 
     /// Whether the machine's offering keeps its minimum without it. That always holds for an offering that is no longer
     /// configured, and for a node that accepts no work.
-    pub(super) fn has(&self, machine: &Machine) -> bool {
-        let surplus = if machine.stage == Stage::Up { &self.running } else { &self.active };
+    pub(super) fn allows_removing(&self, machine: &Machine) -> bool {
+        let surplus = if machine.stage == Stage::Running { &self.running } else { &self.active };
         machine.takes_no_work() || surplus.get(&machine.offering).is_none_or(|count| *count > 0)
     }
 
     /// Subtracts a machine that is being removed.
-    pub(super) fn take(&mut self, machine: &Machine) {
+    pub(super) fn subtract(&mut self, machine: &Machine) {
         if let Some(count) = self.active.get_mut(&machine.offering) {
             *count = count.saturating_sub(1);
         }
-        if machine.stage == Stage::Up
+        if machine.stage == Stage::Running
             && let Some(count) = self.running.get_mut(&machine.offering)
         {
             *count = count.saturating_sub(1);
@@ -239,7 +247,7 @@ impl Spare {
 /// count if `is_counted` holds for their state.
 fn surplus_by_offering(
     draft: &Draft<'_>,
-    prepared: &Question,
+    prepared: &PreparedInput,
     is_counted: fn(StateName) -> bool,
 ) -> BTreeMap<OfferingId, u64> {
     let managed = draft
@@ -247,7 +255,7 @@ fn surplus_by_offering(
         .values()
         .filter(|instance| is_counted(instance.state().name()))
         .map(Instance::offering);
-    let machines = prepared.problem.machines.iter().zip(&prepared.serials);
+    let machines = prepared.input.machines.iter().zip(&prepared.serials);
     let unmanaged = machines.filter(|(_, serial)| serial.is_none()).map(|(machine, _)| &machine.offering);
 
     let mut counts: BTreeMap<&OfferingId, u64> = BTreeMap::new();

@@ -2,7 +2,7 @@
 //! inconsistent, and why demand gets no node.
 
 use super::feasibility::NodeShapes;
-use super::problem::{Question, kept_by_label};
+use super::input::{PreparedInput, kept_by_label};
 use crate::draft::{Draft, Serial};
 use crate::plan::{Severity, Subject};
 use crate::reason::{Reason, Vocabulary};
@@ -11,14 +11,14 @@ use crate::report::demand_key::DemandKey;
 use crate::steps::scale::add_declared_amount;
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
-use ostler_model::{LaunchCause, OfferingId, Want, WorkloadState};
+use ostler_model::{DemandRequest, LaunchCause, OfferingId, WorkloadState};
 use ostler_scaling::decision::Unfit;
-use ostler_scaling::ray::problem::{Decision, Fault, FaultKind, Keep};
+use ostler_scaling::ray::types::{Decision, Fault, FaultKind, KeepReason};
 
 pub(super) fn report_decision(
     draft: &mut Draft<'_>,
     state: &WorkloadState,
-    prepared: &Question,
+    prepared: &PreparedInput,
     decision: &Decision,
 ) {
     for &(machine, reason) in &decision.kept {
@@ -28,7 +28,7 @@ pub(super) fn report_decision(
     }
     // The policy knows only that these machines must stay, so overwrite its reason with the precise one.
     for serial in kept_by_label(draft, state) {
-        draft.explain(serial, Some(Keep::Marked), None);
+        draft.explain(serial, Some(KeepReason::KeepLabel), None);
     }
     draft.report.faults = unexpected_faults(draft, prepared, decision);
 
@@ -47,7 +47,7 @@ pub(super) fn report_decision(
 fn describe_unplaced_demand(
     draft: &Draft<'_>,
     state: &WorkloadState,
-    prepared: &Question,
+    prepared: &PreparedInput,
     decision: &Decision,
 ) -> Vec<DemandReport> {
     let node_shapes = NodeShapes::from_cluster(draft.snapshot, state);
@@ -59,17 +59,18 @@ fn describe_unplaced_demand(
 
     let mut reports = Vec::new();
     for (kind, unplaced_entries) in unplaced_by_kind {
-        let requests: Vec<Want<'_>> = prepared.problem.wants().filter(|want| want.cause == kind).collect();
+        let requests: Vec<DemandRequest<'_>> =
+            prepared.input.demands().filter(|want| want.cause == kind).collect();
         for unplaced in unplaced_entries {
             let Some(&request) = requests.get(unplaced.index) else { continue };
             reports.push(DemandReport {
                 kind,
-                key: DemandKey::of_want(request),
+                key: DemandKey::from_ray_demand(request),
                 index: prepared.demand_order.original_index(kind, unplaced.index),
-                demand: Vocabulary::Ray.want(request),
+                demand: Vocabulary::Ray.describe_demand(request),
                 count: unplaced.count,
                 impossible: !node_shapes.can_run(request),
-                why: unplaced.why.iter().map(|why| with_configured_max_workers(draft, why)).collect(),
+                why: unplaced.reasons.iter().map(|why| with_configured_max_workers(draft, why)).collect(),
                 remedy: None,
             });
         }
@@ -81,13 +82,13 @@ fn describe_unplaced_demand(
 }
 
 /// The inconsistencies that the policy found in its input, without the expected ones, sorted by instance record.
-fn unexpected_faults(draft: &Draft<'_>, prepared: &Question, decision: &Decision) -> Vec<Fault> {
+fn unexpected_faults(draft: &Draft<'_>, prepared: &PreparedInput, decision: &Decision) -> Vec<Fault> {
     if decision.faults.is_empty() {
         return Vec::new();
     }
 
     let mut expected: BTreeMap<&str, FaultKind> = BTreeMap::new();
-    for (machine, &serial) in prepared.problem.machines.iter().zip(&prepared.serials) {
+    for (machine, &serial) in prepared.input.machines.iter().zip(&prepared.serials) {
         if let Some(kind) = expected_fault(draft, serial) {
             expected.insert(machine.instance.as_str(), kind);
         }
@@ -111,7 +112,7 @@ fn expected_fault(draft: &Draft<'_>, serial: Option<Serial>) -> Option<FaultKind
 
     // A node with an unknown status is missing from the policy's input, but does exist.
     let node = draft.instances[&serial].state().node()?;
-    draft.is_odd(node).then_some(FaultKind::NoNode)
+    draft.has_unknown_status(node).then_some(FaultKind::NoNode)
 }
 
 /// Shows the cluster's maximum as the user configured it. The policy counts the head node too, but `max_workers` does

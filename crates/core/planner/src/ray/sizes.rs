@@ -12,20 +12,20 @@ use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::string::String;
 use alloc::vec::Vec;
 use ostler_lifecycle::Instance;
-use ostler_model::{Offering, OfferingId, OfferingIx, Resources, Want};
+use ostler_model::{DemandRequest, Offering, OfferingId, OfferingIx, Resources};
 
 const MEMORY: &str = "memory";
 
 /// The size that was measured on the most recent nodes of an offering.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Measured {
+pub struct MeasuredSize {
     /// The largest amount of each resource on any of the nodes.
     pub resources: Resources,
     /// The offering's launch hash at the time. A full measurement is discarded when the hash changes.
     pub launch_hash: String,
 }
 
-impl Measured {
+impl MeasuredSize {
     /// Returns `None` if no resource was measured.
     fn new(offering: &Offering, resources: Resources) -> Option<Self> {
         (!resources.0.is_empty()).then(|| Self { resources, launch_hash: offering.launch_hash.clone() })
@@ -34,19 +34,19 @@ impl Measured {
 
 /// The current measurements of the offerings that may have workers.
 #[derive(Default)]
-pub(crate) struct Sizes {
+pub(crate) struct MeasuredSizes {
     /// The offerings that declare no resources, each with its size. `None` until one of its nodes has been observed.
-    full_sizes: BTreeMap<OfferingId, Option<Measured>>,
+    full_sizes: BTreeMap<OfferingId, Option<MeasuredSize>>,
     /// The memory of the offerings that declare other resources but no memory, and have had a node.
-    memory_sizes: BTreeMap<OfferingId, Measured>,
+    memory_sizes: BTreeMap<OfferingId, MeasuredSize>,
     /// The pending demand that requests memory. Measured memory is used only while there is any: without prices, it
     /// would make a node type look larger than those that were never launched.
     memory_requests: BTreeSet<DemandKey>,
 }
 
-impl Sizes {
+impl MeasuredSizes {
     /// Measures the running workers. For an offering without any, uses the stored measurement.
-    pub(crate) fn of(snapshot: &Snapshot) -> Self {
+    pub(crate) fn from_snapshot(snapshot: &Snapshot) -> Self {
         let mut sizes = Self::default();
         if snapshot.policy.ray().is_none() {
             return sizes;
@@ -59,7 +59,7 @@ impl Sizes {
 
             if offering.resources.0.is_empty() {
                 let stored = stored.filter(|size| size.launch_hash == offering.launch_hash);
-                let size = Measured::new(offering, max_resources(observed)).or_else(|| stored.cloned());
+                let size = MeasuredSize::new(offering, max_resources(observed)).or_else(|| stored.cloned());
                 sizes.full_sizes.insert(offering.id.clone(), size);
             } else if offering.resources.get(MEMORY).is_zero() {
                 // Memory from an older configuration is a better guess than none, and the first new node corrects it.
@@ -79,7 +79,7 @@ impl Sizes {
 
     /// Fills the measured sizes into the snapshot's offerings. `ray-exact` gets none, as Ray's autoscaler measures
     /// nothing.
-    pub(crate) fn fill<'a>(&self, mut snapshot: Cow<'a, Snapshot>) -> Cow<'a, Snapshot> {
+    pub(crate) fn apply_to_snapshot<'a>(&self, mut snapshot: Cow<'a, Snapshot>) -> Cow<'a, Snapshot> {
         if snapshot.policy.is_ray_exact() {
             return snapshot;
         }
@@ -95,7 +95,7 @@ impl Sizes {
     }
 
     /// Stores the measurements after a plan, and warns of offerings with an unknown size while demand has no node.
-    pub(crate) fn review(self, draft: &mut Draft<'_>) {
+    pub(crate) fn store_and_report(self, draft: &mut Draft<'_>) {
         // Ray cancels tasks that are reported as infeasible. But a measured size is no upper bound: the offering's next
         // machine may be large enough for any task.
         for demand in &mut draft.report.unplaced {
@@ -131,21 +131,21 @@ impl Snapshot {
 }
 
 fn demand_requesting_memory(snapshot: &Snapshot) -> BTreeSet<DemandKey> {
-    let Some((state, _)) = snapshot.seen() else { return BTreeSet::new() };
-    Want::all(&state.demand.tasks, &state.demand.gangs, &state.demand.floors)
+    let Some((state, _)) = snapshot.observed_state() else { return BTreeSet::new() };
+    DemandRequest::all(&state.demand.tasks, &state.demand.gangs, &state.demand.floors)
         .filter(|request| {
-            request.versions().flatten().any(|bundle| !bundle.shape.resources.get(MEMORY).is_zero())
+            request.alternatives().flatten().any(|bundle| !bundle.shape.resources.get(MEMORY).is_zero())
         })
-        .map(DemandKey::of_want)
+        .map(DemandKey::from_ray_demand)
         .collect()
 }
 
 /// The total resources of each running worker, grouped by offering.
 fn worker_resources_by_offering(snapshot: &Snapshot) -> BTreeMap<&OfferingId, Vec<&Resources>> {
-    let nodes = snapshot.seen().into_iter().flat_map(|(state, _)| state.nodes.iter());
+    let nodes = snapshot.observed_state().into_iter().flat_map(|(state, _)| state.nodes.iter());
     let mut workers: BTreeMap<_, Vec<_>> = BTreeMap::new();
     for node in nodes.filter(|node| !node.head && node.status.is_up()) {
-        if let Some(offering) = &node.pool {
+        if let Some(offering) = &node.offering {
             workers.entry(offering).or_default().push(&node.total);
         }
     }
@@ -153,9 +153,12 @@ fn worker_resources_by_offering(snapshot: &Snapshot) -> BTreeMap<&OfferingId, Ve
 }
 
 /// A measurement of memory alone: the most that any of the machines has. `None` if none has any.
-fn max_memory<'r>(offering: &Offering, machines: impl Iterator<Item = &'r Resources>) -> Option<Measured> {
+fn max_memory<'r>(
+    offering: &Offering,
+    machines: impl Iterator<Item = &'r Resources>,
+) -> Option<MeasuredSize> {
     let memory = machines.map(|total| total.get(MEMORY)).max().filter(|memory| !memory.is_zero())?;
-    Measured::new(offering, [(MEMORY, memory)].into_iter().collect())
+    MeasuredSize::new(offering, [(MEMORY, memory)].into_iter().collect())
 }
 
 /// The largest amount of each resource that any of the machines has.
@@ -183,8 +186,9 @@ fn launch_host_to_measure(draft: &mut Draft<'_>, offering: &OfferingId) {
     let live: Vec<&Instance> =
         draft.instances.values().filter(|instance| !instance.state().name().is_final()).collect();
     let has_room = policy.max_workers.is_none_or(|max| live.len() < max as usize);
-    let may_launch =
-        draft.report.hold.is_none() && draft.is_seen(offering) && draft.unavailable(offering).is_none();
+    let may_launch = draft.report.hold.is_none()
+        && draft.has_listing(offering)
+        && draft.active_backoff(offering).is_none();
     if !has_room || !may_launch || live.iter().any(|instance| instance.offering() == offering) {
         return;
     }

@@ -12,7 +12,7 @@ use alloc::{sync::Arc, vec::Vec};
 use ostler_model::{Bundle, Gang, LaunchCause, Quantity, RayPolicy, Shape, Strategy};
 use ostler_scaling::ray::{
     self,
-    problem::{Decision, Problem},
+    types::{Decision, ScalingInput},
 };
 
 /// Whether a resource marks the first host of a TPU slice, such as `TPU-v4-16-head`.
@@ -26,7 +26,7 @@ pub(super) fn reserve_whole_slices(
     draft: &Draft<'_>,
     policy: &RayPolicy,
     serials: &[Option<Serial>],
-    input: &mut Cow<'_, Problem>,
+    input: &mut Cow<'_, ScalingInput>,
 ) {
     // Find the head resources that are requested, each with the number of hosts in its slices.
     let mut hosts_by_resource = BTreeMap::new();
@@ -36,7 +36,7 @@ pub(super) fn reserve_whole_slices(
     }
     hosts_by_resource.retain(|name, _| {
         input
-            .wants()
+            .demands()
             .flat_map(|request| request.bundles)
             .any(|bundle| !bundle.shape.resources.get(name).is_zero())
     });
@@ -61,7 +61,7 @@ fn copy_resource_to_all_hosts(
     draft: &Draft<'_>,
     serials: &[Option<Serial>],
     resource: &Arc<str>,
-    input: &mut Problem,
+    input: &mut ScalingInput,
 ) {
     let index_by_serial: BTreeMap<Option<Serial>, usize> = serials.iter().copied().zip(0..).collect();
     let declares_resource = |serial: &Serial| {
@@ -75,17 +75,17 @@ fn copy_resource_to_all_hosts(
         let mut machines = hosts.iter().map(|&host| &input.machines[host]);
         let first_host = machines
             .clone()
-            .filter_map(|machine| machine.up.as_ref())
+            .filter_map(|machine| machine.node.as_ref())
             .find(|node| node.total.0.contains_key(resource));
         let free = match first_host {
             Some(first_host) => first_host.available.get(resource),
             // The first host may be among those that are still starting.
-            None if machines.any(|machine| machine.stage.is_coming()) => Quantity::ONE,
+            None if machines.any(|machine| machine.stage.is_starting()) => Quantity::ONE,
             None => continue,
         };
 
         for host in hosts {
-            let Some(node) = &mut input.machines[host].up else { continue };
+            let Some(node) = &mut input.machines[host].node else { continue };
             node.total.0.insert(resource.clone(), Quantity::ONE);
             node.available.0.insert(resource.clone(), free);
         }
@@ -98,10 +98,10 @@ fn request_other_hosts(
     resource: &Arc<str>,
     hosts_per_slice: u32,
     preliminary: &Decision,
-    input: &mut Problem,
+    input: &mut ScalingInput,
 ) {
     let mut additions = Vec::new();
-    for request in input.wants() {
+    for request in input.demands() {
         let unplaced_entries = match request.cause {
             LaunchCause::Floor => &preliminary.unmet_floors,
             LaunchCause::Gang => &preliminary.unplaced_gangs,

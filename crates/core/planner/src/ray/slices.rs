@@ -2,7 +2,7 @@
 //! which slice a machine belongs to.
 
 use crate::draft::{Draft, Serial};
-use crate::fleet::stays;
+use crate::fleet::is_starting_or_running;
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 use ostler_model::{CloudId, OfferingId};
@@ -15,14 +15,16 @@ impl Slices {
         let listed =
             draft.snapshot.listings.values().filter_map(|listing| listing.result.as_ref().ok()).flatten();
         let slice_by_machine: BTreeMap<(&CloudId, &OfferingId), &str> = listed
-            .filter_map(|machine| Some(((&machine.id, &machine.pool), machine.slice.as_deref()?)))
+            .filter_map(|machine| Some(((&machine.id, &machine.offering), machine.slice.as_deref()?)))
             .collect();
         if slice_by_machine.is_empty() {
             return Self(Vec::new());
         }
 
         let mut members: BTreeMap<(&OfferingId, &str), Vec<Serial>> = BTreeMap::new();
-        for instance in draft.instances.values().filter(|instance| stays(instance.state().name())) {
+        for instance in
+            draft.instances.values().filter(|instance| is_starting_or_running(instance.state().name()))
+        {
             let Some(cloud) = instance.state().cloud() else { continue };
             if let Some(slice) = slice_by_machine.get(&(cloud, instance.offering())) {
                 members.entry((instance.offering(), slice)).or_default().push(instance.serial());

@@ -7,13 +7,13 @@ use alloc::borrow::Cow;
 use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 use ostler_model::{Bundle, Operator, Selector, Term, Topology};
-use ostler_scaling::ray::problem::Problem;
+use ostler_scaling::ray::types::ScalingInput;
 
 /// The most domains that are tried for one group. A label that differs on every node would make a plan slow.
 const DOMAINS_MAX: usize = 256;
 
 /// Replaces the bundles and fallbacks of each group that has a topology strategy by one alternative per domain.
-pub(super) fn expand_topology_strategies(input: &mut Cow<'_, Problem>) {
+pub(super) fn expand_topology_strategies(input: &mut Cow<'_, ScalingInput>) {
     for index in 0..input.gangs.len() {
         let gang = &input.gangs[index];
         let Some(domains) = gang.topology.as_ref().and_then(|topology| domain_terms(input, topology)) else {
@@ -33,13 +33,13 @@ pub(super) fn expand_topology_strategies(input: &mut Cow<'_, Problem>) {
 
 /// One selector term for each value of the topology label on offerings and running nodes. The list is never empty.
 /// Returns `None` if the domain of a new node cannot be known, because Ray sets the label only when the node starts.
-fn domain_terms(input: &Problem, Topology { label, selector }: &Topology) -> Option<Vec<Term>> {
+fn domain_terms(input: &ScalingInput, Topology { label, selector }: &Topology) -> Option<Vec<Term>> {
     let declared = input.offerings.iter().map(|option| &option.offering.labels);
     if label.starts_with("ray.io/") && declared.clone().all(|labels| !labels.contains_key(label)) {
         return None;
     }
 
-    let observed = input.machines.iter().filter_map(|machine| Some(&machine.up.as_ref()?.labels));
+    let observed = input.machines.iter().filter_map(|machine| Some(&machine.node.as_ref()?.labels));
     let values = declared
         .chain(observed)
         .filter(|labels| selector.matches(labels))

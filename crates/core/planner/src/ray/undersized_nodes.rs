@@ -5,10 +5,10 @@
 //! fits only the declared size gets a single trial node.
 
 use super::feasibility::NodeShapes;
-use super::problem::Question;
+use super::input::PreparedInput;
 use super::slice_heads::is_head_resource;
 use crate::draft::Draft;
-use crate::memory::Smaller;
+use crate::memory::SizeShortfall;
 use crate::plan::Subject;
 use crate::reason::Reason;
 use crate::steps::scale::samples::Samples;
@@ -17,8 +17,10 @@ use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 use core::cmp::Reverse;
 use ostler_lifecycle::{Instance, StateName};
-use ostler_model::{LaunchCause, Millis, Offering, OfferingId, RayPolicy, Resources, Timestamp, Want};
-use ostler_scaling::ray::problem::{Decision, Problem};
+use ostler_model::{
+    DemandRequest, LaunchCause, Millis, Offering, OfferingId, RayPolicy, Resources, Timestamp,
+};
+use ostler_scaling::ray::types::{Decision, ScalingInput};
 
 /// An offering without nodes is trusted again this long after its last undersized node came up. It may have been fixed.
 const FORGET_AFTER: Millis = Millis::secs(24 * 3600);
@@ -31,7 +33,7 @@ pub(super) fn learn_sizes(draft: &mut Draft<'_>) {
 
         if let Some(shortfall) = stored_shortfall(draft, offering) {
             let amounts: Vec<_> = shortfall
-                .has
+                .observed
                 .iter()
                 .map(|(name, amount)| alloc::format!("{name} {} of {}", amount, offering.resources.get(name)))
                 .collect();
@@ -49,25 +51,25 @@ fn update_shortfall(draft: &mut Draft<'_>, offering: &Offering) {
 
     // Only the first host of a TPU slice has the head resource, and it may be the last to start.
     let is_starting =
-        |instance: &Instance| *instance.offering() == offering.id && draft.stage(instance).is_coming();
+        |instance: &Instance| *instance.offering() == offering.id && draft.stage(instance).is_starting();
     amounts.0.retain(|name, _| !(is_head_resource(name) && draft.instances.values().any(is_starting)));
 
     if amounts.0.is_empty() {
         if let Some(memory) = draft.memory.offerings.get_mut(&offering.id) {
-            memory.smaller = None;
+            memory.size_shortfall = None;
         }
         return;
     }
 
     // Use the time of the newest node and not the current time, so that the memory does not change in every plan.
     let newest_node_at = running_instances(draft, &offering.id).map(Instance::since).max();
-    let shortfall = Smaller {
-        has: amounts,
+    let shortfall = SizeShortfall {
+        observed: amounts,
         declared: offering.resources.clone(),
         launch_hash: offering.launch_hash.clone(),
         at: newest_node_at.unwrap_or(draft.snapshot.now),
     };
-    draft.memory.offerings.entry(offering.id.clone()).or_default().smaller = Some(shortfall);
+    draft.memory.offerings.entry(offering.id.clone()).or_default().size_shortfall = Some(shortfall);
 }
 
 /// For each resource of which every running node has less than declared, the largest amount. `None` without nodes.
@@ -98,8 +100,8 @@ fn running_instances<'d>(
 }
 
 /// The offering's shortfall. `None` if it has none, has been reconfigured since, or the shortfall has expired.
-fn stored_shortfall(draft: &Draft<'_>, offering: &Offering) -> Option<Smaller> {
-    let shortfall = draft.memory.offerings.get(&offering.id)?.smaller.as_ref()?;
+fn stored_shortfall(draft: &Draft<'_>, offering: &Offering) -> Option<SizeShortfall> {
+    let shortfall = draft.memory.offerings.get(&offering.id)?.size_shortfall.as_ref()?;
     let has_nodes = running_instances(draft, &offering.id).next().is_some();
     let is_valid = shortfall.declared == offering.resources
         && shortfall.launch_hash == offering.launch_hash
@@ -120,7 +122,8 @@ pub(super) fn size_samples<'a>(draft: &Draft<'a>) -> Samples<'a, Resources> {
     let mut samples: BTreeMap<&OfferingId, SizeSample<'a>> = BTreeMap::new();
     for offering in draft.memory.offerings.keys().filter_map(|id| draft.offering(id)) {
         if let Some(shortfall) = stored_shortfall(draft, offering) {
-            samples.insert(&offering.id, SizeSample { at: shortfall.at, offering, amounts: shortfall.has });
+            samples
+                .insert(&offering.id, SizeSample { at: shortfall.at, offering, amounts: shortfall.observed });
         }
     }
     if samples.is_empty() {
@@ -151,7 +154,7 @@ pub(super) fn expected_resources(
     offering: &Offering,
 ) -> Resources {
     let lower_amounts = match stored_shortfall(draft, offering) {
-        Some(shortfall) => shortfall.has,
+        Some(shortfall) => shortfall.observed,
         None => samples.expected_amounts(offering),
     };
     let mut resources = offering.resources.clone();
@@ -163,10 +166,10 @@ pub(super) fn expected_resources(
 pub(super) fn launch_trial_node(
     draft: &mut Draft<'_>,
     policy: &RayPolicy,
-    prepared: &Question,
+    prepared: &PreparedInput,
     decision: &Decision,
 ) {
-    let input = &prepared.problem;
+    let input = &prepared.input;
     if is_at_max_workers(input, decision) {
         return;
     }
@@ -181,11 +184,12 @@ pub(super) fn launch_trial_node(
             continue;
         }
 
-        let requests: Vec<Want<'_>> = input.wants().filter(|request| request.cause == cause).collect();
-        let pending: Vec<Want<'_>> =
+        let requests: Vec<DemandRequest<'_>> =
+            input.demands().filter(|request| request.cause == cause).collect();
+        let pending: Vec<DemandRequest<'_>> =
             unplaced.iter().filter_map(|entry| requests.get(entry.index)).copied().collect();
         let samples = size_samples(draft);
-        trials::launch_one(draft, cause, &samples, |draft, offering| {
+        trials::launch_trial(draft, cause, &samples, |draft, offering| {
             any_fits_only_as_declared(
                 policy,
                 offering,
@@ -197,8 +201,9 @@ pub(super) fn launch_trial_node(
 }
 
 /// Whether the cluster is full after the decision's launches. Unmanaged nodes count too, although they have no record.
-fn is_at_max_workers(input: &Problem, decision: &Decision) -> bool {
-    let existing = input.machines.iter().filter(|machine| machine.stage.is_coming() || machine.up.is_some());
+fn is_at_max_workers(input: &ScalingInput, decision: &Decision) -> bool {
+    let existing =
+        input.machines.iter().filter(|machine| machine.stage.is_starting() || machine.node.is_some());
     let launched = decision.launches.iter().map(|launch| launch.count).fold(0, u64::saturating_add);
     input.max_machines.is_some_and(|max| launched.saturating_add(existing.count() as u64) >= max)
 }
@@ -208,7 +213,7 @@ fn any_fits_only_as_declared(
     policy: &RayPolicy,
     offering: &Offering,
     expected: &Resources,
-    pending: &[Want<'_>],
+    pending: &[DemandRequest<'_>],
 ) -> bool {
     if *expected == offering.resources {
         return false;

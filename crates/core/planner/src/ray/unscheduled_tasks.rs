@@ -6,7 +6,7 @@
 //! them.
 
 use crate::draft::Draft;
-use crate::memory::{Memory, PassedOver, RayMemory};
+use crate::memory::{Memory, RayMemory, UnscheduledTasks};
 use crate::plan::Subject;
 use crate::reason::{Reason, Vocabulary};
 use alloc::collections::{BTreeMap, BTreeSet};
@@ -19,7 +19,7 @@ const IDLE_TIME_LAG: Millis = Millis::secs(10);
 /// Drops the entries of nodes that have run something since, and of tasks that are no longer pending or are due a
 /// retry.
 pub(super) fn expire_entries(draft: &mut Draft<'_>, policy: &RayPolicy, state: &WorkloadState) {
-    let RayMemory { passed_over: entries, task_retries, .. } = &mut draft.memory.ray;
+    let RayMemory { unscheduled_tasks: entries, task_retries, .. } = &mut draft.memory.ray;
     if entries.is_empty() && task_retries.is_empty() {
         return;
     }
@@ -68,21 +68,24 @@ pub(super) fn detect(
     let now = draft.snapshot.now;
 
     // An idle node is not suspect while its placement group still waits for other nodes.
-    memory.passed_over.retain(|_, entry| {
+    memory.unscheduled_tasks.retain(|_, entry| {
         has_timed_out(policy, entry, now) || count_with_shape(startable, &entry.shape) > 0
     });
 
     for node in state.nodes.iter().filter(|node| node.status == NodeStatus::Idle) {
-        if !memory.needed.contains(&node.id) || memory.passed_over.contains_key(&node.id) {
+        if !memory.needed.contains(&node.id) || memory.unscheduled_tasks.contains_key(&node.id) {
             continue;
         }
         // Take the smallest shape, so that the result does not depend on the order in which Ray lists its demand.
         let fitting_shapes =
             startable.iter().map(|bundle| &bundle.shape).filter(|shape| fits_on_node(shape, node));
         if let Some(shape) = fitting_shapes.min() {
-            let entry =
-                PassedOver { shape: shape.clone(), count: count_with_shape(startable, shape), since: now };
-            memory.passed_over.insert(node.id.clone(), entry);
+            let entry = UnscheduledTasks {
+                shape: shape.clone(),
+                count: count_with_shape(startable, shape),
+                since: now,
+            };
+            memory.unscheduled_tasks.insert(node.id.clone(), entry);
         }
     }
 }
@@ -103,7 +106,7 @@ pub(super) fn fits_on_node(shape: &Shape, node: &Node) -> bool {
     matches_labels && shape.resources.iter().all(|(name, amount)| amount <= node.available.get(name))
 }
 
-fn has_timed_out(policy: &RayPolicy, entry: &PassedOver, now: Timestamp) -> bool {
+fn has_timed_out(policy: &RayPolicy, entry: &UnscheduledTasks, now: Timestamp) -> bool {
     now.since(entry.since) >= policy.not_taken_after
 }
 
@@ -124,8 +127,8 @@ struct ExcludedTasks<'a> {
 
 impl<'a> Exclusions<'a> {
     pub(super) fn new(memory: &'a Memory, policy: &RayPolicy, now: Timestamp) -> Self {
-        let mut entries_by_shape: BTreeMap<&Shape, Vec<(&NodeId, &PassedOver)>> = BTreeMap::new();
-        for (node, entry) in &memory.ray.passed_over {
+        let mut entries_by_shape: BTreeMap<&Shape, Vec<(&NodeId, &UnscheduledTasks)>> = BTreeMap::new();
+        for (node, entry) in &memory.ray.unscheduled_tasks {
             if has_timed_out(policy, entry, now) {
                 entries_by_shape.entry(&entry.shape).or_default().push((node, entry));
             }

@@ -2,7 +2,7 @@
 //! these texts, and `docs/reference/reasons.md` is generated from them.
 
 use super::{HoldReason, Reason};
-use ostler_model::{EndCause, LaunchCause};
+use ostler_model::{LaunchCause, RemovalCause};
 
 /// The documentation of one reason code.
 #[derive(Debug, Clone, Copy)]
@@ -86,23 +86,23 @@ reasons! {
     Self::NodeDead => "node_dead", "The cluster reports the node as dead. Its machine is terminated.", "";
     Self::NodeLost { .. } => "node_lost", "The cluster no longer lists the node. Its machine is terminated.", "";
     Self::EndAnnounced { .. } => "end_announced", "The provider announced that it will take the machine away. Nothing new is planned on it, and what needs it gets another node. The node is drained once that is up, or when `drain_grace` is left.", "";
-    Self::Removed { cause: EndCause::Idle | EndCause::RoomInPool | EndCause::RoomInCluster | EndCause::RoomInLimits } => "removed_idle", "Nothing needs the node. A Kubernetes node was empty. A Ray node was idle for longer than the idle timeout, or work that waits at a limit needs its place.", "";
-    Self::Removed { cause: EndCause::MaxPerPool } => "removed_max_per_pool", "The pool has more nodes than its maximum allows.", "";
-    Self::Removed { cause: EndCause::MaxTotal } => "removed_max_total", "The cluster has more nodes than its maximum allows.", "";
-    Self::Removed { cause: EndCause::Outdated } => "removed_outdated", "The node was launched with an older configuration.", "";
-    Self::Removed { cause: EndCause::Expired } => "removed_expired", "The node has reached the `max_age` of its pool.", "";
-    Self::Removed { cause: EndCause::Broken } => "removed_broken", "The node had lost a device, or had one of `repair.conditions`, for `repair.after`.", "";
-    Self::Removed { cause: EndCause::PoolGone } => "removed_pool_gone", "The node's pool is no longer configured.", "";
-    Self::Removed { cause: EndCause::PendingIdle | EndCause::NeverNeeded } => "removed_pending_idle", "The node was still starting or has just joined, and nothing needs it any longer.", "";
-    Self::Removed { cause: EndCause::PoolRefused } => "removed_pool_refused", "A queued launch was cancelled because its pool is backing off. Other pools take over its demand.", "";
-    Self::Removed { cause: EndCause::Surplus } => "removed_surplus", "There were more workers than the scheduler requested.", "";
-    Self::Removed { cause: EndCause::Asked } => "removed_asked", "An operator asked to drain this node, or the Polars scheduler asked to delete this worker.", "";
-    Self::Removed { cause: EndCause::Underused } => "removed_underused", "The node was underutilized, and its pods fit on other nodes.", "";
-    Self::Removed { cause: EndCause::Consolidated } => "removed_consolidated", "Its pods or tasks can run for less: on the other nodes, or on cheaper ones that replace it.", "";
-    Self::Removed { cause: EndCause::Unready } => "removed_unready", "The node was not ready for too long.", "";
-    Self::Removed { cause: EndCause::Reclaimed } => "removed_reclaimed", "The provider announced that it will take the machine away: a spot interruption, maintenance or a time limit.", "";
-    Self::Removed { cause: EndCause::Shutdown } => "removed_shutdown", "`ostler down` removes all nodes that Ostler launched.", "";
-    Self::Removed { cause: EndCause::HandedBack } => "handed_back", "`ostler handover` has given the node back to Karpenter. It keeps running.", "";
+    Self::Removed { cause: RemovalCause::Idle | RemovalCause::RoomInPool | RemovalCause::RoomInCluster | RemovalCause::RoomInLimits } => "removed_idle", "Nothing needs the node. A Kubernetes node was empty. A Ray node was idle for longer than the idle timeout, or work that waits at a limit needs its place.", "";
+    Self::Removed { cause: RemovalCause::MaxPerPool } => "removed_max_per_pool", "The pool has more nodes than its maximum allows.", "";
+    Self::Removed { cause: RemovalCause::MaxTotal } => "removed_max_total", "The cluster has more nodes than its maximum allows.", "";
+    Self::Removed { cause: RemovalCause::Outdated } => "removed_outdated", "The node was launched with an older configuration.", "";
+    Self::Removed { cause: RemovalCause::Expired } => "removed_expired", "The node has reached the `max_age` of its pool.", "";
+    Self::Removed { cause: RemovalCause::Broken } => "removed_broken", "The node had lost a device, or had one of `repair.conditions`, for `repair.after`.", "";
+    Self::Removed { cause: RemovalCause::PoolGone } => "removed_pool_gone", "The node's pool is no longer configured.", "";
+    Self::Removed { cause: RemovalCause::PendingIdle | RemovalCause::NeverNeeded } => "removed_pending_idle", "The node was still starting or has just joined, and nothing needs it any longer.", "";
+    Self::Removed { cause: RemovalCause::PoolRefused } => "removed_pool_refused", "A queued launch was cancelled because its pool is backing off. Other pools take over its demand.", "";
+    Self::Removed { cause: RemovalCause::Surplus } => "removed_surplus", "There were more workers than the scheduler requested.", "";
+    Self::Removed { cause: RemovalCause::Asked } => "removed_asked", "An operator asked to drain this node, or the Polars scheduler asked to delete this worker.", "";
+    Self::Removed { cause: RemovalCause::Underused } => "removed_underused", "The node was underutilized, and its pods fit on other nodes.", "";
+    Self::Removed { cause: RemovalCause::Consolidated } => "removed_consolidated", "Its pods or tasks can run for less: on the other nodes, or on cheaper ones that replace it.", "";
+    Self::Removed { cause: RemovalCause::Unready } => "removed_unready", "The node was not ready for too long.", "";
+    Self::Removed { cause: RemovalCause::Reclaimed } => "removed_reclaimed", "The provider announced that it will take the machine away: a spot interruption, maintenance or a time limit.", "";
+    Self::Removed { cause: RemovalCause::Shutdown } => "removed_shutdown", "`ostler down` removes all nodes that Ostler launched.", "";
+    Self::Removed { cause: RemovalCause::HandedBack } => "handed_back", "`ostler handover` has given the node back to Karpenter. It keeps running.", "";
     Self::Removed { .. } => "removed", "The node is removed.", "";
     Self::DrainRejected { .. } => "drain_rejected", "The cluster rejected the drain because the node is in use again. The node stays.", "";
     Self::DrainFailed { .. } => "drain_failed", "The drain could not be started. The node stays.", "";

@@ -6,9 +6,9 @@ use crate::attempts::LaunchFault;
 use alloc::format;
 use alloc::string::{String, ToString};
 use alloc::vec::Vec;
-use ostler_model::{EndCause, LaunchCause, Millis, NodeId, Timestamp, counted};
-use ostler_scaling::kubernetes::problem::{Closed, Elsewhere, Keep as KubeKeepReason};
-use ostler_scaling::ray::problem::{FaultKind, Keep};
+use ostler_model::{LaunchCause, Millis, NodeId, RemovalCause, Timestamp, pluralize};
+use ostler_scaling::kubernetes::types::{CloseReason, KeepReason as KubeKeepReason, NoPlaceReason};
+use ostler_scaling::ray::types::{FaultKind, KeepReason};
 
 impl Reason {
     /// The reason's text in the workload's vocabulary. Timestamps are shown relative to `now`, as in "for 30 s".
@@ -26,7 +26,7 @@ impl Reason {
                 "the provider accepted the launch but does not list the machine (attempt {attempt}), trying again"
             ),
             Self::LaunchGivenUp { attempts } => {
-                format!("no machine after {}, giving up", counted(*attempts, "attempt"))
+                format!("no machine after {}, giving up", pluralize(*attempts, "attempt"))
             }
             Self::LaunchRefused { failure } => format!("launch failed: {failure}"),
             Self::LaunchesFail { suspect, fault, failures, latest, retry_at, last_resort_until } => {
@@ -62,7 +62,7 @@ impl Reason {
                 let more = if *count > first.len() { ", …" } else { "" };
                 format!(
                     "leaving {} alone that may belong to another cluster ({}{more}); if not, use `ostler adopt`",
-                    counted(*count, "machine"),
+                    pluralize(*count, "machine"),
                     first.join(", ")
                 )
             }
@@ -137,32 +137,34 @@ impl Reason {
             Self::PodIgnored { why } | Self::Would { what: why } | Self::Illegal { message: why } => {
                 why.clone()
             }
-            Self::Infeasible { why } if why.is_empty() => vocabulary.verdict(why),
+            Self::Infeasible { why } if why.is_empty() => vocabulary.unplaced_status(why),
             Self::Infeasible { why } => {
-                format!("{}; {}", vocabulary.verdict(why), vocabulary.unfits(why).join("; "))
+                format!("{}; {}", vocabulary.unplaced_status(why), vocabulary.describe_unfits(why).join("; "))
             }
             Self::Kept { why } => vocabulary.keep_reason_text(*why).to_string(),
             Self::NodeKept { why } => vocabulary.kube_keep_reason_text(why),
-            Self::NodeClosed { why: Closed::Unneeded } => "closed to new pods: it is not needed".to_string(),
-            Self::NodeClosed { why: Closed::Due { cause, .. } } => {
+            Self::NodeClosed { why: CloseReason::Unneeded } => {
+                "closed to new pods: it is not needed".to_string()
+            }
+            Self::NodeClosed { why: CloseReason::Due { cause, .. } } => {
                 format!("closed to new pods: {}", vocabulary.end_cause(*cause))
             }
-            Self::NodeClosed { why: Closed::Reserved { .. } } => {
+            Self::NodeClosed { why: CloseReason::Reserved { .. } } => {
                 "closed until cheaper new nodes are filled, so that its room is left for larger pods"
                     .to_string()
             }
-            Self::NodeClosed { why: Closed::NoRoomForFollowers } => {
+            Self::NodeClosed { why: CloseReason::NoRoomForDependents } => {
                 "closed while a pod moves, because it has no room for the pods that must run beside that one"
                     .to_string()
             }
-            Self::NodeClosed { why: Closed::Spare { .. } } => {
+            Self::NodeClosed { why: CloseReason::Spare { .. } } => {
                 "closed as a spare node, so that it takes only pods that fit on no other".to_string()
             }
-            Self::NodeClosed { why: Closed::Emptiest | Closed::Emptying { .. } } => {
+            Self::NodeClosed { why: CloseReason::Emptiest | CloseReason::Emptying { .. } } => {
                 "closed as one of the emptiest nodes of its zone, so that the others are filled first"
                     .to_string()
             }
-            Self::NodeClosed { why: Closed::Overpriced { worth, .. } } => {
+            Self::NodeClosed { why: CloseReason::Overpriced { cost_percent: worth, .. } } => {
                 format!("closed to new pods: its pods could run for {worth}% of its price")
             }
             Self::NotTaken { by, node } => {
@@ -180,7 +182,7 @@ impl Reason {
                 }
             },
             Self::HeadroomShort { missing, why } => {
-                format!("its headroom is short by {missing}; {}", vocabulary.unfits(why).join("; "))
+                format!("its headroom is short by {missing}; {}", vocabulary.describe_unfits(why).join("; "))
             }
             Self::NodesSmaller { what } => format!("its nodes have less than configured: {what}"),
             Self::SizeUnknown => "its size is not known yet, so waiting work may fit after all".to_string(),
@@ -234,7 +236,7 @@ impl Reason {
             Self::TooManyBroken { broken, nodes } => {
                 format!("{broken} of {nodes} nodes are broken; not replacing any of them for now")
             }
-            Self::Acted { action } => action.text(),
+            Self::Acted { action } => action.message(),
             Self::DisruptionPaused => {
                 "disruption is paused: nothing is scaled down or renewed until `ostler resume`".to_string()
             }
@@ -368,90 +370,98 @@ impl Vocabulary {
     }
 
     /// The cause of a removal, as text to follow "Removing 2 nodes:".
-    pub const fn end_cause(self, cause: EndCause) -> &'static str {
+    pub const fn end_cause(self, cause: RemovalCause) -> &'static str {
         match (cause, self) {
-            (EndCause::Outdated, _) => "launched with an older configuration",
-            (EndCause::Expired, _) => "older than `max_age`",
-            (EndCause::Broken, _) => "broken",
-            (EndCause::PoolGone, Self::Ray) => "its node type is no longer configured",
-            (EndCause::PoolGone, _) => "its pool is no longer configured",
-            (EndCause::MaxPerPool, Self::Ray) => "its node type is over its maximum",
-            (EndCause::MaxPerPool, _) => "its pool is over its maximum",
-            (EndCause::MaxTotal, _) => "the cluster is over its maximum",
-            (EndCause::Idle, Self::Kubernetes) => "empty",
-            (EndCause::Idle, _) => "idle for longer than the idle timeout",
-            (EndCause::RoomInPool, _) => "waiting work needs its place under the maximum of its node type",
-            (EndCause::RoomInCluster, _) => "waiting work needs its place under the cluster's `max_workers`",
-            (EndCause::RoomInLimits, _) => "waiting work needs its share of the cluster's `limits`",
-            (EndCause::NeverNeeded, _) => "not needed for most of its boot",
-            (EndCause::PendingIdle, _) => "no longer needed",
-            (EndCause::PoolRefused, Self::Ray) => "its node type is backing off after a failure",
-            (EndCause::PoolRefused, _) => "its pool is backing off after a failure",
-            (EndCause::NodeDead, Self::Polars) => "the worker died",
-            (EndCause::NodeDead, _) => "the node died",
-            (EndCause::NodeLost, Self::Polars) => "the worker stopped responding",
-            (EndCause::NodeLost, _) => "the node disappeared from the cluster",
-            (EndCause::NodeDraining, _) => "drained by the cluster",
-            (EndCause::NeverJoined, Self::Polars) => "the worker never became ready",
-            (EndCause::NeverJoined, _) => "the node never joined the cluster",
-            (EndCause::InstallFailed, _) => "setup failed",
-            (EndCause::Vanished, _) => "the machine is gone, and Ostler did not terminate it",
-            (EndCause::HandedBack, _) => "the node was handed back to Karpenter, and keeps running",
-            (EndCause::Replaced, Self::Polars) => "another worker is now running on its machine",
-            (EndCause::Replaced, _) => "another node is now running on its machine",
-            (EndCause::Asked, Self::Polars) => "the scheduler asked to delete it",
-            (EndCause::Asked, _) => "drained at an operator's request",
-            (EndCause::Surplus, _) => "more workers than requested",
-            (EndCause::Underused, _) => "underutilized, and its pods fit on other nodes",
-            (EndCause::Consolidated, Self::Ray) => "its load fits on other nodes; running tasks finish first",
-            (EndCause::Consolidated, _) => "its pods can run on other nodes for less",
-            (EndCause::Unready, _) => "not ready for too long",
-            (EndCause::Reclaimed, _) => "about to be taken away by its provider",
-            (EndCause::Shutdown, _) => "`ostler down` was called",
+            (RemovalCause::Outdated, _) => "launched with an older configuration",
+            (RemovalCause::Expired, _) => "older than `max_age`",
+            (RemovalCause::Broken, _) => "broken",
+            (RemovalCause::PoolGone, Self::Ray) => "its node type is no longer configured",
+            (RemovalCause::PoolGone, _) => "its pool is no longer configured",
+            (RemovalCause::MaxPerPool, Self::Ray) => "its node type is over its maximum",
+            (RemovalCause::MaxPerPool, _) => "its pool is over its maximum",
+            (RemovalCause::MaxTotal, _) => "the cluster is over its maximum",
+            (RemovalCause::Idle, Self::Kubernetes) => "empty",
+            (RemovalCause::Idle, _) => "idle for longer than the idle timeout",
+            (RemovalCause::RoomInPool, _) => {
+                "waiting work needs its place under the maximum of its node type"
+            }
+            (RemovalCause::RoomInCluster, _) => {
+                "waiting work needs its place under the cluster's `max_workers`"
+            }
+            (RemovalCause::RoomInLimits, _) => "waiting work needs its share of the cluster's `limits`",
+            (RemovalCause::NeverNeeded, _) => "not needed for most of its boot",
+            (RemovalCause::PendingIdle, _) => "no longer needed",
+            (RemovalCause::PoolRefused, Self::Ray) => "its node type is backing off after a failure",
+            (RemovalCause::PoolRefused, _) => "its pool is backing off after a failure",
+            (RemovalCause::NodeDead, Self::Polars) => "the worker died",
+            (RemovalCause::NodeDead, _) => "the node died",
+            (RemovalCause::NodeLost, Self::Polars) => "the worker stopped responding",
+            (RemovalCause::NodeLost, _) => "the node disappeared from the cluster",
+            (RemovalCause::NodeDraining, _) => "drained by the cluster",
+            (RemovalCause::NeverJoined, Self::Polars) => "the worker never became ready",
+            (RemovalCause::NeverJoined, _) => "the node never joined the cluster",
+            (RemovalCause::InstallFailed, _) => "setup failed",
+            (RemovalCause::Vanished, _) => "the machine is gone, and Ostler did not terminate it",
+            (RemovalCause::HandedBack, _) => "the node was handed back to Karpenter, and keeps running",
+            (RemovalCause::Replaced, Self::Polars) => "another worker is now running on its machine",
+            (RemovalCause::Replaced, _) => "another node is now running on its machine",
+            (RemovalCause::Asked, Self::Polars) => "the scheduler asked to delete it",
+            (RemovalCause::Asked, _) => "drained at an operator's request",
+            (RemovalCause::Surplus, _) => "more workers than requested",
+            (RemovalCause::Underused, _) => "underutilized, and its pods fit on other nodes",
+            (RemovalCause::Consolidated, Self::Ray) => {
+                "its load fits on other nodes; running tasks finish first"
+            }
+            (RemovalCause::Consolidated, _) => "its pods can run on other nodes for less",
+            (RemovalCause::Unready, _) => "not ready for too long",
+            (RemovalCause::Reclaimed, _) => "about to be taken away by its provider",
+            (RemovalCause::Shutdown, _) => "`ostler down` was called",
         }
     }
 
     /// Why a Ray node or a Polars worker is not removed.
-    const fn keep_reason_text(self, reason: Keep) -> &'static str {
+    const fn keep_reason_text(self, reason: KeepReason) -> &'static str {
         match (reason, self) {
-            (Keep::Head, _) => "head node",
-            (Keep::Busy, _) => "in use",
-            (Keep::NeededByDemand, _) => "needed for pending tasks or actors",
-            (Keep::NeededByFloor, _) => "needed for request_resources",
-            (Keep::Headroom, _) => "needed as headroom",
-            (Keep::Min, Self::Ray) => "needed for the minimum of its node type",
-            (Keep::Min, _) => "needed for the minimum of its pool",
-            (Keep::NotIdleLongEnough, _) => "idle for less than the idle timeout",
-            (Keep::NoTimeout, _) => "no idle timeout is set",
-            (Keep::Coming, _) => "starting",
-            (Keep::Protected, _) => "kept because its provider cannot be reached",
-            (Keep::Marked, _) => "has the label `ostler.dev/keep`",
-            (Keep::Kept, _) => "the scheduler asked to keep it",
-            (Keep::Counted, _) => "counts toward the target",
-            (Keep::Leaving, _) => "shutting down",
+            (KeepReason::Head, _) => "head node",
+            (KeepReason::Busy, _) => "in use",
+            (KeepReason::NeededByDemand, _) => "needed for pending tasks or actors",
+            (KeepReason::NeededByFloor, _) => "needed for request_resources",
+            (KeepReason::Headroom, _) => "needed as headroom",
+            (KeepReason::Min, Self::Ray) => "needed for the minimum of its node type",
+            (KeepReason::Min, _) => "needed for the minimum of its pool",
+            (KeepReason::NotIdleLongEnough, _) => "idle for less than the idle timeout",
+            (KeepReason::NoTimeout, _) => "no idle timeout is set",
+            (KeepReason::Starting, _) => "starting",
+            (KeepReason::Protected, _) => "kept because its provider cannot be reached",
+            (KeepReason::KeepLabel, _) => "has the label `ostler.dev/keep`",
+            (KeepReason::KeptByScheduler, _) => "the scheduler asked to keep it",
+            (KeepReason::CountsTowardTarget, _) => "counts toward the target",
+            (KeepReason::ShuttingDown, _) => "shutting down",
         }
     }
 
     /// Why a Kubernetes node is not removed.
     fn kube_keep_reason_text(self, why: &KubeKeepReason) -> String {
         let text = match why {
-            KubeKeepReason::NotOurs => "not managed by Ostler",
-            KubeKeepReason::Coming => "starting",
+            KubeKeepReason::Unmanaged => "not managed by Ostler",
+            KubeKeepReason::Starting => "starting",
             KubeKeepReason::NodeNotReady { node } => return format!("starting: node {node} is not ready"),
             KubeKeepReason::NodeTainted { node, taint } => {
                 return format!(
                     "starting: node {node} has the taint {taint}, which is not in its pool's `taints`"
                 );
             }
-            KubeKeepReason::Leaving => "shutting down",
+            KubeKeepReason::BeingRemoved => "shutting down",
             KubeKeepReason::NeededByPending => "needed for pending pods",
             KubeKeepReason::Headroom => "needed as headroom",
-            KubeKeepReason::Min => "needed for the minimum of its pool",
-            KubeKeepReason::Used { percent } => {
+            KubeKeepReason::AtMinimum => "needed for the minimum of its pool",
+            KubeKeepReason::AboveThreshold { percent } => {
                 return format!("{percent}% utilized, which reaches the threshold, and consolidation is off");
             }
-            KubeKeepReason::TakesPods => "needed for the pods of nodes that are to be removed",
-            KubeKeepReason::NoPlace { pod, why } => return format!("pod {pod} {}", immovable_pod_text(*why)),
+            KubeKeepReason::ReceivesPods => "needed for the pods of nodes that are to be removed",
+            KubeKeepReason::PodFitsNowhere { pod, why } => {
+                return format!("pod {pod} {}", immovable_pod_text(*why));
+            }
             KubeKeepReason::Spread { pod } => {
                 return format!("keeps pod {pod} apart from its other replicas");
             }
@@ -466,7 +476,7 @@ impl Vocabulary {
             }
             KubeKeepReason::Blocked { pod, by } => return format!("pod {pod} cannot be evicted: {by}"),
             KubeKeepReason::NotLongEnough => "unneeded for less than `scale_down.unneeded`",
-            KubeKeepReason::Quiet => "scale-down pauses after a new node (`scale_down.delay_after_add`)",
+            KubeKeepReason::Cooldown => "scale-down pauses after a new node (`scale_down.delay_after_add`)",
             KubeKeepReason::PendingPod { pod } => return format!("pod {pod} is pending and could run here"),
             KubeKeepReason::DrainBudget => "the disruption budget allows no more drains at the moment",
             KubeKeepReason::Held => {
@@ -474,21 +484,21 @@ impl Vocabulary {
             }
             KubeKeepReason::DrainFailed => "its last drain failed",
             KubeKeepReason::TooManyUnready => "not ready, but too many nodes are not ready at once",
-            KubeKeepReason::Unseen => "its provider cannot be reached",
+            KubeKeepReason::NotObserved => "its provider cannot be reached",
             KubeKeepReason::CannotRemove => "its provider cannot remove it at the moment",
             KubeKeepReason::Paused => "an operator has paused removals",
-            KubeKeepReason::Off => "scale-down is disabled",
+            KubeKeepReason::ScaleDownDisabled => "scale-down is disabled",
             KubeKeepReason::Rollout { node, taint } => {
                 return format!("its pool is being rolled: node {node} has the taint {taint}");
             }
             KubeKeepReason::Replacing => "replaces nodes that are still draining",
-            KubeKeepReason::ReplacementComing => "waiting for its replacement",
-            KubeKeepReason::Bounced => "the last move of its pods saved nothing",
+            KubeKeepReason::AwaitsReplacement => "waiting for its replacement",
+            KubeKeepReason::MoveBackoff => "the last move of its pods saved nothing",
             KubeKeepReason::MovesCostMore => {
                 "moving its pods would cost more than it saves (`cost.per_move`)"
             }
-            KubeKeepReason::NotLookedAt => "will be checked in a later pass",
-            KubeKeepReason::CannotJudge { what } => {
+            KubeKeepReason::NotExamined => "will be checked in a later pass",
+            KubeKeepReason::CannotSimulate { what } => {
                 return format!("cannot tell whether it is needed: {what}");
             }
         };
@@ -513,20 +523,24 @@ impl Vocabulary {
 }
 
 /// Why a pod cannot move to another node, as text to follow the pod's name.
-const fn immovable_pod_text(why: Option<Elsewhere>) -> &'static str {
+const fn immovable_pod_text(why: Option<NoPlaceReason>) -> &'static str {
     let Some(why) = why else { return "fits on no other node" };
     match why {
-        Elsewhere::Alone => "fits on no other node: there is none that stays",
-        Elsewhere::Unsuitable => "fits on no other node: none that stays meets its selectors and tolerations",
-        Elsewhere::Full => "fits on no other node: none has enough room",
-        Elsewhere::TakenByOthers => "fits on no other node: other pods that must move need the room",
-        Elsewhere::Spread => "fits on no other node: its topology spread rules out those with room",
-        Elsewhere::Affinity => {
+        NoPlaceReason::Alone => "fits on no other node: there is none that stays",
+        NoPlaceReason::Unsuitable => {
+            "fits on no other node: none that stays meets its selectors and tolerations"
+        }
+        NoPlaceReason::Full => "fits on no other node: none has enough room",
+        NoPlaceReason::TakenByOthers => "fits on no other node: other pods that must move need the room",
+        NoPlaceReason::Spread => "fits on no other node: its topology spread rules out those with room",
+        NoPlaceReason::Affinity => {
             "fits on no other node: a pod affinity or anti-affinity rules out those with room"
         }
-        Elsewhere::Volume => "fits on no other node: its volumes rule out those with room",
-        Elsewhere::Port => "fits on no other node: its host ports rule out those with room",
-        Elsewhere::ShortLived => "fits only on nodes that new Jobs keep, or that are part of a replacement",
+        NoPlaceReason::Volume => "fits on no other node: its volumes rule out those with room",
+        NoPlaceReason::Port => "fits on no other node: its host ports rule out those with room",
+        NoPlaceReason::ShortLived => {
+            "fits only on nodes that new Jobs keep, or that are part of a replacement"
+        }
     }
 }
 

@@ -14,11 +14,11 @@ use crate::attempts::LaunchFault;
 use alloc::string::String;
 use ostler_lifecycle::StateName;
 use ostler_model::{
-    EndCause, Failure, InstanceId, LaunchCause, Millis, NodeId, OfferingId, Timestamp, Total,
+    Failure, InstanceId, LaunchCause, LimitKind, Millis, NodeId, OfferingId, RemovalCause, Timestamp,
 };
 use ostler_scaling::decision::Unfit;
-use ostler_scaling::kubernetes::problem::{Closed, Keep as KubeKeepReason};
-use ostler_scaling::ray::problem::{Fault, Keep};
+use ostler_scaling::kubernetes::types::{CloseReason, KeepReason as KubeKeepReason};
+use ostler_scaling::ray::types::{Fault, KeepReason};
 use serde::{Deserialize, Serialize};
 
 /// Why the planner has acted, has refused to act, or is waiting. The names of the variants and fields are serialized.
@@ -152,7 +152,7 @@ pub enum Reason {
         why: String,
     },
     /// The machine is being removed.
-    Removed { cause: EndCause },
+    Removed { cause: RemovalCause },
     /// The workload has rejected the drain request.
     DrainRejected { message: String },
     /// The drain request could not be delivered to the workload.
@@ -198,11 +198,11 @@ pub enum Reason {
     /// controller.
     PodIgnored { why: String },
     /// A machine of a Ray or Polars cluster is not removed.
-    Kept { why: Keep },
+    Kept { why: KeepReason },
     /// A Kubernetes node is not removed.
     NodeKept { why: KubeKeepReason },
     /// A Kubernetes node is tainted so that new pods avoid it.
-    NodeClosed { why: Closed },
+    NodeClosed { why: CloseReason },
     /// kube-scheduler has not placed a pod on a node on which it should fit.
     NotTaken {
         /// The node's offering, or the node itself if it is unmanaged.
@@ -260,9 +260,9 @@ pub enum Reason {
     /// The Node object of a running machine was deleted.
     NodeDeleted,
     /// A Kubernetes node is due for removal, but one of its pods cannot be evicted.
-    Overdue { cause: EndCause, pod: String, by: ostler_model::kube::EvictionBlocker },
+    Overdue { cause: RemovalCause, pod: String, by: ostler_model::kube::EvictionBlocker },
     /// A Ray node is due for removal, but has actors or placement group bundles.
-    OverdueStateful { cause: EndCause },
+    OverdueStateful { cause: RemovalCause },
     /// A node has fewer of a device, such as GPUs, than it had before.
     DeviceLost { device: String, has: String, had: String },
     /// A node has one of the conditions that count as broken.
@@ -281,13 +281,13 @@ pub enum Reason {
         min: u32,
     },
     /// Another machine of a pool would exceed one of the workload's `limits`.
-    LimitReached { limit: Total },
+    LimitReached { limit: LimitKind },
     /// The provider reports that a node is outdated and should be replaced.
     RenewalDue { why: String },
     /// A node is drained before its replacement is launched.
     DrainedFirst {
         /// Why the node is replaced.
-        cause: EndCause,
+        cause: RemovalCause,
     },
     /// The cluster is idle, and will be stopped unless work arrives.
     IdleWarning {
@@ -399,7 +399,7 @@ pub enum HoldReason {
     /// Machines that are being removed still count toward a maximum.
     RoomTaken,
     /// The machine would exceed one of the workload's `limits`.
-    AtLimit { limit: Total },
+    AtLimit { limit: LimitKind },
     /// The pool is backing off after a failed launch.
     BackingOff { until: Timestamp },
     /// The provider has refused earlier launches, so a single launch first tests whether it has recovered.
@@ -464,14 +464,14 @@ impl Reason {
     }
 
     /// Whether a Kubernetes node is kept only until it can be removed or replaced.
-    pub const fn foretells_removal(&self) -> bool {
-        use ostler_scaling::kubernetes::problem::Keep::{
-            AwaitsTurn, DrainBudget, Due, NotLongEnough, ReplacementComing,
+    pub const fn is_awaiting_removal(&self) -> bool {
+        use ostler_scaling::kubernetes::types::KeepReason::{
+            AwaitsReplacement, AwaitsTurn, DrainBudget, Due, NotLongEnough,
         };
         matches!(
             self,
             Self::NodeKept {
-                why: AwaitsTurn { .. } | DrainBudget | Due { .. } | NotLongEnough | ReplacementComing
+                why: AwaitsTurn { .. } | DrainBudget | Due { .. } | NotLongEnough | AwaitsReplacement
             }
         )
     }

@@ -31,10 +31,10 @@ struct ReasonGroup<'a> {
 impl Vocabulary {
     /// One line for each distinct reason, such as `gpu: backing off after a failure` or `head, cpu: no GPU`. Limits and
     /// backoffs come first, since those pools would otherwise fit.
-    pub fn unfits(self, unfits: &[(OfferingId, Unfit)]) -> Vec<String> {
+    pub fn describe_unfits(self, unfits: &[(OfferingId, Unfit)]) -> Vec<String> {
         let mut lines: Vec<ReasonLine> = Vec::new();
         for (pool, unfit) in self.summarize_large_pools(unfits) {
-            let text = self.unfit(unfit);
+            let text = self.describe_unfit(unfit);
             match lines.iter_mut().find(|line| line.text == text) {
                 Some(line) => line.pools.push(pool),
                 None => lines.push(ReasonLine {
@@ -105,7 +105,7 @@ impl Vocabulary {
     }
 
     /// A key for grouping demand. It is equal for two lists of reasons that differ only in the amounts of resources.
-    pub fn kinds_of_unfit(self, unfits: &[(OfferingId, Unfit)]) -> String {
+    pub fn unfit_grouping_key(self, unfits: &[(OfferingId, Unfit)]) -> String {
         unfits.iter().map(|(pool, unfit)| format!("{pool}: {}; ", self.text_without_amounts(unfit))).collect()
     }
 
@@ -114,12 +114,12 @@ impl Vocabulary {
             Unfit::TooLarge { resource, .. } | Unfit::TakenByDaemons { resource, .. } => {
                 format!("not enough {resource}")
             }
-            other => self.unfit(other),
+            other => self.describe_unfit(other),
         }
     }
 
     /// A short status for demand without a node. It says whether waiting may help, or the configuration must change.
-    pub fn verdict(self, unfits: &[(OfferingId, Unfit)]) -> String {
+    pub fn unplaced_status(self, unfits: &[(OfferingId, Unfit)]) -> String {
         if unfits.is_empty() {
             format!("no {} is configured", self.pool())
         } else if unfits.iter().any(|(_, unfit)| is_temporary(unfit)) {
@@ -130,7 +130,7 @@ impl Vocabulary {
     }
 
     /// The text of one reason, such as `at its maximum describe 3 nodes`.
-    pub fn unfit(self, unfit: &Unfit) -> String {
+    pub fn describe_unfit(self, unfit: &Unfit) -> String {
         let amount = |resource: &str, quantity| self.amount(resource, quantity);
         let declared_suffix = |resource: &str, declared: &Option<Box<Quantity>>| {
             declared
@@ -240,7 +240,7 @@ mod tests {
         let describe = |unfit: &dyn Fn(i64) -> Unfit| {
             let offerings = (1..=300).map(|n| (OfferingId::new(format!("general/type-{n}")), unfit(n)));
             let why: Vec<_> = offerings.chain([("gpu/large".into(), Unfit::BackingOff)]).collect();
-            Vocabulary::Kubernetes.unfits(&why).join("; ")
+            Vocabulary::Kubernetes.describe_unfits(&why).join("; ")
         };
         assert_eq!(
             describe(&too_large),

@@ -6,7 +6,8 @@ use alloc::format;
 use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 use ostler_model::{
-    Floor, Gang, LaunchCause, Policy, Quantity, Resources, Selector, Shape, Want, WorkloadPolicy, counted,
+    DemandRequest, Floor, Gang, LaunchCause, Policy, Quantity, Resources, Selector, Shape, WorkloadPolicy,
+    pluralize,
 };
 
 /// The system whose terminology a message uses.
@@ -22,7 +23,7 @@ pub enum Vocabulary {
 
 impl Vocabulary {
     /// The vocabulary of a workload with this policy.
-    pub const fn of(policy: &Policy) -> Self {
+    pub const fn from_policy(policy: &Policy) -> Self {
         match policy.workload {
             WorkloadPolicy::Ray(_) => Self::Ray,
             WorkloadPolicy::Kubernetes(_) => Self::Kubernetes,
@@ -31,7 +32,7 @@ impl Vocabulary {
     }
 
     /// The vocabulary for a workload's `kind` in the configuration or the API. Any other kind gets that of Ray.
-    pub fn of_kind(kind: &str) -> Self {
+    pub fn from_kind(kind: &str) -> Self {
         match kind {
             "kubernetes" => Self::Kubernetes,
             "polars" => Self::Polars,
@@ -49,7 +50,7 @@ impl Vocabulary {
 
     /// A number of nodes, such as `1 node` or `2 workers`.
     pub fn nodes(self, count: u64) -> String {
-        counted(count, self.node())
+        pluralize(count, self.node())
     }
 
     /// The word for a configured pool.
@@ -153,7 +154,7 @@ impl Vocabulary {
     }
 
     /// Formats any Ray demand: a placement group, a task, or a call of `request_resources`.
-    pub fn want(self, request: Want<'_>) -> String {
+    pub fn describe_demand(self, request: DemandRequest<'_>) -> String {
         match (request.gang, request.bundles) {
             (Some(gang), _) => self.gang(gang),
             (None, [task]) if request.cause == LaunchCause::Demand => self.shape(&task.shape),

@@ -5,7 +5,7 @@ use crate::report::Report;
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 use ostler_model::kube::PodSpec;
-use ostler_model::{Demand, LaunchCause, Want, fingerprint};
+use ostler_model::{Demand, DemandRequest, LaunchCause, fingerprint};
 
 /// A key that is the same in every observation that contains the demand, however many of its tasks or pods are pending.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default)]
@@ -13,12 +13,12 @@ pub struct DemandKey(u64);
 
 impl DemandKey {
     /// The key of the Kubernetes pods with this spec.
-    pub fn of_pods(spec: &PodSpec) -> Self {
+    pub fn from_pod_spec(spec: &PodSpec) -> Self {
         Self(fingerprint(spec))
     }
 
     /// The key of Ray demand: the id of a placement group, the shape of tasks, or all bundles of `request_resources`.
-    pub fn of_want(request: Want<'_>) -> Self {
+    pub fn from_ray_demand(request: DemandRequest<'_>) -> Self {
         if let Some(gang) = request.gang {
             return Self(fingerprint(&gang.id));
         }
@@ -42,11 +42,11 @@ impl Report {
 
         // Ray may list equal tasks more than once, so a key can have several indexes.
         let mut indexes_by_key: BTreeMap<DemandKey, Vec<usize>> = BTreeMap::new();
-        for request in Want::all(&demand.tasks, &demand.gangs, &demand.floors) {
-            indexes_by_key.entry(DemandKey::of_want(request)).or_default().push(request.index);
+        for request in DemandRequest::all(&demand.tasks, &demand.gangs, &demand.floors) {
+            indexes_by_key.entry(DemandKey::from_ray_demand(request)).or_default().push(request.index);
         }
         for (index, spec) in specs.iter().enumerate() {
-            indexes_by_key.entry(DemandKey::of_pods(spec)).or_default().push(index);
+            indexes_by_key.entry(DemandKey::from_pod_spec(spec)).or_default().push(index);
         }
 
         for mut unplaced in core::mem::take(&mut report.unplaced) {
@@ -87,7 +87,7 @@ mod tests {
     #[test]
     fn pods_without_a_node_keep_their_reason_when_others_come_and_go() {
         let spec = |namespace: &str| PodSpec { namespace: namespace.into(), ..PodSpec::default() };
-        let planned = report(["moves", "goes", "stays"].map(spec).iter().map(DemandKey::of_pods));
+        let planned = report(["moves", "goes", "stays"].map(spec).iter().map(DemandKey::from_pod_spec));
         let published = planned.published_with(&Demand::default(), &["new", "moves", "stays"].map(spec));
         assert_eq!(positions(&published), [(1, "was 0"), (2, "was 2")]);
     }
@@ -98,7 +98,8 @@ mod tests {
             let resources = [("CPU", Quantity::units(cpus))].into_iter().collect();
             Task { shape: Shape { resources, ..Shape::default() }, count }
         };
-        let planned = report(Want::all(&[(8, 1), (9, 1)].map(task), &[], &[]).map(DemandKey::of_want));
+        let planned =
+            report(DemandRequest::all(&[(8, 1), (9, 1)].map(task), &[], &[]).map(DemandKey::from_ray_demand));
         let later = Demand { tasks: [(9, 5), (8, 1)].map(task).into(), ..Demand::default() };
         assert_eq!(positions(&planned.published_with(&later, &[])), [(1, "was 0"), (0, "was 1")]);
     }

@@ -2,11 +2,11 @@
 //! status`, `ostler explain` and the web console show it, and the workload publishes parts of it to its cluster.
 
 pub(crate) mod demand_key;
-pub(crate) mod goes_at;
 pub(crate) mod pool_rows;
+pub(crate) mod removal_times;
 
 use crate::action::Overrides;
-use crate::draft::{Explained, Serial};
+use crate::draft::{Explanation, Serial};
 use crate::evidence::ownership::UnownedMachine;
 use crate::headroom::HeadroomReport;
 use crate::memory::{LastLaunch, RefusedRequest};
@@ -18,18 +18,18 @@ use alloc::collections::BTreeMap;
 use alloc::string::String;
 use alloc::vec::Vec;
 use demand_key::DemandKey;
-use goes_at::GoesAt;
 use ostler_lifecycle::{Instance, StateName};
-use ostler_model::kube::Provisioning;
+use ostler_model::kube::ProvisioningStatus;
 use ostler_model::{
     CloudId, Failure, InstanceId, LaunchCause, NodeId, Offering, OfferingId, Price, Resources, Scale, Target,
     Timestamp,
 };
 use ostler_scaling::decision::Unfit;
 use ostler_scaling::kubernetes::overspend::Overspend;
-use ostler_scaling::kubernetes::problem::Waste;
-use ostler_scaling::polars::Answer;
-use ostler_scaling::ray::problem::{Fault, Keep};
+use ostler_scaling::kubernetes::types::Waste;
+use ostler_scaling::polars::Decision;
+use ostler_scaling::ray::types::{Fault, KeepReason};
+use removal_times::RemovalTimes;
 use serde::{Deserialize, Serialize};
 
 /// The state of one workload after a plan.
@@ -79,7 +79,7 @@ pub struct Report {
     pub would_change: WouldChange,
     /// The order in which nodes should become empty. The workload derives pod deletion costs from it. Not serialized.
     #[serde(skip)]
-    pub emptying: Vec<NodeId>,
+    pub emptying_order: Vec<NodeId>,
     /// The launches in progress that should be cancelled if their provider supports that. Not serialized.
     #[serde(skip)]
     pub unneeded_launches: Vec<InstanceId>,
@@ -107,7 +107,7 @@ pub struct HeldMachine {
     /// The provider's id of the machine.
     pub cloud: CloudId,
     #[serde(rename = "pool")]
-    pub pool: OfferingId,
+    pub offering: OfferingId,
     /// The price per hour. Zero if the offering has no price.
     pub price: Price,
     pub reason: Reason,
@@ -125,12 +125,12 @@ impl HeldMachine {
 pub struct PodsReport {
     /// The number of pending pods.
     #[serde(rename = "waiting")]
-    pub waiting: u64,
+    pub pending: u64,
     /// How many pending pods fit on a node that exists, is starting, or is launched by this plan.
     pub placed: u64,
     /// The first few hundred pods that wait for a new or starting node: the pod's UID, and the node's offering.
     #[serde(rename = "bring_nodes")]
-    pub bring_nodes: Vec<(String, OfferingId)>,
+    pub triggering_scale_up: Vec<(String, OfferingId)>,
     /// The first few hundred pods that do not trigger a scale-up: the pod's name, and the reason.
     pub ignored: Vec<(String, String)>,
     /// The number of unneeded nodes, whether or not they may be removed yet.
@@ -138,7 +138,7 @@ pub struct PodsReport {
     pub unneeded_nodes: u64,
     /// The UID and the outcome of each ProvisioningRequest.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub requests: Vec<(String, Provisioning)>,
+    pub requests: Vec<(String, ProvisioningStatus)>,
     /// How many nodes of each offering would be launched now. Shadow mode only.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub would_launch: BTreeMap<OfferingId, u64>,
@@ -163,13 +163,13 @@ pub struct TargetReport {
 }
 
 impl TargetReport {
-    pub(crate) fn new(target_status: &TargetStatus<'_>, decision: &Answer) -> Self {
+    pub(crate) fn new(target_status: &TargetStatus<'_>, decision: &Decision) -> Self {
         Self {
             target: target_status.memory.polars.target.clone(),
             refused: target_status.memory.polars.refused.clone(),
             scale: target_status.scale(),
-            short: decision.short,
-            held: decision.held,
+            short: decision.shortfall,
+            held: decision.unremovable_surplus,
         }
     }
 }
@@ -207,7 +207,7 @@ pub struct PoolReport {
 pub struct InstanceReport {
     pub instance: InstanceId,
     #[serde(rename = "pool")]
-    pub pool: OfferingId,
+    pub offering: OfferingId,
     pub state: StateName,
     /// When the instance entered its state or, if its termination keeps failing, since when that has been so.
     pub since: Timestamp,
@@ -218,12 +218,12 @@ pub struct InstanceReport {
     /// Why the machine was launched. `None` if it was adopted.
     pub launched_for: Option<LaunchCause>,
     /// Why the machine is not removed. Ray and Polars only; Kubernetes uses `reason`.
-    pub kept: Option<Keep>,
+    pub kept: Option<KeepReason>,
     /// What the instance is waiting for, or why it is kept or being removed.
     pub reason: Option<Reason>,
     /// When the node will be removed if it stays unneeded.
     #[serde(default, rename = "goes_at", skip_serializing_if = "Option::is_none")]
-    pub goes_at: Option<Timestamp>,
+    pub removal_at: Option<Timestamp>,
     /// Why the node is closed, that is, tainted so that kube-scheduler uses it only if no other node has room.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub closed: Option<Reason>,
@@ -257,7 +257,7 @@ pub struct DemandReport {
     pub why: Vec<(OfferingId, Unfit)>,
     /// The offering that comes closest, and what would have to change for it. Kubernetes only.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub remedy: Option<ostler_scaling::kubernetes::problem::Remedy>,
+    pub remedy: Option<ostler_scaling::kubernetes::types::Remedy>,
 }
 
 impl Report {
@@ -290,14 +290,14 @@ impl Report {
             headroom: None,
             would: Vec::new(),
             would_change: WouldChange::default(),
-            emptying: Vec::new(),
+            emptying_order: Vec::new(),
             unneeded_launches: Vec::new(),
         }
     }
 
     /// The rank of each node in the order in which nodes should become empty.
     pub fn node_order(&self) -> ostler_model::kube::deletion_costs::NodeOrder {
-        self.emptying.iter().cloned().zip(0..).collect()
+        self.emptying_order.iter().cloned().zip(0..).collect()
     }
 
     /// The price of one machine of the offering per hour. Zero if it is unknown.
@@ -306,11 +306,11 @@ impl Report {
     }
 
     /// Adds the live instance records as they are after the plan, and counts them in the rows of their offerings.
-    pub(crate) fn fill(
+    pub(crate) fn add_instances(
         &mut self,
         instances: &BTreeMap<Serial, Instance>,
-        mut explanations: BTreeMap<Serial, Explained>,
-        removal_times: &GoesAt<'_>,
+        mut explanations: BTreeMap<Serial, Explanation>,
+        removal_times: &RemovalTimes<'_>,
     ) {
         self.instances.reserve(explanations.len());
         for (serial, instance) in instances.iter().filter(|(_, instance)| !instance.state().name().is_final())
@@ -321,12 +321,12 @@ impl Report {
 
             let explanation = explanations.get_mut(serial).map(core::mem::take).unwrap_or_default();
             let mut report = InstanceReport::new(instance);
-            report.goes_at = removal_times.expected_removal(instance, &explanation);
+            report.removal_at = removal_times.expected_removal(instance, &explanation);
             report.overspend = explanation.overspend;
             report.reason = explanation.reason.map(|reason| *reason);
 
             // Once a machine is being removed, the cause replaces the reasons for keeping or closing it.
-            if let Some(cause) = instance.state().end_cause() {
+            if let Some(cause) = instance.state().removal_cause() {
                 report.reason.get_or_insert(Reason::Removed { cause });
             } else {
                 report.kept = explanation.kept;
@@ -344,15 +344,15 @@ impl InstanceReport {
     fn new(instance: &Instance) -> Self {
         Self {
             instance: instance.id().clone(),
-            pool: instance.offering().clone(),
+            offering: instance.offering().clone(),
             state: instance.state().name(),
             since: instance.failed_termination().map_or(instance.since(), |failed| failed.since),
             cloud: instance.state().cloud().cloned(),
             node: instance.state().node().cloned(),
-            launched_for: instance.launched_for(),
+            launched_for: instance.launch_cause(),
             kept: None,
             reason: None,
-            goes_at: None,
+            removal_at: None,
             closed: None,
             waste: None,
             overspend: None,

@@ -11,13 +11,13 @@ use ostler_model::{Offering, OfferingId, PoolKind, Pools, Price, Resources};
 
 /// Replaces the report's initial rows, one for each offering, by the grouped rows. A machine is counted only in the row
 /// of its offering and not in the summary row, so that sums over all rows stay correct.
-pub(crate) fn gather(report: &mut Report, offerings: &[Offering], memory: &Memory) {
+pub(crate) fn group_rows_by_pool(report: &mut Report, offerings: &[Offering], memory: &Memory) {
     if !offerings.iter().any(Offering::is_from_catalogue) {
         return;
     }
 
     let mut rows: Vec<Option<PoolReport>> = report.pools.drain(..).map(Some).collect();
-    for (pool, members) in Pools::of(offerings.iter().map(|offering| &offering.pool)).iter() {
+    for (pool, members) in Pools::from_offerings(offerings.iter().map(|offering| &offering.pool)).iter() {
         let mut offering_rows = Vec::new();
         for &index in members {
             if let Some(row) = rows[index].take() {
@@ -75,7 +75,7 @@ impl PoolReport {
 
 impl Report {
     /// Whether the row covers the offering: it is the offering's own row, or the summary row of its pool.
-    pub fn counts_in(&self, offering: &OfferingId, row: &PoolReport) -> bool {
+    pub fn row_covers_offering(&self, offering: &OfferingId, row: &PoolReport) -> bool {
         let offering_row = self.pools.iter().find(|candidate| candidate.pool == *offering);
         *offering == row.pool
             || offering_row.map_or(offering.presumed_pool(), PoolReport::pool_name) == row.pool.as_str()

@@ -13,18 +13,18 @@ use alloc::vec::Vec;
 use core::cmp::Reverse;
 use ostler_lifecycle::{Instance, StateName};
 use ostler_model::{InstanceId, Offering, OfferingId, OfferingIx, Price};
-use ostler_scaling::markets::{self, Markets};
+use ostler_scaling::markets::{self, SpotMarkets};
 
 /// Karpenter passes at most 60 types on to EC2, and one of them is the planned one.
 const ALTERNATIVES_MAX: u64 = 59;
 
 /// The alternatives of each spot launch that has no machine yet.
 #[derive(Debug, Default)]
-pub struct OpenClaims(BTreeMap<InstanceId, Vec<Offering>>);
+pub struct SpotAlternatives(BTreeMap<InstanceId, Vec<Offering>>);
 
-impl OpenClaims {
+impl SpotAlternatives {
     /// The alternatives of the record's launch, if they have been chosen.
-    pub fn of(&self, record: &InstanceId) -> Option<&[Offering]> {
+    pub fn get(&self, record: &InstanceId) -> Option<&[Offering]> {
         self.0.get(record).map(Vec::as_slice)
     }
 
@@ -33,7 +33,7 @@ impl OpenClaims {
     pub fn update(&mut self, all: &[Offering], snapshot: &Snapshot) {
         let indexes: BTreeMap<&OfferingId, OfferingIx> =
             OfferingIx::enumerate(all).map(|(index, offering)| (&offering.id, index)).collect();
-        let mut planned_usage = Markets::of(all, snapshot.policy.max_spot_share);
+        let mut planned_usage = SpotMarkets::new(all, snapshot.policy.max_spot_share);
         let mut open_launches = BTreeMap::new();
         for record in snapshot.instances.iter().filter(|record| is_active(record)) {
             let Some(&offering) = indexes.get(record.offering()) else { continue };
@@ -62,13 +62,14 @@ impl OpenClaims {
                 .or_insert_with(|| snapshot.suitable_alternatives(all, &all[planned], price_ceiling, &needs));
 
             // If the plan could not keep to the share, another market may have as many cores as the planned one.
-            let market_limit = planned_usage.share(planned).max(planned_usage.used(planned));
+            let market_limit = planned_usage.share(planned).max(planned_usage.market_cores(planned));
             let competing_launches = open_launches
                 .values()
                 .filter(|&&other| id_without_type(&all[other]) == id_without_type(&all[planned]));
             let launches = 1 + competing_launches.count() as u64;
-            let chosen =
-                choose_fair_share(suitable, launches, |other| worst_case_usage.room(other, market_limit));
+            let chosen = choose_fair_share(suitable, launches, |other| {
+                worst_case_usage.machines_allowed(other, market_limit)
+            });
 
             for &alternative in &chosen {
                 worst_case_usage.add(alternative, 1);
@@ -98,7 +99,7 @@ fn choose_fair_share(
 
 /// Whether the record is not final, and its machine is not being removed.
 fn is_active(record: &Instance) -> bool {
-    !record.state().name().is_final() && record.state().end_cause().is_none()
+    !record.state().name().is_final() && record.state().removal_cause().is_none()
 }
 
 impl Snapshot {
@@ -138,7 +139,7 @@ impl Snapshot {
         }
 
         // A launch that replaces more expensive nodes has a tighter ceiling.
-        let usual_ceiling = markets::ceiling(planned.price);
+        let usual_ceiling = markets::price_ceiling(planned.price);
         let Some(replacement) = self.memory.kube.changes.iter().find(|change| change.new.contains(id)) else {
             return usual_ceiling;
         };
@@ -170,14 +171,14 @@ impl Snapshot {
     fn has_no_known_problems(&self, offering: &Offering) -> bool {
         let health = OfferingHealth { memory: &self.memory, offering, policy: &self.policy, now: self.now };
         let kube = &self.memory.kube;
-        health.is_sound()
-            && health.closed().is_none()
+        health.is_healthy()
+            && health.active_backoff().is_none()
             && !self.memory.overrides.caps.keys().any(|name| name.as_str() == offering.id.as_str())
-            && kube.not_taken.iter().all(|rejection| *rejection.by != *offering.id.as_str())
+            && kube.unscheduled_pods.iter().all(|rejection| *rejection.exclusion_key != *offering.id.as_str())
             && kube
                 .learned
                 .get(&offering.id)
-                .is_none_or(|learned| learned.taints.is_empty() && learned.lacks.is_empty())
+                .is_none_or(|learned| learned.taints.is_empty() && learned.missing_labels.is_empty())
     }
 }
 

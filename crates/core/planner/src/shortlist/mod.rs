@@ -10,10 +10,10 @@
 
 mod alternatives;
 mod needs;
-mod selected;
-mod suspects;
+mod resemblance;
+mod selected_labels;
 
-pub use alternatives::OpenClaims;
+pub use alternatives::SpotAlternatives;
 
 use crate::report::{PoolReport, Report};
 use crate::snapshot::Snapshot;
@@ -120,7 +120,7 @@ fn narrow(offerings: &[Offering], is_droppable: fn(&Offering) -> bool, needs: &N
             is_droppable(offering) && !needs.is_in_use(offering) && !offering.resources.0.is_empty()
         })
         .collect();
-    let prices = generations::prices(offerings);
+    let prices = generations::ranking_prices(offerings);
     cheapest_first.sort_by_key(|&(index, _)| prices[index]);
 
     // Compare each offering with the cheaper ones of its group that have been kept.

@@ -3,14 +3,14 @@
 //! The result, [`Needs`], changes much less often than the cluster does. The shortlist is computed again only when it
 //! has changed.
 
-use super::selected::{LabelClass, SelectedLabels};
-use super::suspects::Examples;
+use super::resemblance::Examples;
+use super::selected_labels::{LabelClass, SelectedLabels};
 use crate::snapshot::Snapshot;
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 use ostler_model::kube::{Cluster, KubePolicy, PODS};
-use ostler_model::{EffectOutcome, Labels, Offering, OfferingId, Quantity, Resources, Scope};
+use ostler_model::{EffectOutcome, FailureScope, Labels, Offering, OfferingId, Quantity, Resources};
 
 /// The total demand is multiplied by this factor, because the last machines under a maximum are sized for growth.
 const GROWTH_FACTOR: u128 = 4;
@@ -21,7 +21,7 @@ pub(super) struct Needs {
     /// The offerings that records, machines, nodes, the memory or the settings refer to.
     referenced: BTreeSet<OfferingId>,
     /// The scopes, such as a zone or a quota, for which providers have refused launches.
-    refused_scopes: Vec<Scope>,
+    refused_scopes: Vec<FailureScope>,
     pub(super) examples: Examples,
     /// How many spot markets a pool needs in order to keep each within its share.
     pub(super) spot_markets: usize,
@@ -167,7 +167,7 @@ fn add_requests<'a>(totals: &mut BTreeMap<&'a str, Quantity>, requests: &'a Reso
 /// the pods that they reserve room for.
 fn pod_counts(cluster: &Cluster) -> Vec<u64> {
     let pods = cluster.pods.iter().map(|pod| (pod.spec, 1));
-    let daemon_sets = cluster.daemons.iter().map(|daemon_set| (daemon_set.spec, 1));
+    let daemon_sets = cluster.daemon_sets.iter().map(|daemon_set| (daemon_set.spec, 1));
     let headroom = cluster.headroom.iter().map(|headroom| (headroom.spec, headroom.count));
     let requested = cluster.requests.iter().flat_map(|request| request.pod_sets.iter().copied());
 
@@ -192,12 +192,13 @@ fn with_room_to_grow(amount: Quantity) -> Quantity {
 fn referenced_offerings(snapshot: &Snapshot) -> BTreeSet<OfferingId> {
     let Snapshot { memory, policy, .. } = snapshot;
     let mut referenced: BTreeSet<&OfferingId> =
-        snapshot.listed_machines().map(|machine| &machine.pool).collect();
-    referenced.extend(snapshot.observed_nodes().iter().filter_map(|node| node.pool.as_ref()));
+        snapshot.listed_machines().map(|machine| &machine.offering).collect();
+    referenced.extend(snapshot.observed_nodes().iter().filter_map(|node| node.offering.as_ref()));
     referenced.extend(snapshot.instances.iter().map(|record| record.offering()));
     referenced.extend(memory.offerings.keys().chain(memory.kube.learned.keys()));
-    referenced
-        .extend(memory.kube.not_taken.iter().filter_map(|rejection| Some(&rejection.offering.as_ref()?.id)));
+    referenced.extend(
+        memory.kube.unscheduled_pods.iter().filter_map(|rejection| Some(&rejection.offering.as_ref()?.id)),
+    );
 
     // Headroom, schedules and caps can name a single offering instead of a pool.
     let with_headroom = policy.pool_headroom().iter().map(|headroom| &headroom.pool);
@@ -208,7 +209,7 @@ fn referenced_offerings(snapshot: &Snapshot) -> BTreeSet<OfferingId> {
 
 /// The distinct scopes of all refusals. Those that the next plan is about to record count too, because that plan sends
 /// their demand to other offerings at once.
-fn refused_scopes(snapshot: &Snapshot) -> Vec<Scope> {
+fn refused_scopes(snapshot: &Snapshot) -> Vec<FailureScope> {
     let failures = snapshot.memory.attempts.suspects.iter().flat_map(|suspect| &suspect.failed);
     let recorded = failures.filter_map(|attempt| attempt.scope.as_ref());
     let new = snapshot.reports.iter().filter_map(|report| match &report.outcome {
@@ -216,10 +217,10 @@ fn refused_scopes(snapshot: &Snapshot) -> Vec<Scope> {
         _ => None,
     });
 
-    let mut scopes: Vec<Scope> = Vec::new();
+    let mut scopes: Vec<FailureScope> = Vec::new();
     for scope in recorded.chain(new) {
         if !scopes.contains(scope) {
-            scopes.push(Scope::clone(scope));
+            scopes.push(FailureScope::clone(scope));
         }
     }
     scopes

@@ -19,7 +19,7 @@ pub(crate) fn match_nodes(mut snapshot: Cow<'_, Snapshot>) -> Cow<'_, Snapshot> 
         let nodes = Arc::make_mut(&mut state.nodes);
         for NodeMatch { node_index, cloud, offering } in matches {
             nodes[node_index].cloud = Some(cloud);
-            nodes[node_index].pool.get_or_insert(offering);
+            nodes[node_index].offering.get_or_insert(offering);
         }
     }
     snapshot
@@ -67,7 +67,11 @@ fn find_matches(snapshot: &Snapshot) -> Vec<NodeMatch> {
             && machine.phase == CloudPhase::Running
             && !machines_with_node.contains(&machine.id)
         {
-            matches.push(NodeMatch { node_index, cloud: machine.id.clone(), offering: machine.pool.clone() });
+            matches.push(NodeMatch {
+                node_index,
+                cloud: machine.id.clone(),
+                offering: machine.offering.clone(),
+            });
         }
     }
     matches
@@ -90,7 +94,7 @@ pub(crate) fn possible_occupants(snapshot: &Snapshot) -> BTreeMap<(&CloudId, &Of
     snapshot
         .listed_machines()
         .filter_map(|machine| {
-            Some(((&machine.id, &machine.pool), *nodes_by_address.get(machine.address.as_str())?))
+            Some(((&machine.id, &machine.offering), *nodes_by_address.get(machine.address.as_str())?))
         })
         .collect()
 }

@@ -2,8 +2,8 @@
 //! observation leaves out.
 
 pub(crate) mod addresses;
-pub(crate) mod assumed;
-pub(crate) mod looks;
+pub(crate) mod assumed_records;
+pub(crate) mod listing_times;
 pub(crate) mod notices;
 
 use crate::memory::Memory;
@@ -46,7 +46,7 @@ impl Snapshot {
     /// The settings and the observed state of a Kubernetes cluster. `None` for other workloads, or if it could not be
     /// observed.
     pub fn kubernetes(&self) -> Option<(&KubePolicy, &Cluster)> {
-        self.policy.kubernetes().zip(self.seen()?.0.cluster.as_deref())
+        self.policy.kubernetes().zip(self.observed_state()?.0.cluster.as_deref())
     }
 
     /// A borrowed view of the snapshot, for the code that the planner shares with the handlers of operator commands and
@@ -80,7 +80,7 @@ impl Snapshot {
 
     /// The workload's nodes. Empty if the workload could not be observed.
     pub(crate) fn observed_nodes(&self) -> &[Node] {
-        self.seen().map_or(&[], |(state, _)| state.nodes.as_slice())
+        self.observed_state().map_or(&[], |(state, _)| state.nodes.as_slice())
     }
 
     /// Why the newest observation of the workload failed. `None` if it succeeded, or if there has been none.
@@ -89,7 +89,7 @@ impl Snapshot {
     }
 
     /// The workload's state and the time of its observation, if the newest observation succeeded.
-    pub fn seen(&self) -> Option<(&WorkloadState, Timestamp)> {
+    pub fn observed_state(&self) -> Option<(&WorkloadState, Timestamp)> {
         let observed = self.state.as_ref()?;
         observed.result.as_ref().ok().map(|state| (state, observed.at))
     }

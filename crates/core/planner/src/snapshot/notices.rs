@@ -5,7 +5,7 @@ use crate::fleet;
 use crate::polars::target_status::Listings;
 use alloc::collections::{BTreeMap, BTreeSet};
 use ostler_lifecycle::Instance;
-use ostler_model::{CloudId, EndNotice, Motive, Node, OfferingId, Policy};
+use ostler_model::{CloudId, DrainMotive, Node, OfferingId, Policy, TerminationNotice};
 use ostler_scaling::fleet::Stage;
 
 /// Identifies a machine. Machine ids are unique only within a provider, so the offering is part of the key.
@@ -15,7 +15,7 @@ type MachineKey<'a> = (&'a CloudId, &'a OfferingId);
 #[derive(Clone, Default)]
 pub(crate) struct Notices<'a> {
     /// Machines that the provider will terminate, or asks Ostler to remove.
-    termination_notices: BTreeMap<MachineKey<'a>, &'a EndNotice>,
+    termination_notices: BTreeMap<MachineKey<'a>, &'a TerminationNotice>,
     /// Machines that the provider would refuse to terminate, each with its reason.
     unremovable: BTreeMap<MachineKey<'a>, &'a str>,
     /// Machines that the provider wants replaced, each with its reason.
@@ -23,20 +23,20 @@ pub(crate) struct Notices<'a> {
 }
 
 impl<'a> Notices<'a> {
-    pub(crate) fn of(listings: &'a Listings, policy: &Policy) -> Self {
+    pub(crate) fn from_listings(listings: &'a Listings, policy: &Policy) -> Self {
         // `ray-exact` reproduces Ray's own autoscaler, which knows nothing of termination notices.
         let ignores_termination_notices = policy.is_ray_exact();
 
         let mut notices = Self::default();
         for machine in listings.values().flat_map(|listing| listing.result.iter().flatten()) {
-            let key = (&machine.id, &machine.pool);
+            let key = (&machine.id, &machine.offering);
             if !ignores_termination_notices && let Some(notice) = &machine.notice {
                 notices.termination_notices.insert(key, notice);
             }
             if let Some(why) = &machine.outdated {
                 notices.outdated.insert(key, why);
             }
-            if let Some(why) = &machine.cannot_end {
+            if let Some(why) = &machine.termination_blocker {
                 notices.unremovable.insert(key, why);
             }
         }
@@ -52,7 +52,7 @@ impl<'a> Notices<'a> {
 
         let undrainable: BTreeSet<&CloudId> = nodes
             .iter()
-            .filter(|node| !Motive::Renewal.may_drain(node))
+            .filter(|node| !DrainMotive::Renewal.may_drain(node))
             .filter_map(|node| node.cloud.as_ref())
             .collect();
         self.termination_notices
@@ -61,7 +61,7 @@ impl<'a> Notices<'a> {
     }
 
     /// Whether the provider would refuse to terminate the record's machine.
-    pub(crate) fn cannot_end(&self, instance: &Instance) -> bool {
+    pub(crate) fn cannot_terminate(&self, instance: &Instance) -> bool {
         let Some(cloud) = instance.state().cloud() else { return false };
         self.unremovable.contains_key(&(cloud, instance.offering()))
     }
@@ -77,7 +77,7 @@ impl<'a> Notices<'a> {
     }
 
     /// The termination notice for the record's machine, if it has one.
-    pub(crate) fn get(&self, instance: &Instance) -> Option<&'a EndNotice> {
+    pub(crate) fn termination_notice(&self, instance: &Instance) -> Option<&'a TerminationNotice> {
         self.termination_notices.get(&(instance.state().cloud()?, instance.offering())).copied()
     }
 
@@ -85,6 +85,6 @@ impl<'a> Notices<'a> {
     /// draining, so that the policies launch a replacement for its work.
     pub(crate) fn stage(&self, instance: &Instance) -> Stage {
         let stage = fleet::stage(instance.state().name());
-        if self.get(instance).is_some() { stage.max(Stage::Draining) } else { stage }
+        if self.termination_notice(instance).is_some() { stage.max(Stage::Draining) } else { stage }
     }
 }

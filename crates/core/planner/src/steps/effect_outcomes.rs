@@ -6,14 +6,15 @@
 
 use crate::attempts;
 use crate::draft::{Draft, Serial};
-use crate::fleet::exists;
+use crate::fleet::is_launched;
 use crate::reason::Reason;
 use crate::supply::health::Shortage;
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 use ostler_lifecycle::{Event, StateName};
 use ostler_model::{
-    EffectOutcome, EffectReport, EndCause, Failure, FailureClass, InstanceId, OfferingId, Scoring, Timestamp,
+    EffectOutcome, EffectReport, Failure, FailureClass, InstanceId, OfferingId, RemovalCause, Scoring,
+    Timestamp,
 };
 
 /// Advances each record for which the snapshot has the result of an effect.
@@ -45,7 +46,7 @@ fn apply_outcome(draft: &mut Draft<'_>, serial: Serial, report: &EffectReport) {
             retry_if_machine_never_appeared(draft, serial, *listed_by);
         }
         (EffectOutcome::LaunchCancelled, StateName::Requested) => {
-            let cause = EndCause::PendingIdle;
+            let cause = RemovalCause::PendingIdle;
             draft.apply(serial, Event::Withdrawn { cause }, Reason::Removed { cause });
         }
         (EffectOutcome::Failed(failure), StateName::Installing) => {
@@ -56,14 +57,14 @@ fn apply_outcome(draft: &mut Draft<'_>, serial: Serial, report: &EffectReport) {
             draft.apply(serial, Event::UndrainRequested, Reason::DrainTakenBack);
         }
         (EffectOutcome::Failed(failure), StateName::DrainRequested) => {
-            crate::kubernetes::remember_failed_drain(draft, serial);
+            crate::kubernetes::record_failed_drain(draft, serial);
             draft.apply(serial, Event::DrainCancelled, Reason::DrainFailed { failure: failure.clone() });
         }
         (EffectOutcome::Done, StateName::DrainRequested) => {
-            crate::kubernetes::follow_accepted_drain(draft, serial, report.at);
+            crate::kubernetes::check_accepted_drain(draft, serial, report.at);
         }
         (EffectOutcome::DrainRejected(message), StateName::DrainRequested) => {
-            crate::kubernetes::remember_failed_drain(draft, serial);
+            crate::kubernetes::record_failed_drain(draft, serial);
             draft.apply(serial, Event::DrainCancelled, Reason::DrainRejected { message: message.clone() });
         }
         (EffectOutcome::Failed(failure), StateName::Terminating) => {
@@ -82,7 +83,7 @@ fn apply_outcome(draft: &mut Draft<'_>, serial: Serial, report: &EffectReport) {
 fn retry_if_machine_never_appeared(draft: &mut Draft<'_>, serial: Serial, listed_by: Timestamp) {
     let record = &draft.instances[&serial];
     let policy = &draft.snapshot.policy;
-    let should_be_listed = draft.looked_at(record.offering()).is_some_and(|listed_at| listed_at > listed_by);
+    let should_be_listed = draft.listed_at(record.offering()).is_some_and(|listed_at| listed_at > listed_by);
     // Ray's own autoscaler waits for the request to time out instead.
     if !should_be_listed || policy.is_ray_exact() {
         return;
@@ -125,14 +126,15 @@ fn remember_shortage(draft: &mut Draft<'_>, refused: Serial) {
     let other_machines = draft
         .instances
         .values()
-        .filter(|record| *record.offering() == offering && record.serial() != refused && exists(record));
+        .filter(|record| *record.offering() == offering && record.serial() != refused && is_launched(record));
     let machine_count = other_machines.clone().count() as u32;
     let last_planned_at = other_machines.map(attempts::machines::planned_at).max();
 
     let shortage = &mut draft.memory.offerings.entry(offering).or_default().shortage;
     let previous = shortage.as_ref();
     let has_new_machines = previous.is_some_and(|previous| last_planned_at > Some(previous.at));
-    *shortage = Some(Shortage::after(previous, machine_count, has_new_machines, policy, draft.snapshot.now));
+    *shortage =
+        Some(Shortage::after_refusal(previous, machine_count, has_new_machines, policy, draft.snapshot.now));
 }
 
 /// Withdraws the queued launches of the refused offering, and of all others that are in back-off. They would count as
@@ -145,13 +147,14 @@ fn withdraw_queued_launches(draft: &mut Draft<'_>, refused: &OfferingId) {
 
     let all_offerings = draft.snapshot.offerings.iter().map(|offering| &offering.id);
     let mut blocked: BTreeSet<&OfferingId> =
-        all_offerings.filter(|id| draft.unavailable(id).is_some()).collect();
+        all_offerings.filter(|id| draft.active_backoff(id).is_some()).collect();
     blocked.insert(refused);
 
-    let queued = draft
-        .serials(|record| record.state().name() == StateName::Queued && blocked.contains(record.offering()));
+    let queued = draft.serials_where(|record| {
+        record.state().name() == StateName::Queued && blocked.contains(record.offering())
+    });
     for serial in queued {
-        let cause = EndCause::PoolRefused;
+        let cause = RemovalCause::PoolRefused;
         draft.apply(serial, Event::Withdrawn { cause }, Reason::Removed { cause });
     }
 }

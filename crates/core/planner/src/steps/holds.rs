@@ -6,7 +6,7 @@
 
 use super::start_timeout;
 use crate::draft::{Draft, Serial};
-use crate::evidence::cluster::{Dispute, View};
+use crate::evidence::cluster::{ClusterMatch, Dispute};
 use crate::evidence::{Hold, members};
 use crate::fleet::{is_booting, machine_key};
 use crate::plan::{Severity, Subject};
@@ -15,11 +15,11 @@ use crate::report::HeldMachine;
 use alloc::collections::BTreeSet;
 use alloc::string::ToString;
 use ostler_lifecycle::{Event, StateName};
-use ostler_model::{CloudId, EndCause, Failure, FailureClass, InstanceId, OfferingId, fingerprint};
+use ostler_model::{CloudId, Failure, FailureClass, InstanceId, OfferingId, RemovalCause, fingerprint};
 
 /// Updates the set of unconfirmed machines from the observed nodes and the operators' adoptions.
-pub(crate) fn confirm_membership(draft: &mut Draft<'_>, cluster_match: &View) {
-    if matches!(cluster_match, View::Switched) {
+pub(crate) fn confirm_membership(draft: &mut Draft<'_>, cluster_match: &ClusterMatch) {
+    if matches!(cluster_match, ClusterMatch::Switched) {
         leave_former_cluster(draft);
     }
     transfer_adoptions(draft);
@@ -61,7 +61,7 @@ fn leave_former_cluster(draft: &mut Draft<'_>) {
     // If this store is a copy, the original goes on launching machines with the old seed in their ids. Derive a new
     // one.
     let location =
-        policy.ownership.vantage.as_ref().map(|vantage| (vantage.host.to_string(), &vantage.endpoint));
+        policy.ownership.observer.as_ref().map(|vantage| (vantage.host.to_string(), &vantage.endpoint));
     memory.identity.former_seed = Some(memory.seed as u32);
     memory.seed = fingerprint(&(memory.seed, &memory.session, location));
 
@@ -83,10 +83,10 @@ fn leave_former_cluster(draft: &mut Draft<'_>) {
 /// node list that would show which cluster the resulting workers serve.
 fn abandon_launches(draft: &mut Draft<'_>) {
     let reason = Reason::WorkloadHeld { why: HoldReason::StoreCopied };
-    for serial in draft.serials(|record| record.state().name() == StateName::Queued) {
-        draft.apply(serial, Event::Withdrawn { cause: EndCause::PendingIdle }, reason.clone());
+    for serial in draft.serials_where(|record| record.state().name() == StateName::Queued) {
+        draft.apply(serial, Event::Withdrawn { cause: RemovalCause::PendingIdle }, reason.clone());
     }
-    for serial in draft.serials(|record| record.state().name() == StateName::Requested) {
+    for serial in draft.serials_where(|record| record.state().name() == StateName::Requested) {
         let failure = Failure::new(FailureClass::Transient, "the launch was copied with the store");
         draft.apply(serial, Event::LaunchFailed { failure }, reason.clone());
     }
@@ -110,8 +110,9 @@ fn hold_overdue_machines(draft: &mut Draft<'_>) {
     let unconfirmed = &draft.memory.identity.unconfirmed;
     let doubtful_offerings: BTreeSet<OfferingId> =
         members::unconfirmed_offerings(draft).into_iter().cloned().collect();
-    let waiting = draft
-        .serials(|record| record.state().name() == StateName::Allocated && unconfirmed.contains(record.id()));
+    let waiting = draft.serials_where(|record| {
+        record.state().name() == StateName::Allocated && unconfirmed.contains(record.id())
+    });
 
     for serial in waiting {
         // The age of the machine counts, because an adopted machine may be much older than its record.
@@ -123,7 +124,7 @@ fn hold_overdue_machines(draft: &mut Draft<'_>) {
         // that needs a setup is held at once, because it cannot join by itself.
         let is_overdue = draft.memory.identity.held.contains(record.id())
             || start_timeout::has_timed_out(draft, serial, age)
-            || draft.snapshot.policy.sets_up(record.offering());
+            || draft.snapshot.policy.installs_machines(record.offering());
         if !is_overdue {
             continue;
         }
@@ -141,7 +142,7 @@ fn hold_overdue_machines(draft: &mut Draft<'_>) {
 /// Puts the whole workload on hold because the observed cluster may be a different one, and marks the machines at risk.
 pub(crate) fn hold_disputed_workload(draft: &mut Draft<'_>, dispute: &Dispute) {
     let at_risk =
-        draft.serials(|record| machine_key(record).is_some_and(|key| dispute.machines.contains(&key)));
+        draft.serials_where(|record| machine_key(record).is_some_and(|key| dispute.machines.contains(&key)));
     for serial in at_risk {
         draft.hold(serial, &Hold::OtherCluster);
     }
@@ -159,7 +160,7 @@ pub(crate) fn report_holds(draft: &mut Draft<'_>) {
             Reason::NodeUnmatched { .. } => draft.warn(Subject::Instance(machine.instance.clone()), reason),
             // The hold of the whole workload has already been logged.
             Reason::OfOtherCluster => {}
-            _ => draft.note(Subject::Pool((&machine.pool).into()), Severity::Warning, reason),
+            _ => draft.note(Subject::Pool((&machine.offering).into()), Severity::Warning, reason),
         }
         if machine.is_adoptable() {
             adoptable.insert(machine.instance.clone());
@@ -186,7 +187,7 @@ fn describe_held_machine(draft: &Draft<'_>, serial: Serial, reason: &Reason) -> 
     Some(HeldMachine {
         instance: record.id().clone(),
         cloud: record.state().cloud()?.clone(),
-        pool: record.offering().clone(),
+        offering: record.offering().clone(),
         price: draft.report.price_of(record.offering()),
         reason: reason.clone(),
     })

@@ -20,9 +20,9 @@ pub(crate) fn start_installs(draft: &mut Draft<'_>) {
         .filter(|machine| machine.phase == CloudPhase::Running)
         .map(|machine| &machine.id)
         .collect();
-    let ready_for_setup = draft.serials(|record| {
+    let ready_for_setup = draft.serials_where(|record| {
         record.state().cloud().is_some_and(|cloud| running_machines.contains(cloud))
-            && snapshot.policy.sets_up(record.offering())
+            && snapshot.policy.installs_machines(record.offering())
             && record.kind() == NodeKind::Worker
             && record.state().name() == StateName::Allocated
     });

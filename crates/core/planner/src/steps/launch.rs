@@ -4,21 +4,21 @@
 //! while its offering is in back-off, or while it would exceed a limit on machines, concurrency or upscaling speed.
 //! Launches in flight count toward these limits, so planning again launches no more.
 
-use super::scale::carry_out;
+use super::scale::execute;
 use crate::attempts::machines::is_probe;
 use crate::draft::{Draft, Serial};
-use crate::fleet::exists;
+use crate::fleet::is_launched;
 use crate::reason::{HoldReason, Reason};
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 use ostler_lifecycle::{Event, Instance, StateName};
 use ostler_model::{LaunchCause, Offering, OfferingId, OfferingIx, Policy, Timestamp};
 use ostler_scaling::decision::{Launch, Unfit};
-use ostler_scaling::supply::Supply;
+use ostler_scaling::limits::LaunchLimits;
 
 /// Moves each queued record to `Requested`, or reports what it is waiting for.
 pub(crate) fn request_launches(draft: &mut Draft<'_>) {
-    let queued = draft.serials(|record| record.state().name() == StateName::Queued);
+    let queued = draft.serials_where(|record| record.state().name() == StateName::Queued);
     if queued.is_empty() || draft.report.hold.is_some() || draft.memory.overrides.paused {
         return;
     }
@@ -35,7 +35,7 @@ pub(crate) fn request_launches(draft: &mut Draft<'_>) {
 
         request_launch(draft, serial, offering);
         usage.count_machine(Some(offering), StateName::Requested);
-        usage.limits.take(offering, 1);
+        usage.limits.reserve(offering, 1);
         usage.count_probe(draft, &draft.instances[&serial]);
     }
     reset_pending_unneeded_timers(draft);
@@ -45,17 +45,17 @@ pub(crate) fn request_launches(draft: &mut Draft<'_>) {
 pub(crate) fn launch_at_once(draft: &mut Draft<'_>, id: &OfferingId) -> Option<Serial> {
     let usage = LaunchUsage::new(draft);
     let offering = *usage.offering_indexes.get(id)?;
-    let is_held = draft.report.hold.is_some() || draft.memory.overrides.paused || !draft.is_seen(id);
+    let is_held = draft.report.hold.is_some() || draft.memory.overrides.paused || !draft.has_listing(id);
     if is_held
         || draft.is_suspended(id)
         || usage.in_flight >= draft.snapshot.policy.max_concurrent_launches
-        || draft.supply(|_| true).left(offering) == 0
+        || draft.launch_limits(|_| true).remaining(offering) == 0
     {
         return None;
     }
 
     let serial =
-        carry_out::launch(draft, &Launch { offering, count: 1, cause: LaunchCause::Demand }).pop()?;
+        execute::queue_launch(draft, &Launch { offering, count: 1, cause: LaunchCause::Demand }).pop()?;
     request_launch(draft, serial, offering);
     Some(serial)
 }
@@ -84,7 +84,7 @@ fn reset_pending_unneeded_timers(draft: &mut Draft<'_>) {
 /// How much of each limit is used by the machines that exist or have been requested.
 struct LaunchUsage<'a> {
     /// What the maximums and the `limits` setting still allow.
-    limits: Supply,
+    limits: LaunchLimits,
     offering_indexes: BTreeMap<&'a OfferingId, OfferingIx>,
     by_offering: Vec<OfferingUsage>,
     /// The launches of all offerings that have been requested, and have no machine yet.
@@ -104,17 +104,17 @@ struct OfferingUsage {
 impl<'a> LaunchUsage<'a> {
     fn new(draft: &Draft<'a>) -> Self {
         let initial_usage = |offering: &Offering| OfferingUsage {
-            backing_off_until: draft.unavailable(&offering.id).map(|backoff| backoff.until),
+            backing_off_until: draft.active_backoff(&offering.id).map(|backoff| backoff.until),
             ..OfferingUsage::default()
         };
         let mut usage = Self {
-            limits: draft.supply(exists),
-            offering_indexes: draft.offering_places(),
+            limits: draft.launch_limits(is_launched),
+            offering_indexes: draft.offering_indexes(),
             by_offering: draft.snapshot.offerings.iter().map(initial_usage).collect(),
             in_flight: 0,
             probed_suspects: BTreeSet::new(),
         };
-        for record in draft.instances.values().filter(|record| exists(record)) {
+        for record in draft.instances.values().filter(|record| is_launched(record)) {
             usage
                 .count_machine(usage.offering_indexes.get(record.offering()).copied(), record.state().name());
             usage.count_probe(draft, record);
@@ -156,7 +156,7 @@ fn launch_blocker(
     let offering = &draft.snapshot.offerings[index];
     let offering_usage = usage.by_offering[index];
 
-    if !draft.is_seen(&offering.id) {
+    if !draft.has_listing(&offering.id) {
         return Some(HoldReason::ProviderUnseen);
     }
     if let Some(until) = offering_usage.backing_off_until {
@@ -164,7 +164,7 @@ fn launch_blocker(
     }
 
     // Machines count toward the limits until they are gone, so a launch may have to wait for a termination.
-    match usage.limits.blocker(index) {
+    match usage.limits.blocking_limit(index) {
         Some(Unfit::AtLimit { limit }) => return Some(HoldReason::AtLimit { limit }),
         Some(_) => return Some(HoldReason::RoomTaken),
         None => {}
@@ -177,12 +177,12 @@ fn launch_blocker(
     let suspects = &draft.memory.attempts.suspects;
     let awaits_probe = !policy.is_ray_exact()
         && usage.probed_suspects.iter().any(|&probed| suspects[probed].implicates(offering));
-    if awaits_probe || draft.behind_a_probe.contains(&serial) {
+    if awaits_probe || draft.blocked_by_probe.contains(&serial) {
         return Some(HoldReason::Probing);
     }
 
     // Capacity that was requested as a whole is launched at once. The upscaling speed limits only the rest.
-    let is_exempt_from_speed = match draft.instances[&serial].launched_for() {
+    let is_exempt_from_speed = match draft.instances[&serial].launch_cause() {
         Some(LaunchCause::Min | LaunchCause::Floor | LaunchCause::Target) => true,
         Some(LaunchCause::Gang) => !policy.is_ray_exact(),
         _ => false,

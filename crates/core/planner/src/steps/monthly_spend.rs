@@ -4,9 +4,9 @@
 //! only when the rate changes, not in every plan.
 
 use crate::draft::Draft;
-use crate::fleet::exists;
-use crate::supply::by_offering;
-use ostler_model::Spending;
+use crate::fleet::is_launched;
+use crate::supply::count_by_offering;
+use ostler_model::MonthlySpend;
 
 /// Updates the hourly rate from the machines that exist. A machine is charged from its launch request until it is gone.
 pub(crate) fn update_monthly_spend(draft: &mut Draft<'_>) {
@@ -18,13 +18,13 @@ pub(crate) fn update_monthly_spend(draft: &mut Draft<'_>) {
 
     // Machines still cost money after their offering has been removed from the configuration.
     let former_offerings = draft.former_offerings();
-    let existing = draft.instances.values().filter(|record| exists(record));
-    let counts = by_offering(&snapshot.offerings, &former_offerings, existing);
+    let existing = draft.instances.values().filter(|record| is_launched(record));
+    let counts = count_by_offering(&snapshot.offerings, &former_offerings, existing);
     let rate = counts.iter().map(|(offering, count)| offering.price.times(*count)).sum();
 
     let previous = draft.memory.spending.unwrap_or_default();
     if rate != previous.rate {
         draft.memory.spending =
-            Some(Spending { since: snapshot.now, before: previous.at(snapshot.now), rate });
+            Some(MonthlySpend { since: snapshot.now, before: previous.total_at(snapshot.now), rate });
     }
 }

@@ -1,13 +1,13 @@
 //! Applies the [`Overrides`](crate::Overrides) that operators have set with `ostler drain`, `pause`, `protect` and
 //! `cap`, and drops those that are obsolete.
 
-use super::scale::carry_out;
+use super::scale::execute;
 use crate::draft::Draft;
 use crate::plan::{Severity, Subject};
 use crate::reason::{HoldReason, Reason};
 use alloc::collections::BTreeSet;
 use ostler_lifecycle::{Instance, StateName};
-use ostler_model::{EndCause, Timestamp};
+use ostler_model::{RemovalCause, Timestamp};
 
 /// Starts the drains that operators have requested, even while scaling is paused.
 ///
@@ -17,11 +17,11 @@ pub(crate) fn start_requested_drains(draft: &mut Draft<'_>, observed_at: Timesta
     if requested.is_empty() || super::shutdown::drain_blocker(draft).is_some() {
         return;
     }
-    let drainable = draft.serials(|record| {
-        requested.contains(record.id()) && is_running(record) && draft.is_seen(record.offering())
+    let drainable = draft.serials_where(|record| {
+        requested.contains(record.id()) && is_running(record) && draft.has_listing(record.offering())
     });
     for serial in drainable {
-        carry_out::remove(draft, serial, EndCause::Asked, observed_at);
+        execute::start_removal(draft, serial, RemovalCause::Asked, observed_at);
     }
 }
 
@@ -50,14 +50,15 @@ pub(crate) fn review_overrides(draft: &mut Draft<'_>) {
     if overrides.disruption_paused {
         draft.warn(Subject::Workload, Reason::DisruptionPaused);
         if draft.snapshot.policy.kubernetes().is_none() {
-            for serial in draft.serials(|record| can_be_kept(draft, record)) {
+            for serial in draft.serials_where(|record| can_be_kept(draft, record)) {
                 draft.explain(serial, None, Some(Reason::DisruptionPaused));
             }
         }
     }
 
     let protected = &draft.memory.overrides.protected;
-    for serial in draft.serials(|record| protected.contains(record.id()) && can_be_kept(draft, record)) {
+    for serial in draft.serials_where(|record| protected.contains(record.id()) && can_be_kept(draft, record))
+    {
         draft.explain(serial, None, Some(Reason::Protected));
     }
 }
@@ -78,7 +79,7 @@ fn prune_overrides(draft: &mut Draft<'_>) {
 
 /// Whether an override can keep the machine, which it cannot if the provider is about to take the machine away.
 fn can_be_kept(draft: &Draft<'_>, record: &Instance) -> bool {
-    is_running(record) && draft.notices.get(record).is_none()
+    is_running(record) && draft.notices.termination_notice(record).is_none()
 }
 
 fn is_running(record: &Instance) -> bool {

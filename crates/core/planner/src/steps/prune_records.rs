@@ -10,7 +10,7 @@ const FINAL_RECORDS_MAX: usize = 200;
 
 /// Deletes the final records that are past their retention, and the oldest ones if there are too many.
 pub(crate) fn prune_records(draft: &mut Draft<'_>) {
-    let mut oldest_first = draft.serials(|record| record.state().name().is_final());
+    let mut oldest_first = draft.serials_where(|record| record.state().name().is_final());
     oldest_first.sort_by_key(|serial| draft.instances[serial].since());
 
     let surplus = oldest_first.len().saturating_sub(FINAL_RECORDS_MAX);

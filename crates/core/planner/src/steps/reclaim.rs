@@ -4,17 +4,17 @@
 //! step only picks the moment of the drain: when the replacement is up, or else when there is just enough time left
 //! before the deadline. Polars workers cannot be drained, and are terminated instead.
 
-use super::scale::carry_out;
+use super::scale::execute;
 use crate::draft::{Draft, Serial};
 use crate::fleet;
-use crate::kubernetes::could_take_pods_of;
+use crate::kubernetes::offerings_suiting_pods_on;
 use crate::memory::Timers;
 use crate::plan::{Severity, Subject};
-use crate::polars::target_status::Names;
+use crate::polars::target_status::WorkerNames;
 use crate::reason::Reason;
 use ostler_lifecycle::{Event, Instance, State};
 use ostler_model::kube::Pod;
-use ostler_model::{EndCause, InstanceId, Millis, Motive, Timestamp};
+use ostler_model::{DrainMotive, InstanceId, Millis, RemovalCause, Timestamp};
 
 /// The least time that a busy Polars worker keeps running after a notice, in case Ostler's clock is ahead of the
 /// provider's.
@@ -25,22 +25,22 @@ const EVICTION_DELAY: Millis = Millis::secs(15);
 
 /// Reports each machine with a termination notice, and starts its removal when that is due.
 pub(crate) fn drain_reclaimed_machines(draft: &mut Draft<'_>, observed_at: Timestamp) {
-    let known_notices = core::mem::take(&mut draft.memory.announced);
+    let known_notices = core::mem::take(&mut draft.memory.interruption_notices);
     keep_notices_of_unlisted_machines(draft, &known_notices);
 
-    for serial in draft.serials(|record| draft.notices.get(record).is_some()) {
+    for serial in draft.serials_where(|record| draft.notices.termination_notice(record).is_some()) {
         let record = &draft.instances[&serial];
-        let Some(notice) = draft.notices.get(record) else { continue };
+        let Some(notice) = draft.notices.termination_notice(record) else { continue };
         let id = record.id().clone();
         let noticed_at = known_notices.get(&id).copied().unwrap_or(draft.snapshot.now);
-        draft.memory.announced.insert(id.clone(), noticed_at);
+        draft.memory.interruption_notices.insert(id.clone(), noticed_at);
 
         let reason = Reason::EndAnnounced { at: notice.at, why: notice.reason.clone() };
         draft.note(Subject::Instance(id), Severity::Warning, reason.clone());
 
         let is_held = draft.report.hold.is_some();
         let state = draft.instances[&serial].state();
-        if state.end_cause().is_some() {
+        if state.removal_cause().is_some() {
             // A voluntary drain may wait for replicas until after the machine is gone. Cancel it, so that a later plan
             // starts a drain that respects the deadline.
             if !is_held
@@ -53,14 +53,14 @@ pub(crate) fn drain_reclaimed_machines(draft: &mut Draft<'_>, observed_at: Times
         }
 
         // The node of a starting machine may join and get work at any moment, so wait until it can be drained.
-        let is_starting = fleet::stage(state.name()).is_coming();
+        let is_starting = fleet::stage(state.name()).is_starting();
         let should_remove = !is_held
             && !is_starting
             && (is_urgent(draft, serial, notice.at, noticed_at)
                 || runs_only_ray_workers(draft, serial)
                 || is_replacement_ready(draft, serial, noticed_at));
         if should_remove {
-            carry_out::remove(draft, serial, EndCause::Reclaimed, observed_at);
+            execute::start_removal(draft, serial, RemovalCause::Reclaimed, observed_at);
         } else {
             draft.explain(serial, None, Some(reason));
         }
@@ -73,13 +73,13 @@ fn keep_notices_of_unlisted_machines(draft: &mut Draft<'_>, known_notices: &Time
     if known_notices.is_empty() {
         return;
     }
-    let listed = Names::of_listings(&draft.snapshot.listings, &draft.snapshot.workload);
+    let listed = WorkerNames::from_listings(&draft.snapshot.listings, &draft.snapshot.workload);
     for record in draft.instances.values() {
         if record.state().cloud().is_some()
-            && !listed.lists(record)
+            && !listed.has_machine_of(record)
             && let Some(&noticed_at) = known_notices.get(record.id())
         {
-            draft.memory.announced.insert(record.id().clone(), noticed_at);
+            draft.memory.interruption_notices.insert(record.id().clone(), noticed_at);
         }
     }
 }
@@ -92,7 +92,7 @@ fn has_unfinished_voluntary_drain(draft: &Draft<'_>, serial: Serial) -> bool {
     };
 
     let needs_eviction = |pod: &Pod| pod.node.as_ref() == Some(node) && pod.is_movable();
-    Motive::of(*cause).is_choice() && cluster.pods.iter().any(needs_eviction)
+    DrainMotive::from_cause(*cause).is_discretionary() && cluster.pods.iter().any(needs_eviction)
 }
 
 /// Whether the removal cannot wait any longer. A notice without a `deadline` is never urgent.
@@ -148,8 +148,8 @@ fn is_replacement_ready(draft: &Draft<'_>, serial: Serial, noticed_at: Timestamp
 
     // Keep the machine if a Polars query may run on it, or if a replacement may be impossible to get.
     if draft.may_be_busy(serial, noticed_at)
-        || draft.displaced
-        || draft.unavailable(record.offering()).is_some()
+        || draft.has_displaced_work
+        || draft.active_backoff(record.offering()).is_some()
     {
         return false;
     }
@@ -159,15 +159,17 @@ fn is_replacement_ready(draft: &Draft<'_>, serial: Serial, noticed_at: Timestamp
 
     // Wait for each machine that was launched since the notice and could take the work. `None` means any offering.
     let suitable_offerings = match (draft.snapshot.kubernetes(), node) {
-        (Some((policy, cluster)), Some(node)) => Some(could_take_pods_of(draft, policy, cluster, node)),
+        (Some((policy, cluster)), Some(node)) => {
+            Some(offerings_suiting_pods_on(draft, policy, cluster, node))
+        }
         _ => None,
     };
     let is_starting_replacement = |other: &Instance| {
-        fleet::stage(other.state().name()).is_coming()
+        fleet::stage(other.state().name()).is_starting()
             && suitable_offerings.as_ref().is_none_or(|suitable| {
                 suitable.contains(other.offering()) || other.offering() == record.offering()
             })
-            && draft.notices.get(other).is_none()
+            && draft.notices.termination_notice(other).is_none()
             && other.history().first().is_some_and(|created| created.at >= noticed_at)
             && !draft.waits_for_room(other.serial())
     };

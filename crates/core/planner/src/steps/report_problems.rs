@@ -7,7 +7,7 @@ use crate::reason::Reason;
 use alloc::collections::BTreeSet;
 use alloc::string::ToString;
 use ostler_lifecycle::{Instance, StateName};
-use ostler_model::{EndCause, Millis, OfferingIx, Policy};
+use ostler_model::{Millis, OfferingIx, Policy, RemovalCause};
 
 pub(crate) fn report_problems(draft: &mut Draft<'_>) {
     report_invalid_records(draft);
@@ -20,21 +20,21 @@ pub(crate) fn report_problems(draft: &mut Draft<'_>) {
 /// Reports the offerings that have a scheduled minimum, that have reached a limit, or that keep losing machines.
 fn report_offering_conditions(draft: &mut Draft<'_>) {
     let snapshot = draft.snapshot;
-    let limits = draft.supply(|_| true);
+    let limits = draft.launch_limits(|_| true);
     for (index, offering) in OfferingIx::enumerate(&snapshot.offerings) {
         // A schedule is worth mentioning only if it sets the minimum that is in force.
-        if let Some(schedule) = snapshot.policy.scheduled(offering, snapshot.now)
+        if let Some(schedule) = snapshot.policy.scheduled_min(offering, snapshot.now)
             && schedule.min == offering.min.max(offering.pool.min)
         {
             let reason = Reason::Scheduled { name: schedule.name.clone(), min: schedule.min };
             report_condition(draft, index, Severity::Info, reason);
         }
-        if let Some(limit) = limits.reached(index)
+        if let Some(limit) = limits.reached_weighted_limit(index)
             && offering.max > 0
         {
             report_condition(draft, index, Severity::Warning, Reason::LimitReached { limit });
         }
-        if let Some(until) = draft.health(offering).loses_machines() {
+        if let Some(until) = draft.health(offering).avoided_for_losses_until() {
             report_condition(draft, index, Severity::Warning, Reason::PoolLosesMachines { until });
         }
     }
@@ -63,7 +63,7 @@ fn report_invalid_records(draft: &mut Draft<'_>) {
     let being_removed: BTreeSet<_> = draft
         .instances
         .values()
-        .filter(|record| record.state().end_cause().is_some() || record.state().name().is_final())
+        .filter(|record| record.state().removal_cause().is_some() || record.state().name().is_final())
         .map(|record| record.id().to_string())
         .collect();
     for fault in draft.report.faults.clone() {
@@ -77,7 +77,7 @@ fn report_invalid_records(draft: &mut Draft<'_>) {
 /// Warns about records that have been in one state for too long, where no timeout would end the wait.
 fn report_stuck_records(draft: &mut Draft<'_>) {
     let snapshot = draft.snapshot;
-    let stuck = draft.serials(|record| {
+    let stuck = draft.serials_where(|record| {
         stuck_after(&snapshot.policy, record).is_some_and(|limit| snapshot.now.since(record.since()) > limit)
     });
     for serial in stuck {
@@ -94,8 +94,8 @@ fn stuck_after(policy: &Policy, record: &Instance) -> Option<Millis> {
     match record.state().name() {
         // Drains take time: pods wait for their PodDisruptionBudgets, and Ray tasks run to completion.
         StateName::Draining if policy.kubernetes().is_some() => Some(usual.max(policy.drain_grace)),
-        StateName::Draining => match record.state().end_cause() {
-            Some(EndCause::Consolidated) => Some(Millis::NEVER),
+        StateName::Draining => match record.state().removal_cause() {
+            Some(RemovalCause::Consolidated) => Some(Millis::NEVER),
             Some(cause) if !cause.is_idle() => Some(usual.max(policy.drain_grace)),
             _ => Some(usual),
         },

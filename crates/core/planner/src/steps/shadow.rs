@@ -12,7 +12,7 @@ use alloc::collections::BTreeMap;
 use alloc::format;
 use alloc::vec::Vec;
 use ostler_lifecycle::Event;
-use ostler_model::{EndCause, InstanceId, LaunchCause, OfferingId};
+use ostler_model::{InstanceId, LaunchCause, OfferingId, RemovalCause};
 
 /// In shadow mode, reports what Ostler would launch and remove.
 pub(crate) fn report_shadow_decisions(draft: &mut Draft<'_>) {
@@ -45,24 +45,28 @@ fn report_launches(draft: &mut Draft<'_>, steps: &[Step]) {
         if step.event.is_none()
             && let Reason::Wanted { cause } = &step.reason
         {
-            *launches.entry((&step.pool, *cause)).or_default() += 1;
+            *launches.entry((&step.offering, *cause)).or_default() += 1;
         }
     }
 
-    let vocabulary = Vocabulary::of(&draft.snapshot.policy);
+    let vocabulary = Vocabulary::from_policy(&draft.snapshot.policy);
     for ((offering, cause), count) in launches {
         *draft.report.would_change.launch.entry(offering.clone()).or_default() += count;
         let message = format!("would launch {} {}", vocabulary.nodes(count), vocabulary.launch_cause(cause));
-        draft.would(Subject::Pool(offering.as_str().into()), &format!("pool {offering}"), message);
+        draft.report_shadow_action(
+            Subject::Pool(offering.as_str().into()),
+            &format!("pool {offering}"),
+            message,
+        );
     }
 }
 
 /// Reports each machine that the steps would drain or terminate.
 fn report_removals(draft: &mut Draft<'_>, steps: &[Step]) {
-    let causes: BTreeMap<&InstanceId, EndCause> = steps.iter().filter_map(as_removal).collect();
+    let causes: BTreeMap<&InstanceId, RemovalCause> = steps.iter().filter_map(as_removal).collect();
     let snapshot = draft.snapshot;
-    let vocabulary = Vocabulary::of(&snapshot.policy);
-    for serial in draft.serials(|record| causes.contains_key(record.id())) {
+    let vocabulary = Vocabulary::from_policy(&snapshot.policy);
+    for serial in draft.serials_where(|record| causes.contains_key(record.id())) {
         let record = draft.instances[&serial].clone();
         if let Some(node) = record.state().node() {
             draft.report.would_change.remove.insert(node.clone(), record.offering().clone());
@@ -70,12 +74,12 @@ fn report_removals(draft: &mut Draft<'_>, steps: &[Step]) {
         let message = format!("would be removed: {}", vocabulary.end_cause(causes[record.id()]));
         draft.explain(serial, None, Some(Reason::Would { what: message.clone() }));
         let name = format!("{} {}", vocabulary.node(), record.id());
-        draft.would(Subject::Instance(record.id().clone()), &name, message);
+        draft.report_shadow_action(Subject::Instance(record.id().clone()), &name, message);
     }
 }
 
 /// The instance that the step drains or terminates, and the cause. `None` for other steps.
-fn as_removal(step: &Step) -> Option<(&InstanceId, EndCause)> {
+fn as_removal(step: &Step) -> Option<(&InstanceId, RemovalCause)> {
     match step.event {
         Some(Event::DrainRequested { cause, .. } | Event::TerminationRequested { cause }) => {
             Some((&step.instance, cause))

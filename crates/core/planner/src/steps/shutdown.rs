@@ -5,17 +5,17 @@
 //! has adopted them.
 
 use crate::draft::{Draft, Serial};
-use crate::evidence::cluster::may_be_another;
+use crate::evidence::cluster::may_be_other_cluster;
 use crate::memory::PolarsMemory;
 use crate::plan::{Severity, Subject};
 use crate::reason::{HoldReason, Reason};
 use crate::snapshot::Snapshot;
 use alloc::collections::BTreeSet;
 use ostler_lifecycle::{Event, Instance, StateName};
-use ostler_model::{CloudId, CloudInstance, EndCause, Node, NodeStatus, OfferingId};
-use ostler_scaling::ray::problem::Keep;
+use ostler_model::{CloudId, CloudInstance, Node, NodeStatus, OfferingId, RemovalCause};
+use ostler_scaling::ray::types::KeepReason;
 
-const CAUSE: EndCause = EndCause::Shutdown;
+const CAUSE: RemovalCause = RemovalCause::Shutdown;
 
 /// Takes the next step toward removing each machine. `is_past_deadline` means that the time for draining is over.
 pub(crate) fn remove_all_machines(draft: &mut Draft<'_>, is_past_deadline: bool) {
@@ -26,13 +26,13 @@ pub(crate) fn remove_all_machines(draft: &mut Draft<'_>, is_past_deadline: bool)
     }
 
     let owned = owned_machines(draft);
-    for serial in draft.serials(|record| !record.state().name().is_final()) {
+    for serial in draft.serials_where(|record| !record.state().name().is_final()) {
         let record = &draft.instances[&serial];
         if !is_owned(record, &owned) {
-            draft.explain(serial, Some(Keep::Protected), None);
+            draft.explain(serial, Some(KeepReason::Protected), None);
         } else if record.state().cloud().is_none() {
             withdraw_launch(draft, serial);
-        } else if hold.is_none() && draft.is_seen(record.offering()) {
+        } else if hold.is_none() && draft.has_listing(record.offering()) {
             remove_machine(draft, serial, is_past_deadline);
         }
     }
@@ -59,7 +59,7 @@ pub(super) fn drain_blocker(draft: &Draft<'_>) -> Option<HoldReason> {
     if draft.memory.identity.disputed && draft.report.hold.is_some() {
         return draft.report.hold.clone();
     }
-    let Some((state, _)) = draft.snapshot.seen() else {
+    let Some((state, _)) = draft.snapshot.observed_state() else {
         return Some(HoldReason::Unobserved { failure: draft.snapshot.observation_failure().cloned() });
     };
     let is_head_up = state.nodes.iter().any(|node| node.head && node.status.is_up());
@@ -78,7 +78,7 @@ fn owned_machines(draft: &Draft<'_>) -> BTreeSet<(CloudId, OfferingId)> {
     let has_valid_token = |machine: &CloudInstance| {
         let Some((name, _)) = &machine.launched_for else { return false };
         // If the listings may show a different cluster, a token from any Ostler is not enough.
-        !may_be_another(draft)
+        !may_be_other_cluster(draft)
             || memory.serial_of(name).is_some()
             || used_in_own_cluster.contains(&machine.id)
     };
@@ -87,7 +87,7 @@ fn owned_machines(draft: &Draft<'_>) -> BTreeSet<(CloudId, OfferingId)> {
         .snapshot
         .listed_machines()
         .filter(|machine| has_valid_token(machine) || memory.is_adopted(&machine.id))
-        .map(|machine| (machine.id.clone(), machine.pool.clone()))
+        .map(|machine| (machine.id.clone(), machine.offering.clone()))
         .collect()
 }
 
@@ -95,12 +95,12 @@ fn owned_machines(draft: &Draft<'_>) -> BTreeSet<(CloudId, OfferingId)> {
 /// the cluster that the store belongs to.
 fn was_used_in_own_cluster(record: &Instance) -> bool {
     let state = record.state();
-    state.name() == StateName::Installing || state.node().is_some() || state.end_cause().is_some()
+    state.name() == StateName::Installing || state.node().is_some() || state.removal_cause().is_some()
 }
 
 /// Whether this store launched the record's machine, or the machine is among the `owned` ones.
 fn is_owned(record: &Instance, owned: &BTreeSet<(CloudId, OfferingId)>) -> bool {
-    record.launched_for().is_some()
+    record.launch_cause().is_some()
         || record
             .state()
             .cloud()
@@ -133,7 +133,7 @@ fn remove_machine(draft: &mut Draft<'_>, serial: Serial, is_past_deadline: bool)
             draft.apply(serial, terminate, reason);
         }
         // The drain needs an observation from after the node came up, or returned from an earlier drain.
-        StateName::Running if draft.is_observed(record) => {
+        StateName::Running if draft.is_observed_since_transition(record) => {
             let drain =
                 Event::DrainRequested { cause: CAUSE, deadline: snapshot.policy.shutdown, starting: None };
             draft.apply(serial, drain, reason);
@@ -141,7 +141,7 @@ fn remove_machine(draft: &mut Draft<'_>, serial: Serial, is_past_deadline: bool)
         StateName::Allocated | StateName::Installing => {
             // A node that is not fully initialized may already have work. Accept it, so that a later plan drains it.
             if should_drain && let Some(node) = ready_node_on(snapshot, record) {
-                super::nodes::mark_joined(draft, serial, node);
+                super::sync_nodes::mark_joined(draft, serial, node);
             } else {
                 draft.apply(serial, terminate, reason);
             }

@@ -10,7 +10,7 @@ use crate::attempts::machines::planned_at;
 use crate::attempts::{LaunchFault, Suspect};
 use crate::draft::{Draft, Serial};
 use ostler_lifecycle::Instance;
-use ostler_model::{EndCause, Millis, OfferingId};
+use ostler_model::{Millis, OfferingId, RemovalCause};
 
 /// The timeout grows to at most eight times its setting, such as from 15 minutes to 2 hours.
 const DOUBLINGS_MAX: u32 = 3;
@@ -33,7 +33,7 @@ pub(super) fn is_late(draft: &Draft<'_>, serial: Serial, age: Millis) -> bool {
 
     // Once several offerings have been late, they are more likely broken than slow. The work then tries others at the
     // usual pace, while this machine may still use the longer timeout.
-    let doublings = if late_suspects(draft, record).any(Suspect::is_wide) {
+    let doublings = if late_suspects(draft, record).any(Suspect::is_widened) {
         doublings_of_recent_nodes(draft, record)
     } else {
         doublings(draft, record)
@@ -50,7 +50,7 @@ pub(super) fn record_timeout(draft: &mut Draft<'_>, serial: Serial) {
     let record = &draft.instances[&serial];
     let granted = doublings(draft, record);
     let memory = draft.memory.offerings.entry(record.offering().clone()).or_default();
-    memory.late = memory.late.max(granted + 1);
+    memory.timeout_doublings = memory.timeout_doublings.max(granted + 1);
     memory.timed_out_at = Some(draft.snapshot.now);
 }
 
@@ -65,7 +65,7 @@ pub(super) fn record_join(draft: &mut Draft<'_>, serial: Serial) {
     // Do not create an entry that would hold only defaults.
     if needed_doublings > 0 || draft.memory.offerings.contains_key(record.offering()) {
         let memory = draft.memory.offerings.entry(record.offering().clone()).or_default();
-        memory.late = needed_doublings;
+        memory.timeout_doublings = needed_doublings;
         memory.timed_out_at = None;
     }
 }
@@ -90,7 +90,7 @@ fn doublings_of_recent_nodes(draft: &Draft<'_>, record: &Instance) -> u32 {
     recent_boots(draft, offering)
         .filter_map(|(joined, _)| draft.memory.offerings.get(joined.offering()))
         .filter(|memory| memory.timed_out_at.is_none())
-        .map(|memory| memory.late)
+        .map(|memory| memory.timeout_doublings)
         .max()
         .unwrap_or(0)
 }
@@ -125,11 +125,11 @@ fn follows_an_overdue_launch(draft: &Draft<'_>, record: &Instance) -> bool {
 /// How many times in a row the offering has timed out. A machine from the same batch as `record` does not count, or the
 /// first timeout of a batch would extend the timeouts of all the others.
 fn earlier_timeouts(draft: &Draft<'_>, record: &Instance, offering: &OfferingId) -> u32 {
-    let timeouts = draft.memory.offerings.get(offering).map_or(0, |memory| memory.late);
+    let timeouts = draft.memory.offerings.get(offering).map_or(0, |memory| memory.timeout_doublings);
     let is_timed_out_sibling = |other: &Instance| {
         planned_at(other) == planned_at(record)
             && other.offering() == offering
-            && other.state().end_cause() == Some(EndCause::NeverJoined)
+            && other.state().removal_cause() == Some(RemovalCause::NeverJoined)
     };
     if timeouts > 0 && draft.instances.values().any(is_timed_out_sibling) { timeouts - 1 } else { timeouts }
 }

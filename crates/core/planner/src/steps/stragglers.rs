@@ -6,7 +6,7 @@
 
 use crate::attempts::LaunchFault;
 use crate::attempts::attributes::Attributes;
-use crate::attempts::machines::{came_up, entered, note_failure, planned_at};
+use crate::attempts::machines::{first_entered_at, join_time, planned_at, record_failure};
 use crate::draft::{Draft, Serial};
 use crate::fleet::is_booting;
 use crate::plan::{Severity, Subject};
@@ -14,7 +14,7 @@ use crate::reason::Reason;
 use alloc::collections::BTreeMap;
 use ostler_lifecycle::{Instance, StateName};
 use ostler_model::{Millis, NodeStatus, Offering, OfferingId};
-use ostler_scaling::ray::problem::Keep;
+use ostler_scaling::ray::types::KeepReason;
 
 /// How many recent machines are measured. The slowest of them defines the boot time.
 const MEASURED_BOOTS: usize = 5;
@@ -35,13 +35,13 @@ impl<'a> Stragglers<'a> {
     pub(super) fn record_if_overdue(&mut self, draft: &mut Draft<'a>, serial: Serial, waited: Millis) {
         let record = &draft.instances[&serial];
         let Some(offering) = draft.offering(record.offering()) else { return };
-        let is_adopted = record.launched_for().is_none();
+        let is_adopted = record.launch_cause().is_none();
         if !is_booting(record) || is_adopted || draft.snapshot.policy.is_ray_exact() {
             return;
         }
 
         if self.exceeds_threshold(draft, offering, waited) && !has_work(draft, record) {
-            note_failure(draft, serial, LaunchFault::Late, draft.snapshot.now);
+            record_failure(draft, serial, LaunchFault::Late, draft.snapshot.now);
         }
     }
 
@@ -57,9 +57,9 @@ impl<'a> Stragglers<'a> {
 
         let has_overtaken = |other: &Instance| {
             other.offering() == record.offering()
-                && other.launched_for().is_some()
+                && other.launch_cause().is_some()
                 && planned_at(other) > planned_at(record)
-                && came_up(other).is_some()
+                && join_time(other).is_some()
         };
         // The later node may have been slow too, so the machine must also be overdue by the newest boot times.
         self.exceeds_threshold(draft, offering, waited)
@@ -75,7 +75,7 @@ impl<'a> Stragglers<'a> {
 
 /// Makes the scaling policies ignore the overdue machines as capacity.
 pub(super) fn write_off_overdue(draft: &mut Draft<'_>) {
-    let overdue = draft.serials(|record| is_overdue(draft, record));
+    let overdue = draft.serials_where(|record| is_overdue(draft, record));
     draft.written_off.extend(overdue);
 }
 
@@ -84,7 +84,7 @@ pub(super) fn report_overdue(draft: &mut Draft<'_>) {
     for serial in draft.written_off.clone() {
         let id = draft.instances[&serial].id().clone();
         if draft.memory.attempts.is_overdue(&id) && is_booting(&draft.instances[&serial]) {
-            draft.explain(serial, Some(Keep::Coming), Some(Reason::StartOverdue));
+            draft.explain(serial, Some(KeepReason::Starting), Some(Reason::StartOverdue));
             draft.note(Subject::Instance(id), Severity::Warning, Reason::StartOverdue);
         }
     }
@@ -107,7 +107,7 @@ pub(super) fn recent_boots<'d>(
     offering: &'d Offering,
 ) -> impl Iterator<Item = (&'d Instance, Millis)> {
     let measure = move |record: &'d Instance| {
-        let boot_time = came_up(record)?.since(entered(record, StateName::Requested)?);
+        let boot_time = join_time(record)?.since(first_entered_at(record, StateName::Requested)?);
         have_similar_boot_times(draft.offering(record.offering())?, offering).then_some((record, boot_time))
     };
     draft.instances.values().rev().filter_map(measure).take(MEASURED_BOOTS)
@@ -135,8 +135,8 @@ fn have_similar_boot_times(left: &Offering, right: &Offering) -> bool {
     if left.pool.name != right.pool.name {
         return false;
     }
-    let left = Attributes::of(left);
-    let right = Attributes::of(right);
+    let left = Attributes::from_offering(left);
+    let right = Attributes::from_offering(right);
     let is_bare_metal = |attributes: &Attributes| attributes.instance_type.contains("metal");
     left.has_accelerators == right.has_accelerators && is_bare_metal(&left) == is_bare_metal(&right)
 }

@@ -19,7 +19,7 @@ use alloc::vec::Vec;
 use ostler_lifecycle::{Event, Instance, State, StateName};
 use ostler_model::kube::NODE_POOL;
 use ostler_model::{
-    CloudId, CloudInstance, CloudPhase, EndCause, InstanceId, NodeId, NodeKind, OfferingId, WorkloadState,
+    CloudId, CloudInstance, CloudPhase, InstanceId, NodeId, NodeKind, OfferingId, RemovalCause, WorkloadState,
 };
 
 /// Updates the records from the providers' listings.
@@ -54,7 +54,7 @@ fn report_unowned_machines(draft: &mut Draft<'_>) {
 /// Drops an operator's `ostler adopt` once its machine is gone. Only a complete set of listings can show that.
 fn prune_adoptions(draft: &mut Draft<'_>, machines: &[&CloudInstance]) {
     if draft.memory.overrides.adopted.is_empty()
-        || !draft.snapshot.offerings.iter().all(|offering| draft.is_seen(&offering.id))
+        || !draft.snapshot.offerings.iter().all(|offering| draft.has_listing(&offering.id))
     {
         return;
     }
@@ -72,7 +72,7 @@ fn records_match_listings(draft: &Draft<'_>, machines: &[&CloudInstance]) -> boo
         .filter_map(|record| Some((record.state().cloud()?, record.offering())))
         .collect();
     recorded.sort();
-    recorded.into_iter().eq(machines.iter().map(|machine| (&machine.id, &machine.pool)))
+    recorded.into_iter().eq(machines.iter().map(|machine| (&machine.id, &machine.offering)))
 }
 
 fn report_failed_listings(draft: &mut Draft<'_>) {
@@ -98,7 +98,9 @@ fn catch_up_outdated_store(draft: &mut Draft<'_>, machines: &[&CloudInstance]) -
     let mut has_undated_machine = false;
     for machine in machines {
         let Some((launched_for, _)) = &machine.launched_for else { continue };
-        if owners.of(&machine.id, &machine.pool).is_some() || record_ids.contains(launched_for) {
+        if owners.owner_of_machine(&machine.id, &machine.offering).is_some()
+            || record_ids.contains(launched_for)
+        {
             continue;
         }
 
@@ -108,7 +110,8 @@ fn catch_up_outdated_store(draft: &mut Draft<'_>, machines: &[&CloudInstance]) -
             continue;
         };
         // A creation time after the listing comes from a clock that is ahead of Ostler's, and proves nothing.
-        let is_plausible = draft.looked_at(&machine.pool).is_some_and(|listed_at| created_at <= listed_at);
+        let is_plausible =
+            draft.listed_at(&machine.offering).is_some_and(|listed_at| created_at <= listed_at);
         if is_plausible && polars_request_at.is_some_and(|requested_at| created_at > requested_at) {
             has_machine_newer_than_request = true;
         }
@@ -125,18 +128,18 @@ fn catch_up_outdated_store(draft: &mut Draft<'_>, machines: &[&CloudInstance]) -
         draft.memory.polars.target = None;
         draft.memory.polars.refused = None;
     }
-    draft.announce(Subject::Workload, Severity::Warning, Reason::StoreOutdated);
+    draft.log_event(Subject::Workload, Severity::Warning, Reason::StoreOutdated);
     true
 }
 
 /// An outdated store repeats the launches that were in flight when it was copied. Puts those back into the queue that
 /// would now exceed a limit.
 fn requeue_launches_over_limit(draft: &mut Draft<'_>) {
-    let mut limits = draft.supply(|record| record.state().cloud().is_some());
-    let offering_indexes = draft.offering_places();
-    for serial in draft.serials(|record| record.state().name() == StateName::Requested) {
+    let mut limits = draft.launch_limits(|record| record.state().cloud().is_some());
+    let offering_indexes = draft.offering_indexes();
+    for serial in draft.serials_where(|record| record.state().name() == StateName::Requested) {
         let Some(&offering) = offering_indexes.get(draft.instances[&serial].offering()) else { continue };
-        if limits.take_up_to(offering, 1) == 0 {
+        if limits.reserve_up_to(offering, 1) == 0 {
             draft.apply(serial, Event::LaunchRequeued, Reason::StoreOutdated);
         }
     }
@@ -149,7 +152,7 @@ fn claim_launched_machines(draft: &mut Draft<'_>, machines: &[&CloudInstance]) {
     let mut unclaimed: BTreeMap<&InstanceId, Vec<&CloudInstance>> = BTreeMap::new();
     for machine in machines {
         if let Some((launched_for, _)) = &machine.launched_for
-            && owners.of(&machine.id, &machine.pool).is_none()
+            && owners.owner_of_machine(&machine.id, &machine.offering).is_none()
             && machine.phase != CloudPhase::Stopping
         {
             unclaimed.entry(launched_for).or_default().push(machine);
@@ -159,7 +162,7 @@ fn claim_launched_machines(draft: &mut Draft<'_>, machines: &[&CloudInstance]) {
     let listed = machine_keys(machines);
     let nodes_up = draft.snapshot.observed_nodes().iter().filter(|node| node.status.is_up());
     let with_live_node: BTreeSet<&CloudId> = nodes_up.filter_map(|node| node.cloud.as_ref()).collect();
-    let claimants = draft.serials(|record| match record.state().cloud() {
+    let claimants = draft.serials_where(|record| match record.state().cloud() {
         None => record.state().name() == StateName::Requested,
         // A machine whose node is up has not been renamed, even if it is missing from the listing. The other machine
         // with the same token then comes from another launch attempt.
@@ -186,8 +189,8 @@ fn claim_launched_machines(draft: &mut Draft<'_>, machines: &[&CloudInstance]) {
 fn allocate(draft: &mut Draft<'_>, serial: Serial, machine: &CloudInstance) {
     let Some(record) = draft.instances.get_mut(&serial) else { return };
     let is_current_attempt = launch_attempt(machine) == record.attempt();
-    if *record.offering() != machine.pool {
-        record.correct_offering(machine.pool.clone());
+    if *record.offering() != machine.offering {
+        record.correct_offering(machine.offering.clone());
     }
 
     record_successful_launch(draft, serial);
@@ -199,7 +202,7 @@ fn allocate(draft: &mut Draft<'_>, serial: Serial, machine: &CloudInstance) {
 /// be a second machine with work on it, which must not inherit the record's dead node or termination.
 fn may_be_renamed(draft: &Draft<'_>, record: &Instance, machine: &CloudInstance) -> bool {
     record.attempt() == 1
-        || fleet::stage(record.state().name()).is_coming()
+        || fleet::stage(record.state().name()).is_starting()
         || draft.node_of(record).is_some_and(|node| node.cloud.as_ref() == Some(&machine.id))
 }
 
@@ -227,8 +230,8 @@ fn machine_of_latest_attempt<'m>(
 ) -> Option<&'m CloudInstance> {
     // A provider may answer a launch with another offering of the same pool. A renamed machine keeps its offering.
     let has_expected_offering = |machine: &CloudInstance| match record.state().cloud() {
-        Some(_) => machine.pool == *record.offering(),
-        None => draft.pool_name(&machine.pool) == draft.pool_name(record.offering()),
+        Some(_) => machine.offering == *record.offering(),
+        None => draft.pool_name(&machine.offering) == draft.pool_name(record.offering()),
     };
     candidates
         .iter()
@@ -244,7 +247,7 @@ fn launch_attempt(machine: &CloudInstance) -> u32 {
 
 /// The id and offering of each machine. Ids alone are unique only within a provider.
 fn machine_keys<'m>(machines: &[&'m CloudInstance]) -> BTreeSet<(&'m CloudId, &'m OfferingId)> {
-    machines.iter().map(|machine| (&machine.id, &machine.pool)).collect()
+    machines.iter().map(|machine| (&machine.id, &machine.offering)).collect()
 }
 
 /// Moves the records of machines that are no longer listed to `Terminated`.
@@ -256,21 +259,21 @@ fn close_records_of_vanished_machines(
     let up_nodes: BTreeSet<&NodeId> =
         state.nodes.iter().filter(|node| node.status.is_up()).map(|node| &node.id).collect();
     let listed = machine_keys(machines);
-    for serial in draft.serials(|record| record.state().cloud().is_some()) {
+    for serial in draft.serials_where(|record| record.state().cloud().is_some()) {
         let record = &draft.instances[&serial];
         let Some(cloud) = record.state().cloud() else { continue };
         if listed.contains(&(cloud, record.offering())) {
             continue;
         }
         let node_is_up = record.state().node().is_some_and(|node| up_nodes.contains(node));
-        if !draft.looks.has_vanished(record, node_is_up) {
+        if !draft.listing_times.has_vanished(record, node_is_up) {
             continue;
         }
 
         // If Ostler was removing the machine, this is the normal end, and the record keeps its own cause.
         let external_cause = external_end_cause(draft, record);
-        let event = Event::MachineGone { cause: external_cause.unwrap_or(EndCause::Vanished) };
-        let reason = match record.state().end_cause().or(external_cause) {
+        let event = Event::MachineGone { cause: external_cause.unwrap_or(RemovalCause::Vanished) };
+        let reason = match record.state().removal_cause().or(external_cause) {
             Some(cause) => Reason::Removed { cause },
             None => Reason::MachineVanished,
         };
@@ -279,25 +282,26 @@ fn close_records_of_vanished_machines(
 }
 
 /// Why a machine has left the listing, if the provider reclaimed it or it was handed back to Karpenter.
-fn external_end_cause(draft: &Draft<'_>, record: &Instance) -> Option<EndCause> {
-    if draft.memory.announced.contains_key(record.id()) {
-        return Some(EndCause::Reclaimed);
+fn external_end_cause(draft: &Draft<'_>, record: &Instance) -> Option<RemovalCause> {
+    if draft.memory.interruption_notices.contains_key(record.id()) {
+        return Some(RemovalCause::Reclaimed);
     }
 
     let node = draft.node_of(record)?;
-    let belongs_to_karpenter = node.pool.is_none() && node.labels.contains_key(NODE_POOL);
-    belongs_to_karpenter.then_some(EndCause::HandedBack)
+    let belongs_to_karpenter = node.offering.is_none() && node.labels.contains_key(NODE_POOL);
+    belongs_to_karpenter.then_some(RemovalCause::HandedBack)
 }
 
 /// Creates records for the workers that have none, for example because their launch was given up or the store was lost.
 /// Machines that may belong to another cluster are marked as unconfirmed.
 fn adopt_unrecorded_machines(draft: &mut Draft<'_>, machines: &[&CloudInstance]) {
     let owners = draft.owners();
-    let has_record = |machine: &CloudInstance| owners.of(&machine.id, &machine.pool).is_some();
+    let has_record =
+        |machine: &CloudInstance| owners.owner_of_machine(&machine.id, &machine.offering).is_some();
     let recorded_tokens: BTreeSet<_> = machines
         .iter()
         .filter(|machine| has_record(machine))
-        .filter_map(|machine| Some((machine.launched_for.as_ref()?, &machine.pool)))
+        .filter_map(|machine| Some((machine.launched_for.as_ref()?, &machine.offering)))
         .collect();
     let terminated = terminated_records(draft);
     let queued: BTreeMap<InstanceId, Serial> = draft
@@ -310,7 +314,7 @@ fn adopt_unrecorded_machines(draft: &mut Draft<'_>, machines: &[&CloudInstance])
         .snapshot
         .listed_machines_with_provider()
         .filter(|(_, machine)| !has_record(machine))
-        .map(|(provider, machine)| ((&machine.id, &machine.pool), provider))
+        .map(|(provider, machine)| ((&machine.id, &machine.offering), provider))
         .collect();
 
     for machine in machines {
@@ -321,13 +325,13 @@ fn adopt_unrecorded_machines(draft: &mut Draft<'_>, machines: &[&CloudInstance])
         let is_duplicate = machine
             .launched_for
             .as_ref()
-            .is_some_and(|token| recorded_tokens.contains(&(token, &machine.pool)));
+            .is_some_and(|token| recorded_tokens.contains(&(token, &machine.offering)));
         if is_duplicate || is_stale_entry(draft, &terminated, machine) {
             continue;
         }
 
         let (serial, id) = draft.memory.next_id();
-        if let Some(provider) = providers.get(&(&machine.id, &machine.pool))
+        if let Some(provider) = providers.get(&(&machine.id, &machine.offering))
             && members::needs_confirmation(draft.snapshot, &draft.memory, provider, machine)
         {
             draft.memory.identity.unconfirmed.insert(id.clone());
@@ -336,12 +340,12 @@ fn adopt_unrecorded_machines(draft: &mut Draft<'_>, machines: &[&CloudInstance])
         let record = Instance::adopted(
             id,
             serial,
-            machine.pool.clone(),
+            machine.offering.clone(),
             machine.kind,
             machine.id.clone(),
             draft.snapshot.now,
         );
-        draft.create(record.named(launched_for), Reason::MachineAdopted);
+        draft.create(record.with_name(launched_for), Reason::MachineAdopted);
 
         // The original record may be queued for a retry, which the late machine has made unnecessary.
         if let Some(&original) = launched_for.and_then(|id| queued.get(id))
@@ -349,7 +353,7 @@ fn adopt_unrecorded_machines(draft: &mut Draft<'_>, machines: &[&CloudInstance])
         {
             draft.apply(
                 original,
-                Event::Withdrawn { cause: EndCause::PendingIdle },
+                Event::Withdrawn { cause: RemovalCause::PendingIdle },
                 Reason::MachineAppearedLate,
             );
         }
@@ -373,9 +377,9 @@ fn is_stale_entry(
     terminated: &BTreeMap<(CloudId, OfferingId), Serial>,
     machine: &CloudInstance,
 ) -> bool {
-    let key = (machine.id.clone(), machine.pool.clone());
+    let key = (machine.id.clone(), machine.offering.clone());
     let Some(record) = terminated.get(&key).and_then(|serial| draft.instances.get(serial)) else {
         return false;
     };
-    draft.looked_at(&machine.pool).is_none_or(|listed_at| listed_at <= record.since())
+    draft.listed_at(&machine.offering).is_none_or(|listed_at| listed_at <= record.since())
 }

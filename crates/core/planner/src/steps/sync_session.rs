@@ -5,7 +5,7 @@
 //! these to tell a restart from a different cluster.
 
 use crate::draft::Draft;
-use crate::evidence::cluster::View;
+use crate::evidence::cluster::ClusterMatch;
 use crate::evidence::ownership;
 use crate::memory::PolarsMemory;
 use crate::plan::{Severity, Subject};
@@ -14,10 +14,10 @@ use ostler_model::WorkloadState;
 
 /// Accepts the observed session, unless it may be that of another cluster. Also warns about the parts of the
 /// observation that could not be read.
-pub(crate) fn sync_session(draft: &mut Draft<'_>, state: &WorkloadState, cluster_match: &View) {
+pub(crate) fn sync_session(draft: &mut Draft<'_>, state: &WorkloadState, cluster_match: &ClusterMatch) {
     let was_disputed = draft.memory.identity.disputed;
-    draft.memory.identity.disputed = matches!(cluster_match, View::Disputed(_));
-    if let View::Disputed(dispute) = cluster_match {
+    draft.memory.identity.disputed = matches!(cluster_match, ClusterMatch::Disputed(_));
+    if let ClusterMatch::Disputed(dispute) = cluster_match {
         // The Polars request in a copied store came from the original's scheduler.
         if dispute.why == HoldReason::StoreCopied && !was_disputed {
             draft.memory.polars = PolarsMemory::default();
@@ -45,7 +45,7 @@ fn begin_session(draft: &mut Draft<'_>, state: &WorkloadState) {
     let is_first_session = draft.memory.session.is_empty();
     if !is_first_session {
         let reason = Reason::SessionChanged { session: state.session.clone() };
-        draft.announce(Subject::Workload, Severity::Warning, reason);
+        draft.log_event(Subject::Workload, Severity::Warning, reason);
         // Give the existing nodes their full time to register with the new control plane.
         draft.memory.missing_since.clear();
         draft.memory.identity.session_since = draft.memory.serial;
@@ -63,7 +63,7 @@ fn remember_cluster_location(draft: &mut Draft<'_>, state: &WorkloadState) {
     }
 
     let identity = &mut draft.memory.identity;
-    identity.vantage.clone_from(&policy.ownership.vantage);
+    identity.vantage.clone_from(&policy.ownership.observer);
     if state.head.is_some() {
         identity.head = state.head.clone();
     }
@@ -81,7 +81,7 @@ fn remember_sites(draft: &mut Draft<'_>) {
     sites.retain(|pool, _| {
         draft.instances.values().any(|record| {
             record.state().cloud().is_some()
-                && pool.is_either(record.offering(), &draft.pool_name(record.offering()).into())
+                && pool.names_offering_or_pool(record.offering(), &draft.pool_name(record.offering()).into())
         })
     });
     sites.extend(configured.clone());

@@ -3,15 +3,15 @@
 //! A failed termination is normally retried. If the machine has become useful again in the meantime, the termination is
 //! cancelled instead, and the machine continues under a new record.
 
-use super::nodes::create_successor;
+use super::sync_nodes::create_successor;
 use crate::draft::{Draft, Serial};
 use crate::fleet::machine_key;
-use crate::kubernetes::Promises;
+use crate::kubernetes::Initialization;
 use crate::plan::Subject;
 use crate::reason::Reason;
 use alloc::collections::{BTreeMap, BTreeSet};
 use ostler_lifecycle::{Event, Instance, StateName, due_effect};
-use ostler_model::{CloudId, CloudPhase, EndCause, Node, NodeStatus, OfferingId};
+use ostler_model::{CloudId, CloudPhase, Node, NodeStatus, OfferingId, RemovalCause};
 
 /// Requests the terminations that are due, and reports those that keep failing.
 pub(crate) fn terminate_machines(draft: &mut Draft<'_>) {
@@ -24,16 +24,17 @@ pub(crate) fn cancel_failed_terminations(draft: &mut Draft<'_>) {
     if draft.snapshot.policy.shutdown.is_some() {
         return;
     }
-    let failed = draft.serials(|record| {
+    let failed = draft.serials_where(|record| {
         let has_failed = record.state().name() == StateName::TerminationFailed || awaits_retry(draft, record);
         // A reclaimed machine is about to disappear in any case.
-        has_failed && record.state().end_cause() != Some(EndCause::Reclaimed)
+        has_failed && record.state().removal_cause() != Some(RemovalCause::Reclaimed)
     });
     if failed.is_empty() {
         return;
     }
 
-    let initialization = draft.snapshot.seen().map(|(state, _)| Promises::of(state)).unwrap_or_default();
+    let initialization =
+        draft.snapshot.observed_state().map(|(state, _)| Initialization::new(state)).unwrap_or_default();
     for old_serial in failed {
         let record = &draft.instances[&old_serial];
         let is_running =
@@ -49,19 +50,26 @@ pub(crate) fn cancel_failed_terminations(draft: &mut Draft<'_>) {
         draft.apply(new_serial, Event::NodeUp { node: node.id.clone() }, Reason::NodeJoined);
         draft.apply(
             old_serial,
-            Event::MachineGone { cause: EndCause::Replaced },
+            Event::MachineGone { cause: RemovalCause::Replaced },
             Reason::MachineOwnedByOther,
         );
     }
 }
 
 /// Whether the node of a machine that could not be terminated should be used again.
-fn is_worth_keeping(draft: &Draft<'_>, serial: Serial, node: &Node, initialization: &Promises<'_>) -> bool {
+fn is_worth_keeping(
+    draft: &Draft<'_>,
+    serial: Serial,
+    node: &Node,
+    initialization: &Initialization<'_>,
+) -> bool {
     let record = &draft.instances[&serial];
     if draft.snapshot.policy.polars().is_some() {
         // Keep a Polars worker that has started to respond, or that the scheduler has asked for again.
-        let was_unresponsive =
-            matches!(record.state().end_cause(), Some(EndCause::NeverJoined | EndCause::NodeLost));
+        let was_unresponsive = matches!(
+            record.state().removal_cause(),
+            Some(RemovalCause::NeverJoined | RemovalCause::NodeLost)
+        );
         return node.status.is_up() && (was_unresponsive || draft.is_wanted_again(serial));
     }
 
@@ -71,7 +79,7 @@ fn is_worth_keeping(draft: &Draft<'_>, serial: Serial, node: &Node, initializati
         // A drained Kubernetes node that the provider cannot remove would only stand empty. It must be usable, though,
         // or it would count toward the minimum in place of a node that works.
         NodeStatus::Drained => {
-            draft.notices.cannot_end(record) && initialization.is_usable(draft, serial, node)
+            draft.notices.cannot_terminate(record) && initialization.is_usable(draft, serial, node)
         }
         _ => false,
     }
@@ -88,8 +96,8 @@ fn awaits_retry(draft: &Draft<'_>, record: &Instance) -> bool {
 /// Shows the provider's error at each machine that could not be terminated, and warns once for each offering.
 fn report_failed_terminations(draft: &mut Draft<'_>) {
     let mut reason_by_offering = BTreeMap::new();
-    for serial in
-        draft.serials(|record| record.failed_termination().is_some() && !record.state().name().is_final())
+    for serial in draft
+        .serials_where(|record| record.failed_termination().is_some() && !record.state().name().is_final())
     {
         let record = &draft.instances[&serial];
         let Some(failed) = record.failed_termination() else { continue };
@@ -109,7 +117,7 @@ fn report_failed_terminations(draft: &mut Draft<'_>) {
 /// Moves the records that have nothing left but their machine to `Terminating`.
 fn request_terminations(draft: &mut Draft<'_>) {
     use StateName::{AllocationTimedOut, Drained, InstallFailed, TerminationFailed};
-    let finished = draft.serials(|record| {
+    let finished = draft.serials_where(|record| {
         matches!(record.state().name(), Drained | AllocationTimedOut | InstallFailed | TerminationFailed)
     });
     if finished.is_empty() {
@@ -122,10 +130,10 @@ fn request_terminations(draft: &mut Draft<'_>) {
         if machine_key(record).is_some_and(|machine| in_use.contains(&machine)) {
             // A restarted node on the same machine has a record of its own. Close only the old record, because
             // terminating the machine would kill that node.
-            let event = Event::MachineGone { cause: EndCause::Replaced };
+            let event = Event::MachineGone { cause: RemovalCause::Replaced };
             draft.apply(serial, event, Reason::MachineOwnedByOther);
         } else {
-            let cause = record.state().end_cause().unwrap_or(EndCause::NodeDead);
+            let cause = record.state().removal_cause().unwrap_or(RemovalCause::NodeDead);
             draft.apply(serial, Event::TerminationRequested { cause }, Reason::MachineLeftOver);
         }
     }

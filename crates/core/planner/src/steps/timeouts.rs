@@ -4,7 +4,7 @@
 //! launches, and then retries or gives up whatever has timed out. The rules and default timeouts are those of the
 //! autoscaler of Ray 2.60.0. [`start_timeout`] and [`stragglers`] add rules for machines that are slow to start.
 
-use super::scale::carry_out::drain_of_starting_node;
+use super::scale::execute::drain_of_starting_node;
 use super::start_timeout;
 use super::stragglers::{self, Stragglers};
 use crate::attempts::{FailedLaunch, LaunchFault, machines};
@@ -15,7 +15,7 @@ use crate::reason::Reason;
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 use ostler_lifecycle::{Event, Instance, StateName, due_effect};
-use ostler_model::{CloudId, CloudPhase, EndCause, Failure, FailureClass, Millis, OfferingId, Timestamp};
+use ostler_model::{CloudId, CloudPhase, Failure, FailureClass, Millis, OfferingId, RemovalCause, Timestamp};
 
 /// A record in a transitional state.
 #[derive(Clone, Copy)]
@@ -64,8 +64,9 @@ pub(crate) fn handle_timeouts(draft: &mut Draft<'_>) {
 
 /// Measures the wait of each record that is neither running nor final.
 fn measure_waits(draft: &Draft<'_>) -> Vec<Wait> {
-    let waiting = draft
-        .serials(|record| !record.state().name().is_final() && record.state().name() != StateName::Running);
+    let waiting = draft.serials_where(|record| {
+        !record.state().name().is_final() && record.state().name() != StateName::Running
+    });
     if waiting.is_empty() {
         return Vec::new();
     }
@@ -84,8 +85,8 @@ fn measure_waits(draft: &Draft<'_>) -> Vec<Wait> {
 /// result. `None` if the record cannot time out now, because its provider cannot be listed or has queued the machine.
 fn time_waited(draft: &Draft<'_>, record: &Instance, boot_starts: &BootStarts<'_>) -> Option<Millis> {
     let now = draft.snapshot.now;
-    let listed_at = draft.looked_at(record.offering());
-    let observed_at = draft.snapshot.seen().map(|(_, observed_at)| observed_at);
+    let listed_at = draft.listed_at(record.offering());
+    let observed_at = draft.snapshot.observed_state().map(|(_, observed_at)| observed_at);
     // A retry is sent only after a delay, which does not count.
     let called_at = due_effect(record).map_or(record.since(), |effect| effect.not_before);
 
@@ -114,7 +115,7 @@ fn time_waited(draft: &Draft<'_>, record: &Instance, boot_starts: &BootStarts<'_
 fn boot_starts<'a>(draft: &Draft<'a>) -> BootStarts<'a> {
     let mut starts = BTreeMap::new();
     for machine in draft.snapshot.listed_machines() {
-        let key = (&machine.id, &machine.pool);
+        let key = (&machine.id, &machine.offering);
         if machine.phase == CloudPhase::Queued {
             starts.insert(key, BootStart::StillQueued);
         } else if let Some(created_at) = machine.created_at {
@@ -126,13 +127,13 @@ fn boot_starts<'a>(draft: &Draft<'a>) -> BootStarts<'a> {
 
 /// Whether it is safe to terminate the machine because its node has not joined.
 fn may_give_up(draft: &mut Draft<'_>, serial: Serial) -> bool {
-    draft.check_safety(serial, Intent::End(EndCause::NeverJoined)).is_ok()
+    draft.check_safety(serial, Intent::Terminate(RemovalCause::NeverJoined)).is_ok()
 }
 
 /// Counts the machine as a failed launch, so that its work gets another machine. `ray-exact` does not track these.
 fn record_late_launch(draft: &mut Draft<'_>, serial: Serial) {
     if !draft.snapshot.policy.is_ray_exact() {
-        machines::note_failure(draft, serial, LaunchFault::Late, draft.snapshot.now);
+        machines::record_failure(draft, serial, LaunchFault::Late, draft.snapshot.now);
     }
 }
 
@@ -169,13 +170,13 @@ fn apply_timeout(draft: &mut Draft<'_>, serial: Serial, waited: Millis) {
 
 /// Terminates a machine whose node has not joined in time, unless work may run on it.
 fn handle_start_timeout(draft: &mut Draft<'_>, serial: Serial, waited: Millis) {
-    match draft.check_safety(serial, Intent::End(EndCause::NeverJoined)) {
+    match draft.check_safety(serial, Intent::Terminate(RemovalCause::NeverJoined)) {
         Ok(_) => {
             start_timeout::record_timeout(draft, serial);
             record_late_launch(draft, serial);
             give_up(draft, serial, waited);
         }
-        Err(Hold::Kept) => report_kept_unready(draft, serial, waited),
+        Err(Hold::KeptByScheduler) => report_kept_unready(draft, serial, waited),
         Err(Hold::HasPods) => keep_uninitialized_node(draft, serial, waited),
         Err(_) => {}
     }
@@ -183,7 +184,7 @@ fn handle_start_timeout(draft: &mut Draft<'_>, serial: Serial, waited: Millis) {
 
 /// Removes a machine whose node has not come up. A Kubernetes node that has already registered is drained first.
 fn give_up(draft: &mut Draft<'_>, serial: Serial, waited: Millis) {
-    let cause = EndCause::NeverJoined;
+    let cause = RemovalCause::NeverJoined;
     let termination = match draft.instances[&serial].state().name() {
         StateName::Allocated => Event::AllocationTimedOut,
         _ => Event::TerminationRequested { cause },
@@ -200,13 +201,13 @@ fn keep_uninitialized_node(draft: &mut Draft<'_>, serial: Serial, waited: Millis
     if let Some(node) = draft.members().node_on(record)
         && node.status.is_up()
     {
-        super::nodes::mark_joined(draft, serial, node);
+        super::sync_nodes::mark_joined(draft, serial, node);
         if let Some(offering) = offering {
-            FailedLaunch::of_offering(draft, offering, LaunchFault::Late).record(draft);
+            FailedLaunch::from_offering(draft, offering, LaunchFault::Late).record(draft);
         }
     } else {
         report_kept_unready(draft, serial, waited);
-        machines::note_failure(draft, serial, LaunchFault::Late, draft.snapshot.now);
+        machines::record_failure(draft, serial, LaunchFault::Late, draft.snapshot.now);
     }
 }
 

@@ -12,7 +12,7 @@ const PREMIUM_PERCENT: u64 = 1;
 
 /// The price of each offering for the purpose of ranking. An older type is made slightly more expensive than its
 /// successor, so that the successor wins.
-pub(crate) fn prices(offerings: &[Offering]) -> Vec<Price> {
+pub(crate) fn ranking_prices(offerings: &[Offering]) -> Vec<Price> {
     let mut prices: Vec<Price> = offerings.iter().map(|offering| offering.price).collect();
     for Upgrade { older, newer, generations } in find_upgrades(offerings) {
         prices[older] = prices[older].max(offerings[newer].price + Price(generations));
@@ -21,7 +21,7 @@ pub(crate) fn prices(offerings: &[Offering]) -> Vec<Price> {
 }
 
 /// Replaces each launch of an older type by its newest available successor, for a policy that does not compare prices.
-pub(crate) fn newest(draft: &Draft<'_>, launches: &[Launch]) -> Vec<Launch> {
+pub(crate) fn upgrade_launches(draft: &Draft<'_>, launches: &[Launch]) -> Vec<Launch> {
     let mut launches = launches.to_vec();
     if launches.is_empty() {
         return launches;
@@ -31,24 +31,26 @@ pub(crate) fn newest(draft: &Draft<'_>, launches: &[Launch]) -> Vec<Launch> {
     let mut upgrades = find_upgrades(offerings);
     upgrades.retain(|upgrade| {
         let newer = &offerings[upgrade.newer];
-        draft.is_open(newer) && draft.health(newer).is_sound()
+        draft.can_launch(newer) && draft.health(newer).is_healthy()
     });
 
-    let mut limits = draft.supply(|_| true);
+    let mut limits = draft.launch_limits(|_| true);
     for launch in &launches {
-        limits.take(launch.offering, launch.count);
+        limits.reserve(launch.offering, launch.count);
     }
     for launch in &mut launches {
         // The successor may use the part of the limits that the older type would have used.
-        limits.give_back(launch.offering, launch.count);
+        limits.release(launch.offering, launch.count);
         let best_upgrade = upgrades
             .iter()
-            .filter(|upgrade| upgrade.older == launch.offering && limits.left(upgrade.newer) >= launch.count)
+            .filter(|upgrade| {
+                upgrade.older == launch.offering && limits.remaining(upgrade.newer) >= launch.count
+            })
             .max_by_key(|upgrade| upgrade.generations);
         if let Some(upgrade) = best_upgrade {
             launch.offering = upgrade.newer;
         }
-        limits.take(launch.offering, launch.count);
+        limits.reserve(launch.offering, launch.count);
     }
     launches
 }

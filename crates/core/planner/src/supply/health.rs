@@ -5,7 +5,7 @@ use crate::attempts::{LONG_WAIT, LaunchFault, Suspect};
 use crate::draft::Draft;
 use crate::memory::{Memory, OfferingMemory};
 use ostler_model::{Backoff, Failure, Millis, Offering, Policy, Timestamp};
-use ostler_scaling::ray::problem::Shortage as PlacementGroupAdvice;
+use ostler_scaling::ray::types::Shortage as PlacementGroupAdvice;
 
 /// Remembers that a provider refused to give an offering more than a certain number of machines. Ray placement groups
 /// that need more are not launched again for a while.
@@ -28,7 +28,7 @@ impl Shortage {
 
     /// The shortage after another refusal, at which the offering has `machine_count` machines. `has_new_machines` says
     /// whether some of those were launched after the previous refusal.
-    pub(crate) fn after(
+    pub(crate) fn after_refusal(
         previous: Option<&Self>,
         machine_count: u32,
         has_new_machines: bool,
@@ -52,12 +52,14 @@ impl Shortage {
     /// those were paid for in vain. By default, the waits are 4 minutes, 64 minutes, and then 2 hours.
     fn relaunch_at(&self, policy: &Policy) -> Timestamp {
         let doublings = self.relaunches.saturating_mul(4).saturating_add(3);
-        self.at + Backoff { first: policy.launch_backoff, most: LONG_WAIT }.after(doublings.saturating_add(1))
+        self.at
+            + Backoff { initial: policy.launch_backoff, max: LONG_WAIT }
+                .delay_after(doublings.saturating_add(1))
     }
 }
 
 /// A back-off during which an offering is not launched.
-pub(crate) struct Unavailable<'m> {
+pub(crate) struct ActiveBackoff<'m> {
     pub(crate) until: Timestamp,
     /// The provider's error. `None` if the provider launches machines, but they fail during startup.
     pub(crate) refusal: Option<&'m Failure>,
@@ -89,11 +91,11 @@ impl<'m> OfferingHealth<'m> {
     }
 
     /// The offering's current back-off, if it has one. Of several, the one that ends last.
-    pub(crate) fn closed(self) -> Option<Unavailable<'m>> {
+    pub(crate) fn active_backoff(self) -> Option<ActiveBackoff<'m>> {
         let suspects = self.memory.attempts.suspects.iter();
-        let blocking = suspects.filter(|suspect| suspect.closes(self.offering, self.policy, self.now));
+        let blocking = suspects.filter(|suspect| suspect.blocks(self.offering, self.policy, self.now));
         let longest = blocking.max_by_key(|suspect| suspect.retry_at(self.policy))?;
-        Some(Unavailable { until: longest.retry_at(self.policy), refusal: longest.refusal.as_ref() })
+        Some(ActiveBackoff { until: longest.retry_at(self.policy), refusal: longest.refusal.as_ref() })
     }
 
     /// The groups of refused launches that implicate the offering, and that no success has cleared yet.
@@ -110,7 +112,7 @@ impl<'m> OfferingHealth<'m> {
     }
 
     /// Until when the offering is a last resort because its machines keep being taken away. `None` if it is not.
-    pub(crate) fn loses_machines(self) -> Option<Timestamp> {
+    pub(crate) fn avoided_for_losses_until(self) -> Option<Timestamp> {
         let losses = self
             .memory
             .attempts
@@ -124,17 +126,17 @@ impl<'m> OfferingHealth<'m> {
     pub(crate) fn is_last_resort(self) -> bool {
         let suspects = &self.memory.attempts.suspects;
         self.offering.is_sold_out
-            || suspects.iter().any(|suspect| suspect.defers(self.offering, self.policy, self.now))
+            || suspects.iter().any(|suspect| suspect.makes_last_resort(self.offering, self.policy, self.now))
     }
 
     /// Whether the offering is no last resort, and has had no refusal within `availability_recovery`.
-    pub(crate) fn is_sound(self) -> bool {
+    pub(crate) fn is_healthy(self) -> bool {
         let is_recent = |refusal: &Suspect| self.now.since(refusal.at) < self.policy.availability_recovery;
         !self.is_last_resort() && !self.refusals().any(is_recent)
     }
 
     /// Whether the offering has been refused so often in a row that no placement group keeps idle nodes for it.
-    pub(crate) fn is_refused_again_and_again(self) -> bool {
+    pub(crate) fn is_persistently_refused(self) -> bool {
         // Neither count is enough alone. A provider that gives a few machines in between clears the suspect, but not
         // the shortage. In a pool of many offerings, the suspect is refused far more often than any one of them.
         let attempts = self.recorded_shortage().map_or(0, |shortage| shortage.attempts);
@@ -147,7 +149,10 @@ impl<'m> OfferingHealth<'m> {
 
     /// How Ray placement groups should treat the offering during a shortage. `None` if no special rule applies.
     /// `active_machines` counts the offering's machines that are not being removed.
-    pub(crate) fn shortage(self, active_machines: impl FnOnce() -> usize) -> Option<PlacementGroupAdvice> {
+    pub(crate) fn placement_group_advice(
+        self,
+        active_machines: impl FnOnce() -> usize,
+    ) -> Option<PlacementGroupAdvice> {
         let shortage = self.recorded_shortage()?;
         if active_machines() < shortage.had as usize {
             // The group has lost nodes. Launching them again would probably run into the same refusal.
@@ -162,7 +167,7 @@ impl<'m> OfferingHealth<'m> {
 
         // During the back-off, the group keeps its nodes only if the next attempt is near and may still succeed.
         let is_worth_waiting =
-            !self.is_refused_again_and_again() && retry_at <= shortage.at + self.policy.launch_backoff_max;
+            !self.is_persistently_refused() && retry_at <= shortage.at + self.policy.launch_backoff_max;
         is_worth_waiting.then_some(PlacementGroupAdvice::Hold)
     }
 }

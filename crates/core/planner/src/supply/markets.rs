@@ -8,7 +8,7 @@ use crate::draft::Draft;
 use alloc::vec::Vec;
 use ostler_model::{Offering, OfferingIx, Price, Resources};
 use ostler_scaling::decision::Launch;
-use ostler_scaling::markets::{Cores, Markets};
+use ostler_scaling::markets::{Cores, SpotMarkets};
 
 /// Markets that cost at most this many percent more than the planned one are used in turn with it, even before the
 /// planned one has reached its share.
@@ -19,8 +19,8 @@ fn is_similar_price(price: Price, planned: Price) -> bool {
 }
 
 /// The usage of each market, given the number of machines of each offering.
-pub(super) fn market_usage(draft: &Draft<'_>, machine_counts: &[u64]) -> Markets {
-    let mut markets = Markets::of(&draft.snapshot.offerings, draft.snapshot.policy.max_spot_share);
+pub(super) fn market_usage(draft: &Draft<'_>, machine_counts: &[u64]) -> SpotMarkets {
+    let mut markets = SpotMarkets::new(&draft.snapshot.offerings, draft.snapshot.policy.max_spot_share);
     for (offering, &count) in OfferingIx::enumerate(machine_counts) {
         markets.add(offering, count);
     }
@@ -47,12 +47,12 @@ pub(crate) fn spread<'r>(
     }
 
     // `usage` grows as machines are assigned. The shares come from `final_usage`, which includes all launches.
-    let mut limits = draft.supply(|_| true);
+    let mut limits = draft.launch_limits(|_| true);
     let mut machine_counts = draft.active_machines_by_offering();
     let mut usage = market_usage(draft, &machine_counts);
     let mut final_usage = usage.clone();
     for launch in launches {
-        limits.take(launch.offering, launch.count);
+        limits.reserve(launch.offering, launch.count);
         final_usage.add(launch.offering, launch.count);
     }
 
@@ -73,21 +73,21 @@ pub(crate) fn spread<'r>(
 
         // Assign the machines one at a time, because each changes the ranking.
         for _ in 0..launch.count {
-            limits.give_back(launch.offering, 1);
+            limits.release(launch.offering, 1);
             let rank = |&choice: &OfferingIx| {
-                let is_full = usage.room(choice, final_usage.share(choice)) == 0;
+                let is_full = usage.machines_allowed(choice, final_usage.share(choice)) == 0;
                 let price = offerings[choice].price;
                 MarketRank {
-                    cores_if_full: if is_full { Some(usage.used(choice)) } else { None },
+                    cores_if_full: if is_full { Some(usage.market_cores(choice)) } else { None },
                     price_if_higher: if is_similar_price(price, planned.price) { None } else { Some(price) },
                     machines: machine_counts[choice],
                 }
             };
-            let within_limits = choices.iter().copied().filter(|&choice| limits.left(choice) > 0);
+            let within_limits = choices.iter().copied().filter(|&choice| limits.remaining(choice) > 0);
             let offering = within_limits.min_by_key(rank).unwrap_or(launch.offering);
 
             usage.add(offering, 1);
-            limits.take(offering, 1);
+            limits.reserve(offering, 1);
             machine_counts[offering] += 1;
             result.push(Launch { offering, count: 1, cause: launch.cause });
         }
@@ -111,6 +111,6 @@ fn is_equivalent_market(draft: &Draft<'_>, planned: &Offering, other: &Offering,
         && other.pool.name == planned.pool.name
         && other.resources == planned.resources
         && (!keeps_labels || other.labels == planned.labels)
-        && draft.is_open(other)
-        && draft.health(other).is_sound()
+        && draft.can_launch(other)
+        && draft.health(other).is_healthy()
 }

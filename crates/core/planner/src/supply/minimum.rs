@@ -15,20 +15,20 @@ const REPLACEMENT_PRICE_PERCENT: u128 = 75;
 
 /// The launches that the pools' minimums need in addition to the existing machines and the `planned` launches. `kept`
 /// are the machines that would be removed if there were no minimum.
-pub(crate) fn lacking(draft: &Draft<'_>, planned: &[Launch], kept: &[Serial]) -> Vec<Launch> {
+pub(crate) fn launches_for_minimums(draft: &Draft<'_>, planned: &[Launch], kept: &[Serial]) -> Vec<Launch> {
     let offerings = &draft.snapshot.offerings;
     if draft.pools.iter().all(|(pool, _)| pool.min == 0) {
         return Vec::new();
     }
 
-    let mut limits = draft.supply(|_| true);
+    let mut limits = draft.launch_limits(|_| true);
     let mut machine_counts = draft.active_machines_by_offering();
     for launch in planned {
-        limits.take(launch.offering, launch.count);
+        limits.reserve(launch.offering, launch.count);
         machine_counts[launch.offering] += launch.count;
     }
     let usage = markets::market_usage(draft, &machine_counts);
-    let prices = generations::prices(offerings);
+    let prices = generations::ranking_prices(offerings);
 
     let mut launches = Vec::new();
     for (pool, members) in draft.pools.iter().filter(|(pool, _)| pool.min > 0) {
@@ -49,14 +49,15 @@ pub(crate) fn lacking(draft: &Draft<'_>, planned: &[Launch], kept: &[Serial]) ->
             let overpriced = kept
                 .iter()
                 .filter(|serial| is_overpriced(draft, &draft.instances[serial], &offerings[offering]));
-            let replacements = (overpriced.count() as u64).min(usage.room(offering, usage.share(offering)));
+            let replacements =
+                (overpriced.count() as u64).min(usage.machines_allowed(offering, usage.share(offering)));
             let missing = (min + replacements).saturating_sub(pool_size);
             if missing == 0 {
                 break;
             }
 
-            if limits.left(offering) > 0 && draft.is_open(&offerings[offering]) {
-                let count = limits.take_up_to(offering, missing.min(min));
+            if limits.remaining(offering) > 0 && draft.can_launch(&offerings[offering]) {
+                let count = limits.reserve_up_to(offering, missing.min(min));
                 pool_size += count;
                 launches.push(Launch { offering, count, cause: LaunchCause::Min });
             }
@@ -76,13 +77,13 @@ fn is_overpriced(draft: &Draft<'_>, record: &Instance, cheaper: &Offering) -> bo
 
 /// Whether the machine is starting in order to fill a pool's minimum. No work is planned for it, but it must not be
 /// withdrawn, unless it is still queued and no longer fits within the limits.
-pub(crate) fn is_coming_for(draft: &Draft<'_>, record: &Instance) -> bool {
-    if record.launched_for() != Some(LaunchCause::Min) || !draft.stage(record).is_coming() {
+pub(crate) fn is_starting_for_minimum(draft: &Draft<'_>, record: &Instance) -> bool {
+    if record.launch_cause() != Some(LaunchCause::Min) || !draft.stage(record).is_starting() {
         return false;
     }
 
     let has_minimum = |offering: &Offering| offering.pool.min > 0 && offering.id == *record.offering();
     let Some(offering) = OfferingIx::find(&draft.snapshot.offerings, has_minimum) else { return false };
     record.state().name() != StateName::Queued
-        || draft.supply(|other| other.id() != record.id()).left(offering) > 0
+        || draft.launch_limits(|other| other.id() != record.id()).remaining(offering) > 0
 }

@@ -5,9 +5,9 @@
 
 pub(crate) mod generations;
 pub(crate) mod health;
+pub(crate) mod machine_slots;
 pub(crate) mod markets;
 pub(crate) mod minimum;
-pub(crate) mod places;
 
 use crate::draft::Draft;
 use crate::memory::Memory;
@@ -17,10 +17,10 @@ use alloc::vec::Vec;
 use ostler_lifecycle::Instance;
 use ostler_model::totals::MACHINES;
 use ostler_model::{
-    Offering, OfferingId, OfferingIx, Policy, Pool, PoolName, Pools, Quantity, Timestamp, Total,
+    LimitKind, Offering, OfferingId, OfferingIx, Policy, Pool, PoolName, Pools, Quantity, Timestamp,
 };
 use ostler_scaling::fleet::Stage;
-use ostler_scaling::supply::{Allowance, Supply};
+use ostler_scaling::limits::{LaunchLimits, WeightedLimit};
 
 /// How much of each shared limit the given records leave, and how much a machine of each offering would use.
 ///
@@ -32,13 +32,13 @@ pub(crate) fn allowances<'i>(
     memory: &Memory,
     now: Timestamp,
     instances: impl Iterator<Item = &'i Instance>,
-) -> Vec<Allowance> {
+) -> Vec<WeightedLimit> {
     let limits = configured_limits(policy, offerings, memory, now);
     if limits.is_empty() {
         return Vec::new();
     }
 
-    let machine_counts = by_offering(offerings, former, instances);
+    let machine_counts = count_by_offering(offerings, former, instances);
     let mut allowances = Vec::with_capacity(limits.len());
     for (limit, maximum) in limits {
         let mut left = maximum;
@@ -47,7 +47,7 @@ pub(crate) fn allowances<'i>(
         }
         let each =
             with_former(offerings, former).map(|offering| usage_per_machine(&limit, offering)).collect();
-        allowances.push(Allowance { left, each, limit });
+        allowances.push(WeightedLimit { remaining: left, per_machine: each, limit });
     }
     allowances
 }
@@ -58,25 +58,25 @@ fn configured_limits(
     offerings: &[Offering],
     memory: &Memory,
     now: Timestamp,
-) -> Vec<(Total, i128)> {
+) -> Vec<(LimitKind, i128)> {
     let mut all = Vec::new();
     if let Some(limits) = &policy.limits {
         for (resource, maximum) in limits.resources.iter() {
-            all.push((Total::Resource(resource.clone()), maximum.as_ten_thousandths()));
+            all.push((LimitKind::Resource(resource.clone()), maximum.as_ten_thousandths()));
         }
         if let Some(price) = limits.per_hour {
-            all.push((Total::PerHour, price.0.into()));
+            all.push((LimitKind::PerHour, price.0.into()));
         }
-        if let Some(price) = limits.monthly_rate(memory.spending, now) {
-            all.push((Total::PerMonth, price.0.into()));
+        if let Some(price) = limits.max_hourly_price(memory.spending, now) {
+            all.push((LimitKind::PerMonth, price.0.into()));
         }
     }
 
-    let pools = Pools::of(offerings.iter().map(|offering| &offering.pool));
+    let pools = Pools::from_offerings(offerings.iter().map(|offering| &offering.pool));
     let by_name: BTreeMap<&PoolName, &Pool> = pools.iter().map(|(pool, _)| (&pool.name, pool)).collect();
     for (name, pool) in by_name {
         let pool_limit =
-            |resource: &str| Total::OfPool { pool: name.as_str().into(), resource: resource.into() };
+            |resource: &str| LimitKind::OfPool { pool: name.as_str().into(), resource: resource.into() };
         for (resource, maximum) in pool.limits.iter() {
             all.push((pool_limit(resource), maximum.as_ten_thousandths()));
         }
@@ -92,28 +92,32 @@ fn configured_limits(
 }
 
 /// How much of a limit one machine of the offering uses: ten-thousandths of a resource, or the hourly price.
-fn usage_per_machine(limit: &Total, offering: &Offering) -> i128 {
+fn usage_per_machine(limit: &LimitKind, offering: &Offering) -> i128 {
     match limit {
-        Total::Resource(name) => offering.resources.get(name).as_ten_thousandths().max(0),
-        Total::PerHour | Total::PerMonth => offering.price.0.into(),
-        Total::OfPool { pool, .. } if **pool != *offering.pool.name.as_str() => 0,
+        LimitKind::Resource(name) => offering.resources.get(name).as_ten_thousandths().max(0),
+        LimitKind::PerHour | LimitKind::PerMonth => offering.price.0.into(),
+        LimitKind::OfPool { pool, .. } if **pool != *offering.pool.name.as_str() => 0,
         // A plain pool has one offering, whose own maximum already limits its machines.
-        Total::OfPool { resource, .. } if &**resource == MACHINES && offering.node.is_none() => {
-            if offering.pool.is_plain() { 0 } else { Quantity::ONE.as_ten_thousandths() }
+        LimitKind::OfPool { resource, .. } if &**resource == MACHINES && offering.node.is_none() => {
+            if offering.pool.is_plain() {
+                0
+            } else {
+                Quantity::ONE.as_ten_thousandths()
+            }
         }
-        Total::OfPool { resource, .. } => offering.capacity(resource).as_ten_thousandths().max(0),
+        LimitKind::OfPool { resource, .. } => offering.capacity(resource).as_ten_thousandths().max(0),
     }
 }
 
 /// Converts the shared limits into a maximum number of machines for one offering, for the Polars scheduler and for
 /// Ray's own policy, which understand only counts. The limits never lower the maximum below the `existing` machines.
-pub(crate) fn max_within(
-    allowances: &[Allowance],
+pub(crate) fn max_within_limits(
+    allowances: &[WeightedLimit],
     index: OfferingIx,
     offering: &Offering,
     existing: impl Fn() -> usize,
 ) -> u32 {
-    let Some(additional) = allowances.iter().map(|allowance| allowance.room(index)).min() else {
+    let Some(additional) = allowances.iter().map(|allowance| allowance.machines_allowed(index)).min() else {
         return offering.max;
     };
     additional.saturating_add(existing() as u64).min(offering.max.into()) as u32
@@ -121,7 +125,7 @@ pub(crate) fn max_within(
 
 impl<'a> Draft<'a> {
     /// What remains of each shared limit, counting only the records for which `is_counted` is true.
-    pub(crate) fn allowances(&self, is_counted: impl Fn(&Instance) -> bool) -> Vec<Allowance> {
+    pub(crate) fn allowances(&self, is_counted: impl Fn(&Instance) -> bool) -> Vec<WeightedLimit> {
         let snapshot = self.snapshot;
         let counted = self.instances.values().filter(|record| is_counted(record));
         allowances(
@@ -136,44 +140,44 @@ impl<'a> Draft<'a> {
 
     /// What all maximums and limits still allow to launch, counting only the records for which `is_counted` is true.
     /// The result indexes the configured offerings first, and then the removed ones that still have machines.
-    pub(crate) fn supply(&self, is_counted: impl Fn(&Instance) -> bool) -> Supply {
+    pub(crate) fn launch_limits(&self, is_counted: impl Fn(&Instance) -> bool) -> LaunchLimits {
         let offerings = &self.snapshot.offerings;
         let former = self.former_offerings();
 
         // A removed offering launches nothing, but its machines still count toward the maximum of its pool.
         let maximums = offerings.iter().map(|offering| offering.max.into()).chain(former.iter().map(|_| 0));
-        let pools = Pools::of(with_former(offerings, &former).map(|offering| &offering.pool));
+        let pools = Pools::from_offerings(with_former(offerings, &former).map(|offering| &offering.pool));
         let max_workers = self.snapshot.policy.max_workers.map(u64::from);
-        let mut limits = Supply::new(maximums, max_workers).in_pools(&pools);
+        let mut limits = LaunchLimits::new(maximums, max_workers).with_pool_maximums(&pools);
 
-        let mut indexes: BTreeMap<&OfferingId, OfferingIx> = self.offering_places();
+        let mut indexes: BTreeMap<&OfferingId, OfferingIx> = self.offering_indexes();
         for (position, removed) in former.iter().enumerate() {
             indexes.insert(&removed.offering.id, OfferingIx(offerings.len() + position));
         }
         for record in self.instances.values() {
             if !record.state().name().is_final() && is_counted(record) {
-                limits.take(indexes.get(record.offering()).copied(), 1);
+                limits.reserve(indexes.get(record.offering()).copied(), 1);
             }
         }
-        limits.within(&self.allowances(is_counted))
+        limits.with_weighted_limits(&self.allowances(is_counted))
     }
 
     /// Whether the offering can be launched now: its provider is listed, and it is neither suspended nor in back-off.
-    pub(crate) fn is_open(&self, offering: &Offering) -> bool {
-        self.is_seen(&offering.id)
+    pub(crate) fn can_launch(&self, offering: &Offering) -> bool {
+        self.has_listing(&offering.id)
             && !self.is_suspended(&offering.id)
-            && self.health(offering).closed().is_none()
+            && self.health(offering).active_backoff().is_none()
     }
 
     /// Whether the machine is running or starting, and is neither written off nor about to be removed.
     fn counts_as_capacity(&self, record: &Instance) -> bool {
         let stage = self.stage(record);
-        stage == Stage::Up || stage.is_coming()
+        stage == Stage::Running || stage.is_starting()
     }
 
     /// How many machines of each configured offering count as capacity.
     fn active_machines_by_offering(&self) -> Vec<u64> {
-        let indexes = self.offering_places();
+        let indexes = self.offering_indexes();
         let mut counts = alloc::vec![0; self.snapshot.offerings.len()];
         for record in self.instances.values().filter(|record| self.counts_as_capacity(record)) {
             if let Some(&index) = indexes.get(record.offering()) {
@@ -184,14 +188,14 @@ impl<'a> Draft<'a> {
     }
 
     /// The index of each offering in the snapshot. If two offerings have the same id, the first one wins.
-    pub(crate) fn offering_places(&self) -> BTreeMap<&'a OfferingId, OfferingIx> {
+    pub(crate) fn offering_indexes(&self) -> BTreeMap<&'a OfferingId, OfferingIx> {
         let offerings = &self.snapshot.offerings;
         OfferingIx::all(offerings.len()).rev().map(|index| (&offerings[index].id, index)).collect()
     }
 }
 
 /// Counts the records that are not final, by offering. Offerings without any are left out.
-pub(crate) fn by_offering<'p, 'i>(
+pub(crate) fn count_by_offering<'p, 'i>(
     offerings: &'p [Offering],
     former: &'p [FormerOffering],
     instances: impl Iterator<Item = &'i Instance>,

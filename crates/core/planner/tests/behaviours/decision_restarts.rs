@@ -28,7 +28,7 @@ fn the_next_plan_continues_where_the_revisions_ran_out() {
     let first = plan_beside_foreign_nodes(Memory::default());
     assert_eq!(launches(&first), 0);
     let memory = first.memory.expect("the plan has ruled out nodes");
-    assert_eq!(memory.kube.not_taken.len(), 32);
+    assert_eq!(memory.kube.unscheduled_pods.len(), 32);
 
     let second = plan_beside_foreign_nodes(memory);
     assert_eq!(launches(&second), 1);

@@ -34,8 +34,9 @@ fn a_machine_without_proof_is_reported_and_left_alone() {
 
 #[test]
 fn our_store_our_mark_and_an_operator_are_proof() {
-    let marked = format!("machine c9 a for=i-0badcafe-7-{}.1", ClusterMark::of("s"));
-    let marked_by_another = format!("machine c9 a for=i-0badcafe-7-{}.1", ClusterMark::of("other"));
+    let marked = format!("machine c9 a for=i-0badcafe-7-{}.1", ClusterMark::from_identity("s"));
+    let marked_by_another =
+        format!("machine c9 a for=i-0badcafe-7-{}.1", ClusterMark::from_identity("other"));
     for workload in WORKLOADS {
         assert_eq!(verdict(&planned(&[workload, POOL, "machine c9 a for=i-00000000-7.1"], &[])), (1, 0));
         assert_eq!(verdict(&planned(&[workload, POOL, &marked], &[])), (1, 0));
@@ -80,5 +81,5 @@ fn machines_of_another_cluster_do_not_make_the_store_look_outdated() {
 #[test]
 fn new_machines_carry_the_mark_of_the_cluster() {
     let plan = planned(&[WORKLOADS[0], POOL, "task 1 CPU=1"], &[]);
-    assert_eq!(plan.changed[0].id().as_str(), format!("i-00000000-1-{}", ClusterMark::of("s")));
+    assert_eq!(plan.changed[0].id().as_str(), format!("i-00000000-1-{}", ClusterMark::from_identity("s")));
 }

@@ -4,11 +4,11 @@ use crate::scenario::{changed, cluster};
 use ostler_model::Millis;
 use ostler_model::kube::{
     Field, NODE_POOL, NodeOperator, NodeRequirement, NodeSelector, NodeSelectorTerm, NodeTemplate, PodGroup,
-    VolumeNeed,
+    VolumeConstraint,
 };
 use ostler_planner::{LastMove, Reason};
 use ostler_planner::{Plan, Snapshot};
-use ostler_scaling::kubernetes::problem::Keep;
+use ostler_scaling::kubernetes::types::KeepReason;
 
 const ZONES: &str = "
     policy kubernetes speed=1000
@@ -20,7 +20,7 @@ const EBS: &str = "topology.ebs.csi.aws.com/zone";
 
 /// The pool of each new machine.
 pub(crate) fn bought(plan: &Plan) -> Vec<&str> {
-    plan.steps.iter().filter(|step| step.event.is_none()).map(|step| step.pool.as_str()).collect()
+    plan.steps.iter().filter(|step| step.event.is_none()).map(|step| step.offering.as_str()).collect()
 }
 
 fn nodes_with(key: &str, operator: NodeOperator, values: &[&str]) -> Option<NodeSelector> {
@@ -31,7 +31,7 @@ fn nodes_with(key: &str, operator: NodeOperator, values: &[&str]) -> Option<Node
 
 pub(crate) fn add_disk(snapshot: &mut Snapshot, key: &str, value: &str) {
     let nodes = nodes_with(key, NodeOperator::In, &[value]);
-    let disk = VolumeNeed::Bound { volume: "data".into(), driver: "".into(), nodes, exclusive: false };
+    let disk = VolumeConstraint::Bound { volume: "data".into(), driver: "".into(), nodes, exclusive: false };
     cluster(snapshot).specs[0].volumes.push(disk);
 }
 
@@ -150,7 +150,7 @@ fn a_new_node_is_expected_to_have_the_attach_limit_of_its_pool() {
     let launches = |limit: u32| {
         let plan = beside_a_cordoned_node("pod db-1 cpu=1\npod log-1 cpu=2", |cluster| {
             for (spec, volume) in cluster.specs.iter_mut().zip(["one", "two"]) {
-                spec.volumes.push(VolumeNeed::Bound {
+                spec.volumes.push(VolumeConstraint::Bound {
                     volume: volume.into(),
                     driver: "ebs".into(),
                     nodes: None,
@@ -171,7 +171,7 @@ fn a_pod_that_fits_no_real_node_is_explained_with_both_amounts() {
         cluster(snapshot).nodes[0].allocatable.0.insert("cpu".into(), ostler_model::Quantity::units(2));
     });
     assert_eq!(
-        ostler_planner::Vocabulary::Kubernetes.unfits(&plan.report.unplaced[0].why),
+        ostler_planner::Vocabulary::Kubernetes.describe_unfits(&plan.report.unplaced[0].why),
         ["a: not enough cpu (3 requested, 2 per node instead of the declared 4)", "head: no pods"]
     );
 }
@@ -193,7 +193,7 @@ fn a_moved_pod_that_needed_a_new_node_is_left_alone_until_its_app_is_scaled() {
     let is_left_alone = |more: &str| {
         let text = format!("{start}\ninst i2 a running\npod successor cpu=0.5 on=n-i2\n{more}");
         let plan = changed(&text, |snapshot| snapshot.memory.kube.last_moves = moves.clone());
-        plan.report.instances[1].reason == Some(Reason::NodeKept { why: Keep::Bounced })
+        plan.report.instances[1].reason == Some(Reason::NodeKept { why: KeepReason::MoveBackoff })
     };
     assert!(is_left_alone(""));
     assert!(!is_left_alone("pod third cpu=0.5 on=n-i1"));
@@ -255,7 +255,7 @@ fn a_move_waits_longer_only_where_deletion_costs_can_empty_the_node() {
         plan.report
             .instances
             .iter()
-            .find_map(|one| one.goes_at)
+            .find_map(|one| one.removal_at)
             .expect("an unneeded node")
             .since(plan.report.at)
     };

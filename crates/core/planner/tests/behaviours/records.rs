@@ -34,9 +34,9 @@ fn b87_is_cloud_instance_allocated() {
         (Event::Allocated { cloud: "c".into() }, Some("c")),
         (Event::NodeUp { node: "n".into() }, Some("c")),
         (Event::NodeDraining, Some("c")),
-        (Event::NodeGone { cause: ostler_model::EndCause::NodeDead }, Some("c")),
-        (Event::TerminationRequested { cause: ostler_model::EndCause::NodeDead }, Some("c")),
-        (Event::MachineGone { cause: ostler_model::EndCause::Vanished }, None),
+        (Event::NodeGone { cause: ostler_model::RemovalCause::NodeDead }, Some("c")),
+        (Event::TerminationRequested { cause: ostler_model::RemovalCause::NodeDead }, Some("c")),
+        (Event::MachineGone { cause: ostler_model::RemovalCause::Vanished }, None),
     ];
     for (event, cloud) in way {
         i.transition(&event, Timestamp(2)).expect("legal");

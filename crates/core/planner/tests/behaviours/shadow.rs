@@ -6,7 +6,7 @@ use ostler_planner::{HoldReason, Plan, Snapshot};
 
 fn as_shadow(text: &str, change: impl FnOnce(&mut Snapshot)) -> Plan {
     let plan = changed(text, |snapshot| {
-        snapshot.policy.make_shadow();
+        snapshot.policy.enable_shadow_mode();
         snapshot.instances.clear();
         change(snapshot);
     });

@@ -63,5 +63,5 @@ fn a_node_type_with_a_slash_is_no_offering_of_another() {
         .iter()
         .map(|row| (row.pool_name(), report.states_of(row).values().sum(), report.max_of(row)));
     assert_eq!(rows.collect::<Vec<(&str, u32, u32)>>(), [("gpu", 1, 1), ("gpu/a100", 1, 4), ("head", 0, 0)]);
-    assert!(!report.counts_in(&"gpu/a100".into(), &report.pools[0]));
+    assert!(!report.row_covers_offering(&"gpu/a100".into(), &report.pools[0]));
 }

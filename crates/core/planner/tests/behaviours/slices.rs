@@ -79,6 +79,6 @@ fn all_hosts_of_a_reserved_slice_are_launched_for_the_placement_group() {
         "policy hosts=2\npool a TPU=4 TPU-v6e-8-head=1\ngang g PACK 1 TPU-v6e-8-head=1",
         |_| {},
     );
-    let causes: Vec<_> = plan.changed.iter().map(|record| record.launched_for()).collect();
+    let causes: Vec<_> = plan.changed.iter().map(|record| record.launch_cause()).collect();
     assert_eq!(causes, [Some(ostler_model::LaunchCause::Gang); 2]);
 }

@@ -2,7 +2,7 @@
 
 use crate::pods::{add_disk, bought};
 use crate::scenario::{changed, cluster};
-use ostler_model::kube::{LabelSelector, Spread, ZONE};
+use ostler_model::kube::{LabelSelector, TopologySpread, ZONE};
 use ostler_model::{Labels, PoolKind, Price};
 use ostler_planner::Snapshot;
 
@@ -37,7 +37,7 @@ fn spread(snapshot: &mut Snapshot) {
     let labels = Labels::from([("app".into(), "web".into())]);
     let spec = &mut cluster(snapshot).specs[0];
     spec.labels = labels.clone();
-    spec.spread.push(Spread {
+    spec.spread.push(TopologySpread {
         topology: ZONE.into(),
         max_skew: 1,
         min_domains: 0,

@@ -1,7 +1,7 @@
 //! Pods of a Kubernetes cluster, for scenarios with `policy kubernetes`.
 
 use super::read::NOW;
-use ostler_model::kube::moves::Worker;
+use ostler_model::kube::moves::RayWorker;
 use ostler_model::kube::{Cluster, Eviction, KubeNode, Owner, PODS, Pod, PodSpec};
 use ostler_model::{Millis, Node, NodeId, NodeStatus, Quantity, Resources, SpecIx};
 use std::sync::Arc;
@@ -30,8 +30,11 @@ pub(super) fn cluster(nodes: &[Node], pods: Vec<PodLine>) -> Cluster {
             cluster.specs.push(spec);
             cluster.specs.len() - 1
         });
-        let worker =
-            line.is_busy_worker.then_some(Worker { is_busy: true, is_leaving: false, is_stateful: false });
+        let worker = line.is_busy_worker.then_some(RayWorker {
+            is_busy: true,
+            is_draining: false,
+            is_stateful: false,
+        });
         let eviction = Eviction { worker, ..Eviction::default() };
         cluster.pods.push(Pod { eviction, ..pod(line.name, place, line.on) });
     }

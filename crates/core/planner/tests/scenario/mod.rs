@@ -78,14 +78,16 @@ pub(crate) fn impossible(text: &str) -> Vec<String> {
 /// The answer to somebody who asks for so many workers and names some to keep.
 pub(crate) fn asks(text: &str, amount: u32, keep: &[&str]) -> Result<(), ScaleRefusal> {
     let keep = keep.iter().map(|&name| name.into()).collect();
-    status(&read::snapshot(text)).accept(&ScaleRequest { amount, keep, ..ScaleRequest::default() }).answer
+    status(&read::snapshot(text))
+        .handle_scale_request(&ScaleRequest { amount, keep, ..ScaleRequest::default() })
+        .response
 }
 
 /// The plan after an operator's actions, or why one of them is refused.
 pub(crate) fn after(text: &str, actions: &[Action]) -> Result<Plan, &'static str> {
     let mut snapshot = read::snapshot(text);
     for action in actions {
-        let plan = status(&snapshot).act(action)?;
+        let plan = status(&snapshot).plan_action(action)?;
         simulate::apply(&mut snapshot, &plan);
     }
     snapshot.offerings =
@@ -99,7 +101,7 @@ pub(crate) fn later(text: &str, seconds: u64, actions: &[Action]) -> Plan {
     let first = planned(&snapshot);
     simulate::apply(&mut snapshot, &first);
     for action in actions {
-        let plan = status(&snapshot).act(action).expect("the action is possible");
+        let plan = status(&snapshot).plan_action(action).expect("the action is possible");
         simulate::apply(&mut snapshot, &plan);
     }
     let now = snapshot.now + Millis::secs(seconds);

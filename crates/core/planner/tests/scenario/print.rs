@@ -2,7 +2,7 @@
 //!
 //! New records are called `new1`, `new2` … in the order of birth, counted over all rounds.
 
-use ostler_lifecycle::{Act, Instance, due_effect};
+use ostler_lifecycle::{EffectKind, Instance, due_effect};
 use ostler_model::{InstanceId, LaunchCause};
 use ostler_planner::{Note, Plan, Reason, Snapshot, Step, Subject, Vocabulary};
 use std::collections::BTreeMap;
@@ -36,18 +36,18 @@ fn step(
     let Some(event) = &step.event else {
         let made = plan.changed.iter().find(|i| i.id() == id).expect("a birth is a change");
         records.insert(id.clone(), born(made, snapshot));
-        return format!("{id}: new {} in {} [{code}]", records[id].state().name(), step.pool);
+        return format!("{id}: new {} in {} [{code}]", records[id].state().name(), step.offering);
     };
     let record = records.get_mut(id).expect("a step has a record");
     let from = record.state().name();
     record.transition(event, snapshot.now).expect("the audit saw that it is legal");
-    let cause = record.state().end_cause().map(|cause| format!(" for {cause}")).unwrap_or_default();
+    let cause = record.state().removal_cause().map(|cause| format!(" for {cause}")).unwrap_or_default();
     format!("{id}: {from} -> {}{cause} [{code}]", record.state().name())
 }
 
 fn born(made: &Instance, snapshot: &Snapshot) -> Instance {
     let (id, serial, pool) = (made.id().clone(), made.serial(), made.offering().clone());
-    match (made.launched_for(), made.state().cloud()) {
+    match (made.launch_cause(), made.state().cloud()) {
         (None, Some(cloud)) => Instance::adopted(id, serial, pool, made.kind(), cloud.clone(), snapshot.now),
         (cause, _) => Instance::queued(id, serial, pool, cause.unwrap_or(LaunchCause::Min), snapshot.now),
     }
@@ -67,14 +67,14 @@ fn note(snapshot: &Snapshot, note: &Note) -> String {
 }
 
 fn coded(snapshot: &Snapshot, reason: &Reason) -> String {
-    let words = Vocabulary::of(&snapshot.policy);
+    let words = Vocabulary::from_policy(&snapshot.policy);
     format!("{} [{}]", reason.text(words, snapshot.now), reason.code())
 }
 
 fn report(out: &mut String, snapshot: &Snapshot, plan: &Plan) {
     let report = &plan.report;
     if let Some(hold) = &report.hold {
-        let words = Vocabulary::of(&snapshot.policy);
+        let words = Vocabulary::from_policy(&snapshot.policy);
         writeln!(out, "hold: {}", hold.text(words, snapshot.now)).expect("a string");
     }
     for pool in &report.pools {
@@ -93,7 +93,7 @@ fn report(out: &mut String, snapshot: &Snapshot, plan: &Plan) {
             }
             _ if moved => continue,
             (Some(why), _) => {
-                let words = Vocabulary::of(&snapshot.policy);
+                let words = Vocabulary::from_policy(&snapshot.policy);
                 format!("stays, {}", Reason::Kept { why }.text(words, snapshot.now))
             }
             _ => continue,
@@ -106,16 +106,16 @@ fn report(out: &mut String, snapshot: &Snapshot, plan: &Plan) {
 pub(crate) fn acts(records: &[Instance]) -> String {
     let mut out = String::new();
     for effect in records.iter().filter_map(due_effect) {
-        let act = match &effect.act {
-            Act::Launch { token, attempt } => format!("launch with token {token}, attempt {attempt}"),
-            Act::Install { cloud, .. } => format!("install {cloud}"),
-            Act::Drain { node, cause, deadline } => {
+        let act = match &effect.kind {
+            EffectKind::Launch { token, attempt } => format!("launch with token {token}, attempt {attempt}"),
+            EffectKind::Install { cloud, .. } => format!("install {cloud}"),
+            EffectKind::Drain { node, cause, deadline } => {
                 let by = deadline
                     .map_or("when it likes".into(), |at| format!("within {}", at.since(super::read::NOW)));
                 format!("drain {node} for {cause} {by}")
             }
-            Act::Undrain { node } => format!("undrain {node}"),
-            Act::Terminate { cloud, cause } => format!("terminate {cloud} for {cause}"),
+            EffectKind::Undrain { node } => format!("undrain {node}"),
+            EffectKind::Terminate { cloud, cause } => format!("terminate {cloud} for {cause}"),
         };
         writeln!(out, "{}: {act}", effect.instance).expect("a string");
     }

@@ -42,13 +42,13 @@ use super::kube::{self, PodLine};
 use demand::{gang, tasks};
 use ostler_lifecycle::{Event, Instance};
 use ostler_model::{
-    Bundle, CloudInstance, CloudPhase, EffectOutcome, EffectReport, EndCause, EndNotice, Failure,
-    FailureClass, Floor, Gang, LaunchCause, Millis, Node, NodeKind, NodeStatus, Observed, Offering,
-    OfferingId, Operator, OtherAutoscaler, PolarsPolicy, Policy, Pool, ProviderId, RayPolicy, Resources,
-    ScaleRequest, Scope, Scoring, Selector, Shape, Strategy, Target, Task, Term, Timestamp, WorkloadPolicy,
-    WorkloadState,
+    Bundle, CloudInstance, CloudPhase, EffectOutcome, EffectReport, Failure, FailureClass, FailureScope,
+    Floor, Gang, LaunchCause, Millis, Node, NodeKind, NodeStatus, Observed, Offering, OfferingId, Operator,
+    OtherAutoscaler, PolarsPolicy, Policy, Pool, ProviderId, RayPolicy, RemovalCause, Resources,
+    ScaleRequest, Scoring, Selector, Shape, Strategy, Target, Task, Term, TerminationNotice, Timestamp,
+    WorkloadPolicy, WorkloadState,
 };
-use ostler_planner::{Memory, PassedOver, Shortage, Snapshot};
+use ostler_planner::{Memory, Shortage, Snapshot, UnscheduledTasks};
 use serde_json::json;
 use std::sync::Arc;
 
@@ -125,11 +125,11 @@ fn failure(class: &str) -> Failure {
 }
 
 /// `label:zone=a quota=GPUs until=600`: what a refusal covers.
-fn scope(words: &Words<'_>) -> Option<Box<Scope>> {
+fn scope(words: &Words<'_>) -> Option<Box<FailureScope>> {
     let (labels, quota) = (words.labels(), words.get("quota").map(String::from));
     let until = words.get("until").map(time);
-    let scope = Scope { labels, quota, until, ..Scope::default() };
-    (scope != Scope::default()).then(|| Box::new(scope))
+    let scope = FailureScope { labels, quota, until, ..FailureScope::default() };
+    (scope != FailureScope::default()).then(|| Box::new(scope))
 }
 
 fn ray_policy(policy: &mut RayPolicy, words: &Words<'_>) {
@@ -257,7 +257,7 @@ impl Builder {
         match &mut policy.workload {
             WorkloadPolicy::Ray(ray) => ray_policy(ray, words),
             WorkloadPolicy::Polars(polars) => {
-                polars.blind_pools.extend(words.get("blind").map(OfferingId::from))
+                polars.untargetable_offerings.extend(words.get("blind").map(OfferingId::from))
             }
             WorkloadPolicy::Kubernetes(_) => {}
         }
@@ -281,7 +281,7 @@ impl Builder {
         let request = ScaleRequest { amount, keep: names("keep"), delete: names("delete") };
         let accepted_at = words.get("at").map_or(NOW, time);
         self.snapshot.memory.polars.target =
-            Some(Target { request, seq: 1, accepted_at, fewer: true, is_in_doubt: false });
+            Some(Target { request, seq: 1, accepted_at, is_scale_down: true, reply_may_be_lost: false });
     }
 
     fn timeouts(&mut self, words: &Words<'_>) {
@@ -303,7 +303,7 @@ impl Builder {
             min: words.number("min").unwrap_or(0),
             max: words.number("max").unwrap_or(10),
             launch_hash: words.get("hash").unwrap_or("h1").into(),
-            ..Offering::only_one_of(Pool {
+            ..Offering::from_plain_pool(Pool {
                 priority: words.number("priority").unwrap_or(0),
                 idle_timeout: words.secs("idle"),
                 ..Pool::new(words.at(0).into(), "w".into(), words.get("provider").unwrap_or("p").into())
@@ -318,7 +318,7 @@ impl Builder {
 
     /// A node is as large as its pool says, and all of it is free unless it is at work.
     fn size(&self, node: &mut Node, words: &Words<'_>) {
-        let offering = self.snapshot.offerings.iter().find(|p| Some(&p.id) == node.pool.as_ref());
+        let offering = self.snapshot.offerings.iter().find(|p| Some(&p.id) == node.offering.as_ref());
         if node.total.0.is_empty() {
             node.total = offering.map(|p| p.resources.clone()).unwrap_or_default();
         }
@@ -367,7 +367,7 @@ impl Builder {
         let machine = CloudInstance {
             id: id.into(),
             workload: "w".into(),
-            pool: pool.into(),
+            offering: pool.into(),
             launched_for: launched_for.map(|(id, n)| (id.into(), n.parse().expect("an attempt"))),
             kind: if words.get("kind") == Some("head") { NodeKind::Head } else { NodeKind::Worker },
             phase: match words.get("phase") {
@@ -376,7 +376,7 @@ impl Builder {
                 Some("stopping") => CloudPhase::Stopping,
                 _ => CloudPhase::Running,
             },
-            notice: words.get("ends").map(|at| EndNotice {
+            notice: words.get("ends").map(|at| TerminationNotice {
                 at: (at != "soon").then(|| time(at)),
                 reason: "spot interruption".into(),
                 is_request: false,
@@ -385,7 +385,7 @@ impl Builder {
             in_named_group: false,
             joined_as: words.get("joined").map(String::from),
             outdated: None,
-            cannot_end: words.has("stuck").then(|| "a rollout".to_owned()),
+            termination_blocker: words.has("stuck").then(|| "a rollout".to_owned()),
             created_at: words.get("started").map(time),
             address: words.get("address").unwrap_or_default().into(),
         };
@@ -440,8 +440,8 @@ impl Builder {
                 "passed_over" => {
                     let shape = self.state.demand.tasks.last().expect("a task").shape.clone();
                     let count = parts[2].parse().expect("how many");
-                    let one = PassedOver { shape, count, since: time(parts[1]) };
-                    memory.ray.passed_over.insert(parts[0].into(), one);
+                    let one = UnscheduledTasks { shape, count, since: time(parts[1]) };
+                    memory.ray.unscheduled_tasks.insert(parts[0].into(), one);
                 }
                 "timed_out" => {
                     memory.offerings.entry(of_pool()).or_default().timed_out_at = Some(time(parts[1]));
@@ -452,7 +452,7 @@ impl Builder {
                         Some(time(parts[1]))
                 }
                 "missing" => drop(memory.missing_since.insert(parts[0].into(), time(parts[1]))),
-                "announced" => drop(memory.announced.insert(parts[0].into(), time(parts[1]))),
+                "announced" => drop(memory.interruption_notices.insert(parts[0].into(), time(parts[1]))),
                 "session" => memory.session = value.into(),
                 other => panic!("no memory of {other}"),
             }
@@ -501,7 +501,7 @@ fn node(id: &str, pool: Option<&str>, cloud: Option<&str>, words: &Words<'_>) ->
     Node {
         id: id.into(),
         cloud: cloud.map(Into::into),
-        pool: pool.map(Into::into),
+        offering: pool.map(Into::into),
         head: false,
         status,
         idle: words.secs("idle").unwrap_or_default(),
@@ -542,16 +542,16 @@ fn record(serial: u64, words: &Words<'_>, at: Timestamp, cloud: &str, node: &str
     record
 }
 
-fn end_cause(words: &Words<'_>) -> EndCause {
+fn end_cause(words: &Words<'_>) -> RemovalCause {
     match words.get("cause") {
-        Some("max_per_pool") => EndCause::MaxPerPool,
-        Some("node_dead") => EndCause::NodeDead,
-        _ => EndCause::Idle,
+        Some("max_per_pool") => RemovalCause::MaxPerPool,
+        Some("node_dead") => RemovalCause::NodeDead,
+        _ => RemovalCause::Idle,
     }
 }
 
 /// From Requested on.
-fn way_to(state: &str, cause: EndCause, cloud: &str, node: &str) -> Vec<Event> {
+fn way_to(state: &str, cause: RemovalCause, cloud: &str, node: &str) -> Vec<Event> {
     let allocated = Event::Allocated { cloud: cloud.into() };
     let up = Event::NodeUp { node: node.into() };
     let drain = Event::DrainRequested { cause, deadline: None, starting: None };

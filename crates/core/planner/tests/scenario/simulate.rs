@@ -1,6 +1,6 @@
 //! Applies a plan to its snapshot, and simulates what follows from it, so that a scenario can run several rounds.
 
-use ostler_lifecycle::{Act, Instance, due_effect};
+use ostler_lifecycle::{EffectKind, Instance, due_effect};
 use ostler_model::{CloudInstance, CloudPhase, Millis, Node, NodeKind, NodeStatus, Timestamp, WorkloadState};
 use ostler_planner::{Plan, Snapshot};
 use std::sync::Arc;
@@ -36,7 +36,7 @@ pub(crate) fn go_on(snapshot: &mut Snapshot, plan: &Plan) {
     }
     for instance in snapshot.instances.clone() {
         if let Some(effect) = due_effect(&instance) {
-            done(snapshot, &instance, effect.act, now);
+            done(snapshot, &instance, effect.kind, now);
         }
     }
     snapshot.listings.values_mut().for_each(|look| look.at = now);
@@ -60,7 +60,7 @@ fn join(state: &mut WorkloadState, instances: &[Instance], offerings: &[ostler_m
         Arc::make_mut(&mut state.nodes).push(Node {
             id: format!("n-{}", instance.id()).into(),
             cloud: Some(cloud.clone()),
-            pool: Some(offering.id.clone()),
+            offering: Some(offering.id.clone()),
             head: false,
             status: NodeStatus::Idle,
             idle: Millis(0),
@@ -76,9 +76,9 @@ fn join(state: &mut WorkloadState, instances: &[Instance], offerings: &[ostler_m
     }
 }
 
-fn done(snapshot: &mut Snapshot, instance: &Instance, act: Act, now: Timestamp) {
+fn done(snapshot: &mut Snapshot, instance: &Instance, act: EffectKind, now: Timestamp) {
     match act {
-        Act::Launch { attempt, .. } => {
+        EffectKind::Launch { attempt, .. } => {
             let Some(offering) =
                 snapshot.offerings.iter().find(|offering| offering.id == *instance.offering())
             else {
@@ -87,7 +87,7 @@ fn done(snapshot: &mut Snapshot, instance: &Instance, act: Act, now: Timestamp) 
             let machine = CloudInstance {
                 id: format!("c-{}", instance.id()).into(),
                 workload: snapshot.workload.clone(),
-                pool: offering.id.clone(),
+                offering: offering.id.clone(),
                 launched_for: Some((instance.id().clone(), attempt)),
                 kind: NodeKind::Worker,
                 phase: CloudPhase::Running,
@@ -96,7 +96,7 @@ fn done(snapshot: &mut Snapshot, instance: &Instance, act: Act, now: Timestamp) 
                 in_named_group: false,
                 joined_as: None,
                 outdated: None,
-                cannot_end: None,
+                termination_blocker: None,
                 created_at: Some(now),
                 address: String::new(),
             };
@@ -106,20 +106,20 @@ fn done(snapshot: &mut Snapshot, instance: &Instance, act: Act, now: Timestamp) 
                 machines.push(machine);
             }
         }
-        Act::Install { .. } => {}
-        Act::Drain { node: id, .. } => {
+        EffectKind::Install { .. } => {}
+        EffectKind::Drain { node: id, .. } => {
             if let Some(Ok(state)) = snapshot.state.as_mut().map(|look| &mut look.result) {
                 let drained = Arc::make_mut(&mut state.nodes).iter_mut().find(|node| node.id == id);
                 drained.into_iter().for_each(|node| node.status = NodeStatus::Draining);
             }
         }
-        Act::Undrain { node: id } => {
+        EffectKind::Undrain { node: id } => {
             if let Some(Ok(state)) = snapshot.state.as_mut().map(|look| &mut look.result) {
                 let back = Arc::make_mut(&mut state.nodes).iter_mut().find(|node| node.id == id);
                 back.into_iter().for_each(|node| node.status = NodeStatus::Running);
             }
         }
-        Act::Terminate { cloud, .. } => {
+        EffectKind::Terminate { cloud, .. } => {
             for look in snapshot.listings.values_mut() {
                 look.result.iter_mut().for_each(|machines| machines.retain(|machine| machine.id != cloud));
             }

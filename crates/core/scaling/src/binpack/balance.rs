@@ -2,14 +2,14 @@
 //! machines count too, so the types with the fewest machines get the new ones.
 
 use super::packer::Packer;
-use super::{Batch, Load, Packed};
-use crate::supply::Supply;
+use super::{Batch, Load, Packing};
+use crate::limits::LaunchLimits;
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 use ostler_model::OfferingIx;
 
 /// Reassigns the machines of `packing` among interchangeable types. The loads and the total price do not change.
-pub(super) fn spread_over_types(packer: &Packer<'_>, limits: &mut Supply, packing: &mut Packed) {
+pub(super) fn spread_over_types(packer: &Packer<'_>, limits: &mut LaunchLimits, packing: &mut Packing) {
     if packer.types.iter().all(|machine_type| machine_type.interchangeable.len() < 2) {
         return;
     }
@@ -17,41 +17,42 @@ pub(super) fn spread_over_types(packer: &Packer<'_>, limits: &mut Supply, packin
     // Count only the machines whose type is settled, and release the others from the limits.
     let (mut movable, fixed): (Vec<Batch>, Vec<Batch>) = core::mem::take(&mut packing.batches)
         .into_iter()
-        .partition(|batch| packer.types[batch.kind].interchangeable.len() > 1);
+        .partition(|batch| packer.types[batch.machine_type].interchangeable.len() > 1);
     let mut machine_counts: Vec<u64> =
-        packer.input.kinds.iter().map(|machine_type| machine_type.here).collect();
+        packer.input.machine_types.iter().map(|machine_type| machine_type.existing).collect();
     for batch in &fixed {
-        machine_counts[batch.kind] += batch.count;
+        machine_counts[batch.machine_type] += batch.count;
     }
-    movable.sort_by(|a, b| (&a.holds, a.kind).cmp(&(&b.holds, b.kind)));
+    movable.sort_by(|a, b| (&a.load, a.machine_type).cmp(&(&b.load, b.machine_type)));
     for batch in &movable {
-        limits.give_back(batch.kind, batch.count);
+        limits.release(batch.machine_type, batch.count);
     }
 
     let mut reassigned: BTreeMap<(OfferingIx, Load), u64> = BTreeMap::new();
     for batch in movable {
         let mut remaining = batch.count;
         while remaining > 0 {
-            let mut candidates = packer.types[batch.kind].interchangeable.clone();
-            candidates
-                .retain(|&type_ix| limits.left(type_ix) > 0 && limits.weighs_no_more(type_ix, batch.kind));
+            let mut candidates = packer.types[batch.machine_type].interchangeable.clone();
+            candidates.retain(|&type_ix| {
+                limits.remaining(type_ix) > 0 && limits.weighs_no_more(type_ix, batch.machine_type)
+            });
             candidates.sort_by_key(|&type_ix| (machine_counts[type_ix], type_ix));
             // The original type is the fallback, because the batch was within the limits with it.
-            let rarest = candidates.first().copied().unwrap_or(batch.kind);
+            let rarest = candidates.first().copied().unwrap_or(batch.machine_type);
 
             // Catch up with the second rarest type in one step. After that, the types take turns.
             let gap =
                 candidates.get(1).map_or(remaining, |&next| machine_counts[next] - machine_counts[rarest]);
-            let count = gap.clamp(1, remaining).min(limits.left(rarest).max(1));
-            limits.take(rarest, count);
+            let count = gap.clamp(1, remaining).min(limits.remaining(rarest).max(1));
+            limits.reserve(rarest, count);
             machine_counts[rarest] += count;
             remaining -= count;
-            *reassigned.entry((rarest, batch.holds.clone())).or_default() += count;
+            *reassigned.entry((rarest, batch.load.clone())).or_default() += count;
         }
     }
 
     packing.batches = fixed;
     for ((type_ix, load), count) in reassigned {
-        packing.batches.push(Batch { kind: type_ix, count, holds: load });
+        packing.batches.push(Batch { machine_type: type_ix, count, load });
     }
 }

@@ -6,10 +6,10 @@ use ostler_model::OfferingIx;
 
 /// A growable bit set with one bit for each index. The last word is never zero, so equal sets compare as equal.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Default)]
-pub(crate) struct Bits<Ix = OfferingIx>(Vec<u64>, PhantomData<Ix>);
+pub(crate) struct BitSet<Ix = OfferingIx>(Vec<u64>, PhantomData<Ix>);
 
-impl<Ix: From<usize> + Into<usize>> Bits<Ix> {
-    pub(crate) fn set(&mut self, index: Ix) {
+impl<Ix: From<usize> + Into<usize>> BitSet<Ix> {
+    pub(crate) fn insert(&mut self, index: Ix) {
         let position: usize = index.into();
         if self.0.len() <= position / 64 {
             self.0.resize(position / 64 + 1, 0);
@@ -17,7 +17,7 @@ impl<Ix: From<usize> + Into<usize>> Bits<Ix> {
         self.0[position / 64] |= 1 << (position % 64);
     }
 
-    pub(crate) fn has(&self, index: Ix) -> bool {
+    pub(crate) fn contains(&self, index: Ix) -> bool {
         let position: usize = index.into();
         self.0.get(position / 64).is_some_and(|word| word >> (position % 64) & 1 == 1)
     }
@@ -46,11 +46,11 @@ impl<Ix: From<usize> + Into<usize>> Bits<Ix> {
     }
 }
 
-impl<Ix: From<usize> + Into<usize>> FromIterator<Ix> for Bits<Ix> {
+impl<Ix: From<usize> + Into<usize>> FromIterator<Ix> for BitSet<Ix> {
     fn from_iter<I: IntoIterator<Item = Ix>>(iter: I) -> Self {
         let mut bits = Self(Vec::new(), PhantomData);
         for index in iter {
-            bits.set(index);
+            bits.insert(index);
         }
         bits
     }

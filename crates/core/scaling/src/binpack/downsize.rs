@@ -1,29 +1,31 @@
 //! Switches each machine of a packing to the cheapest type that holds its load. This mostly helps the last machines,
 //! which the greedy step leaves partly empty.
 
-use super::Packed;
+use super::Packing;
 use super::packer::Packer;
-use crate::supply::Supply;
+use crate::limits::LaunchLimits;
 use alloc::vec::Vec;
 use ostler_model::OfferingIx;
 
 /// Replaces machines with cheaper ones of the active types, as far as the limits allow. The loads do not change.
-pub(super) fn use_cheapest_types(packer: &Packer<'_>, limits: &mut Supply, packing: &mut Packed) {
+pub(super) fn use_cheapest_types(packer: &Packer<'_>, limits: &mut LaunchLimits, packing: &mut Packing) {
     let by_price = packer.active_types_by_price();
     let mut index = 0;
     while index < packing.batches.len() {
         let batch = &packing.batches[index];
-        let current = &packer.types[batch.kind];
+        let current = &packer.types[batch.machine_type];
         // A machine of an inactive type belongs to a better tier, which is preferred at any price.
         if !current.is_active {
             index += 1;
             continue;
         }
 
-        let requested = total_request(packer, &batch.holds);
+        let requested = total_request(packer, &batch.load);
         let cheaper =
             by_price.iter().copied().take_while(|&type_ix| packer.types[type_ix].price < current.price).find(
-                |&type_ix| limits.left(type_ix) > 0 && holds_load(packer, type_ix, &batch.holds, &requested),
+                |&type_ix| {
+                    limits.remaining(type_ix) > 0 && holds_load(packer, type_ix, &batch.load, &requested)
+                },
             );
         let Some(cheaper) = cheaper else {
             index += 1;
@@ -31,10 +33,10 @@ pub(super) fn use_cheapest_types(packer: &Packer<'_>, limits: &mut Supply, packi
         };
 
         let mut switched = batch.clone();
-        switched.kind = cheaper;
-        switched.count = batch.count.min(limits.left(cheaper));
-        limits.give_back(batch.kind, switched.count);
-        limits.take(cheaper, switched.count);
+        switched.machine_type = cheaper;
+        switched.count = batch.count.min(limits.remaining(cheaper));
+        limits.release(batch.machine_type, switched.count);
+        limits.reserve(cheaper, switched.count);
         if switched.count == batch.count {
             packing.batches[index] = switched;
             index += 1;

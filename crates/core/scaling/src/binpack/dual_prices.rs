@@ -35,7 +35,7 @@ struct Offer {
 }
 
 /// The hourly price of the cheapest fractions of these offerings' nodes that together provide `requests`.
-pub fn floor<'p>(offerings: impl Iterator<Item = &'p Offering>, requests: &Resources) -> Price {
+pub fn price_floor<'p>(offerings: impl Iterator<Item = &'p Offering>, requests: &Resources) -> Price {
     let mut capacities = Vec::new();
     let mut machine_prices = Vec::new();
     for offering in offerings {

@@ -5,8 +5,8 @@
 //! finally left unplaced. A branch ends as soon as it cannot beat the best packing so far.
 
 use super::packer::Packer;
-use super::{Batch, Load, Packed};
-use crate::supply::Supply;
+use super::{Batch, Load, Packing};
+use crate::limits::LaunchLimits;
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 use core::cmp::Reverse;
@@ -19,9 +19,9 @@ const STEPS_MAX: u32 = 60_000;
 
 /// The best packing that the search found.
 pub(super) struct Solution {
-    pub(super) packing: Packed,
+    pub(super) packing: Packing,
     /// The limits with the additional machines counted.
-    pub(super) limits: Supply,
+    pub(super) limits: LaunchLimits,
     /// Whether the search finished within [`STEPS_MAX`], so that no better packing exists.
     pub(super) is_optimal: bool,
 }
@@ -55,16 +55,18 @@ struct Search<'s, 'a> {
 
 /// Adds the best machines for the unplaced requests to a copy of `packing`. Only requests that an active type accepts
 /// are considered. Returns `None` if there are none, or more than [`EXACT_REQUESTS_MAX`].
-pub(super) fn search(packer: &Packer<'_>, limits: &Supply, packing: &Packed) -> Option<Solution> {
+pub(super) fn search(packer: &Packer<'_>, limits: &LaunchLimits, packing: &Packing) -> Option<Solution> {
     let groups: Vec<usize> =
-        (0..packing.left.len()).filter(|&group| packer.has_active_type_for(group)).collect();
-    let count: u64 = groups.iter().map(|&group| packing.left[group]).sum();
+        (0..packing.unplaced.len()).filter(|&group| packer.has_active_type_for(group)).collect();
+    let count: u64 = groups.iter().map(|&group| packing.unplaced[group]).sum();
     if count == 0 || count > EXACT_REQUESTS_MAX {
         return None;
     }
 
-    let mut requests: Vec<usize> =
-        groups.iter().flat_map(|&group| core::iter::repeat_n(group, packing.left[group] as usize)).collect();
+    let mut requests: Vec<usize> = groups
+        .iter()
+        .flat_map(|&group| core::iter::repeat_n(group, packing.unplaced[group] as usize))
+        .collect();
     requests.sort_by_key(|&group| (Reverse(packer.values[group]), group));
     let by_price = packer.active_types_by_price();
     let types_by_request = requests
@@ -90,8 +92,8 @@ pub(super) fn search(packer: &Packer<'_>, limits: &Supply, packing: &Packed) -> 
     for machine in machines {
         let load = machine.load();
         solution.packing.mark_placed(&load, 1);
-        solution.limits.take(machine.type_ix, 1);
-        solution.packing.batches.push(Batch { kind: machine.type_ix, count: 1, holds: load });
+        solution.limits.reserve(machine.type_ix, 1);
+        solution.packing.batches.push(Batch { machine_type: machine.type_ix, count: 1, load });
     }
     Some(solution)
 }
@@ -109,7 +111,7 @@ impl Machine {
 impl Search<'_, '_> {
     /// Tries every way to place the requests from index `request` on. That request skips the machines before
     /// `first_machine`.
-    fn place_from(&mut self, request: usize, limits: &mut Supply, cost: Cost, first_machine: usize) {
+    fn place_from(&mut self, request: usize, limits: &mut LaunchLimits, cost: Cost, first_machine: usize) {
         if !self.could_improve(cost) {
             return;
         }
@@ -147,7 +149,7 @@ impl Search<'_, '_> {
             if !self.could_improve(cost) {
                 break;
             }
-            if limits.left(type_ix) == 0 {
+            if limits.remaining(type_ix) == 0 {
                 continue;
             }
 
@@ -155,9 +157,9 @@ impl Search<'_, '_> {
             self.packer.subtract_requests(group, 1, &mut machine.free);
             machine.groups.push(group);
             self.machines.push(machine);
-            limits.take(type_ix, 1);
+            limits.reserve(type_ix, 1);
             self.place_from(request + 1, limits, cost, first_for_next(self.machines.len() - 1));
-            limits.give_back(type_ix, 1);
+            limits.release(type_ix, 1);
             self.machines.pop();
         }
 

@@ -1,7 +1,7 @@
 //! Packs requests into the free room of machines that already exist. The machines are filled one after another, each
 //! with the requests that best match the proportions of its free room.
 
-use super::{Bits, Group};
+use super::{BitSet, RequestGroup};
 use alloc::vec::Vec;
 
 /// A machine with free room.
@@ -24,8 +24,8 @@ pub(crate) struct Assignment {
 /// Fills the machines in the given order. `accepted_by_class` has the groups that each class of machines accepts.
 /// `unplaced` has the number of requests of each group, and is reduced by those that are assigned.
 pub(crate) fn fill_existing(
-    groups: &[Group],
-    accepted_by_class: &[Bits<usize>],
+    groups: &[RequestGroup],
+    accepted_by_class: &[BitSet<usize>],
     machines: &[ExistingMachine],
     unplaced: &mut [u64],
 ) -> Vec<Assignment> {
@@ -46,9 +46,9 @@ pub(crate) fn fill_existing(
         candidates.clone_from(&groups_by_class[machine.class]);
 
         loop {
-            candidates.retain(|&group| unplaced[group] > 0 && fits(&groups[group].ask, &free));
+            candidates.retain(|&group| unplaced[group] > 0 && fits(&groups[group].request, &free));
             let Some(group) = best_match(groups, &candidates, &free, &machine.free) else { break };
-            let request = &groups[group].ask;
+            let request = &groups[group].request;
 
             // Take only an eighth of what fits, because each addition shifts the proportions of the free room.
             let count = (how_many_fit(request, &free).min(unplaced[group]) / 8).max(1);
@@ -67,10 +67,12 @@ pub(crate) fn fill_existing(
 }
 
 /// For each resource, the smallest request of the `accepted` groups, or `i64::MAX` if there are none.
-fn smallest_requests(groups: &[Group], accepted: &[usize]) -> Vec<i64> {
-    let resource_count = groups.first().map_or(0, |group| group.ask.len());
+fn smallest_requests(groups: &[RequestGroup], accepted: &[usize]) -> Vec<i64> {
+    let resource_count = groups.first().map_or(0, |group| group.request.len());
     (0..resource_count)
-        .map(|resource| accepted.iter().map(|&group| groups[group].ask[resource]).min().unwrap_or(i64::MAX))
+        .map(|resource| {
+            accepted.iter().map(|&group| groups[group].request[resource]).min().unwrap_or(i64::MAX)
+        })
         .collect()
 }
 
@@ -86,11 +88,16 @@ fn how_many_fit(request: &[i64], free: &[i64]) -> u64 {
 }
 
 /// The first of the candidates with the highest [`dot_product`].
-fn best_match(groups: &[Group], candidates: &[usize], free: &[i64], initially_free: &[i64]) -> Option<usize> {
+fn best_match(
+    groups: &[RequestGroup],
+    candidates: &[usize],
+    free: &[i64],
+    initially_free: &[i64],
+) -> Option<usize> {
     candidates
         .iter()
         .copied()
-        .min_by_key(|&group| core::cmp::Reverse(dot_product(&groups[group].ask, free, initially_free)))
+        .min_by_key(|&group| core::cmp::Reverse(dot_product(&groups[group].request, free, initially_free)))
 }
 
 /// High for a large request that has the proportions of the free room. Amounts count as shares of `initially_free`.

@@ -64,9 +64,9 @@ impl Packer<'_> {
         rule: FillRule,
         scratch: &mut Scratch,
     ) -> FilledMachine {
-        let machine_type = &self.types[batch.kind];
+        let machine_type = &self.types[batch.machine_type];
         scratch.free.clone_from(&machine_type.capacity);
-        for &(group, count) in &batch.holds {
+        for &(group, count) in &batch.load {
             self.subtract_requests(group, count as i64, &mut scratch.free);
         }
 

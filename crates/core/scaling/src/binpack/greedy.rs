@@ -2,8 +2,8 @@
 
 use super::fill::{FillRule, FilledMachine, Scratch};
 use super::packer::{Packer, PreparedType};
-use super::{Batch, Choice, Packed};
-use crate::supply::Supply;
+use super::{Batch, Objective, Packing};
+use crate::limits::LaunchLimits;
 use alloc::collections::BinaryHeap;
 use alloc::vec::Vec;
 use core::cmp::Reverse;
@@ -27,8 +27,8 @@ pub(super) struct Heuristic {
 /// longer available.
 pub(super) fn add_machines(
     packer: &Packer<'_>,
-    limits: &mut Supply,
-    packing: &mut Packed,
+    limits: &mut LaunchLimits,
+    packing: &mut Packing,
     heuristic: &Heuristic,
 ) {
     let mut scratch = Scratch::default();
@@ -41,16 +41,17 @@ pub(super) fn add_machines(
     }
 
     while let Some((_, Reverse(type_ix))) = queue.pop() {
-        if limits.left(type_ix) == 0 {
+        if limits.remaining(type_ix) == 0 {
             continue;
         }
 
         let filled = &last_fills[type_ix];
-        let is_stale =
-            filled.load.is_empty() || filled.load.iter().any(|&(group, count)| packing.left[group] < count);
+        let is_stale = filled.load.is_empty()
+            || filled.load.iter().any(|&(group, count)| packing.unplaced[group] < count);
         if is_stale {
             // A type that can take nothing drops out of the queue.
-            if let Some((score, filled)) = best_fill(packer, type_ix, &packing.left, heuristic, &mut scratch)
+            if let Some((score, filled)) =
+                best_fill(packer, type_ix, &packing.unplaced, heuristic, &mut scratch)
             {
                 last_fills[type_ix] = filled;
                 queue.push((score, Reverse(type_ix)));
@@ -59,10 +60,10 @@ pub(super) fn add_machines(
         }
 
         // Add as many machines with this load as the requests and the limits allow.
-        let count = packing.copies_available(&filled.load).unwrap_or(1).clamp(1, limits.left(type_ix));
-        limits.take(type_ix, count);
+        let count = packing.copies_available(&filled.load).unwrap_or(1).clamp(1, limits.remaining(type_ix));
+        limits.reserve(type_ix, count);
         packing.mark_placed(&filled.load, count);
-        packing.batches.push(Batch { kind: type_ix, count, holds: filled.load.clone() });
+        packing.batches.push(Batch { machine_type: type_ix, count, load: filled.load.clone() });
         queue.push((Score::new(packer, type_ix, filled, heuristic), Reverse(type_ix)));
     }
 }
@@ -99,24 +100,24 @@ impl Score {
 
         // Values are only estimates, so machines of nearly the same efficiency may count as equal.
         let rounded_efficiency = efficiency >> heuristic.ignored_bits;
-        match packer.input.choice {
-            Choice::Cost | Choice::Priority if heuristic.prefers_large => {
+        match packer.input.objective {
+            Objective::Cost | Objective::Priority if heuristic.prefers_large => {
                 Self(rounded_efficiency, filled.value, utilization)
             }
-            Choice::Cost | Choice::Priority => Self(rounded_efficiency, utilization, filled.value),
-            Choice::LeastWaste => Self(utilization, efficiency, filled.value),
-            Choice::MostPods => Self(filled.request_count as i64, efficiency, utilization),
+            Objective::Cost | Objective::Priority => Self(rounded_efficiency, utilization, filled.value),
+            Objective::LeastWaste => Self(utilization, efficiency, filled.value),
+            Objective::MostPods => Self(filled.request_count as i64, efficiency, utilization),
         }
     }
 
     /// A score that no load of this type exceeds.
     fn upper_bound(packer: &Packer<'_>, machine_type: &PreparedType, heuristic: &Heuristic) -> Self {
-        match packer.input.choice {
-            Choice::Cost | Choice::Priority => {
+        match packer.input.objective {
+            Objective::Cost | Objective::Priority => {
                 let efficiency = value_per_price(machine_type.max_value, machine_type);
                 Self((efficiency >> heuristic.ignored_bits) + 1, i64::MAX, i64::MAX)
             }
-            Choice::LeastWaste | Choice::MostPods => Self(i64::MAX, i64::MAX, i64::MAX),
+            Objective::LeastWaste | Objective::MostPods => Self(i64::MAX, i64::MAX, i64::MAX),
         }
     }
 }

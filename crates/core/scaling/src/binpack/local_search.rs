@@ -4,8 +4,8 @@
 use super::fill::{FillRule, Scratch};
 use super::greedy::{self, Heuristic};
 use super::packer::Packer;
-use super::{Batch, Choice, Packed, add_to_load, downsize, exact};
-use crate::supply::Supply;
+use super::{Batch, Objective, Packing, add_to_load, downsize, exact};
+use crate::limits::LaunchLimits;
 use alloc::vec::Vec;
 use core::cmp::Ordering;
 
@@ -30,8 +30,8 @@ const REPACKED_PERCENT: [u64; 6] = [50, 30, 20, 10, 5, 2];
 /// A packing, the limits with its machines counted, and the heuristic that produced it.
 #[derive(Clone)]
 struct Candidate {
-    packing: Packed,
-    limits: Supply,
+    packing: Packing,
+    limits: LaunchLimits,
     heuristic: &'static Heuristic,
 }
 
@@ -39,14 +39,14 @@ impl Candidate {
     /// Runs one greedy heuristic on copies of `packing` and `limits`.
     fn from_greedy(
         packer: &Packer<'_>,
-        limits: &Supply,
-        packing: &Packed,
+        limits: &LaunchLimits,
+        packing: &Packing,
         heuristic: &'static Heuristic,
     ) -> Self {
         let mut candidate = Self { packing: packing.clone(), limits: limits.clone(), heuristic };
         greedy::add_machines(packer, &mut candidate.limits, &mut candidate.packing, heuristic);
         // The objectives that ignore prices prescribe how each machine is chosen.
-        if matches!(packer.input.choice, Choice::Cost | Choice::Priority) {
+        if matches!(packer.input.objective, Objective::Cost | Objective::Priority) {
             downsize::use_cheapest_types(packer, &mut candidate.limits, &mut candidate.packing);
         }
         candidate
@@ -60,9 +60,11 @@ impl Candidate {
 }
 
 /// Adds machines of the active types for the unplaced requests of `packing`, and counts them in `limits`.
-pub(super) fn add_machines(packer: &Packer<'_>, limits: &mut Supply, packing: Packed) -> Packed {
+pub(super) fn add_machines(packer: &Packer<'_>, limits: &mut LaunchLimits, packing: Packing) -> Packing {
     let mut best = Candidate::from_greedy(packer, limits, &packing, &HEURISTICS[0]);
-    if packer.input.search.is_none() || !matches!(packer.input.choice, Choice::Cost | Choice::Priority) {
+    if packer.input.search_time.is_none()
+        || !matches!(packer.input.objective, Objective::Cost | Objective::Priority)
+    {
         *limits = best.limits;
         return best.packing;
     }
@@ -70,7 +72,7 @@ pub(super) fn add_machines(packer: &Packer<'_>, limits: &mut Supply, packing: Pa
     for heuristic in &HEURISTICS[1..] {
         best.replace_if_better(packer, Candidate::from_greedy(packer, limits, &packing, heuristic));
     }
-    if best.packing.unplaced() > count_without_active_type(packer, &packing) {
+    if best.packing.unplaced_count() > count_without_active_type(packer, &packing) {
         best.replace_if_better(packer, Candidate::from_greedy(packer, limits, &packing, &SMALLEST_FIRST));
     }
 
@@ -93,21 +95,21 @@ pub(super) fn add_machines(packer: &Packer<'_>, limits: &mut Supply, packing: Pa
 
 /// Whether `a` leaves fewer requests unplaced than `b`, or else is cheaper. If the prices are within 0.1 % of each
 /// other, the number of machines decides before the price.
-fn is_better(packer: &Packer<'_>, a: &Packed, b: &Packed) -> bool {
-    let price_a = a.price(packer.input.kinds);
-    let price_b = b.price(packer.input.kinds);
+fn is_better(packer: &Packer<'_>, a: &Packing, b: &Packing) -> bool {
+    let price_a = a.price(packer.input.machine_types);
+    let price_b = b.price(packer.input.machine_types);
     let by_cost = if price_a.abs_diff(price_b) * 1000 <= price_a.max(price_b) {
         (a.machine_count(), price_a).cmp(&(b.machine_count(), price_b))
     } else {
         price_a.cmp(&price_b)
     };
-    a.unplaced().cmp(&b.unplaced()).then(by_cost) == Ordering::Less
+    a.unplaced_count().cmp(&b.unplaced_count()).then(by_cost) == Ordering::Less
 }
 
 /// The number of unplaced requests that no active type accepts. They stay unplaced whatever the limits are.
-fn count_without_active_type(packer: &Packer<'_>, packing: &Packed) -> u64 {
-    let groups = (0..packing.left.len()).filter(|&group| !packer.has_active_type_for(group));
-    groups.map(|group| packing.left[group]).sum()
+fn count_without_active_type(packer: &Packer<'_>, packing: &Packing) -> u64 {
+    let groups = (0..packing.unplaced.len()).filter(|&group| !packer.has_active_type_for(group));
+    groups.map(|group| packing.unplaced[group]).sum()
 }
 
 /// Removes `percent` of the machines, those with the least value per price, and returns them. Their requests become
@@ -115,8 +117,8 @@ fn count_without_active_type(packer: &Packer<'_>, packing: &Packed) -> u64 {
 pub(super) fn remove_worst_machines(
     packer: &Packer<'_>,
     values: &[i64],
-    limits: &mut Supply,
-    packing: &mut Packed,
+    limits: &mut LaunchLimits,
+    packing: &mut Packing,
     percent: u64,
 ) -> Vec<Batch> {
     let mut to_remove = (packing.machine_count() * percent).div_ceil(100);
@@ -125,11 +127,11 @@ pub(super) fn remove_worst_machines(
     let mut removed = Vec::new();
     for mut batch in core::mem::take(&mut packing.batches) {
         let count = batch.count.min(to_remove);
-        if packer.types[batch.kind].is_active && count > 0 {
+        if packer.types[batch.machine_type].is_active && count > 0 {
             to_remove -= count;
-            limits.give_back(batch.kind, count);
-            for &(group, per_machine) in &batch.holds {
-                packing.left[group] += per_machine * count;
+            limits.release(batch.machine_type, count);
+            for &(group, per_machine) in &batch.load {
+                packing.unplaced[group] += per_machine * count;
             }
             batch.count -= count;
             removed.push(Batch { count, ..batch.clone() });
@@ -144,8 +146,8 @@ pub(super) fn remove_worst_machines(
 /// Places the unplaced requests in the free room of the packing's machines, and then on additional machines.
 pub(super) fn complete(
     packer: &Packer<'_>,
-    limits: &mut Supply,
-    packing: &mut Packed,
+    limits: &mut LaunchLimits,
+    packing: &mut Packing,
     heuristic: &Heuristic,
 ) {
     fill_free_room(packer, packing);
@@ -156,21 +158,21 @@ pub(super) fn complete(
 /// Orders batches by the value of their load per price, the lowest first.
 fn compare_efficiency(packer: &Packer<'_>, values: &[i64], a: &Batch, b: &Batch) -> Ordering {
     let value = |batch: &Batch| -> i128 {
-        batch.holds.iter().map(|&(group, count)| i128::from(values[group]) * i128::from(count)).sum()
+        batch.load.iter().map(|&(group, count)| i128::from(values[group]) * i128::from(count)).sum()
     };
-    let price = |batch: &Batch| i128::from(packer.types[batch.kind].price);
+    let price = |batch: &Batch| i128::from(packer.types[batch.machine_type].price);
     (value(a) * price(b))
         .cmp(&(value(b) * price(a)))
-        .then_with(|| (a.kind, &a.holds).cmp(&(b.kind, &b.holds)))
+        .then_with(|| (a.machine_type, &a.load).cmp(&(b.machine_type, &b.load)))
 }
 
 /// Adds unplaced requests to the machines that the packing already has.
-fn fill_free_room(packer: &Packer<'_>, packing: &mut Packed) {
+fn fill_free_room(packer: &Packer<'_>, packing: &mut Packing) {
     let mut scratch = Scratch::default();
     let mut index = 0;
     while index < packing.batches.len() {
         let batch = &packing.batches[index];
-        let extra = packer.fill_rest_of_machine(batch, &packing.left, FillRule::DotProduct, &mut scratch);
+        let extra = packer.fill_rest_of_machine(batch, &packing.unplaced, FillRule::DotProduct, &mut scratch);
         if extra.request_count == 0 {
             index += 1;
             continue;
@@ -179,9 +181,9 @@ fn fill_free_room(packer: &Packer<'_>, packing: &mut Packed) {
         let mut fuller = batch.clone();
         fuller.count = packing.copies_available(&extra.load).unwrap_or(1).clamp(1, batch.count);
         for &(group, count) in &extra.load {
-            add_to_load(&mut fuller.holds, group, count);
+            add_to_load(&mut fuller.load, group, count);
         }
-        fuller.holds.sort_unstable();
+        fuller.load.sort_unstable();
         packing.mark_placed(&extra.load, fuller.count);
 
         // If the requests suffice for only some machines of the batch, split it, and examine the rest again.

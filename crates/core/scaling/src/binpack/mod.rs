@@ -23,14 +23,14 @@ mod local_search;
 mod lp;
 mod packer;
 
-pub(crate) use bits::Bits;
-pub use dual_prices::floor;
+pub(crate) use bits::BitSet;
+pub use dual_prices::price_floor;
 pub(crate) use exact::EXACT_REQUESTS_MAX;
 pub(crate) use existing::{ExistingMachine, fill_existing};
 pub(crate) use lp::quote;
 pub(crate) use packer::are_interchangeable;
 
-use crate::supply::Supply;
+use crate::limits::LaunchLimits;
 use alloc::vec::Vec;
 use ostler_model::kube::Expander;
 use ostler_model::{Millis, OfferingIx};
@@ -38,47 +38,47 @@ use packer::Packer;
 
 /// A number of equal requests.
 #[derive(Debug, Clone)]
-pub(crate) struct Group {
+pub(crate) struct RequestGroup {
     /// The amount of each resource that one request needs. Never negative.
-    pub(crate) ask: Vec<i64>,
+    pub(crate) request: Vec<i64>,
     pub(crate) count: u64,
     /// The machine types that may run these requests, whether or not they are large enough.
-    pub(crate) kinds: Bits,
+    pub(crate) allowed_types: BitSet,
 }
 
 /// A type of machine that can be launched. Its index in [`PackingInput::machine_types`] is an [`OfferingIx`].
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Kind {
+pub(crate) struct MachineType {
     /// The free amount of each resource on a new machine. The first two resources are usually CPU and memory.
-    pub(crate) has: Vec<i64>,
+    pub(crate) capacity: Vec<i64>,
     pub(crate) price: u64,
     /// How many machines of this type may be added.
-    pub(crate) room: u64,
+    pub(crate) max_new: u64,
     /// With [`Objective::Priority`], higher priorities are used first. Types of different priority are never
     /// interchangeable.
     pub(crate) priority: i32,
     /// Whether the type is used only for requests that no other type can take.
     pub(crate) is_last_resort: bool,
     /// How many machines of this type exist. [`balance`] adds new ones to the types with the fewest.
-    pub(crate) here: u64,
+    pub(crate) existing: u64,
 }
 
 /// The requests to place, and the machines that may be launched for them.
 #[derive(Debug)]
-pub(crate) struct Ask<'a> {
-    pub(crate) groups: &'a [Group],
-    pub(crate) kinds: &'a [Kind],
+pub(crate) struct PackingInput<'a> {
+    pub(crate) groups: &'a [RequestGroup],
+    pub(crate) machine_types: &'a [MachineType],
     /// The limits on new machines. Their offerings have the same indices as the machine types.
-    pub(crate) supply: &'a Supply,
-    pub(crate) choice: Choice,
+    pub(crate) limits: &'a LaunchLimits,
+    pub(crate) objective: Objective,
     /// How long to search beyond the first packing. `None` asks for an estimate, which takes a tenth of the time of
     /// that packing.
-    pub(crate) search: Option<Millis>,
+    pub(crate) search_time: Option<Millis>,
 }
 
 /// What makes one machine better than another. These correspond to the expanders of a Kubernetes policy.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Choice {
+pub(crate) enum Objective {
     /// The lowest price for the value of the load.
     Cost,
     /// The smallest unused share of CPU and memory.
@@ -95,17 +95,17 @@ pub(crate) type Load = Vec<(usize, u64)>;
 /// `count` machines of one type with the same load.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Batch {
-    pub(crate) kind: OfferingIx,
+    pub(crate) machine_type: OfferingIx,
     pub(crate) count: u64,
-    pub(crate) holds: Load,
+    pub(crate) load: Load,
 }
 
 /// New machines with their loads, and the requests that have no machine.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub(crate) struct Packed {
+pub(crate) struct Packing {
     pub(crate) batches: Vec<Batch>,
     /// The number of unplaced requests of each group.
-    pub(crate) left: Vec<u64>,
+    pub(crate) unplaced: Vec<u64>,
 }
 
 /// Ranks machine types ahead of the objective. A lower tier is used up before the next one.
@@ -115,24 +115,24 @@ struct Tier {
     negated_priority: i32,
 }
 
-impl Ask<'_> {
+impl PackingInput<'_> {
     /// The launch limits, with each type also capped at its [`MachineType::max_new`].
-    fn effective_limits(&self) -> Supply {
-        let mut limits = self.supply.clone();
-        for (index, machine_type) in OfferingIx::enumerate(self.kinds) {
-            limits.cap(index, machine_type.room);
+    fn effective_limits(&self) -> LaunchLimits {
+        let mut limits = self.limits.clone();
+        for (index, machine_type) in OfferingIx::enumerate(self.machine_types) {
+            limits.cap(index, machine_type.max_new);
         }
         limits
     }
 
-    fn tier_of(&self, machine_type: &Kind) -> Tier {
+    fn tier_of(&self, machine_type: &MachineType) -> Tier {
         let negated_priority =
-            if self.choice == Choice::Priority { machine_type.priority.saturating_neg() } else { 0 };
+            if self.objective == Objective::Priority { machine_type.priority.saturating_neg() } else { 0 };
         Tier { is_last_resort: machine_type.is_last_resort, negated_priority }
     }
 }
 
-impl From<Expander> for Choice {
+impl From<Expander> for Objective {
     fn from(expander: Expander) -> Self {
         match expander {
             Expander::Cost => Self::Cost,
@@ -144,9 +144,9 @@ impl From<Expander> for Choice {
 }
 
 /// Places as many requests as the limits allow, on the best machines that it finds for the objective.
-pub(crate) fn pack(input: &Ask<'_>) -> Packed {
-    let mut packing = Packed::without_machines(input);
-    if packing.is_complete() || input.kinds.iter().all(|machine_type| machine_type.room == 0) {
+pub(crate) fn pack(input: &PackingInput<'_>) -> Packing {
+    let mut packing = Packing::without_machines(input);
+    if packing.is_complete() || input.machine_types.iter().all(|machine_type| machine_type.max_new == 0) {
         return packing;
     }
 
@@ -154,10 +154,12 @@ pub(crate) fn pack(input: &Ask<'_>) -> Packed {
     packer.find_interchangeable_types();
     let mut limits = input.effective_limits();
     let mut budget = lp::WorkBudget::new(input);
-    let uses_lp = input.search.is_some() && is_worth_searching(input.choice, packing.unplaced());
+    let uses_lp =
+        input.search_time.is_some() && is_worth_searching(input.objective, packing.unplaced_count());
 
     // Each tier gets only the requests that the better tiers could not take.
-    let mut tiers: Vec<Tier> = input.kinds.iter().map(|machine_type| input.tier_of(machine_type)).collect();
+    let mut tiers: Vec<Tier> =
+        input.machine_types.iter().map(|machine_type| input.tier_of(machine_type)).collect();
     tiers.sort_unstable();
     tiers.dedup();
     for tier in tiers {
@@ -172,19 +174,22 @@ pub(crate) fn pack(input: &Ask<'_>) -> Packed {
     }
 
     balance::spread_over_types(&packer, &mut limits, &mut packing);
-    packing.batches.sort_by(|a, b| (a.kind, &a.holds).cmp(&(b.kind, &b.holds)));
+    packing.batches.sort_by(|a, b| (a.machine_type, &a.load).cmp(&(b.machine_type, &b.load)));
     packing
 }
 
 /// What one request of each group costs on the cheapest mix of machines, in the unit of [`MachineType::price`]. The
 /// cost is zero if no machine type takes the group.
-pub(crate) fn worth(input: &Ask<'_>) -> Vec<u64> {
+pub(crate) fn request_costs(input: &PackingInput<'_>) -> Vec<u64> {
     let mut packer = Packer::new(input);
     packer.activate_types(|_| true);
 
     // The packer normalizes prices. The most expensive type gives the most precise rate for converting them back.
-    let prices =
-        input.kinds.iter().zip(&packer.types).map(|(original, prepared)| (original.price, prepared.price));
+    let prices = input
+        .machine_types
+        .iter()
+        .zip(&packer.types)
+        .map(|(original, prepared)| (original.price, prepared.price));
     let (original_price, normalized_price) = prices.max().unwrap_or((0, 1));
 
     let mut costs = Vec::with_capacity(packer.values.len());
@@ -200,8 +205,8 @@ pub(crate) fn worth(input: &Ask<'_>) -> Vec<u64> {
 
 /// Whether more search time could improve the first packing. It cannot if the objective ignores prices, or if there are
 /// few enough requests for the exact search.
-pub(crate) fn is_worth_searching(objective: Choice, requests: u64) -> bool {
-    matches!(objective, Choice::Cost | Choice::Priority) && requests > EXACT_REQUESTS_MAX
+pub(crate) fn is_worth_searching(objective: Objective, requests: u64) -> bool {
+    matches!(objective, Objective::Cost | Objective::Priority) && requests > EXACT_REQUESTS_MAX
 }
 
 /// Adds `count` requests of a group to a load. The caller must sort the load afterwards.
@@ -212,15 +217,18 @@ fn add_to_load(load: &mut Load, group: usize, count: u64) {
     }
 }
 
-impl Packed {
+impl Packing {
     /// A packing in which all requests are unplaced.
-    fn without_machines(input: &Ask<'_>) -> Self {
-        Self { batches: Vec::new(), left: input.groups.iter().map(|group| group.count).collect() }
+    fn without_machines(input: &PackingInput<'_>) -> Self {
+        Self { batches: Vec::new(), unplaced: input.groups.iter().map(|group| group.count).collect() }
     }
 
     /// The total price of all machines.
-    pub(crate) fn price(&self, types: &[Kind]) -> u128 {
-        self.batches.iter().map(|batch| u128::from(types[batch.kind].price) * u128::from(batch.count)).sum()
+    pub(crate) fn price(&self, types: &[MachineType]) -> u128 {
+        self.batches
+            .iter()
+            .map(|batch| u128::from(types[batch.machine_type].price) * u128::from(batch.count))
+            .sum()
     }
 
     fn machine_count(&self) -> u64 {
@@ -228,23 +236,23 @@ impl Packed {
     }
 
     /// The total number of requests without a machine.
-    pub(crate) fn unplaced(&self) -> u64 {
-        self.left.iter().sum()
+    pub(crate) fn unplaced_count(&self) -> u64 {
+        self.unplaced.iter().sum()
     }
 
     fn is_complete(&self) -> bool {
-        self.left.iter().all(|&unplaced| unplaced == 0)
+        self.unplaced.iter().all(|&unplaced| unplaced == 0)
     }
 
     /// How many copies of a load the unplaced requests can supply. `None` for an empty load.
     fn copies_available(&self, load: &[(usize, u64)]) -> Option<u64> {
-        load.iter().map(|&(group, count)| self.left[group] / count).min()
+        load.iter().map(|&(group, count)| self.unplaced[group] / count).min()
     }
 
     /// Counts the requests in `copies` copies of a load as placed.
     fn mark_placed(&mut self, load: &[(usize, u64)], copies: u64) {
         for &(group, count) in load {
-            self.left[group] -= count * copies;
+            self.unplaced[group] -= count * copies;
         }
     }
 }

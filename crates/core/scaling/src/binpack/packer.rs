@@ -4,7 +4,7 @@
 //! be compared. Prices are normalized. Each request gets a *value*: its share of the price of the most economical
 //! machines.
 
-use super::{Ask, Kind, dual_prices};
+use super::{MachineType, PackingInput, dual_prices};
 use alloc::vec::Vec;
 use ostler_model::OfferingIx;
 
@@ -16,7 +16,7 @@ pub(super) const PRICE_MAX: u64 = 1 << 36;
 
 /// The packing input, with the tables that all steps of bin packing share. Groups are identified by their index.
 pub(super) struct Packer<'a> {
-    pub(super) input: &'a Ask<'a>,
+    pub(super) input: &'a PackingInput<'a>,
     pub(super) resource_count: usize,
     /// For each resource, the largest capacity of any machine type, and at least 1.
     largest_capacity: Vec<i64>,
@@ -65,19 +65,20 @@ impl PreparedType {
 
 impl<'a> Packer<'a> {
     /// Builds the tables. No type is active until [`Self::activate_types`] is called.
-    pub(super) fn new(input: &'a Ask<'a>) -> Self {
-        let resource_count = input.kinds.first().map_or(0, |machine_type| machine_type.has.len());
+    pub(super) fn new(input: &'a PackingInput<'a>) -> Self {
+        let resource_count =
+            input.machine_types.first().map_or(0, |machine_type| machine_type.capacity.len());
         let mut largest_capacity = alloc::vec![1; resource_count];
-        for machine_type in input.kinds {
-            for (largest, &capacity) in largest_capacity.iter_mut().zip(&machine_type.has) {
+        for machine_type in input.machine_types {
+            for (largest, &capacity) in largest_capacity.iter_mut().zip(&machine_type.capacity) {
                 *largest = capacity.max(*largest);
             }
         }
 
-        let prices = normalize_prices(input.kinds);
-        let mut types = Vec::with_capacity(input.kinds.len());
-        for (type_ix, machine_type) in OfferingIx::enumerate(input.kinds) {
-            let scaled_capacity = scale(&machine_type.has, &largest_capacity);
+        let prices = normalize_prices(input.machine_types);
+        let mut types = Vec::with_capacity(input.machine_types.len());
+        for (type_ix, machine_type) in OfferingIx::enumerate(input.machine_types) {
+            let scaled_capacity = scale(&machine_type.capacity, &largest_capacity);
             let price = match &prices {
                 Some(prices) => prices[type_ix],
                 // Without any prices, a machine costs as much as its size.
@@ -85,10 +86,10 @@ impl<'a> Packer<'a> {
             };
             let accepted_groups = (0..input.groups.len()).filter(|&group| {
                 let group = &input.groups[group];
-                group.kinds.has(type_ix) && fits_within(&group.ask, &machine_type.has)
+                group.allowed_types.contains(type_ix) && fits_within(&group.request, &machine_type.capacity)
             });
             types.push(PreparedType {
-                capacity: machine_type.has.clone(),
+                capacity: machine_type.capacity.clone(),
                 scaled_capacity,
                 price: price.clamp(1, PRICE_MAX),
                 accepted_groups: accepted_groups.collect(),
@@ -101,7 +102,7 @@ impl<'a> Packer<'a> {
         let mut scaled_requests = Vec::with_capacity(input.groups.len() * resource_count);
         let mut scaled_cpu_and_memory = Vec::with_capacity(input.groups.len());
         for group in input.groups {
-            let scaled = scale(&group.ask, &largest_capacity);
+            let scaled = scale(&group.request, &largest_capacity);
             scaled_cpu_and_memory.push(cpu_and_memory(&scaled));
             scaled_requests.extend(scaled);
         }
@@ -109,7 +110,7 @@ impl<'a> Packer<'a> {
             input,
             resource_count,
             largest_capacity,
-            requests: input.groups.iter().flat_map(|group| group.ask.iter().copied()).collect(),
+            requests: input.groups.iter().flat_map(|group| group.request.iter().copied()).collect(),
             scaled_requests,
             scaled_cpu_and_memory,
             values: Vec::new(),
@@ -120,7 +121,7 @@ impl<'a> Packer<'a> {
     /// Finds the types that have the same price, nearly the same size and the same accepted groups, and lowers their
     /// capacities to a common one. A machine can then be moved between those types after packing.
     pub(super) fn find_interchangeable_types(&mut self) {
-        let originals = self.input.kinds;
+        let originals = self.input.machine_types;
         let mut by_price: Vec<OfferingIx> = OfferingIx::all(self.types.len()).collect();
         by_price.sort_by_key(|&type_ix| (originals[type_ix].price, type_ix));
 
@@ -129,7 +130,7 @@ impl<'a> Packer<'a> {
                 // The same instance type in another zone gives the same result, so copy that.
                 let twin = same_price[..position].iter().rfind(|&&earlier| {
                     self.types[earlier].interchangeable.contains(&type_ix)
-                        && originals[earlier].has == originals[type_ix].has
+                        && originals[earlier].capacity == originals[type_ix].capacity
                 });
                 if let Some(&twin) = twin {
                     self.types[type_ix].scaled_capacity = self.types[twin].scaled_capacity.clone();
@@ -144,7 +145,7 @@ impl<'a> Packer<'a> {
 
     /// Finds the types among `same_price` that can replace this one, and lowers its capacity to their minimum.
     fn link_interchangeable(&mut self, type_ix: OfferingIx, same_price: &[OfferingIx]) {
-        let originals = self.input.kinds;
+        let originals = self.input.machine_types;
         let accepted_groups = &self.types[type_ix].accepted_groups;
         let interchangeable: Vec<OfferingIx> = same_price
             .iter()
@@ -158,7 +159,7 @@ impl<'a> Packer<'a> {
 
         let common_capacity: Vec<i64> = (0..self.resource_count)
             .map(|resource| {
-                interchangeable.iter().map(|&other| originals[other].has[resource]).min().unwrap_or(0)
+                interchangeable.iter().map(|&other| originals[other].capacity[resource]).min().unwrap_or(0)
             })
             .collect();
         if accepted_groups.iter().all(|&group| self.fits(group, &common_capacity)) {
@@ -170,9 +171,9 @@ impl<'a> Packer<'a> {
     }
 
     /// Activates the wanted types that may still add a machine, deactivates all others, and recomputes the values.
-    pub(super) fn activate_types(&mut self, is_wanted: impl Fn(&Kind) -> bool) {
-        for (prepared, original) in self.types.iter_mut().zip(self.input.kinds) {
-            prepared.is_active = is_wanted(original) && original.room > 0;
+    pub(super) fn activate_types(&mut self, is_wanted: impl Fn(&MachineType) -> bool) {
+        for (prepared, original) in self.types.iter_mut().zip(self.input.machine_types) {
+            prepared.is_active = is_wanted(original) && original.max_new > 0;
         }
         self.deactivate_duplicates();
         self.compute_values();
@@ -186,7 +187,7 @@ impl<'a> Packer<'a> {
             let is_duplicate = interchangeable.iter().any(|&other| {
                 other < type_ix
                     && self.types[other].is_active
-                    && self.input.supply.shares_room(type_ix, other)
+                    && self.input.limits.can_replace_within_pool(type_ix, other)
                     && self.types[other].interchangeable == *interchangeable
             });
             if is_duplicate {
@@ -272,7 +273,8 @@ impl<'a> Packer<'a> {
 
     /// The same result as [`PreparedType::accepts`], without a binary search.
     pub(super) fn type_accepts(&self, type_ix: OfferingIx, group: usize) -> bool {
-        self.input.groups[group].kinds.has(type_ix) && self.fits(group, &self.types[type_ix].capacity)
+        self.input.groups[group].allowed_types.contains(type_ix)
+            && self.fits(group, &self.types[type_ix].capacity)
     }
 
     /// Whether one request of the group fits into `free`.
@@ -334,7 +336,7 @@ fn value_at_prices(scaled: &[i64], prices: &[i64]) -> i64 {
 
 /// Rescales prices so that only their ratios matter, and the packing is the same in any currency. For example, both
 /// `[2, 6]` and `[50, 150]` become `[1_000_000, 3_000_000]`. `None` if all prices are zero.
-fn normalize_prices(types: &[Kind]) -> Option<Vec<u64>> {
+fn normalize_prices(types: &[MachineType]) -> Option<Vec<u64>> {
     let prices = types.iter().map(|machine_type| machine_type.price);
     let divisor = prices.clone().fold(0, gcd);
     let highest = prices.clone().max()?.checked_div(divisor)?;
@@ -355,14 +357,14 @@ pub(super) fn cpu_and_memory(amounts: &[i64]) -> [i64; 2] {
 }
 
 /// Whether both types can be launched, have the same price and priority, and differ by at most 5 % in each resource.
-pub(crate) fn are_interchangeable(a: &Kind, b: &Kind) -> bool {
+pub(crate) fn are_interchangeable(a: &MachineType, b: &MachineType) -> bool {
     a.price == b.price
         && a.priority == b.priority
         && a.is_last_resort == b.is_last_resort
-        && a.room > 0
-        && b.room > 0
-        && a.has
+        && a.max_new > 0
+        && b.max_new > 0
+        && a.capacity
             .iter()
-            .zip(&b.has)
+            .zip(&b.capacity)
             .all(|(&a, &b)| (i128::from(a) - i128::from(b)).abs() * 20 <= i128::from(a.max(b)))
 }

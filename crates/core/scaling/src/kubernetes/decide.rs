@@ -6,10 +6,10 @@
 //! 2. [`scale_down`] finds the nodes that can be removed or replaced, and a reason for each node that is kept.
 //! 3. [`restore_minimums`] launches nodes where those removals would leave an offering below its minimum.
 
-use super::problem::{Decision, Problem};
 use super::scale_down;
-use super::scale_up::{self, Grown};
-use super::simulation::{Simulation, What};
+use super::scale_up::{self, ScaleUpResult};
+use super::simulation::{NodeOrigin, Simulation};
+use super::types::{Decision, ScalingInput};
 use crate::decision::{Launch, Removal};
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
@@ -18,13 +18,13 @@ use ostler_model::{LaunchCause, OfferingIx};
 /// Decides which nodes to launch, remove and replace.
 ///
 /// The order of the offerings breaks ties. The order of the other lists in the input does not affect the result.
-pub fn decide(input: &Problem<'_>) -> Decision {
+pub fn decide(input: &ScalingInput<'_>) -> Decision {
     let (decision, _fit_checks) = decide_and_count(input);
     decision
 }
 
 /// Like [`decide`], but also returns how often a pod was checked against a node, to measure the work without a clock.
-pub fn decide_and_count(input: &Problem<'_>) -> (Decision, u64) {
+pub fn decide_and_count(input: &ScalingInput<'_>) -> (Decision, u64) {
     if input.policy.buy_for_preferences
         && let Some(result) = super::preferences::decide(input, decide_by_requirements)
     {
@@ -34,40 +34,40 @@ pub fn decide_and_count(input: &Problem<'_>) -> (Decision, u64) {
 }
 
 /// Decides so that the required constraints of all pods are met. Returns the decision and the number of fit checks.
-fn decide_by_requirements(input: &Problem<'_>) -> (Decision, u64) {
-    let headroom_specs = scale_up::shapes(input);
-    let (mut sim, scale_up) = scale_up::grow_whole(input, &headroom_specs);
+fn decide_by_requirements(input: &ScalingInput<'_>) -> (Decision, u64) {
+    let headroom_specs = scale_up::headroom_specs(input);
+    let (mut sim, scale_up) = scale_up::run(input, &headroom_specs);
     let mut decision = scale_up_decision(&mut sim, &scale_up);
 
     // Scale-down continues in the same simulation, so it cannot hand out room that pending pods are about to take.
-    scale_down::shrink(&mut sim, &scale_up, &mut decision);
+    scale_down::run(&mut sim, &scale_up, &mut decision);
     restore_minimums(&mut sim, &mut decision);
 
     // A decision has only one quote. That of the scale-up overwrites that of a replacement.
-    if let Some(quote_input) = scale_up.purchase {
-        quote_input.quote(input, &mut decision);
+    if let Some(quote_input) = scale_up.quote_input {
+        quote_input.write_quote(input, &mut decision);
     }
-    (decision, sim.ledger.checks.get())
+    (decision, sim.cluster.fit_checks.get())
 }
 
 /// Creates a decision that holds the results of scale-up. Takes the pod placements out of `sim`.
-fn scale_up_decision(sim: &mut Simulation<'_>, scale_up: &Grown) -> Decision {
+fn scale_up_decision(sim: &mut Simulation<'_>, scale_up: &ScaleUpResult) -> Decision {
     let mut decision = Decision {
         launches: count_launches(sim),
-        stays: scale_up.stays.clone(),
-        seats: scale_up::seats::of_new_machines(sim),
+        cancelled_drains: scale_up.cancelled_drains.clone(),
+        planned_placements: scale_up::planned_placements::for_next_plan(sim),
         placed: core::mem::take(&mut sim.placed),
         unplaced: scale_up.unplaced.clone(),
-        displaced: scale_up.displaced,
-        requests: scale_up.requests.clone(),
-        headroom_short: scale_up.headroom_short.clone(),
-        pool_headroom_short: scale_up::explain_headroom(sim, &scale_up.headroom_short),
+        has_displaced_pods: scale_up.has_displaced_pods,
+        requests: scale_up.provisioning_statuses.clone(),
+        missing_headroom: scale_up.missing_headroom.clone(),
+        missing_pool_headroom: scale_up::explain_headroom(sim, &scale_up.missing_headroom),
         ..Decision::default()
     };
     decision.placed.sort_unstable();
 
-    for reservation in &scale_up.headroom {
-        if let What::Machine(machine) = sim.what(reservation.node) {
+    for reservation in &scale_up.reservations {
+        if let NodeOrigin::Machine(machine) = sim.origin(reservation.node) {
             decision.with_headroom.insert(machine);
         }
     }
@@ -77,7 +77,7 @@ fn scale_up_decision(sim: &mut Simulation<'_>, scale_up: &Grown) -> Decision {
 /// Groups the new machines of the simulation into one launch for each offering and cause.
 fn count_launches(sim: &Simulation<'_>) -> Vec<Launch> {
     let mut counts: BTreeMap<_, u64> = BTreeMap::new();
-    for new_machine in &sim.opened {
+    for new_machine in &sim.new_machines {
         *counts.entry((new_machine.offering, new_machine.cause)).or_default() += 1;
     }
     counts.into_iter().map(|((offering, cause), count)| Launch { offering, count, cause }).collect()
@@ -87,7 +87,7 @@ fn count_launches(sim: &Simulation<'_>) -> Vec<Launch> {
 ///
 /// Scale-down removes an outdated machine even if its offering is at its minimum, so a new one is launched at once.
 fn restore_minimums(sim: &mut Simulation<'_>, decision: &mut Decision) {
-    let input = sim.problem;
+    let input = sim.input;
     for (offering, option) in OfferingIx::enumerate(&input.offerings) {
         if option.unavailable {
             continue;
@@ -95,16 +95,16 @@ fn restore_minimums(sim: &mut Simulation<'_>, decision: &mut Decision) {
 
         // A machine that has been NotReady for too long is not in the offering's count, so its removal changes nothing.
         let lowers_count = |removal: &&Removal| {
-            input.machines[removal.machine].offering == Some(offering) && !sim.lost[removal.machine]
+            input.machines[removal.machine].offering == Some(offering) && !sim.is_lost[removal.machine]
         };
         let removed = decision.removals.iter().filter(lowers_count).count() as u64;
-        let missing = (u64::from(option.min) + removed).saturating_sub(sim.size_of(offering));
-        let count = missing.min(sim.supply.left(offering));
+        let missing = (u64::from(option.min) + removed).saturating_sub(sim.machine_count(offering));
+        let count = missing.min(sim.limits.remaining(offering));
         if removed == 0 || count == 0 {
             continue;
         }
 
-        sim.supply.take(offering, count);
+        sim.limits.reserve(offering, count);
         let cause = LaunchCause::Min;
         let existing =
             decision.launches.iter_mut().find(|launch| launch.offering == offering && launch.cause == cause);

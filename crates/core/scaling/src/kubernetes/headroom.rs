@@ -6,9 +6,9 @@
 
 use super::scale_up::existing_nodes;
 use super::scale_up::pending::PendingGroup;
-use super::simulation::{Simulation, What};
+use super::simulation::{NodeOrigin, Simulation};
 use crate::fleet::MachineIx;
-use crate::kubernetes::scheduler::ledger::NodeIx;
+use crate::kubernetes::scheduler::cluster::NodeIx;
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 use ostler_model::{PoolIx, SpecIx};
@@ -18,7 +18,7 @@ const ORDERS_MAX: usize = 4;
 
 /// What asks for headroom, with its index in the list of its kind. Claims are placed in the order of the variants.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Source {
+pub(super) enum ClaimSource {
     /// A ProvisioningRequest.
     Request(usize),
     /// The headroom setting of a pool. It comes early, because only the nodes of that pool can hold it.
@@ -32,34 +32,34 @@ pub(super) enum Source {
 /// The room that one source asks for, expressed as placeholder pods.
 #[derive(Clone)]
 pub(super) struct Claim {
-    pub(super) source: Source,
+    pub(super) source: ClaimSource,
     pub(super) groups: Vec<PendingGroup>,
 }
 
 impl Claim {
     /// How many of the placeholder pods have no node yet.
-    pub(super) fn left(&self) -> u64 {
-        self.groups.iter().map(PendingGroup::left).sum()
+    pub(super) fn unplaced_count(&self) -> u64 {
+        self.groups.iter().map(PendingGroup::unplaced_count).sum()
     }
 
     /// Whether the claim comes from a ProvisioningRequest.
-    pub(super) const fn is_request(&self) -> bool {
-        matches!(self.source, Source::Request(_))
+    pub(super) const fn is_provisioning_request(&self) -> bool {
+        matches!(self.source, ClaimSource::Request(_))
     }
 }
 
 /// Room for one pod that is kept free on a node.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Kept {
+pub(super) struct Reservation {
     pub(super) node: NodeIx,
     pub(super) spec: SpecIx,
     /// The pool in which the room must be. `None` if any pool will do.
-    pub(super) only: Option<PoolIx>,
-    source: Source,
+    pub(super) required_pool: Option<PoolIx>,
+    source: ClaimSource,
 }
 
 /// The nodes that may hold headroom.
-pub(super) struct Hosts<'h> {
+pub(super) struct HeadroomNodes<'h> {
     /// The running nodes that are tried first.
     pub(super) up: Vec<NodeIx>,
     /// Running nodes that get only the headroom for which the nodes in `up` have no room.
@@ -67,13 +67,13 @@ pub(super) struct Hosts<'h> {
     /// Starting nodes. [`place`] considers them when it orders the claims, but leaves filling them to its caller.
     pub(super) starting: Vec<NodeIx>,
     /// Machines that waste more than spare nodes would cost. Their room does not count for `headroom: auto`.
-    pub(super) dearer_than_spares: &'h BTreeSet<MachineIx>,
+    pub(super) costlier_than_spares: &'h BTreeSet<MachineIx>,
 }
 
 /// The result of [`place`].
 #[derive(Default)]
-pub(super) struct Placement {
-    pub(super) kept: Vec<Kept>,
+pub(super) struct HeadroomPlacement {
+    pub(super) reservations: Vec<Reservation>,
     /// The parts of the claims that found no room.
     pub(super) missing: Vec<Claim>,
 }
@@ -83,14 +83,14 @@ pub(super) struct Placement {
 pub(super) fn place<'a>(
     sim: &mut Simulation<'a>,
     claims: Vec<Claim>,
-    hosts: &Hosts<'_>,
+    hosts: &HeadroomNodes<'_>,
     mut overflow: impl FnMut(&mut Simulation<'a>, &mut Vec<PendingGroup>),
-) -> Placement {
-    let mut placement = Placement::default();
+) -> HeadroomPlacement {
+    let mut placement = HeadroomPlacement::default();
     let mut nodes = [&hosts.up[..], &hosts.last_resort, &hosts.starting].concat();
 
     // ProvisioningRequests are answered one after the other, so their order is fixed.
-    let (requests, others): (Vec<_>, Vec<_>) = claims.into_iter().partition(Claim::is_request);
+    let (requests, others): (Vec<_>, Vec<_>) = claims.into_iter().partition(Claim::is_provisioning_request);
     for claim in requests {
         place_claim(sim, claim, hosts, &mut overflow, &mut nodes, &mut placement);
     }
@@ -105,42 +105,43 @@ pub(super) fn place<'a>(
 fn place_claim<'a>(
     sim: &mut Simulation<'a>,
     mut claim: Claim,
-    hosts: &Hosts<'_>,
+    hosts: &HeadroomNodes<'_>,
     overflow: &mut impl FnMut(&mut Simulation<'a>, &mut Vec<PendingGroup>),
     nodes: &mut Vec<NodeIx>,
-    placement: &mut Placement,
+    placement: &mut HeadroomPlacement,
 ) {
-    let pool_by_spec: BTreeMap<_, _> = claim.groups.iter().map(|group| (group.spec, group.only)).collect();
+    let pool_by_spec: BTreeMap<_, _> =
+        claim.groups.iter().map(|group| (group.spec, group.required_pool)).collect();
     let counts_before: Vec<_> = pool_by_spec.keys().map(|&spec| count_pods(sim, spec, nodes)).collect();
-    let first_new = sim.opened.len();
+    let first_new = sim.new_machines.len();
 
     let running = hosts.fullest_first(sim, &claim);
     existing_nodes::place(sim, &mut claim.groups, &running);
-    claim.groups.retain(|group| group.left() > 0);
-    if claim.left() > 0 {
+    claim.groups.retain(|group| group.unplaced_count() > 0);
+    if claim.unplaced_count() > 0 {
         overflow(sim, &mut claim.groups);
     }
 
     // Placing does not report where placeholder pods went, so compare the pod counts of the nodes before and after.
-    nodes.extend(sim.opened[first_new..].iter().map(|new_machine| new_machine.node));
+    nodes.extend(sim.new_machines[first_new..].iter().map(|new_machine| new_machine.node));
     for ((spec, required_pool), before) in pool_by_spec.into_iter().zip(counts_before) {
         for (index, count) in count_pods(sim, spec, nodes).into_iter().enumerate() {
             let added = count - before.get(index).copied().unwrap_or(0);
-            let reservation = Kept { node: nodes[index], spec, only: required_pool, source: claim.source };
-            placement.kept.extend(core::iter::repeat_n(reservation, added));
+            let reservation = Reservation { node: nodes[index], spec, required_pool, source: claim.source };
+            placement.reservations.extend(core::iter::repeat_n(reservation, added));
         }
     }
-    if claim.left() > 0 {
+    if claim.unplaced_count() > 0 {
         placement.missing.push(claim);
     }
 }
 
 /// Removes the reservations from the simulated cluster, and returns claims with which they can be placed again.
-pub(super) fn lift(sim: &mut Simulation<'_>, reservations: &[Kept]) -> Vec<Claim> {
-    let mut counts_by_source: BTreeMap<Source, BTreeMap<_, u64>> = BTreeMap::new();
+pub(super) fn release(sim: &mut Simulation<'_>, reservations: &[Reservation]) -> Vec<Claim> {
+    let mut counts_by_source: BTreeMap<ClaimSource, BTreeMap<_, u64>> = BTreeMap::new();
     for reservation in reservations {
-        sim.ledger.unplace(reservation.spec, reservation.node);
-        let key = (sim.rank[reservation.spec], reservation.spec, reservation.only);
+        sim.cluster.unplace(reservation.spec, reservation.node);
+        let key = (sim.spec_rank[reservation.spec], reservation.spec, reservation.required_pool);
         *counts_by_source.entry(reservation.source).or_default().entry(key).or_default() += 1;
     }
 
@@ -148,7 +149,7 @@ pub(super) fn lift(sim: &mut Simulation<'_>, reservations: &[Kept]) -> Vec<Claim
     for (source, counts) in counts_by_source {
         let groups = counts
             .into_iter()
-            .map(|((_, spec, pool), count)| PendingGroup::of_others(spec, count).only_in(pool))
+            .map(|((_, spec, pool), count)| PendingGroup::from_count(spec, count).with_required_pool(pool))
             .collect();
         claims.push(Claim { source, groups });
     }
@@ -160,18 +161,18 @@ pub(super) fn lift(sim: &mut Simulation<'_>, reservations: &[Kept]) -> Vec<Claim
 fn order_without_conflict(
     sim: &mut Simulation<'_>,
     claims: &[Claim],
-    hosts: &Hosts<'_>,
+    hosts: &HeadroomNodes<'_>,
 ) -> Option<Vec<Claim>> {
     if claims.len() < 2 {
         return None;
     }
 
     // Pair each claim with the number of its pods that find no room even without the other claims.
-    let start = sim.mark();
+    let start = sim.checkpoint();
     let mut order = Vec::new();
     for claim in claims {
         order.push((claim, hosts.place_and_count_missing(sim, claim)));
-        sim.back_to(&start);
+        sim.revert(&start);
     }
 
     // Move the first claim that loses room to an earlier one to the front, and try again.
@@ -183,7 +184,7 @@ fn order_without_conflict(
                 break;
             }
         }
-        sim.back_to(&start);
+        sim.revert(&start);
 
         match loser {
             None => return Some(order.into_iter().map(|(claim, _)| claim.clone()).collect()),
@@ -193,27 +194,27 @@ fn order_without_conflict(
     None
 }
 
-impl Hosts<'_> {
+impl HeadroomNodes<'_> {
     /// Places the claim on running and starting nodes. Returns how many of its pods would need a launch.
     fn place_and_count_missing(&self, sim: &mut Simulation<'_>, claim: &Claim) -> u64 {
         let mut claim = claim.clone();
         let mut nodes = self.fullest_first(sim, &claim);
         nodes.extend(&self.starting);
         existing_nodes::place(sim, &mut claim.groups, &nodes);
-        claim.left()
+        claim.unplaced_count()
     }
 
     /// The running nodes that can hold some of the claim, fullest first, with those of last resort at the end. Nodes
     /// that cannot hold any of it do not affect the order, so a caller may leave them out.
     fn fullest_first(&self, sim: &Simulation<'_>, claim: &Claim) -> Vec<NodeIx> {
-        let machine_of = |node: NodeIx| match sim.what(node) {
-            What::Machine(machine) => Some(machine),
-            What::Opened(_) | What::Nobody => None,
+        let machine_of = |node: NodeIx| match sim.origin(node) {
+            NodeOrigin::Machine(machine) => Some(machine),
+            NodeOrigin::New(_) | NodeOrigin::Unknown => None,
         };
         let can_hold = |&node: &NodeIx| {
-            let is_too_costly = matches!(claim.source, Source::Auto(_))
-                && machine_of(node).is_some_and(|machine| self.dearer_than_spares.contains(&machine));
-            !is_too_costly && claim.groups.iter().any(|group| existing_nodes::may_take(sim, group, node))
+            let is_too_costly = matches!(claim.source, ClaimSource::Auto(_))
+                && machine_of(node).is_some_and(|machine| self.costlier_than_spares.contains(&machine));
+            !is_too_costly && claim.groups.iter().any(|group| existing_nodes::may_fit(sim, group, node))
         };
 
         let mut order = Vec::new();
@@ -232,5 +233,5 @@ impl Hosts<'_> {
 
 /// How many pods of the spec are on each of the nodes.
 fn count_pods(sim: &Simulation<'_>, spec: SpecIx, nodes: &[NodeIx]) -> Vec<usize> {
-    nodes.iter().map(|&node| sim.ledger.pods_on(node).filter(|&(other, _)| other == spec).count()).collect()
+    nodes.iter().map(|&node| sim.cluster.pods_on(node).filter(|&(other, _)| other == spec).count()).collect()
 }

@@ -14,8 +14,8 @@ struct ExceededShare {
 }
 
 /// The number of machines of each offering, including those to be launched.
-pub(super) fn sizes(sim: &Simulation<'_>) -> Vec<u64> {
-    sim.problem.each_offering().map(|offering| sim.size_of(offering)).collect()
+pub(super) fn machine_counts(sim: &Simulation<'_>) -> Vec<u64> {
+    sim.input.offering_indices().map(|offering| sim.machine_count(offering)).collect()
 }
 
 /// The shares that are exceeded if each offering has `counts` machines. Offerings without the label do not count.
@@ -24,9 +24,9 @@ fn exceeded_shares(sim: &Simulation<'_>, counts: &[u64]) -> Vec<ExceededShare> {
         |offerings: &Vec<OfferingIx>| offerings.iter().map(|&offering| counts[offering]).sum::<u64>();
 
     let mut exceeded = Vec::new();
-    for (label, &percent) in &sim.problem.policy.cost.max_share {
+    for (label, &percent) in &sim.input.policy.cost.max_share {
         let mut by_value: BTreeMap<&str, Vec<OfferingIx>> = BTreeMap::new();
-        for (offering, option) in OfferingIx::enumerate(&sim.problem.offerings) {
+        for (offering, option) in OfferingIx::enumerate(&sim.input.offerings) {
             if let Some(value) = option.template.labels.get(label) {
                 by_value.entry(value).or_default().push(offering);
             }
@@ -46,20 +46,20 @@ fn exceeded_shares(sim: &Simulation<'_>, counts: &[u64]) -> Vec<ExceededShare> {
 }
 
 /// By how many nodes all shares together are exceeded if each offering has `counts` machines.
-pub(super) fn excess(sim: &Simulation<'_>, counts: &[u64]) -> u64 {
+pub(super) fn total_excess(sim: &Simulation<'_>, counts: &[u64]) -> u64 {
     exceeded_shares(sim, counts).iter().map(|share| share.excess).sum()
 }
 
 /// Lowers `caps`, the number of machines that each offering may add, so that another attempt at the scale-up launches
 /// fewer machines where a share is exceeded. The current attempt's machines start at index `first_new` of
 /// [`Simulation::new_machines`].
-pub(super) fn tighten(sim: &Simulation<'_>, first_new: usize, caps: &mut BTreeMap<OfferingIx, u64>) {
-    let mut added = alloc::vec![0_u64; sim.problem.offerings.len()];
-    for new_machine in &sim.opened[first_new..] {
+pub(super) fn lower_caps(sim: &Simulation<'_>, first_new: usize, caps: &mut BTreeMap<OfferingIx, u64>) {
+    let mut added = alloc::vec![0_u64; sim.input.offerings.len()];
+    for new_machine in &sim.new_machines[first_new..] {
         added[new_machine.offering] += 1;
     }
 
-    for ExceededShare { offerings, mut excess } in exceeded_shares(sim, &sizes(sim)) {
+    for ExceededShare { offerings, mut excess } in exceeded_shares(sim, &machine_counts(sim)) {
         // The offerings give up the excess in proportion to the machines that each has added.
         let mut remaining: u64 = offerings.iter().map(|&offering| added[offering]).sum();
         for offering in offerings {

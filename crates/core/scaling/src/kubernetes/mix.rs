@@ -8,13 +8,13 @@
 //! For example, 50 pods of 1 CPU and 6 GiB run, and 50 of 1 CPU and 2 GiB are pending. Machines with 2 GiB per CPU fit
 //! the pending ones exactly, but run out of memory after the next rollout. Machines with 4 GiB per CPU suit the mix.
 
-use super::problem::Problem;
 use super::scale_up::has_room;
-use super::scale_up::probe::Probes;
+use super::scale_up::template_nodes::TemplateNodes;
 use super::simulation::Simulation;
 use super::tuning::SMALL_SAVING_PERCENT;
-use crate::binpack::Bits;
-use crate::markets::Markets;
+use super::types::ScalingInput;
+use crate::binpack::BitSet;
+use crate::markets::SpotMarkets;
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::rc::Rc;
 use alloc::vec::Vec;
@@ -37,19 +37,19 @@ const WHOLE_NODE: u128 = 1 << 10;
 #[derive(Clone, Default)]
 pub(super) struct Mix {
     /// The offerings whose shape suits the mix, up to the best size for the current load, which is usually a peak.
-    pub(super) offerings: Bits,
+    pub(super) peak_sizes: BitSet,
     /// The offerings in `peak_sizes` that have about the best size.
-    pub(super) large: Bits,
+    pub(super) near_best_size: BitSet,
     /// `peak_sizes`, and the larger offerings for the base load, which lose less room to DaemonSet pods.
-    pub(super) lasting: Bits,
+    pub(super) base_sizes: BitSet,
     /// `base_sizes`, and smaller offerings for the pods that are left over.
-    pub(super) all_sizes: Bits,
+    pub(super) all_sizes: BitSet,
     /// What the pods cost on the best of `base_sizes`, in thousandths of their cost on the best of `peak_sizes`.
-    pub(super) lasting_permille: u64,
+    pub(super) base_cost_permille: u64,
     /// For each offering that has nodes, what the pods that fill one would cost per hour on the best nodes of its zone.
     /// An offering that is as good as the best for a peak gets its own price. Otherwise the pods of each peak would be
     /// moved to large nodes and back.
-    pub(super) worth_when_full: BTreeMap<OfferingIx, u64>,
+    pub(super) target_price_when_full: BTreeMap<OfferingIx, u64>,
 }
 
 /// Which of the offerings of a [`Mix`] a replacement may use.
@@ -65,10 +65,10 @@ pub(super) enum NodeSizes {
 }
 
 impl Mix {
-    pub(super) const fn with(&self, sizes: NodeSizes) -> &Bits {
+    pub(super) const fn offerings_for(&self, sizes: NodeSizes) -> &BitSet {
         match sizes {
-            NodeSizes::Peak => &self.offerings,
-            NodeSizes::Base => &self.lasting,
+            NodeSizes::Peak => &self.peak_sizes,
+            NodeSizes::Base => &self.base_sizes,
             NodeSizes::All => &self.all_sizes,
         }
     }
@@ -85,18 +85,18 @@ struct PodCounts {
 }
 
 impl PodCounts {
-    fn new(input: &Problem<'_>) -> Self {
+    fn new(input: &ScalingInput<'_>) -> Self {
         let mut counts = Self::default();
         for pod in input.cluster.pods.iter().filter(|pod| pod.is_movable() && pod.ignored.is_none()) {
             let count = u128::from(!input.must_complete(pod));
             *counts.all.entry(pod.spec).or_default() += count;
 
             // An old pod stays on its node. The successors of a young one may soon be scheduled on other nodes.
-            let is_young = pod.waits() || input.is_new(pod);
-            if is_young && input.blocker(pod).is_some() {
+            let is_young = pod.is_pending() || input.is_young(pod);
+            if is_young && input.eviction_blocker(pod).is_some() {
                 *counts.unevictable.entry(pod.spec).or_default() += count;
             }
-            if pod.waits() {
+            if pod.is_pending() {
                 *counts.pending.entry(pod.spec).or_default() += count;
             }
         }
@@ -105,27 +105,31 @@ impl PodCounts {
 }
 
 /// Computes the mix of each spec that belongs to one. Only the `launchable` offerings are considered.
-pub(super) fn of(
+pub(super) fn mixes_by_spec(
     sim: &mut Simulation<'_>,
-    templates: &mut Probes,
-    launchable: &Bits,
+    templates: &mut TemplateNodes,
+    launchable: &BitSet,
 ) -> BTreeMap<SpecIx, Rc<Mix>> {
-    let input = sim.problem;
-    if !matches!(input.policy.expander, Expander::Cost | Expander::Priority) || !input.tuning.buys_for_the_mix
+    let input = sim.input;
+    if !matches!(input.policy.expander, Expander::Cost | Expander::Priority)
+        || !input.tuning.launches_for_pod_mix
     {
         return BTreeMap::new();
     }
 
     // Pods mix if they can run on the same offerings, and request the same kinds of resource.
     let counts = PodCounts::new(input);
-    let mut classes: BTreeMap<(Bits, Bits<usize>), Vec<_>> = BTreeMap::new();
+    let mut classes: BTreeMap<(BitSet, BitSet<usize>), Vec<_>> = BTreeMap::new();
     for (&spec, &count) in &counts.all {
-        if sim.is_expendable(spec) || sim.ledger.spec(spec).is_none_or(needs_hosts) {
+        if sim.is_expendable(spec) || sim.cluster.spec(spec).is_none_or(needs_separate_hosts) {
             continue;
         }
-        let offerings =
-            templates.suits(sim, spec).iter().filter(|&offering| launchable.has(offering)).collect();
-        let requested = (0..).zip(sim.ledger.request(spec)).filter(|(_, amount)| **amount > 0);
+        let offerings = templates
+            .matching_offerings(sim, spec)
+            .iter()
+            .filter(|&offering| launchable.contains(offering))
+            .collect();
+        let requested = (0..).zip(sim.cluster.request(spec)).filter(|(_, amount)| **amount > 0);
         let resources = requested.map(|(resource, _)| resource).collect();
         classes.entry((offerings, resources)).or_default().push((spec, count));
     }
@@ -149,7 +153,7 @@ pub(super) fn of(
         // A pod that is too large for the best offering is not part of the mix.
         let mix = Rc::new(mix);
         for &(spec, _) in &pods {
-            if has_room(sim.ledger.request(spec), &templates.free[best]) {
+            if has_room(sim.cluster.request(spec), &templates.free[best]) {
                 mixes.insert(spec, Rc::clone(&mix));
             }
         }
@@ -161,14 +165,14 @@ pub(super) fn of(
 fn merge_equal_requests(sim: &Simulation<'_>, pods: &[(SpecIx, u128)]) -> Vec<(SpecIx, u128)> {
     let mut by_request = BTreeMap::new();
     for &(spec, count) in pods {
-        let (_, total) = by_request.entry(sim.ledger.request(spec)).or_insert((spec, 0));
+        let (_, total) = by_request.entry(sim.cluster.request(spec)).or_insert((spec, 0));
         *total += count;
     }
     by_request.into_values().collect()
 }
 
 /// Whether a host port, an anti-affinity or a topology spread constraint keeps the spec's replicas on separate hosts.
-pub(super) fn needs_hosts(spec: &PodSpec) -> bool {
+pub(super) fn needs_separate_hosts(spec: &PodSpec) -> bool {
     let selects_itself = |selector: &LabelSelector| selector.matches(&spec.labels);
     let anti_affinities = spec.anti_affinity.iter().map(|term| (&term.topology, &term.selector));
     let spreads = spec.spread.iter().map(|constraint| (&constraint.topology, &constraint.selector));
@@ -188,7 +192,7 @@ pub(super) struct Load {
 
 impl Load {
     /// Adds up requests, each of which comes with a number of pods.
-    pub(super) fn of<'r>(requests: impl Iterator<Item = (&'r [i64], u128)>) -> Self {
+    pub(super) fn from_requests<'r>(requests: impl Iterator<Item = (&'r [i64], u128)>) -> Self {
         let mut load = Self::default();
         for (request, count) in requests {
             load.pod_count += count;
@@ -234,9 +238,9 @@ struct Estimate {
 /// Pods that can run on the same offerings, and request the same kinds of resource.
 struct PodClass<'c, 'a> {
     sim: &'c Simulation<'a>,
-    templates: &'c Probes,
-    markets: &'c Markets,
-    offerings: &'c Bits,
+    templates: &'c TemplateNodes,
+    markets: &'c SpotMarkets,
+    offerings: &'c BitSet,
     /// The specs, each with its number of pods.
     pods: &'c [(SpecIx, u128)],
     /// How many of the pending or young pods may not be evicted.
@@ -251,14 +255,14 @@ impl PodClass<'_, '_> {
         // each pool priority.
         let mut zones: BTreeMap<_, Vec<OfferingIx>> = BTreeMap::new();
         for offering in self.offerings.iter() {
-            let zone = self.sim.problem.offerings[offering].template.labels.get(ZONE);
-            zones.entry((zone, self.sim.problem.priority(offering))).or_default().push(offering);
+            let zone = self.sim.input.offerings[offering].template.labels.get(ZONE);
+            zones.entry((zone, self.sim.input.priority(offering))).or_default().push(offering);
         }
         let zone_names: BTreeSet<_> = zones.keys().map(|&(zone, _)| zone).collect();
 
         // The last node of each zone is only partly filled, and so are about two more while the load changes.
         let partly_filled = (2 + zone_names.len() as u128) * WHOLE_NODE;
-        let tuning = self.sim.problem.tuning;
+        let tuning = self.sim.input.tuning;
         let unfilled_percent =
             if is_base_load { tuning.base_unfilled_percent } else { tuning.peak_unfilled_percent };
         let price_alone: BTreeMap<SpecIx, u128> =
@@ -299,8 +303,9 @@ impl PodClass<'_, '_> {
     /// The lowest estimate after adding the price of `unused_nodes` (in units of [`WHOLE_NODE`]) to each.
     fn cheapest(&self, estimates: &[Estimate], unused_nodes: u128) -> Option<Estimate> {
         let markets = self.markets;
-        let market_has_room =
-            |offering| markets.target(offering) == 0 || markets.room(offering, markets.target(offering)) > 0;
+        let market_has_room = |offering| {
+            markets.target(offering) == 0 || markets.machines_allowed(offering, markets.target(offering)) > 0
+        };
         let estimates = estimates.iter().map(|&Estimate { cost, offering }| Estimate {
             cost: cost + unused_nodes * self.price(offering),
             offering,
@@ -329,12 +334,12 @@ impl PodClass<'_, '_> {
     fn add_zone(&self, best: OfferingIx, base: OfferingIx, offerings: &[OfferingIx], mix: &mut Mix) {
         let load = self.load(best);
         let cost_when_full = |offering: OfferingIx| {
-            load.cost_when_full(&self.templates.free[offering], self.sim.problem.offerings[offering].price)
+            load.cost_when_full(&self.templates.free[offering], self.sim.input.offerings[offering].price)
         };
         let cost_on_best = cost_when_full(best);
         let cost_on_base = cost_when_full(base);
         let permille = (cost_on_base * 1000 / cost_on_best.max(1)).min(1000);
-        mix.lasting_permille = mix.lasting_permille.max(permille as u64);
+        mix.base_cost_permille = mix.base_cost_permille.max(permille as u64);
 
         let mut by_price: Vec<_> = offerings
             .iter()
@@ -347,9 +352,9 @@ impl PodClass<'_, '_> {
         for &(price, cost, offering) in &by_price {
             let is_as_good_as = |other_cost: u128| cost * 100 <= other_cost * (100 + TOLERANCE_PERCENT);
             if is_as_good_as(cost_on_best) && price <= self.price(best) * 3 / 2 {
-                mix.offerings.set(offering);
+                mix.peak_sizes.insert(offering);
                 if price >= self.price(best) * 2 / 3 {
-                    mix.large.set(offering);
+                    mix.near_best_size.insert(offering);
                 }
             }
 
@@ -359,18 +364,18 @@ impl PodClass<'_, '_> {
             {
                 lowest_competing_cost = lowest_competing_cost.min(competing_cost);
             }
-            let is_peak_size = mix.offerings.has(offering);
+            let is_peak_size = mix.peak_sizes.contains(offering);
             if is_peak_size || (is_as_good_as(lowest_competing_cost) && price <= self.price(base) * 3 / 2) {
-                mix.all_sizes.set(offering);
+                mix.all_sizes.insert(offering);
                 if is_peak_size || (is_as_good_as(cost_on_best) && price <= self.price(base) * 5 / 4) {
-                    mix.lasting.set(offering);
+                    mix.base_sizes.insert(offering);
                 }
             }
 
-            if self.sim.size_of(offering) > 0 {
+            if self.sim.machine_count(offering) > 0 {
                 let is_good_enough = cost * u128::from(100 - SMALL_SAVING_PERCENT) <= cost_on_best * 100;
                 let target_price = if is_good_enough { price } else { price * cost_on_base / cost };
-                mix.worth_when_full.insert(offering, u64::try_from(target_price).unwrap_or(u64::MAX));
+                mix.target_price_when_full.insert(offering, u64::try_from(target_price).unwrap_or(u64::MAX));
             }
         }
     }
@@ -378,7 +383,7 @@ impl PodClass<'_, '_> {
     /// The total requests of the pods that are small enough for a machine of the offering.
     fn load(&self, offering: OfferingIx) -> Load {
         let fitting = self.pods.iter().filter(|(spec, _)| self.fits(*spec, offering));
-        Load::of(fitting.map(|&(spec, count)| (self.sim.ledger.request(spec), count)))
+        Load::from_requests(fitting.map(|&(spec, count)| (self.sim.cluster.request(spec), count)))
     }
 
     /// The price of the cheapest machine that holds one pod of the spec, or 0 if none does.
@@ -393,10 +398,10 @@ impl PodClass<'_, '_> {
 
     /// Whether a new machine of the offering has enough free resources for one pod of the spec.
     fn fits(&self, spec: SpecIx, offering: OfferingIx) -> bool {
-        has_room(self.sim.ledger.request(spec), &self.templates.free[offering])
+        has_room(self.sim.cluster.request(spec), &self.templates.free[offering])
     }
 
     fn price(&self, offering: OfferingIx) -> u128 {
-        self.sim.problem.offerings[offering].price.0.into()
+        self.sim.input.offerings[offering].price.0.into()
     }
 }

@@ -4,22 +4,22 @@
 //! [`decide()`] runs `scale_up` for the pending pods, and then `scale_down` for the nodes that nothing needs. Both try
 //! out their pod placements in a model of kube-scheduler, which is in [`scheduler`].
 
-mod bound;
+mod bound_pods;
 mod decide;
 mod headroom;
+mod launch_quote;
 mod max_share;
 mod mix;
 pub mod overspend;
+mod pod_costs;
 mod preferences;
-pub mod problem;
-mod purchase;
 mod reasons;
 mod scale_down;
 mod scale_up;
 pub mod scheduler;
 mod simulation;
 pub mod tuning;
-mod worth;
+pub mod types;
 
-pub use crate::binpack::floor;
+pub use crate::binpack::price_floor;
 pub use decide::{decide, decide_and_count};

@@ -36,12 +36,12 @@ impl Overspend {
     /// Computes the machine's current overspend from its previous one and its hourly target price. `None` if it has not
     /// overspent, or if Ostler would not replace it for that.
     pub(super) fn update(sim: &Simulation<'_>, machine: MachineIx, target_price: u64) -> Option<Self> {
-        let input = sim.problem;
+        let input = sim.input;
         let info = sim.machine(machine);
 
         // Launching a replacement clears the total, so a replacement that fails is not repeated at once.
-        let is_changing = info.stage != Stage::Up || info.is_being_replaced() || info.replaces_others();
-        if is_changing || target_price == 0 || info.price.is_zero() || !input.consolidates(machine) {
+        let is_changing = info.stage != Stage::Running || info.is_being_replaced() || info.is_replacement();
+        if is_changing || target_price == 0 || info.price.is_zero() || !input.may_consolidate(machine) {
             return None;
         }
 

@@ -3,10 +3,10 @@
 //! The decision is made for a copy of the cluster in which pods require what they really only prefer. As in Karpenter,
 //! a pending pod that fits nowhere has its preferences relaxed, one at a time, until it fits or none are left.
 
-use super::problem::{Decision, Keep, Problem};
 use super::scale_up;
-use crate::kubernetes::scheduler::fit::node_affinity::term_holds;
-use crate::kubernetes::scheduler::ledger::{Ledger, NodeIx};
+use super::types::{Decision, KeepReason, ScalingInput};
+use crate::kubernetes::scheduler::cluster::{NodeIx, SimulatedCluster};
+use crate::kubernetes::scheduler::fit::node_affinity::term_matches;
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 use ostler_model::SpecIx;
@@ -17,7 +17,7 @@ const ANTI_AFFINITY_TERMS_MAX: usize = 3;
 
 /// A copy of the cluster with additional, stricter pod specs, which require what the original specs prefer.
 struct StrictCluster<'p> {
-    original: &'p Problem<'p>,
+    original: &'p ScalingInput<'p>,
     cluster: Cluster,
     /// For each additional spec, the spec that requires one preference less.
     relaxed: BTreeMap<SpecIx, SpecIx>,
@@ -27,8 +27,8 @@ struct StrictCluster<'p> {
 
 /// Runs `decide` with preferences turned into requirements. Returns `None` if no pod has a preference that counts.
 pub(super) fn decide<T>(
-    input: &Problem<'_>,
-    decide: impl Fn(&Problem<'_>) -> (Decision, T),
+    input: &ScalingInput<'_>,
+    decide: impl Fn(&ScalingInput<'_>) -> (Decision, T),
 ) -> Option<(Decision, T)> {
     let mut strict = StrictCluster::new(input)?;
     strict.assign_specs();
@@ -37,16 +37,18 @@ pub(super) fn decide<T>(
     let (mut decision, mut stats) = decide(&strict.scaling_input());
 
     // A preference must not keep a node that has to be removed.
-    if decision.displaced || decision.kept.iter().any(|(_, reason)| matches!(reason, Keep::Due { .. })) {
+    if decision.has_displaced_pods
+        || decision.kept.iter().any(|(_, reason)| matches!(reason, KeepReason::Due { .. }))
+    {
         strict.drop_preferences_on_nodes_to_remove();
         (decision, stats) = decide(&strict.scaling_input());
     }
 
     // The caller knows only the original specs.
-    for pods in decision.unplaced.iter_mut().chain(&mut decision.pool_headroom_short) {
+    for pods in decision.unplaced.iter_mut().chain(&mut decision.missing_pool_headroom) {
         pods.spec = strict.original_spec(pods.spec);
     }
-    for (spec, _) in &mut decision.proof {
+    for (spec, _) in &mut decision.dual_prices {
         *spec = strict.original_spec(*spec);
     }
     Some((decision, stats))
@@ -54,7 +56,7 @@ pub(super) fn decide<T>(
 
 impl<'p> StrictCluster<'p> {
     /// Copies the cluster and adds the stricter specs, which no pod uses yet. Returns `None` if there are none.
-    fn new(original: &'p Problem<'p>) -> Option<Self> {
+    fn new(original: &'p ScalingInput<'p>) -> Option<Self> {
         let variants: Vec<Vec<PodSpec>> =
             original.cluster.specs.iter().map(|spec| stricter_variants(original, spec)).collect();
         if variants.iter().all(Vec::is_empty) {
@@ -83,7 +85,7 @@ impl<'p> StrictCluster<'p> {
     fn assign_specs(&mut self) {
         let original = self.original.cluster;
         let variants = self.cluster.specs[original.specs.len()..].to_vec();
-        let mut simulated = Ledger::with(original, self.original.policy, &variants);
+        let mut simulated = SimulatedCluster::with_extra_specs(original, self.original.policy, &variants);
 
         let has_preferences =
             |pod: &Pod| self.strictest.get(pod.spec.index()).is_some_and(|&spec| spec != pod.spec);
@@ -96,15 +98,15 @@ impl<'p> StrictCluster<'p> {
         pods.sort_by_key(|&pod| &original.pods[pod].name);
 
         let running: Vec<_> =
-            pods.iter().filter_map(|&pod| Some((pod, simulated.home(pod as u32)?))).collect();
+            pods.iter().filter_map(|&pod| Some((pod, simulated.bound_node(pod as u32)?))).collect();
         self.assign_running(&mut simulated, &running);
-        pods.retain(|&pod| original.pods[pod].waits());
+        pods.retain(|&pod| original.pods[pod].is_pending());
         self.assign_pending(&mut simulated, &pods);
     }
 
     /// Makes each running pod require the preferences that its node meets. `running` lists pod indices with their
     /// nodes.
-    fn assign_running(&mut self, simulated: &mut Ledger<'_>, running: &[(usize, NodeIx)]) {
+    fn assign_running(&mut self, simulated: &mut SimulatedCluster<'_>, running: &[(usize, NodeIx)]) {
         // First check each pod with all other pods in place.
         let pods = &self.original.cluster.pods;
         for &(pod, node) in running {
@@ -123,7 +125,7 @@ impl<'p> StrictCluster<'p> {
 
     /// Gives the pod the strictest variant that fits on its node, unless it already has a stricter one. The caller has
     /// taken the pod off the simulated node, and this function puts it back.
-    fn require_met_preferences(&mut self, simulated: &mut Ledger<'_>, pod: usize, node: NodeIx) {
+    fn require_met_preferences(&mut self, simulated: &mut SimulatedCluster<'_>, pod: usize, node: NodeIx) {
         let original = self.original.cluster.pods[pod].spec;
         let mut variants =
             core::iter::successors(Some(self.strictest[original]), |spec| self.relaxed.get(spec).copied());
@@ -137,7 +139,7 @@ impl<'p> StrictCluster<'p> {
 
     /// Makes each pending pod require all its preferences, unless it fits on a ready node without them. The scheduler
     /// is about to bind such a pod, so it is treated as nominated to that node.
-    fn assign_pending(&mut self, simulated: &mut Ledger<'_>, pending: &[usize]) {
+    fn assign_pending(&mut self, simulated: &mut SimulatedCluster<'_>, pending: &[usize]) {
         let nodes = simulated.nodes().zip(&self.original.cluster.nodes);
         let mut ready: Vec<_> = nodes.filter(|(_, node)| node.ready && !node.draining).collect();
         ready.sort_by_key(|(_, node)| &node.id);
@@ -160,20 +162,20 @@ impl<'p> StrictCluster<'p> {
 
     /// Simulates a scale-up, and drops one preference of each pod that stays pending. Returns whether any was dropped.
     fn relax_unplaced_pods(&mut self) -> bool {
-        if !self.cluster.pods.iter().any(|pod| pod.waits() && self.relaxed.contains_key(&pod.spec)) {
+        if !self.cluster.pods.iter().any(|pod| pod.is_pending() && self.relaxed.contains_key(&pod.spec)) {
             return false;
         }
 
         let placed: BTreeSet<usize> = {
             let input = self.scaling_input();
-            let headroom_specs = scale_up::shapes(&input);
-            let (sim, _) = scale_up::grow_whole(&input, &headroom_specs);
+            let headroom_specs = scale_up::headroom_specs(&input);
+            let (sim, _) = scale_up::run(&input, &headroom_specs);
             sim.placed.iter().map(|&(pod, _)| pod).collect()
         };
 
         let mut has_relaxed = false;
         for (index, pod) in self.cluster.pods.iter_mut().enumerate() {
-            if pod.waits()
+            if pod.is_pending()
                 && !placed.contains(&index)
                 && let Some(&relaxed) = self.relaxed.get(&pod.spec)
             {
@@ -190,7 +192,7 @@ impl<'p> StrictCluster<'p> {
             .original
             .machines
             .iter()
-            .filter(|machine| machine.needs_renewal() || machine.stage.is_leaving())
+            .filter(|machine| machine.must_be_replaced() || machine.stage.is_draining())
             .map(|machine| &*machine.name)
             .collect();
 
@@ -204,8 +206,8 @@ impl<'p> StrictCluster<'p> {
     }
 
     /// The original input, with the strict cluster in place of the real one.
-    fn scaling_input(&self) -> Problem<'_> {
-        Problem { cluster: &self.cluster, ..self.original.clone() }
+    fn scaling_input(&self) -> ScalingInput<'_> {
+        ScalingInput { cluster: &self.cluster, ..self.original.clone() }
     }
 
     /// Translates a spec index of the strict cluster to one of the original input.
@@ -223,7 +225,7 @@ impl<'p> StrictCluster<'p> {
 
 /// Variants of a spec, each of which requires one more preference than the one before. The preference that is added
 /// first is relaxed last.
-fn stricter_variants(input: &Problem<'_>, original: &PodSpec) -> Vec<PodSpec> {
+fn stricter_variants(input: &ScalingInput<'_>, original: &PodSpec) -> Vec<PodSpec> {
     let mut variants: Vec<PodSpec> = Vec::new();
 
     // A topology spread constraint can be met only if new nodes have its topology key.
@@ -238,7 +240,7 @@ fn stricter_variants(input: &Problem<'_>, original: &PodSpec) -> Vec<PodSpec> {
         add_variant(&mut variants, original).node_affinity = Some(selector);
     }
     for term in original.soft_anti_affinity.iter().take(ANTI_AFFINITY_TERMS_MAX) {
-        add_variant(&mut variants, original).avoids.push(term.clone());
+        add_variant(&mut variants, original).one_way_anti_affinity.push(term.clone());
     }
     if let Some(term) = &original.soft_affinity {
         add_variant(&mut variants, original).affinity.push(term.clone());
@@ -255,12 +257,12 @@ fn add_variant<'v>(variants: &'v mut Vec<PodSpec>, original: &PodSpec) -> &'v mu
 
 /// The spec's required node affinity, combined with the preferred term of the highest weight that an available offering
 /// meets. `None` if no offering meets any preferred term.
-fn node_affinity_with_preference(input: &Problem<'_>, spec: &PodSpec) -> Option<NodeSelector> {
+fn node_affinity_with_preference(input: &ScalingInput<'_>, spec: &PodSpec) -> Option<NodeSelector> {
     let is_offered = |term: &&Preference| {
         input
             .offerings
             .iter()
-            .any(|offering| !offering.unavailable && term_holds(&term.nodes, &offering.template))
+            .any(|offering| !offering.unavailable && term_matches(&term.nodes, &offering.template))
     };
     let preferred = &spec.preferences.iter().filter(is_offered).max_by_key(|term| term.weight)?.nodes;
 

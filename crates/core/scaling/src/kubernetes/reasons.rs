@@ -2,20 +2,20 @@
 //! names are part of the API's JSON, and must not change.
 
 use alloc::sync::Arc;
-use ostler_model::EndCause;
+use ostler_model::RemovalCause;
 use ostler_model::kube::EvictionBlocker;
 use serde::{Deserialize, Serialize};
 
 /// Why a machine is not removed. The fields `pod` and `node` hold the names of a pod and a node.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum Keep {
+pub enum KeepReason {
     /// Ostler does not manage the node.
     #[serde(rename = "not_ours")]
-    NotOurs,
+    Unmanaged,
     /// The machine is still starting.
     #[serde(rename = "coming")]
-    Coming,
+    Starting,
     /// The machine is still starting: its node has registered, but is not ready.
     NodeNotReady { node: Arc<str> },
     /// The machine is still starting: its node is ready, but has a taint that is not one of its pool's permanent ones.
@@ -26,17 +26,17 @@ pub enum Keep {
     },
     /// The machine is already draining or terminating.
     #[serde(rename = "leaving")]
-    Leaving,
+    BeingRemoved,
     /// Pending pods are planned to run on the node.
     NeededByPending,
     /// The node provides configured headroom.
     Headroom,
     /// The node's pool or offering would fall below its minimum.
     #[serde(rename = "min")]
-    Min,
+    AtMinimum,
     /// The node is not below the utilization threshold, and consolidation is off for its pool.
     #[serde(rename = "used")]
-    Used {
+    AboveThreshold {
         /// The node's utilization.
         percent: u32,
     },
@@ -44,17 +44,17 @@ pub enum Keep {
     MovesCostMore,
     /// The last move of the node's pods did not help, so further moves are backing off.
     #[serde(rename = "bounced")]
-    Bounced,
+    MoveBackoff,
     /// The node is to receive the pods of other nodes that will be removed.
     #[serde(rename = "takes_pods")]
-    TakesPods,
+    ReceivesPods,
     /// A pod on the node fits on no other node.
     #[serde(rename = "no_place")]
-    NoPlace {
+    PodFitsNowhere {
         pod: Arc<str>,
         /// `None` if the reason was not determined.
         #[serde(default, skip_serializing_if = "Option::is_none")]
-        why: Option<Elsewhere>,
+        why: Option<NoPlaceReason>,
     },
     /// Without the node, all replicas with a soft topology spread constraint would be in one domain.
     Spread {
@@ -62,17 +62,17 @@ pub enum Keep {
         pod: Arc<str>,
     },
     /// The node must be removed for `cause`, but a pod on it fits on no other node.
-    Due { cause: EndCause, pod: Arc<str> },
+    Due { cause: RemovalCause, pod: Arc<str> },
     /// The node will be removed or replaced for `cause`, once other nodes that its pods could use have finished
     /// starting or draining.
-    AwaitsTurn { cause: EndCause },
+    AwaitsTurn { cause: RemovalCause },
     /// A pod on the node may not be evicted.
     Blocked { pod: Arc<str>, by: EvictionBlocker },
     /// The node is unneeded, but has not been so for long enough.
     NotLongEnough,
     /// Scale-down is in its cooldown after a scale-up or a failed drain.
     #[serde(rename = "quiet")]
-    Quiet,
+    Cooldown,
     /// A pending pod could run on the node. With `while_pending: strict`, any pending pod counts.
     PendingPod { pod: Arc<str> },
     /// A drain budget is used up.
@@ -86,12 +86,12 @@ pub enum Keep {
     TooManyUnready,
     /// Ostler has no current observation of the machine's provider, pool or node.
     #[serde(rename = "unseen")]
-    Unseen,
+    NotObserved,
     /// The provider would refuse to terminate the machine.
     CannotRemove,
     /// Scale-down is switched off.
     #[serde(rename = "off")]
-    Off,
+    ScaleDownDisabled,
     /// An operator has paused disruption.
     Paused,
     /// Another controller is replacing the nodes of the pool.
@@ -105,19 +105,19 @@ pub enum Keep {
     Replacing,
     /// The node will be removed once the machine that is to run its pods is up.
     #[serde(rename = "replacement_coming")]
-    ReplacementComing,
+    AwaitsReplacement,
     /// This plan reached its work limit before it examined the node. A later plan will examine it.
     #[serde(rename = "not_looked_at")]
-    NotLookedAt,
+    NotExamined,
     /// A pod on the node uses a scheduling feature, named in `what`, that Ostler cannot simulate.
     #[serde(rename = "cannot_judge")]
-    CannotJudge { what: Arc<str> },
+    CannotSimulate { what: Arc<str> },
 }
 
 /// Why a pod cannot move to another node. Only the nodes that remain after scale-down are considered.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum Elsewhere {
+pub enum NoPlaceReason {
     /// There is no other node.
     Alone,
     /// No other node has labels and taints that allow the pod.
@@ -138,9 +138,9 @@ pub enum Elsewhere {
     ShortLived,
 }
 
-impl Keep {
+impl KeepReason {
     /// Whether a replacement in progress continues even though this reason keeps one of its old machines for now.
     pub const fn only_delays_a_replacement(&self) -> bool {
-        matches!(self, Self::Leaving | Self::NeededByPending | Self::DrainFailed)
+        matches!(self, Self::BeingRemoved | Self::NeededByPending | Self::DrainFailed)
     }
 }

@@ -9,11 +9,11 @@ use ostler_model::{Backoff, Millis};
 #[derive(Debug, Clone, Copy)]
 pub struct Tuning {
     /// Choose machine types for all pods that the scheduler will put on them, not only for the pending ones.
-    pub buys_for_the_mix: bool,
+    pub launches_for_pod_mix: bool,
     /// While the cluster grows, launch a node of the usual size even for a few pods.
     pub expects_growth: bool,
     /// In a cluster that is not growing, launch the cheapest machines that hold a few pending pods.
-    pub buys_exactly_for_few_pods: bool,
+    pub launches_exact_fit_for_few_pods: bool,
     /// How much of the partly filled nodes is expected to stay unused at base load. Lower values give larger nodes.
     pub base_unfilled_percent: u128,
     /// How much of the partly filled nodes is expected to stay unused in a load peak. A higher value gives smaller
@@ -23,60 +23,60 @@ pub struct Tuning {
     pub premium_percent: u128,
     /// How much more a launch may cost if it leaves room for a pod with a required affinity to a pod on it. Beyond
     /// that, it is cheaper to replace the node of the affinity target later.
-    pub follower_premium_percent: u128,
+    pub dependent_premium_percent: u128,
     /// When a launch reaches a maximum, leave extra room, because the scheduler packs less tightly than the plan.
     pub leaves_room_at_a_maximum: bool,
     /// When a maximum allows only a few more machines, launch small ones only as a last resort.
-    pub saves_the_last_places: bool,
+    pub avoids_small_nodes_near_maximum: bool,
     /// Taint nodes that start together, so that the scheduler fills the cheaper ones first.
     pub ranks_new_nodes: bool,
     /// Close (taint with `PreferNoSchedule`) the emptiest nodes of each zone.
-    pub closes_the_emptiest: bool,
+    pub closes_emptiest_nodes: bool,
     /// Close a node whose pods cannot be evicted, but could run on much cheaper nodes.
     pub closes_overpriced_nodes: bool,
     /// While the target of a required affinity moves, close the nodes that have no room for its dependents.
-    pub steers_leaders: bool,
+    pub steers_affinity_targets: bool,
     /// Allow the node of an affinity target to be replaced by a larger one than its pods need.
-    pub tries_each_offering_for_a_leader: bool,
+    pub tries_each_offering_for_affinity_target: bool,
     /// In the order of removal, count a node whose unneeded timer is already running as half as full.
     pub prefers_waiting_nodes: bool,
     /// While the load stays the same, let one unneeded wait cover all nodes that run the same apps.
     pub waits_once_at_a_steady_load: bool,
     /// While new pods keep arriving, a node with free room waits for up to this multiple of the `unneeded` time.
-    pub longest_wait: u64,
+    pub wait_factor_max: u64,
     /// How many machines may be added to a replacement that the scheduler would not fill as planned.
-    pub most_added_machines: usize,
+    pub added_machines_max: usize,
     /// Require a replacement to work even if the scheduler deviates from Ostler's model of it.
     pub allows_for_deviations: bool,
     /// If moved pods needed a new machine again, do not move them for a while.
-    pub backs_off_after_a_bounce: bool,
+    pub backs_off_after_failed_move: bool,
 }
 
 const DEFAULT: Tuning = Tuning {
-    buys_for_the_mix: true,
+    launches_for_pod_mix: true,
     expects_growth: true,
-    buys_exactly_for_few_pods: true,
+    launches_exact_fit_for_few_pods: true,
     base_unfilled_percent: 5,
     peak_unfilled_percent: 40,
     premium_percent: 3,
-    follower_premium_percent: 20,
+    dependent_premium_percent: 20,
     leaves_room_at_a_maximum: true,
-    saves_the_last_places: true,
+    avoids_small_nodes_near_maximum: true,
     ranks_new_nodes: true,
-    closes_the_emptiest: true,
+    closes_emptiest_nodes: true,
     closes_overpriced_nodes: true,
-    steers_leaders: true,
-    tries_each_offering_for_a_leader: true,
+    steers_affinity_targets: true,
+    tries_each_offering_for_affinity_target: true,
     prefers_waiting_nodes: true,
     waits_once_at_a_steady_load: true,
-    longest_wait: 5,
-    most_added_machines: 8,
+    wait_factor_max: 5,
+    added_machines_max: 8,
     allows_for_deviations: true,
-    backs_off_after_a_bounce: true,
+    backs_off_after_failed_move: true,
 };
 
 /// How long pods are not moved again after a move that did not help.
-pub const BOUNCE_BACKOFF: Backoff = Backoff { first: Millis::secs(4 * 3600), most: Millis::secs(24 * 3600) };
+pub const MOVE_BACKOFF: Backoff = Backoff { initial: Millis::secs(4 * 3600), max: Millis::secs(24 * 3600) };
 /// The load counts as unchanged until the number of pods has changed by more than this percentage.
 pub const SAME_LOAD_PERCENT: u32 = 10;
 
@@ -88,25 +88,25 @@ pub type Rule = (&'static str, fn(&mut Tuning));
 
 /// The heuristics that can be turned off. Each has a test scenario that fails without it.
 pub const RULES: &[Rule] = &[
-    ("mix", |tuning| tuning.buys_for_the_mix = false),
+    ("mix", |tuning| tuning.launches_for_pod_mix = false),
     ("growth", |tuning| tuning.expects_growth = false),
-    ("few-pods", |tuning| tuning.buys_exactly_for_few_pods = false),
+    ("few-pods", |tuning| tuning.launches_exact_fit_for_few_pods = false),
     ("base-nodes", |tuning| tuning.base_unfilled_percent = tuning.peak_unfilled_percent),
     ("premium", |tuning| tuning.premium_percent = 0),
-    ("follower-premium", |tuning| tuning.follower_premium_percent = tuning.premium_percent),
+    ("follower-premium", |tuning| tuning.dependent_premium_percent = tuning.premium_percent),
     ("tight-fit", |tuning| tuning.leaves_room_at_a_maximum = false),
-    ("foresight", |tuning| tuning.saves_the_last_places = false),
+    ("foresight", |tuning| tuning.avoids_small_nodes_near_maximum = false),
     ("reserved", |tuning| tuning.ranks_new_nodes = false),
-    ("emptiest", |tuning| tuning.closes_the_emptiest = false),
+    ("emptiest", |tuning| tuning.closes_emptiest_nodes = false),
     ("overpriced", |tuning| tuning.closes_overpriced_nodes = false),
-    ("steering", |tuning| tuning.steers_leaders = false),
-    ("swaps", |tuning| tuning.tries_each_offering_for_a_leader = false),
+    ("steering", |tuning| tuning.steers_affinity_targets = false),
+    ("swaps", |tuning| tuning.tries_each_offering_for_affinity_target = false),
     ("waiting-first", |tuning| tuning.prefers_waiting_nodes = false),
     ("steady-wait", |tuning| tuning.waits_once_at_a_steady_load = false),
-    ("long-wait", |tuning| tuning.longest_wait = 0),
-    ("more-machines", |tuning| tuning.most_added_machines = 0),
+    ("long-wait", |tuning| tuning.wait_factor_max = 0),
+    ("more-machines", |tuning| tuning.added_machines_max = 0),
     ("deviations", |tuning| tuning.allows_for_deviations = false),
-    ("bounces", |tuning| tuning.backs_off_after_a_bounce = false),
+    ("bounces", |tuning| tuning.backs_off_after_failed_move = false),
 ];
 
 impl Tuning {

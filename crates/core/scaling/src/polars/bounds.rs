@@ -2,7 +2,7 @@
 //! these two numbers, and not the limits of individual offerings.
 
 use super::scale_up::offerings_by_limit_usage;
-use super::{Answer, Offering, Question, launch_limits, retained_by_offering, saturating_u32};
+use super::{Decision, Offering, ScalingInput, launch_limits, retained_by_offering, saturating_u32};
 use ostler_model::OfferingIx;
 
 /// The range of the number of workers in a cluster. `min` is never above `max`.
@@ -14,7 +14,7 @@ pub struct Bounds {
 
 impl Bounds {
     /// Sums up the offerings' minimums and maximums, within the cluster's maximum and the workload's `limits`.
-    pub fn of(input: &Question) -> Self {
+    pub fn from_input(input: &ScalingInput) -> Self {
         let min = min_workers(input);
         let max = capped_sum(input, |offering| offering.max).min(max_within_weighted_limits(input));
         Self { min, max: max.max(min) }
@@ -22,39 +22,39 @@ impl Bounds {
 }
 
 /// The sum of the offerings' minimums. Where a minimum is above a maximum, the maximum wins.
-pub(super) fn min_workers(input: &Question) -> u32 {
+pub(super) fn min_workers(input: &ScalingInput) -> u32 {
     capped_sum(input, |offering| offering.min.min(offering.max))
 }
 
 /// The sum of `value` over all offerings, capped at the cluster's maximum.
-fn capped_sum(input: &Question, value: fn(&Offering) -> u32) -> u32 {
+fn capped_sum(input: &ScalingInput, value: fn(&Offering) -> u32) -> u32 {
     let sum = input.offerings.iter().map(value).fold(0, u32::saturating_add);
     sum.min(input.max_total.unwrap_or(u32::MAX))
 }
 
 /// The existing workers, plus as many as the weighted limits still allow. The offerings share those limits, so this
 /// simulates launches instead of adding up what each offering could launch on its own.
-fn max_within_weighted_limits(input: &Question) -> u32 {
-    if input.allowances.is_empty() {
+fn max_within_weighted_limits(input: &ScalingInput) -> u32 {
+    if input.weighted_limits.is_empty() {
         return u32::MAX;
     }
-    let no_changes = Answer::default();
+    let no_changes = Decision::default();
     let mut limits = launch_limits(input, &no_changes);
     let existing = retained_by_offering(input, &no_changes);
     let mut total = saturating_u32(input.workers.len());
 
     for (index, offering) in OfferingIx::enumerate(&input.offerings) {
         // Workers that are being removed will free their share of the limits.
-        total = total.saturating_add(offering.leaving);
+        total = total.saturating_add(offering.terminating);
 
         // Scale-up keeps no room for the minimum of an unavailable offering, so the bound must not either.
         if !offering.unavailable {
             let missing = offering.min.saturating_sub(existing[index]);
-            total = total.saturating_add(limits.take_up_to(index, missing.into()) as u32);
+            total = total.saturating_add(limits.reserve_up_to(index, missing.into()) as u32);
         }
     }
     for offering in offerings_by_limit_usage(input) {
-        total = total.saturating_add(limits.take_up_to(offering, u32::MAX.into()) as u32);
+        total = total.saturating_add(limits.reserve_up_to(offering, u32::MAX.into()) as u32);
     }
     total
 }

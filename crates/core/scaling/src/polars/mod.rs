@@ -17,22 +17,22 @@ mod tests;
 
 use crate::decision::Launch;
 use crate::fleet::Stage;
-use crate::supply::{Allowance, Supply};
+use crate::limits::{LaunchLimits, WeightedLimit};
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
-use ostler_model::{EndCause, OfferingIx};
+use ostler_model::{OfferingIx, RemovalCause};
 
 pub use bounds::Bounds;
 
 /// The workers of a Polars cluster, the number that its scheduler has requested, and the limits.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct Question {
+pub struct ScalingInput {
     /// The requested number of workers. It is `None` before the first request, and the existing workers then stay.
-    pub amount: Option<u32>,
+    pub requested: Option<u32>,
     /// The maximum number of workers over all offerings. `None` means no limit.
     pub max_total: Option<u32>,
     /// What the workload's `limits` on resources and prices still allow, given the existing machines.
-    pub allowances: Vec<Allowance>,
+    pub weighted_limits: Vec<WeightedLimit>,
     /// The offerings in order of preference.
     pub offerings: Vec<Offering>,
     /// The running and starting workers, oldest first. Workers that are being removed are not included.
@@ -51,7 +51,7 @@ pub struct Offering {
     /// Whether machines of the offering failed recently. If so, other offerings are preferred.
     pub recently_failed: bool,
     /// The number of workers that are being removed. They occupy room under the maximum until they are gone.
-    pub leaving: u32,
+    pub terminating: u32,
     /// Whether the provider itself chooses which machine to terminate, so that Ostler cannot name one.
     pub provider_picks_victims: bool,
 }
@@ -64,34 +64,34 @@ pub struct Worker {
     /// Workers at earlier stages are removed first.
     pub stage: Stage,
     /// Whether the worker must not be removed.
-    pub keep: bool,
+    pub protected: bool,
     /// Whether the worker may have started a query since the scheduler's request, because that request is old or was
     /// for more workers.
     pub may_be_busy: bool,
     /// Whether the scheduler asked to delete the worker. It is replaced if the cluster would otherwise be too small.
-    pub listed: bool,
+    pub delete_requested: bool,
     /// Whether the worker's provider cannot be reached. If so, the worker is not removed.
-    pub unseen: bool,
+    pub provider_unreachable: bool,
 }
 
 /// The workers to launch and to remove.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct Answer {
+pub struct Decision {
     /// The number of workers to aim for, after applying all limits and protections to the request.
     pub goal: u32,
     pub launches: Vec<Launch>,
     /// The workers to remove, by their index in the input.
-    pub removals: BTreeMap<usize, EndCause>,
+    pub removals: BTreeMap<usize, RemovalCause>,
     /// How many workers are missing from the goal, because no offering can launch them at the moment.
-    pub short: u32,
+    pub shortfall: u32,
     /// How many workers above the goal cannot be removed: they are protected or may be busy, or their provider cannot
     /// be reached or cannot terminate a specific machine.
-    pub held: u32,
+    pub unremovable_surplus: u32,
 }
 
 /// Decides which workers to launch and to remove. After the decision has been applied, the next one changes nothing.
-pub fn decide(input: &Question) -> Answer {
-    let mut decision = Answer::default();
+pub fn decide(input: &ScalingInput) -> Decision {
+    let mut decision = Decision::default();
     scale_down::remove_regardless_of_goal(input, &mut decision);
     decision.goal = goal(input, &decision);
     scale_down::remove_surplus(input, &mut decision);
@@ -100,28 +100,28 @@ pub fn decide(input: &Question) -> Answer {
 }
 
 /// The requested number of workers within the [`Bounds`], but at least the number of protected workers.
-fn goal(input: &Question, decision: &Answer) -> u32 {
-    let Bounds { min, max } = Bounds::of(input);
-    let protected = saturating_u32(input.workers.iter().filter(|worker| worker.keep).count());
-    input.amount.unwrap_or(retained_count(input, decision)).clamp(min, max).max(protected)
+fn goal(input: &ScalingInput, decision: &Decision) -> u32 {
+    let Bounds { min, max } = Bounds::from_input(input);
+    let protected = saturating_u32(input.workers.iter().filter(|worker| worker.protected).count());
+    input.requested.unwrap_or(retained_count(input, decision)).clamp(min, max).max(protected)
 }
 
 /// The launch limits, in which the workers that the decision does not remove are reserved.
-fn launch_limits(input: &Question, decision: &Answer) -> Supply {
-    let mut limits = Supply::new(input.offerings.iter().map(|offering| offering.max.into()), None);
+fn launch_limits(input: &ScalingInput, decision: &Decision) -> LaunchLimits {
+    let mut limits = LaunchLimits::new(input.offerings.iter().map(|offering| offering.max.into()), None);
     for (offering, count) in OfferingIx::enumerate(retained_by_offering(input, decision)) {
-        limits.take(offering, count.into());
+        limits.reserve(offering, count.into());
     }
-    limits.within(&input.allowances)
+    limits.with_weighted_limits(&input.weighted_limits)
 }
 
 /// The number of workers that the decision does not remove.
-fn retained_count(input: &Question, decision: &Answer) -> u32 {
+fn retained_count(input: &ScalingInput, decision: &Decision) -> u32 {
     saturating_u32(input.workers.len() - decision.removals.len())
 }
 
 /// For each offering, the number of its workers that the decision does not remove.
-fn retained_by_offering(input: &Question, decision: &Answer) -> Vec<u32> {
+fn retained_by_offering(input: &ScalingInput, decision: &Decision) -> Vec<u32> {
     let mut counts = alloc::vec![0; input.offerings.len()];
     for (index, worker) in input.workers.iter().enumerate() {
         if !decision.removals.contains_key(&index)

@@ -5,19 +5,20 @@
 //! of a limit, an offering or a probe since then does not remove it.
 
 use super::bounds::min_workers;
-use super::{Answer, Question, Worker, launch_limits, retained_by_offering, retained_count};
+use super::{Decision, ScalingInput, Worker, launch_limits, retained_by_offering, retained_count};
 use crate::fleet::Stage;
 use alloc::vec::Vec;
 use core::cmp::Reverse;
-use ostler_model::{EndCause, OfferingIx};
+use ostler_model::{OfferingIx, RemovalCause};
 
 /// Removes the workers that the scheduler asked to delete, those whose offering is no longer configured, and those
 /// above the maximum of their offering.
-pub(super) fn remove_regardless_of_goal(input: &Question, decision: &mut Answer) {
+pub(super) fn remove_regardless_of_goal(input: &ScalingInput, decision: &mut Decision) {
     for (index, worker) in input.workers.iter().enumerate() {
         // A provider that chooses the machine itself might terminate another worker than the one to delete.
-        if worker.listed && !provider_chooses_machine(input, worker) && is_removable(input, worker) {
-            decision.removals.insert(index, EndCause::Asked);
+        if worker.delete_requested && !provider_chooses_machine(input, worker) && is_removable(input, worker)
+        {
+            decision.removals.insert(index, RemovalCause::Asked);
         }
     }
 
@@ -25,16 +26,16 @@ pub(super) fn remove_regardless_of_goal(input: &Question, decision: &mut Answer)
         // A launch in flight cannot be cancelled, so its replacement would be one worker too many.
         let worker = &input.workers[index];
         if worker.offering.is_none() && worker.stage != Stage::Requested {
-            try_remove(input, decision, index, EndCause::PoolGone);
+            try_remove(input, decision, index, RemovalCause::PoolGone);
         }
     }
 
     for offering in OfferingIx::all(input.offerings.len()) {
-        let mut excess = launch_limits(input, decision).over_in_offering(offering);
+        let mut excess = launch_limits(input, decision).excess_in_offering(offering);
         for index in removal_order(input, decision) {
             if excess > 0
                 && input.workers[index].offering == Some(offering)
-                && try_remove(input, decision, index, EndCause::MaxPerPool)
+                && try_remove(input, decision, index, RemovalCause::MaxPerPool)
             {
                 excess -= 1;
             }
@@ -43,29 +44,29 @@ pub(super) fn remove_regardless_of_goal(input: &Question, decision: &mut Answer)
 }
 
 /// Removes the workers above the goal without taking an offering below its minimum, and records how many must stay.
-pub(super) fn remove_surplus(input: &Question, decision: &mut Answer) {
+pub(super) fn remove_surplus(input: &ScalingInput, decision: &mut Decision) {
     let mut surplus = retained_count(input, decision).saturating_sub(decision.goal);
     let mut retained = retained_by_offering(input, decision);
     for index in removal_order(input, decision) {
         let offering = input.workers[index].offering;
         let is_above_min = offering.is_none_or(|offering| retained[offering] > input.offerings[offering].min);
-        if surplus > 0 && is_above_min && try_remove(input, decision, index, EndCause::Surplus) {
+        if surplus > 0 && is_above_min && try_remove(input, decision, index, RemovalCause::Surplus) {
             surplus -= 1;
             if let Some(offering) = offering {
                 retained[offering] -= 1;
             }
         }
     }
-    decision.held = surplus;
+    decision.unremovable_surplus = surplus;
 }
 
 /// Removes a worker, and returns whether it did. A running worker is removed only if it is known to be idle, and the
 /// cluster has more workers than both the scheduler's request and the minimum.
-fn try_remove(input: &Question, decision: &mut Answer, index: usize, cause: EndCause) -> bool {
+fn try_remove(input: &ScalingInput, decision: &mut Decision, index: usize, cause: RemovalCause) -> bool {
     let worker = &input.workers[index];
-    if worker.stage == Stage::Up {
+    if worker.stage == Stage::Running {
         let is_above_request = input
-            .amount
+            .requested
             .is_some_and(|requested| retained_count(input, decision) > requested.max(min_workers(input)));
         if worker.may_be_busy || !is_above_request {
             return false;
@@ -77,13 +78,13 @@ fn try_remove(input: &Question, decision: &mut Answer, index: usize, cause: EndC
 
 /// The indices of the workers that may still be removed, in the order in which to remove them: those that the scheduler
 /// asked to delete, then those at the earliest stage, then those of the least preferred offering, then the newest.
-fn removal_order(input: &Question, decision: &Answer) -> Vec<usize> {
+fn removal_order(input: &ScalingInput, decision: &Decision) -> Vec<usize> {
     let mut candidates: Vec<usize> = (0..input.workers.len())
         .filter(|index| is_removable(input, &input.workers[*index]) && !decision.removals.contains_key(index))
         .collect();
     candidates.sort_by_key(|&index| {
         let worker = &input.workers[index];
-        (!worker.listed, startup_progress(worker.stage), Reverse(worker.offering), Reverse(index))
+        (!worker.delete_requested, startup_progress(worker.stage), Reverse(worker.offering), Reverse(index))
     });
     candidates
 }
@@ -97,14 +98,14 @@ const fn startup_progress(stage: Stage) -> u8 {
     }
 }
 
-fn is_removable(input: &Question, worker: &Worker) -> bool {
-    if worker.keep || worker.unseen {
+fn is_removable(input: &ScalingInput, worker: &Worker) -> bool {
+    if worker.protected || worker.provider_unreachable {
         return false;
     }
     // A provider that chooses the machine itself might terminate a protected worker instead.
-    !(provider_chooses_machine(input, worker) && input.workers.iter().any(|other| other.keep))
+    !(provider_chooses_machine(input, worker) && input.workers.iter().any(|other| other.protected))
 }
 
-fn provider_chooses_machine(input: &Question, worker: &Worker) -> bool {
+fn provider_chooses_machine(input: &ScalingInput, worker: &Worker) -> bool {
     worker.offering.is_some_and(|offering| input.offerings[offering].provider_picks_victims)
 }

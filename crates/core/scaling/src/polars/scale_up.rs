@@ -1,14 +1,14 @@
 //! Chooses the offerings that launch new Polars workers: first those below their minimum, then all in order of
 //! preference until the goal is reached.
 
-use super::{Answer, Question, launch_limits, retained_by_offering, retained_count};
+use super::{Decision, ScalingInput, launch_limits, retained_by_offering, retained_count};
 use crate::decision::Launch;
-use crate::supply::Supply;
+use crate::limits::LaunchLimits;
 use alloc::vec::Vec;
 use ostler_model::{LaunchCause, OfferingIx};
 
 /// Adds the launches that bring the cluster up to the decision's goal, and records how many workers are still missing.
-pub(super) fn launch_missing(input: &Question, decision: &mut Answer) {
+pub(super) fn launch_missing(input: &ScalingInput, decision: &mut Decision) {
     let mut by_preference: Vec<OfferingIx> = OfferingIx::all(input.offerings.len()).collect();
     by_preference.sort_by_key(|&offering| input.offerings[offering].recently_failed);
     let mut plan = plan_launches(input, decision, by_preference);
@@ -21,13 +21,15 @@ pub(super) fn launch_missing(input: &Question, decision: &mut Answer) {
         }
     }
     decision.launches = plan.launches;
-    decision.short = plan.missing;
+    decision.shortfall = plan.missing;
 }
 
 /// The offerings, sorted by the largest fraction of any weighted limit that one worker uses, the smallest first.
-pub(super) fn offerings_by_limit_usage(input: &Question) -> Vec<OfferingIx> {
+pub(super) fn offerings_by_limit_usage(input: &ScalingInput) -> Vec<OfferingIx> {
     let mut offerings: Vec<OfferingIx> = OfferingIx::all(input.offerings.len()).collect();
-    offerings.sort_by_key(|&offering| input.allowances.iter().map(|limit| limit.share(offering)).max());
+    offerings.sort_by_key(|&offering| {
+        input.weighted_limits.iter().map(|limit| limit.fraction_used(offering)).max()
+    });
     offerings
 }
 
@@ -36,13 +38,13 @@ struct LaunchPlan {
     launches: Vec<Launch>,
     /// How many workers are still missing from the goal.
     missing: u32,
-    limits: Supply,
+    limits: LaunchLimits,
 }
 
 impl LaunchPlan {
     /// Launches up to `max` of the missing workers from the offering, as far as the limits allow.
     fn launch_up_to(&mut self, offering: OfferingIx, cause: LaunchCause, max: u64) {
-        let count = self.limits.take_up_to(offering, max.min(self.missing.into()));
+        let count = self.limits.reserve_up_to(offering, max.min(self.missing.into()));
         if count > 0 {
             self.missing -= count as u32;
             self.launches.push(Launch { offering, count, cause });
@@ -50,14 +52,14 @@ impl LaunchPlan {
     }
 }
 
-fn plan_launches(input: &Question, decision: &Answer, mut order: Vec<OfferingIx>) -> LaunchPlan {
+fn plan_launches(input: &ScalingInput, decision: &Decision, mut order: Vec<OfferingIx>) -> LaunchPlan {
     let mut plan = LaunchPlan {
         launches: Vec::new(),
         missing: decision.goal.saturating_sub(retained_count(input, decision)),
         limits: launch_limits(input, decision),
     };
     for (index, offering) in OfferingIx::enumerate(&input.offerings) {
-        plan.limits.defer(index, offering.leaving.into());
+        plan.limits.mark_last_resort(index, offering.terminating.into());
     }
 
     // Fill each offering up to its minimum.
@@ -71,7 +73,8 @@ fn plan_launches(input: &Question, decision: &Answer, mut order: Vec<OfferingIx>
     // Use the room that is free now.
     order.retain(|&offering| !input.offerings[offering].unavailable);
     for &offering in &order {
-        let free_now = plan.limits.preferred().map_or(u64::MAX, |limits| limits.left(offering));
+        let free_now =
+            plan.limits.without_last_resort().map_or(u64::MAX, |limits| limits.remaining(offering));
         plan.launch_up_to(offering, LaunchCause::Target, free_now);
     }
 

@@ -11,7 +11,7 @@ use alloc::{format, vec};
 /// chooses which machine to terminate. A worker is the index of its offering (`x` for none), then its stage (`a`
 /// queued, `s` starting, `r` running), then `k` if it is protected, `d` if it is to be deleted, and `u` if it is
 /// unreachable.
-fn parse_input(amount: Option<u32>, offerings: &str, workers: &str) -> Question {
+fn parse_input(amount: Option<u32>, offerings: &str, workers: &str) -> ScalingInput {
     let offerings = offerings.split_whitespace().map(|text| {
         let plain = text.trim_end_matches(['!', '?', '~']);
         let (min, max) = plain.split_once("..").expect("min..max");
@@ -20,7 +20,7 @@ fn parse_input(amount: Option<u32>, offerings: &str, workers: &str) -> Question 
             max: max.parse().expect("a number"),
             unavailable: text.contains('!'),
             recently_failed: text.contains('?'),
-            leaving: 0,
+            terminating: 0,
             provider_picks_victims: text.contains('~'),
         }
     });
@@ -30,16 +30,21 @@ fn parse_input(amount: Option<u32>, offerings: &str, workers: &str) -> Question 
         stage: match &text[1..2] {
             "a" => Stage::Queued,
             "s" => Stage::Allocated,
-            _ => Stage::Up,
+            _ => Stage::Running,
         },
-        keep: text[2..].contains('k'),
-        listed: text[2..].contains('d'),
-        unseen: text[2..].contains('u'),
+        protected: text[2..].contains('k'),
+        delete_requested: text[2..].contains('d'),
+        provider_unreachable: text[2..].contains('u'),
     });
-    Question { amount, offerings: offerings.collect(), workers: workers.collect(), ..Question::default() }
+    ScalingInput {
+        requested: amount,
+        offerings: offerings.collect(),
+        workers: workers.collect(),
+        ..ScalingInput::default()
+    }
 }
 
-fn decide_as_text(input: &Question) -> String {
+fn decide_as_text(input: &ScalingInput) -> String {
     let decision = decide(input);
     let mut words = vec![format!("goal {}", decision.goal)];
     words.extend(
@@ -49,8 +54,9 @@ fn decide_as_text(input: &Question) -> String {
             .map(|launch| format!("+{} in {} for {}", launch.count, launch.offering.0, launch.cause)),
     );
     words.extend(decision.removals.iter().map(|(n, cause)| format!("-{n} {cause:?}")));
-    words.extend((decision.short > 0).then(|| format!("short {}", decision.short)));
-    words.extend((decision.held > 0).then(|| format!("held {}", decision.held)));
+    words.extend((decision.shortfall > 0).then(|| format!("short {}", decision.shortfall)));
+    words
+        .extend((decision.unremovable_surplus > 0).then(|| format!("held {}", decision.unremovable_surplus)));
     words.join(", ")
 }
 
@@ -78,7 +84,7 @@ fn grows_in_order_of_preference_within_bounds() {
 #[test]
 fn free_room_is_used_before_that_of_terminating_workers() {
     let mut input = parse_input(Some(5), "0..4 0..4", "0r");
-    input.offerings[0].leaving = 2;
+    input.offerings[0].terminating = 2;
     assert_eq!(decide_as_text(&input), "goal 5, +1 in 0 for target, +3 in 1 for target");
     input.offerings[1].max = 2;
     assert_eq!(decide_as_text(&input), "goal 5, +1 in 0 for target, +2 in 1 for target, +1 in 0 for target");
@@ -155,11 +161,14 @@ fn properties_hold_for_all_small_clusters() {
     }
 }
 
-fn check_properties(input: &Question) {
+fn check_properties(input: &ScalingInput) {
     let decision = decide(input);
     let words = || format!("{input:?}\n{decision:?}");
     assert!(
-        decision.removals.keys().all(|&n| !input.workers[n].keep && !input.workers[n].unseen),
+        decision
+            .removals
+            .keys()
+            .all(|&n| !input.workers[n].protected && !input.workers[n].provider_unreachable),
         "{}",
         words()
     );
@@ -176,8 +185,8 @@ fn check_properties(input: &Question) {
     let launched: u64 = decision.launches.iter().map(|launch| launch.count).sum();
     let after = (input.workers.len() - decision.removals.len()) as u64 + launched;
     assert_eq!(
-        after + u64::from(decision.short),
-        u64::from(decision.goal) + u64::from(decision.held),
+        after + u64::from(decision.shortfall),
+        u64::from(decision.goal) + u64::from(decision.unremovable_surplus),
         "{}",
         words()
     );
@@ -191,10 +200,10 @@ fn check_properties(input: &Question) {
         let new = Worker {
             offering: Some(launch.offering),
             stage: Stage::Queued,
-            keep: false,
+            protected: false,
             may_be_busy: false,
-            listed: false,
-            unseen: false,
+            delete_requested: false,
+            provider_unreachable: false,
         };
         next.workers.extend((0..launch.count).map(|_| new));
     }

@@ -11,7 +11,7 @@ use super::plan::{NeededBy, Plan};
 use super::retained_fleet::RetainedFleet;
 use super::usage::Usage;
 use crate::ray_exact::adapter::{self, GangLabels};
-use crate::ray_exact::{self, Demand, Instance, Kind, NodeRef, State};
+use crate::ray_exact::{self, Demand, Instance, InstanceStatus, NodeKind, NodeRef};
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::rc::Rc;
 use alloc::vec::Vec;
@@ -90,7 +90,7 @@ fn run_ray_scheduler(ctx: &Context<'_>, fleet: &Rc<RetainedFleet>, priorities: P
     }
 
     // Each maximum becomes the current count plus what the limits still allow, so that Ray removes nothing.
-    for (offering, node_type) in OfferingIx::enumerate(&mut ray_input.pools) {
+    for (offering, node_type) in OfferingIx::enumerate(&mut ray_input.node_types) {
         let for_minimum: u64 = fleet
             .minimum_launches
             .iter()
@@ -100,7 +100,7 @@ fn run_ray_scheduler(ctx: &Context<'_>, fleet: &Rc<RetainedFleet>, priorities: P
         let max_machines = fleet
             .count(ctx, offering)
             .saturating_add(for_minimum)
-            .saturating_add(fleet.limits.left(offering));
+            .saturating_add(fleet.limits.remaining(offering));
         let head_count = u64::from(ctx.head_offering() == Some(offering));
 
         node_type.priority = node_type.priority.saturating_mul(priorities as i64);
@@ -112,7 +112,7 @@ fn run_ray_scheduler(ctx: &Context<'_>, fleet: &Rc<RetainedFleet>, priorities: P
         // Ray does not count machines whose node type is no longer configured.
         let known = instances.retained.iter().filter(|&&machine| ctx.offering_of[machine].is_some()).count();
         let current = (known + instances.for_minimums.len()) as u64;
-        ray_input.max_nodes = Some(current.saturating_add(fleet.limits.left_in_total()));
+        ray_input.max_nodes = Some(current.saturating_add(fleet.limits.remaining_in_total()));
     }
     ray_input.idle_timeout_s = None;
     ray_input.pending_idle = None;
@@ -129,9 +129,9 @@ fn run_ray_scheduler(ctx: &Context<'_>, fleet: &Rc<RetainedFleet>, priorities: P
 
 fn queued_instance<'a>(ctx: &Context<'a>, offering: OfferingIx) -> Instance<'a> {
     Instance {
-        pool: ctx.input.offerings[offering].offering.id.as_str(),
-        state: State::Queued,
-        kind: Kind::Worker,
+        node_type: ctx.input.offerings[offering].offering.id.as_str(),
+        status: InstanceStatus::Queued,
+        kind: NodeKind::Worker,
         launch_config_hash: "",
         has_ray_node_id: false,
         node: None,
@@ -218,11 +218,12 @@ fn record_launches(ctx: &Context<'_>, plan: &mut Plan, new_nodes: BTreeMap<usize
     for NewNode { offering, cause, requests } in new_nodes.into_values() {
         *plan.launches.entry((offering, cause)).or_default() += 1;
         plan.launch_cost.add_machines(ctx, cause, offering, 1);
-        plan.cluster.limits.take(offering, 1);
+        plan.cluster.limits.reserve(offering, 1);
 
         let usage = Usage::from_requests(ctx, requests);
         let label_class = &ctx.label_classes[ctx.templates[offering].label_class];
-        if plan.cluster.limits.is_overdrawn(offering) || label_class.is_reserved_against(usage.resource_mask)
+        if plan.cluster.limits.exceeds_weighted_limit(offering)
+            || label_class.is_reserved_against(usage.resource_mask)
         {
             return None;
         }

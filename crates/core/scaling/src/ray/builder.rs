@@ -12,7 +12,7 @@ use super::placement::{Placement, place_batch};
 use super::plan::Plan;
 use super::retained_fleet::RetainedFleet;
 use super::usage::Usage;
-use crate::supply::Supply;
+use crate::limits::LaunchLimits;
 use alloc::collections::BTreeMap;
 use alloc::rc::Rc;
 use alloc::vec;
@@ -51,7 +51,7 @@ impl Heuristic {
             }
         }
 
-        let has_starting = ctx.input.machines.iter().any(|machine| machine.stage.is_coming());
+        let has_starting = ctx.input.machines.iter().any(|machine| machine.stage.is_starting());
         if has_starting && !gangs.is_empty() && !ctx.input.tasks.is_empty() {
             heuristics.push(Self::TasksFirst);
         }
@@ -131,7 +131,7 @@ impl<'c, 'a> PlanBuilder<'c, 'a> {
 
     /// Computes a placement without changing the plan. What cannot be placed stays in `batch`. Without `limits`,
     /// nothing is launched.
-    pub(super) fn try_place(&self, batch: &mut RequestBatch, limits: Option<&Supply>) -> Placement {
+    pub(super) fn try_place(&self, batch: &mut RequestBatch, limits: Option<&LaunchLimits>) -> Placement {
         place_batch(self.ctx, self.heuristic, &self.plan.cluster, batch, limits)
     }
 

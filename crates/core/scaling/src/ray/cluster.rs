@@ -11,7 +11,7 @@ use super::placement::Placement;
 use super::plan::NeededBy;
 use super::usage::Usage;
 use crate::fleet::Stage;
-use crate::supply::Supply;
+use crate::limits::LaunchLimits;
 use alloc::collections::BTreeMap;
 use alloc::rc::Rc;
 use alloc::vec::Vec;
@@ -22,7 +22,7 @@ use ostler_model::{LaunchCause, OfferingIx};
 pub(super) struct SimulatedCluster {
     /// The order breaks ties between groups with equal scores.
     pub(super) groups: Vec<MachineGroup>,
-    pub(super) limits: Supply,
+    pub(super) limits: LaunchLimits,
 }
 
 /// Machines that are interchangeable for placement.
@@ -110,7 +110,7 @@ impl SimulatedCluster {
         for assignment in &placement.on_new {
             let cause = assignment.launch_cause(batch);
             let mut group = MachineGroup::from_launch(ctx, assignment.target, assignment.count, cause);
-            self.limits.take(assignment.target, assignment.count);
+            self.limits.reserve(assignment.target, assignment.count);
             group.add_load(ctx, batch, &assignment.load);
             self.groups.push(group);
         }
@@ -254,7 +254,7 @@ impl MemberOrder {
     pub(super) fn new(ctx: &Context<'_>, machine: usize) -> Self {
         let machine = &ctx.input.machines[machine];
         Self {
-            is_unprotected: !machine.keep,
+            is_unprotected: !machine.protected,
             stages_until_running: match machine.stage {
                 Stage::Installing | Stage::Settling => 1,
                 Stage::Allocated => 2,
@@ -262,7 +262,7 @@ impl MemberOrder {
                 Stage::Queued => 4,
                 _ => 0,
             },
-            idle_millis: machine.up.as_ref().map_or(0, |node| if node.busy { 0 } else { node.idle.0 }),
+            idle_millis: machine.node.as_ref().map_or(0, |node| if node.busy { 0 } else { node.idle.0 }),
         }
     }
 }

@@ -9,9 +9,9 @@ use super::demand::{self, DemandId};
 use super::fit::{PendingRequest, fits};
 use super::idle::is_unused_past_timeout;
 use super::labels::{LabelClass, LabelClassifier};
-use super::problem::{OfferingOption, Problem};
 use super::request::{Request, RequestTable};
 use super::resource_index::{ResourceIndex, requested_shapes, resource_bit};
+use super::types::{OfferingState, ScalingInput};
 use crate::decision::Removal;
 use crate::fleet::Stage;
 use alloc::collections::BTreeMap;
@@ -54,7 +54,7 @@ pub(super) enum SoftPreferences {
 
 /// The input of one decision, indexed for placement. A machine is identified by its index in `input.machines`.
 pub(super) struct Context<'a> {
-    pub(super) input: &'a Problem,
+    pub(super) input: &'a ScalingInput,
     pub(super) soft_preferences: SoftPreferences,
     pub(super) resources: ResourceIndex<'a>,
 
@@ -95,7 +95,7 @@ pub(super) struct Context<'a> {
 }
 
 impl<'a> Context<'a> {
-    pub(super) fn new(input: &'a Problem, soft_preferences: SoftPreferences) -> Self {
+    pub(super) fn new(input: &'a ScalingInput, soft_preferences: SoftPreferences) -> Self {
         // The order is reversed so that the first of two offerings with the same id wins.
         let offerings_by_id: BTreeMap<&OfferingId, OfferingIx> = OfferingIx::all(input.offerings.len())
             .rev()
@@ -151,13 +151,13 @@ impl<'a> Context<'a> {
         for shape in requested_shapes(self.input) {
             self.requests.intern(shape, &self.resources, &max_capacity);
         }
-        for demand in self.input.wants() {
+        for demand in self.input.demands() {
             let alternatives =
                 demand::alternatives(demand, &mut self.requests, &self.resources, &max_capacity);
             self.demands.insert(DemandId { cause: demand.cause, index: demand.index }, alternatives);
         }
         for headroom in &self.input.headroom {
-            let request = self.requests.intern(&headroom.places.shape, &self.resources, &max_capacity);
+            let request = self.requests.intern(&headroom.tasks.shape, &self.resources, &max_capacity);
             self.headroom_requests.push(request);
         }
     }
@@ -207,16 +207,16 @@ impl<'a> Context<'a> {
         let offering = self.offering_of[index];
 
         // A starting machine counts as an empty machine of its offering.
-        if machine.stage.is_coming() {
+        if machine.stage.is_starting() {
             let spec = self.templates[offering?].clone();
             let free = spec.total.clone();
             return Some((spec, free));
         }
-        if machine.stage != Stage::Up {
+        if machine.stage != Stage::Running {
             return None;
         }
 
-        let node = machine.up.as_ref()?;
+        let node = machine.node.as_ref()?;
         let total = self.resources.amounts(&node.total);
         // `available` is not capped at the total, so that a briefly inconsistent report causes no launch.
         let free = self.resources.amounts(&node.available);
@@ -260,7 +260,7 @@ impl<'a> Context<'a> {
             return false;
         }
         let unwanted_mask = self.conserved_mask() & !request.resource_mask;
-        self.templates.iter().zip(self.input.configured()).any(|(spec, state)| {
+        self.templates.iter().zip(self.input.configured_offerings()).any(|(spec, state)| {
             state.offering.max > 0
                 && spec.resource_mask & unwanted_mask == 0
                 && fits(request, &spec.total)
@@ -276,7 +276,7 @@ impl<'a> Context<'a> {
     /// Whether the configured pools differ in their `priority`.
     pub(super) fn has_priorities(&self) -> bool {
         self.input
-            .configured()
+            .configured_offerings()
             .windows(2)
             .any(|pair| pair[0].offering.pool.priority != pair[1].offering.pool.priority)
     }
@@ -359,7 +359,7 @@ impl<'a> Context<'a> {
 
     /// Whether the machine's offering is still in the configuration.
     pub(super) fn is_configured(&self, machine: usize) -> bool {
-        self.offering_of[machine].is_some_and(|offering| offering.0 < self.input.configured().len())
+        self.offering_of[machine].is_some_and(|offering| offering.0 < self.input.configured_offerings().len())
     }
 
     pub(super) fn is_head(&self, machine: usize) -> bool {
@@ -368,25 +368,25 @@ impl<'a> Context<'a> {
 
     /// Whether the machine has been decided on or launched, but its node is not running yet.
     pub(super) fn is_starting(&self, machine: usize) -> bool {
-        self.input.machines[machine].stage.is_coming()
+        self.input.machines[machine].stage.is_starting()
     }
 
     /// Whether Ray reports that the machine is running work.
     pub(super) fn is_busy(&self, machine: usize) -> bool {
-        self.input.machines[machine].up.as_ref().is_some_and(|node| node.busy)
+        self.input.machines[machine].node.as_ref().is_some_and(|node| node.busy)
     }
 
     /// Whether the machine is a worker that is not protected, and has no actors or bundles.
     pub(super) fn is_removable(&self, machine: usize) -> bool {
         let machine = &self.input.machines[machine];
         machine.kind == NodeKind::Worker
-            && !machine.keep
-            && !machine.up.as_ref().is_some_and(|node| node.stateful)
+            && !machine.protected
+            && !machine.node.as_ref().is_some_and(|node| node.stateful)
     }
 
     /// The offering of the head node, if the input lists it.
     pub(super) fn head_offering(&self) -> Option<OfferingIx> {
-        let head = self.input.head_pool.as_ref()?;
+        let head = self.input.head_offering.as_ref()?;
         OfferingIx::find(&self.input.offerings, |state| state.offering.id == *head)
     }
 
@@ -432,7 +432,7 @@ fn size_weights(resources: &ResourceIndex<'_>) -> Vec<i128> {
 }
 
 /// For each resource, the largest amount that any offering has.
-fn max_capacity(input: &Problem, resources: &ResourceIndex<'_>) -> Vec<i128> {
+fn max_capacity(input: &ScalingInput, resources: &ResourceIndex<'_>) -> Vec<i128> {
     let max_amount = |name| {
         input.offerings.iter().map(|state| state.offering.resources.get(name).as_ten_thousandths()).max()
     };
@@ -440,8 +440,10 @@ fn max_capacity(input: &Problem, resources: &ResourceIndex<'_>) -> Vec<i128> {
 }
 
 /// The number of offerings that rank below this one by recoverable availability, then priority, then availability.
-fn offering_rank(input: &Problem, state: &OfferingOption) -> u32 {
-    let key = |state: &OfferingOption| (state.recoverable, state.offering.pool.priority, state.availability);
+fn offering_rank(input: &ScalingInput, state: &OfferingState) -> u32 {
+    let key = |state: &OfferingState| {
+        (state.recoverable_availability, state.offering.pool.priority, state.availability)
+    };
     input.offerings.iter().filter(|other| key(other) < key(state)).count() as u32
 }
 

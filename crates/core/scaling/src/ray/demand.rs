@@ -6,7 +6,7 @@ use super::request::RequestTable;
 use super::resource_index::ResourceIndex;
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
-use ostler_model::{LaunchCause, Strategy, Want};
+use ostler_model::{DemandRequest, LaunchCause, Strategy};
 
 /// Identifies a task, a gang, a floor, or the minimum of an offering.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -33,7 +33,7 @@ impl DemandId {
 
 /// The alternative lists of requests that satisfy a demand, in order of preference. Only gangs have more than one.
 pub(super) fn alternatives<'a>(
-    demand: Want<'a>,
+    demand: DemandRequest<'a>,
     requests: &mut RequestTable<'a>,
     resources: &ResourceIndex<'_>,
     max_capacity: &[i128],
@@ -42,7 +42,7 @@ pub(super) fn alternatives<'a>(
         if demand.strategy() == Some(Strategy::StrictSpread) { Some(demand.index) } else { None };
 
     let mut alternatives = Vec::new();
-    for bundles in demand.versions() {
+    for bundles in demand.alternatives() {
         let mut pending = Vec::with_capacity(bundles.len());
         for bundle in bundles {
             let request = requests.intern(&bundle.shape, resources, max_capacity);

@@ -8,7 +8,7 @@ use super::context::Context;
 use super::fit::RequestBatch;
 use super::placement::Assignment;
 use super::usage::Usage;
-use crate::supply::Supply;
+use crate::limits::LaunchLimits;
 use alloc::vec::Vec;
 use core::cmp::Reverse;
 use ostler_model::OfferingIx;
@@ -18,7 +18,7 @@ use ostler_model::OfferingIx;
 /// The machines must already be reserved in `limits`. Afterwards, the returned ones are reserved instead.
 pub(super) fn downsize_all(
     ctx: &Context<'_>,
-    limits: &mut Supply,
+    limits: &mut LaunchLimits,
     batch: &RequestBatch,
     launches: Vec<Assignment<OfferingIx>>,
 ) -> Vec<Assignment<OfferingIx>> {
@@ -26,12 +26,12 @@ pub(super) fn downsize_all(
     for mut launch in launches {
         // The cheapest offering may have room for only some of the machines. The rest then try the next cheapest.
         while launch.count > 0 {
-            limits.give_back(launch.target, launch.count);
+            limits.release(launch.target, launch.count);
 
             let mut offering = launch.target;
             let mut count = launch.count;
             if let Some(better) = better_offering(ctx, limits, batch, &launch) {
-                let replaced = launch.count.min(limits.left(better));
+                let replaced = launch.count.min(limits.remaining(better));
                 // The machines that are not replaced need their share of the limits too.
                 if replaced == launch.count
                     || limits.allows([(better, replaced), (launch.target, launch.count - replaced)])
@@ -42,8 +42,8 @@ pub(super) fn downsize_all(
             }
 
             launch.count -= count;
-            limits.take(offering, count);
-            limits.take(launch.target, launch.count);
+            limits.reserve(offering, count);
+            limits.reserve(launch.target, launch.count);
             downsized.push(Assignment { target: offering, count, load: launch.load.clone() });
         }
     }
@@ -56,7 +56,7 @@ pub(super) fn downsize_all(
 /// Among offerings with equal amounts of all requested resources, a higher `priority` wins whatever the price.
 pub(super) fn better_offering(
     ctx: &Context<'_>,
-    limits: &Supply,
+    limits: &LaunchLimits,
     batch: &RequestBatch,
     launch: &Assignment<OfferingIx>,
 ) -> Option<OfferingIx> {
@@ -78,7 +78,7 @@ pub(super) fn better_offering(
     };
     let usable = ctx.offerings().filter(|&offering| {
         needed.iter().zip(&ctx.templates[offering].total).all(|(needed, total)| needed <= total)
-            && limits.left(offering) > 0
+            && limits.remaining(offering) > 0
             && matches_selectors_as_well(ctx, batch, launch, offering)
     });
 

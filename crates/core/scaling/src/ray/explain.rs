@@ -3,9 +3,9 @@
 use super::context::Context;
 use super::demand::DemandId;
 use super::plan::Plan;
-use super::problem::{Decision, Unplaced};
+use super::types::{Decision, Unplaced};
 use crate::decision::Unfit;
-use crate::supply::Supply;
+use crate::limits::LaunchLimits;
 use alloc::string::ToString;
 use alloc::vec::Vec;
 use ostler_model::{LaunchCause, OfferingId, OfferingIx, Quantity};
@@ -21,7 +21,7 @@ pub(super) fn report_unplaced(ctx: &Context<'_>, plan: &Plan, decision: &mut Dec
             LaunchCause::Gang => (&mut decision.unplaced_gangs, 1),
             _ => (&mut decision.unplaced_tasks, shortfall),
         };
-        list.push(Unplaced { index: demand.index, count, why: reasons_by_offering(ctx, plan, demand) });
+        list.push(Unplaced { index: demand.index, count, reasons: reasons_by_offering(ctx, plan, demand) });
     }
 }
 
@@ -33,11 +33,11 @@ fn reasons_by_offering(ctx: &Context<'_>, plan: &Plan, demand: DemandId) -> Vec<
     // Withheld launches are not requested yet, so they should not make a limit look reached.
     let mut limits = plan.cluster.limits.clone();
     for (&offering, &count) in &plan.withheld_launches {
-        limits.give_back(offering, count);
+        limits.release(offering, count);
     }
 
-    let mut reasons = Vec::with_capacity(ctx.input.configured().len());
-    for (offering, state) in OfferingIx::enumerate(ctx.input.configured()) {
+    let mut reasons = Vec::with_capacity(ctx.input.configured_offerings().len());
+    for (offering, state) in OfferingIx::enumerate(ctx.input.configured_offerings()) {
         let mut reason = requests
             .iter()
             .filter(|pending| pending.count > 0)
@@ -49,7 +49,7 @@ fn reasons_by_offering(ctx: &Context<'_>, plan: &Plan, demand: DemandId) -> Vec<
         } else if is_gang && reason.is_none() && plan.is_unplaced(demand) {
             // Each bundle fits on its own, so the gang needs more machines than some limit allows. Find the limit that
             // is reached before every bundle has a machine.
-            limits.take_up_to(offering, ctx.input.gangs[demand.index].size().saturating_sub(1));
+            limits.reserve_up_to(offering, ctx.input.gangs[demand.index].size().saturating_sub(1));
             reason = blocking_limit(ctx, &limits, offering);
         }
         reasons.push((state.offering.id.clone(), reason.unwrap_or(Unfit::Strategy)));
@@ -60,7 +60,7 @@ fn reasons_by_offering(ctx: &Context<'_>, plan: &Plan, demand: DemandId) -> Vec<
 /// Why the request cannot get a new machine of the offering. `None` if it can.
 pub(super) fn why_not_on_offering(
     ctx: &Context<'_>,
-    limits: &Supply,
+    limits: &LaunchLimits,
     offering: OfferingIx,
     request_index: usize,
 ) -> Option<Unfit> {
@@ -95,8 +95,8 @@ pub(super) fn why_not_on_offering(
 
 /// The limit that allows no further machine of the offering. An offering's maximum is reported as configured, because
 /// the one in `limits` also counts the head.
-fn blocking_limit(ctx: &Context<'_>, limits: &Supply, offering: OfferingIx) -> Option<Unfit> {
-    match limits.blocker(offering)? {
+fn blocking_limit(ctx: &Context<'_>, limits: &LaunchLimits, offering: OfferingIx) -> Option<Unfit> {
+    match limits.blocking_limit(offering)? {
         Unfit::PoolAtMax { .. } => Some(Unfit::PoolAtMax { max: ctx.input.offerings[offering].offering.max }),
         other => Some(other),
     }

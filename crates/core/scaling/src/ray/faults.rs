@@ -2,12 +2,12 @@
 //! correct or ignore these records, so none of them prevents a decision.
 
 use super::context::Context;
-use super::problem::{Fault, FaultKind, Machine};
 use super::retained_fleet::RetainedFleet;
+use super::types::{Fault, FaultKind, Machine};
 use crate::fleet::Stage;
 use alloc::string::ToString;
 use alloc::vec::Vec;
-use ostler_model::{Quantity, Resources, Want};
+use ostler_model::{DemandRequest, Quantity, Resources};
 
 /// The faults of machines, then that of the minimums, then those of demand.
 pub(super) fn find_faults(ctx: &Context<'_>, fleet: &RetainedFleet) -> Vec<Fault> {
@@ -23,7 +23,7 @@ pub(super) fn find_faults(ctx: &Context<'_>, fleet: &RetainedFleet) -> Vec<Fault
         faults.push(Fault { record, kind: FaultKind::MinAboveMax });
     }
 
-    for demand in ctx.input.wants() {
+    for demand in ctx.input.demands() {
         check_demand(demand, &mut faults);
     }
     faults
@@ -31,7 +31,7 @@ pub(super) fn find_faults(ctx: &Context<'_>, fleet: &RetainedFleet) -> Vec<Fault
 
 fn check_machine(machine: &Machine, is_configured: bool, faults: &mut Vec<Fault>) {
     // A machine that is being removed has no effect on the decision.
-    if matches!(machine.stage, Stage::DrainRequested | Stage::Draining | Stage::Ending) {
+    if matches!(machine.stage, Stage::DrainRequested | Stage::Draining | Stage::Terminating) {
         return;
     }
     let fault = |kind| Fault { record: machine.instance.to_string(), kind };
@@ -39,8 +39,8 @@ fn check_machine(machine: &Machine, is_configured: bool, faults: &mut Vec<Fault>
     if !is_configured {
         faults.push(fault(FaultKind::UnknownPool));
     }
-    let Some(node) = &machine.up else {
-        if machine.stage == Stage::Up {
+    let Some(node) = &machine.node else {
+        if machine.stage == Stage::Running {
             faults.push(fault(FaultKind::NoNode));
         }
         return;
@@ -54,7 +54,7 @@ fn check_machine(machine: &Machine, is_configured: bool, faults: &mut Vec<Fault>
 }
 
 /// Checks a task, a placement group or a `request_resources` call.
-fn check_demand(demand: Want<'_>, faults: &mut Vec<Fault>) {
+fn check_demand(demand: DemandRequest<'_>, faults: &mut Vec<Fault>) {
     for bundle in demand.bundles {
         // Only placement groups have an id, so other demand is named by its shape.
         let fault = |kind| match demand.gang {

@@ -14,9 +14,9 @@ use super::downsize::downsize_all;
 use super::fit::{PendingRequest, RequestBatch};
 use super::placement::{Assignment, Placement};
 use super::plan::Plan;
-use super::problem::Shortage;
+use super::types::Shortage;
 use crate::fleet::Stage;
-use crate::supply::Supply;
+use crate::limits::LaunchLimits;
 use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 use core::cmp::Reverse;
@@ -72,7 +72,7 @@ fn place_gang(builder: &mut PlanBuilder<'_, '_>, gang: usize) {
     let mut will_retry = false;
     for (&offering, &shortage) in &ctx.input.shortages {
         if shortage == Shortage::Hold {
-            limits.uncap(offering, ctx.max_machines(offering));
+            limits.set_max(offering, ctx.max_machines(offering));
             will_retry = true;
         }
     }
@@ -85,7 +85,7 @@ fn place_gang(builder: &mut PlanBuilder<'_, '_>, gang: usize) {
 }
 
 /// The plan's current limits, lowered to the machine counts of [`Shortage::Only`].
-pub(super) fn limits_for_gangs(builder: &PlanBuilder<'_, '_>) -> Supply {
+pub(super) fn limits_for_gangs(builder: &PlanBuilder<'_, '_>) -> LaunchLimits {
     let ctx = builder.ctx;
     let mut limits = builder.plan.cluster.limits.clone();
     if !ctx.has_gangs_during_shortage() {
@@ -93,7 +93,7 @@ pub(super) fn limits_for_gangs(builder: &PlanBuilder<'_, '_>) -> Supply {
     }
     for (&offering, &shortage) in &ctx.input.shortages {
         if let Shortage::Only(max) = shortage {
-            let current = ctx.max_machines(offering).saturating_sub(limits.left_in_offering(offering));
+            let current = ctx.max_machines(offering).saturating_sub(limits.remaining_in_offering(offering));
             limits.cap(offering, max.saturating_sub(current));
         }
     }
@@ -124,7 +124,7 @@ pub(super) fn commit_gangs(
         for Assignment { target: offering, count, .. } in withheld {
             *plan.launches.entry((offering, LaunchCause::Gang)).or_default() += count;
             *plan.withheld_launches.entry(offering).or_default() += count;
-            plan.cluster.limits.take(offering, count);
+            plan.cluster.limits.reserve(offering, count);
         }
     }
     builder.commit(batch, &placement);
@@ -172,7 +172,7 @@ pub(super) fn startable_gangs(ctx: &Context<'_>, plan: &Plan) -> Vec<usize> {
 fn try_place_gang(
     builder: &PlanBuilder<'_, '_>,
     gang: usize,
-    limits: Option<&Supply>,
+    limits: Option<&LaunchLimits>,
 ) -> Option<GangPlacement> {
     let ctx = builder.ctx;
     let mut feasible = ctx.demands[&DemandId::gang(gang)]
@@ -190,7 +190,7 @@ fn try_place_alternative(
     builder: &PlanBuilder<'_, '_>,
     gang: usize,
     bundles: &[PendingRequest],
-    limits: Option<&Supply>,
+    limits: Option<&LaunchLimits>,
 ) -> Option<GangPlacement> {
     // SPREAD prefers one bundle for each node, but nothing is launched for that preference.
     if builder.ctx.input.gangs[gang].strategy == Strategy::Spread {
@@ -214,7 +214,7 @@ fn try_place_alternative(
 fn try_place_bundles(
     builder: &PlanBuilder<'_, '_>,
     bundles: impl Iterator<Item = PendingRequest>,
-    limits: Option<&Supply>,
+    limits: Option<&LaunchLimits>,
 ) -> Option<GangPlacement> {
     let mut batch = RequestBatch::new(builder.ctx, bundles);
     let placement = builder.try_place(&mut batch, limits);
@@ -228,7 +228,7 @@ fn reduce_node_count(
     builder: &PlanBuilder<'_, '_>,
     bundles: &[PendingRequest],
     accelerator_mask: u128,
-    limits: &Supply,
+    limits: &LaunchLimits,
     mut best: GangPlacement,
 ) -> GangPlacement {
     let ctx = builder.ctx;
@@ -250,7 +250,7 @@ fn reduce_node_count(
         }
 
         for offering in ctx.offerings().filter(|&offering| accelerators(offering) == too_small) {
-            prefer_larger.defer(offering, u64::MAX);
+            prefer_larger.mark_last_resort(offering, u64::MAX);
         }
         let Some(GangPlacement { batch, mut placement }) =
             try_place_bundles(builder, bundles.iter().copied(), Some(&prefer_larger))
@@ -261,7 +261,7 @@ fn reduce_node_count(
         // The last machine may hold so few bundles that a small one is enough.
         let mut remaining_limits = limits.clone();
         for launch in &placement.on_new {
-            remaining_limits.take(launch.target, launch.count);
+            remaining_limits.reserve(launch.target, launch.count);
         }
         placement.on_new = downsize_all(ctx, &mut remaining_limits, &batch, placement.on_new);
 

@@ -10,7 +10,7 @@ use super::context::Context;
 use super::fit::{Load, RequestBatch, fill_machine};
 use super::placement::Assignment;
 use super::score::{FilledMachine, Score};
-use crate::supply::Supply;
+use crate::limits::LaunchLimits;
 use alloc::collections::BinaryHeap;
 use alloc::vec::Vec;
 use core::cmp::Reverse;
@@ -56,7 +56,7 @@ pub(super) fn assign_by_score<Target: From<usize>>(
     groups: &[MachineGroup],
     candidates: Vec<Candidate>,
     batch: &mut RequestBatch,
-    mut limits: Option<&mut Supply>,
+    mut limits: Option<&mut LaunchLimits>,
 ) -> Vec<Assignment<Target>> {
     let mut ranking = Ranking {
         ctx,
@@ -81,7 +81,7 @@ pub(super) fn assign_by_score<Target: From<usize>>(
         let mut count = machines_until_rescoring(&candidate.load, batch, &ranking.max_count_by_request)
             .min(candidate.count);
         if let Some(limits) = &mut limits {
-            count = limits.take_up_to(OfferingIx(candidate.group), count);
+            count = limits.reserve_up_to(OfferingIx(candidate.group), count);
         }
         if count == 0 {
             continue;

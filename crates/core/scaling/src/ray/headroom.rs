@@ -14,8 +14,8 @@ use super::fit::{Load, PendingRequest, RequestBatch, count_fitting, labels_allow
 use super::idle::is_unused_past_timeout;
 use super::placement::{Assignment, place_on_new_machines};
 use super::plan::{NeededBy, Plan};
-use super::problem::Unplaced;
-use crate::supply::Supply;
+use super::types::Unplaced;
+use crate::limits::LaunchLimits;
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 use ostler_model::{LaunchCause, OfferingIx};
@@ -109,7 +109,7 @@ fn headroom_batches(ctx: &Context<'_>) -> Vec<HeadroomBatch> {
     for (index, (headroom, &request)) in ctx.input.headroom.iter().zip(&ctx.headroom_requests).enumerate() {
         let pending = PendingRequest {
             request,
-            count: headroom.places.count,
+            count: headroom.tasks.count,
             cause: LaunchCause::Headroom,
             spread_gang: None,
         };
@@ -163,7 +163,7 @@ fn find_hosts(ctx: &Context<'_>, plan: &Plan) -> Vec<Host> {
         let cost = ctx.offering_of[host.machine].map(|offering| ctx.cost(offering));
         let order = MemberOrder::new(ctx, host.machine);
         // Sort by the unused time, not the idle time. Headroom resets the idle time, which would change the next order.
-        let node = ctx.input.machines[host.machine].up.as_ref();
+        let node = ctx.input.machines[host.machine].node.as_ref();
         let unused = node.filter(|node| !node.busy).map(|node| node.unused);
         (cost, order.is_unprotected, order.stages_until_running, unused)
     });
@@ -224,8 +224,8 @@ impl HeadroomBatch {
     }
 
     /// What may be launched for this headroom. Room that is a last resort is left to real demand.
-    fn launch_limits(&self, ctx: &Context<'_>, plan: &Plan) -> Supply {
-        let mut limits = plan.fleet.limits.preferred().unwrap_or_else(|| plan.fleet.limits.clone());
+    fn launch_limits(&self, ctx: &Context<'_>, plan: &Plan) -> LaunchLimits {
+        let mut limits = plan.fleet.limits.without_last_resort().unwrap_or_else(|| plan.fleet.limits.clone());
         for offering in ctx.offerings() {
             if !self.accepts(ctx, Some(offering)) {
                 limits.cap(offering, 0);
@@ -241,17 +241,17 @@ impl HeadroomBatch {
         let pending = self.requests.pending.iter().find(|pending| pending.count > 0)?;
         let mut limits = plan.fleet.limits_before_minimums();
         for (&(offering, _), &count) in &plan.launches {
-            limits.take(offering, count);
+            limits.reserve(offering, count);
         }
 
         let mut why = Vec::new();
-        for (offering, state) in OfferingIx::enumerate(ctx.input.configured()) {
+        for (offering, state) in OfferingIx::enumerate(ctx.input.configured_offerings()) {
             if self.accepts(ctx, Some(offering)) {
                 let reason = why_not_on_offering(ctx, &limits, offering, pending.request)?;
                 why.push((state.offering.id.clone(), reason));
             }
         }
-        Some(Unplaced { index, count: pending.count, why })
+        Some(Unplaced { index, count: pending.count, reasons: why })
     }
 }
 
@@ -270,7 +270,12 @@ impl Host {
     }
 
     /// Whether a much cheaper machine could provide this host's headroom.
-    fn has_cheaper_replacement(&self, ctx: &Context<'_>, limits: &Supply, batch: &RequestBatch) -> bool {
+    fn has_cheaper_replacement(
+        &self,
+        ctx: &Context<'_>,
+        limits: &LaunchLimits,
+        batch: &RequestBatch,
+    ) -> bool {
         // Until its idle timeout has passed, the machine would stay without headroom too, so it costs nothing extra.
         if self.load.is_empty() || !is_unused_past_timeout(ctx, self.machine) {
             return false;

@@ -5,13 +5,13 @@
 
 use super::context::Context;
 use super::plan::{NeededBy, Plan};
-use super::problem::Keep;
+use super::types::KeepReason;
 use crate::decision::Removal;
 use crate::fleet::{MachineIx, Stage};
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 use core::cmp::Reverse;
-use ostler_model::{EndCause, Millis, OfferingId, OfferingIx};
+use ostler_model::{Millis, OfferingId, OfferingIx, RemovalCause};
 
 /// The result of [`review`].
 #[derive(Default)]
@@ -19,7 +19,7 @@ pub(super) struct IdleReview {
     /// The idle and unneeded machines to remove. Removals that were decided before the review are not repeated.
     pub(super) removals: Vec<Removal>,
     /// For each machine that is not removed, the reason to keep it.
-    pub(super) kept: Vec<(MachineIx, Keep)>,
+    pub(super) kept: Vec<(MachineIx, KeepReason)>,
     /// The offerings with unneeded starting machines, whose timer the planner should start or keep running.
     pub(super) pending_unneeded: Vec<OfferingId>,
 }
@@ -27,7 +27,7 @@ pub(super) struct IdleReview {
 /// Decides for every machine whether it is removed as idle, given what `plan` needs.
 pub(super) fn review(ctx: &Context<'_>, plan: &Plan) -> IdleReview {
     // The entry of a machine becomes `None` when the machine is removed.
-    let mut keep_reasons: Vec<Option<Keep>> =
+    let mut keep_reasons: Vec<Option<KeepReason>> =
         (0..ctx.input.machines.len()).map(|machine| Some(keep_reason(ctx, plan, machine))).collect();
     for removal in plan.fleet.removals.iter().chain(&ctx.assumed_removals) {
         keep_reasons[removal.machine] = None;
@@ -64,7 +64,7 @@ impl IdleReview {
         offering: Option<OfferingIx>,
         machines: &[usize],
         launch_count: u64,
-        keep_reasons: &mut [Option<Keep>],
+        keep_reasons: &mut [Option<KeepReason>],
     ) {
         let state = offering.map(|offering| &ctx.input.offerings[offering]);
         let minimum = state.map_or(0, |state| state.offering.min.into());
@@ -91,10 +91,13 @@ impl IdleReview {
         }
 
         // Remove running machines whose idle timeout has passed. `keep_reason` has marked those as `Min`.
-        let mut expired: Vec<usize> =
-            machines.iter().copied().filter(|&machine| keep_reasons[machine] == Some(Keep::Min)).collect();
+        let mut expired: Vec<usize> = machines
+            .iter()
+            .copied()
+            .filter(|&machine| keep_reasons[machine] == Some(KeepReason::Min))
+            .collect();
         expired.sort_by_key(|&machine| {
-            Reverse(ctx.input.machines[machine].up.as_ref().map_or(Millis(0), |node| node.idle))
+            Reverse(ctx.input.machines[machine].node.as_ref().map_or(Millis(0), |node| node.idle))
         });
         expired.truncate(above_minimum);
 
@@ -112,7 +115,7 @@ impl IdleReview {
 
         for machine in cancelled {
             keep_reasons[machine] = None;
-            self.removals.push(Removal { machine: MachineIx(machine), cause: EndCause::PendingIdle });
+            self.removals.push(Removal { machine: MachineIx(machine), cause: RemovalCause::PendingIdle });
         }
         for machine in expired {
             keep_reasons[machine] = None;
@@ -140,38 +143,38 @@ fn can_cancel(ctx: &Context<'_>, machine: usize) -> bool {
     }
 }
 
-/// Why a machine would be kept. A machine whose idle timeout has passed gets [`KeepReason::Min`], because only its
+/// Why a machine would be kept. A machine whose idle timeout has passed gets [`KeepReason::AtMinimum`], because only its
 /// offering's minimum can still keep it.
-fn keep_reason(ctx: &Context<'_>, plan: &Plan, index: usize) -> Keep {
+fn keep_reason(ctx: &Context<'_>, plan: &Plan, index: usize) -> KeepReason {
     let machine = &ctx.input.machines[index];
-    if matches!(machine.stage, Stage::DrainRequested | Stage::Draining | Stage::Ending) {
-        return Keep::Leaving;
+    if matches!(machine.stage, Stage::DrainRequested | Stage::Draining | Stage::Terminating) {
+        return KeepReason::ShuttingDown;
     }
     if ctx.is_head(index) {
-        return Keep::Head;
+        return KeepReason::Head;
     }
     match plan.needed_by[index] {
-        NeededBy::Demand => return Keep::NeededByDemand,
-        NeededBy::Floor => return Keep::NeededByFloor,
-        NeededBy::Headroom => return Keep::Headroom,
+        NeededBy::Demand => return KeepReason::NeededByDemand,
+        NeededBy::Floor => return KeepReason::NeededByFloor,
+        NeededBy::Headroom => return KeepReason::Headroom,
         NeededBy::Nothing => {}
     }
-    if machine.keep {
-        return Keep::Protected;
+    if machine.protected {
+        return KeepReason::Protected;
     }
-    if machine.stage.is_coming() {
-        return Keep::Coming;
+    if machine.stage.is_starting() {
+        return KeepReason::Starting;
     }
 
     // Without a report from Ray, it is unknown whether the machine is idle.
-    let Some(node) = &machine.up else { return Keep::Protected };
+    let Some(node) = &machine.node else { return KeepReason::Protected };
     if node.busy {
-        return Keep::Busy;
+        return KeepReason::Busy;
     }
     match idle_timeout(ctx, index) {
-        None => Keep::NoTimeout,
-        Some(timeout) if node.idle > timeout => Keep::Min,
-        Some(_) => Keep::NotIdleLongEnough,
+        None => KeepReason::NoTimeout,
+        Some(timeout) if node.idle > timeout => KeepReason::Min,
+        Some(_) => KeepReason::NotIdleLongEnough,
     }
 }
 
@@ -185,13 +188,13 @@ pub(super) fn idle_timeout(ctx: &Context<'_>, machine: usize) -> Option<Millis> 
 /// Whether a removable machine has run nothing for longer than its idle timeout. `request_resources` or headroom may
 /// still need it.
 pub(super) fn is_unused_past_timeout(ctx: &Context<'_>, machine: usize) -> bool {
-    let Some(node) = &ctx.input.machines[machine].up else { return false };
+    let Some(node) = &ctx.input.machines[machine].node else { return false };
     !node.busy
         && ctx.is_removable(machine)
         && idle_timeout(ctx, machine).is_some_and(|timeout| node.unused > timeout)
 }
 
-/// The removal of a machine with the cause [`EndCause::Idle`].
+/// The removal of a machine with the cause [`RemovalCause::Idle`].
 pub(super) const fn idle_removal(machine: usize) -> Removal {
-    Removal { machine: MachineIx(machine), cause: EndCause::Idle }
+    Removal { machine: MachineIx(machine), cause: RemovalCause::Idle }
 }

@@ -3,8 +3,8 @@
 //! Machines that no request can tell apart by their labels get the same [`LabelClass`]. They can then be placed on as
 //! one group, even if they differ in labels that nothing selects, such as the node id.
 
-use super::problem::Problem;
 use super::request::{Request, RequestTable, SelectorList};
+use super::types::ScalingInput;
 use alloc::collections::BTreeMap;
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -53,7 +53,7 @@ pub(super) struct LabelClassifier {
 }
 
 impl LabelClassifier {
-    pub(super) fn new(input: &Problem) -> Self {
+    pub(super) fn new(input: &ScalingInput) -> Self {
         let spread_labels = input
             .gangs
             .iter()

@@ -96,13 +96,13 @@ impl LaunchCost {
     /// can only make it lower.
     pub(super) fn quote(&self, ctx: &Context<'_>) -> Quote {
         let dimensions = Dimensions::new(ctx, self.request_counts.keys().copied());
-        let groups: Vec<binpack::Group> = self
+        let groups: Vec<binpack::RequestGroup> = self
             .request_counts
             .iter()
-            .map(|(&request, &count)| binpack::Group {
-                ask: dimensions.scale_request(&ctx.requests.all[request].amounts),
+            .map(|(&request, &count)| binpack::RequestGroup {
+                request: dimensions.scale_request(&ctx.requests.all[request].amounts),
                 count,
-                kinds: ctx
+                allowed_types: ctx
                     .offerings()
                     .filter(|&offering| {
                         ctx.selector_rank(request, ctx.templates[offering].label_class).is_some()
@@ -110,28 +110,29 @@ impl LaunchCost {
                     .collect(),
             })
             .collect();
-        let machine_types: Vec<binpack::Kind> = ctx
+        let machine_types: Vec<binpack::MachineType> = ctx
             .offerings()
-            .map(|offering| binpack::Kind {
-                has: dimensions.scale_capacity(&ctx.templates[offering].total),
+            .map(|offering| binpack::MachineType {
+                capacity: dimensions.scale_capacity(&ctx.templates[offering].total),
                 price: ctx.prices[offering],
-                room: self.fleet.limits.left_in_offering(offering),
-                ..binpack::Kind::default()
+                max_new: self.fleet.limits.remaining_in_offering(offering),
+                ..binpack::MachineType::default()
             })
             .collect();
-        let packing_input = binpack::Ask {
+        let packing_input = binpack::PackingInput {
             groups: &groups,
-            kinds: &machine_types,
-            supply: &self.fleet.limits,
-            choice: binpack::Choice::Cost,
-            search: Some(SEARCH_BUDGET),
+            machine_types: &machine_types,
+            limits: &self.fleet.limits,
+            objective: binpack::Objective::Cost,
+            search_time: Some(SEARCH_BUDGET),
         };
 
         // The proof starts from a packing that holds every request. If a quick packing does not, there is no bound.
         let mut quote =
             Quote { machines: self.machine_count, cost: self.price, bound: Price::ZERO, caveat: None };
-        let quick_packing = binpack::pack(&binpack::Ask { search: Some(Millis(0)), ..packing_input });
-        if quick_packing.unplaced() == 0 {
+        let quick_packing =
+            binpack::pack(&binpack::PackingInput { search_time: Some(Millis(0)), ..packing_input });
+        if quick_packing.unplaced_count() == 0 {
             let proven = binpack::quote(&packing_input, quick_packing.batches).0;
             quote.bound = proven.bound;
             quote.caveat = proven.caveat;

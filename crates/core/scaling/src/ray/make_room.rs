@@ -72,7 +72,7 @@ pub(super) fn find_early_removals(
 /// Whether a machine is idle, and may be removed before its timeout.
 fn may_remove_early(ctx: &Context<'_>, plan: &Plan, index: usize) -> bool {
     let machine = &ctx.input.machines[index];
-    let Some(node) = &machine.up else { return false };
+    let Some(node) = &machine.node else { return false };
     let is_idle = match plan.needed_by[index] {
         NeededBy::Nothing => node.idle > Millis(0),
         NeededBy::Headroom | NeededBy::Floor => node.unused > Millis(0),
@@ -87,7 +87,7 @@ fn may_remove_early(ctx: &Context<'_>, plan: &Plan, index: usize) -> bool {
 
     // A working machine blocks other offerings only through a limit that they share. Without an idle timeout it is
     // meant to stay, unless it provides headroom.
-    let has_shared_limit = ctx.input.max_machines.is_some() || !ctx.input.allowances.is_empty();
+    let has_shared_limit = ctx.input.max_machines.is_some() || !ctx.input.weighted_limits.is_empty();
     let may_expire = plan.needed_by[index] == NeededBy::Headroom
         || idle_timeout(ctx, index).is_some_and(|timeout| timeout < Millis::NEVER);
     has_shared_limit && may_expire
@@ -207,8 +207,8 @@ fn blocking_machines(ctx: &Context<'_>, plan: &Plan, removed: &[usize]) -> Vec<u
 
         // It can also stay if the limits have room for it. It exists already, so a back-off of its offering does not
         // count.
-        limits.uncap(offering, ctx.max_machines(offering));
-        if limits.take_up_to(offering, 1) == 0 {
+        limits.set_max(offering, ctx.max_machines(offering));
+        if limits.reserve_up_to(offering, 1) == 0 {
             blocking.push(machine);
         }
     }
@@ -246,7 +246,7 @@ fn limit_to_probe(ctx: &Context<'_>, current: &mut Plan, proposal: &Proposal) ->
         return Some(Vec::new());
     }
 
-    if current.cluster.limits.left(offering) > 0 {
+    if current.cluster.limits.remaining(offering) > 0 {
         current.launches.insert((offering, cause), 1);
     }
     Some(removals_for_one_launch(ctx, current, offering, &proposal.removed))
@@ -262,10 +262,10 @@ fn removals_for_one_launch(
     let mut limits = plan.cluster.limits.clone();
     let mut removed = Vec::new();
     for &machine in candidates {
-        if limits.left(offering) > 0 {
+        if limits.remaining(offering) > 0 {
             break;
         }
-        limits.give_back(ctx.offering_of[machine], 1);
+        limits.release(ctx.offering_of[machine], 1);
         removed.push(machine);
     }
     removed

@@ -38,7 +38,6 @@ mod order;
 mod pack;
 mod placement;
 mod plan;
-pub mod problem;
 mod removal_order;
 mod request;
 mod resource_index;
@@ -48,6 +47,7 @@ mod search;
 mod starting;
 #[cfg(test)]
 mod tests;
+pub mod types;
 mod usage;
 
 use crate::decision::Launch;
@@ -59,7 +59,7 @@ use headroom::HeadroomBatch;
 use idle::IdleReview;
 use ostler_model::{InstanceId, LaunchCause, NodeKind, Price};
 use plan::Plan;
-use problem::{Decision, Machine, Problem};
+use types::{Decision, Machine, ScalingInput};
 
 /// If a plan launches more machines than this, the steps that handle new machines one at a time are skipped.
 const LAUNCHES_TO_EXAMINE_MAX: u64 = 100_000;
@@ -71,13 +71,13 @@ const PREFERENCE_PRICE_FACTOR_MAX: u64 = 2;
 ///
 /// Every input gets a decision, and always the same one. The order of the input only breaks ties between requests or
 /// placement groups that have equal sort keys.
-pub fn decide(input: &Problem) -> Decision {
+pub fn decide(input: &ScalingInput) -> Decision {
     let decision = decide_within_price_factor(input, AllowedPlans::All);
 
     // If a plan adds launches to machines that are still starting, the next decision may not find the same packing,
     // and would launch even more. Simulate the next decision, and in that case fall back to a repeatable plan.
     let adds_to_starting = (1..=LAUNCHES_TO_EXAMINE_MAX).contains(&count_demand_launches(&decision))
-        && input.machines.iter().any(|machine| machine.stage.is_coming());
+        && input.machines.iter().any(|machine| machine.stage.is_starting());
     if adds_to_starting {
         let next = decide_within_price_factor(&input_after(input, &decision), AllowedPlans::All);
         if count_demand_launches(&next) > 0 {
@@ -98,10 +98,10 @@ fn count_demand_launches(decision: &Decision) -> u64 {
 }
 
 /// The input of the next decision, in which the launches of `decision` are queued and its removals are terminating.
-fn input_after(input: &Problem, decision: &Decision) -> Problem {
+fn input_after(input: &ScalingInput, decision: &Decision) -> ScalingInput {
     let mut next = input.clone();
     for removal in &decision.removals {
-        next.machines[removal.machine].stage = Stage::Ending;
+        next.machines[removal.machine].stage = Stage::Terminating;
     }
     for launch in &decision.launches {
         let offering = &input.offerings[launch.offering].offering.id;
@@ -112,18 +112,18 @@ fn input_after(input: &Problem, decision: &Decision) -> Problem {
             kind: NodeKind::Worker,
             stage: Stage::Queued,
             outdated: false,
-            keep: false,
-            up: None,
+            protected: false,
+            node: None,
         }));
     }
     next
 }
 
 /// Decides with the [`SoftPreferences`], unless ignoring them serves the same demand for less than half the price.
-fn decide_within_price_factor(input: &Problem, allowed: AllowedPlans) -> Decision {
+fn decide_within_price_factor(input: &ScalingInput, allowed: AllowedPlans) -> Decision {
     let ctx = Context::new(input, SoftPreferences::Honour);
-    let preferences_matter =
-        ctx.resources.custom_mask != 0 || input.machines.iter().any(|machine| machine.stage == Stage::Ending);
+    let preferences_matter = ctx.resources.custom_mask != 0
+        || input.machines.iter().any(|machine| machine.stage == Stage::Terminating);
     let preferred = decide_once(ctx, allowed);
     if !preferences_matter || launch_price(input, &preferred).is_zero() {
         return preferred;
@@ -139,7 +139,7 @@ fn decide_within_price_factor(input: &Problem, allowed: AllowedPlans) -> Decisio
 }
 
 /// The hourly price of all machines that the decision launches.
-fn launch_price(input: &Problem, decision: &Decision) -> Price {
+fn launch_price(input: &ScalingInput, decision: &Decision) -> Price {
     let price = |launch: &Launch| input.offerings[launch.offering].offering.price.times(launch.count);
     decision.launches.iter().map(price).sum()
 }
@@ -148,7 +148,7 @@ fn launch_price(input: &Problem, decision: &Decision) -> Price {
 fn decide_once(mut ctx: Context<'_>, allowed: AllowedPlans) -> Decision {
     let FinalPlan { mut plan, idle, missing_headroom } = plan_until_no_idle_removals(&mut ctx, allowed);
     let headroom_short = headroom::launch_missing(&ctx, &mut plan, missing_headroom);
-    let mut decision = Decision { headroom_short, ..Decision::default() };
+    let mut decision = Decision { unmet_headroom: headroom_short, ..Decision::default() };
 
     for (&(offering, cause), &planned) in &plan.launches {
         let mut count = planned;

@@ -7,7 +7,7 @@ use super::context::Context;
 use super::fit::{PendingRequest, RequestBatch, fits};
 use super::placement::Assignment;
 use crate::binpack;
-use crate::supply::Supply;
+use crate::limits::LaunchLimits;
 use alloc::vec::Vec;
 use core::cmp::Reverse;
 use ostler_model::{Millis, OfferingIx};
@@ -22,7 +22,7 @@ const AMOUNT_BITS: u32 = 50;
 /// Chooses new machines for as much of `batch` as possible, and reserves them in `limits`.
 pub(super) fn pack_batch(
     ctx: &Context<'_>,
-    limits: &mut Supply,
+    limits: &mut LaunchLimits,
     batch: &mut RequestBatch,
 ) -> Vec<Assignment<OfferingIx>> {
     let mut launches = Vec::new();
@@ -32,8 +32,9 @@ pub(super) fn pack_batch(
             return launches;
         }
         for machines in packed {
-            let launch = Assignment { target: machines.kind, count: machines.count, load: machines.holds };
-            limits.take(launch.target, launch.count);
+            let launch =
+                Assignment { target: machines.machine_type, count: machines.count, load: machines.load };
+            limits.reserve(launch.target, launch.count);
             batch.mark_placed(&launch.load, launch.count);
             launches.push(launch);
         }
@@ -42,11 +43,11 @@ pub(super) fn pack_batch(
 }
 
 /// Calls the bin packer once. The result refers to the input's offerings and to positions in `batch`.
-fn pack_one_round(ctx: &Context<'_>, limits: &Supply, batch: &RequestBatch) -> Vec<binpack::Batch> {
+fn pack_one_round(ctx: &Context<'_>, limits: &LaunchLimits, batch: &RequestBatch) -> Vec<binpack::Batch> {
     let positions: Vec<usize> =
         (0..batch.pending.len()).filter(|&position| batch.pending[position].count > 0).collect();
     let mut offerings: Vec<OfferingIx> =
-        ctx.offerings().filter(|&offering| limits.left(offering) > 0).collect();
+        ctx.offerings().filter(|&offering| limits.remaining(offering) > 0).collect();
     if positions.is_empty() || offerings.is_empty() {
         return Vec::new();
     }
@@ -54,36 +55,36 @@ fn pack_one_round(ctx: &Context<'_>, limits: &Supply, batch: &RequestBatch) -> V
     offerings.sort_by_key(|&offering| Reverse(ctx.templates[offering].offering_rank));
 
     let dimensions = Dimensions::new(ctx, positions.iter().map(|&position| batch.pending[position].request));
-    let groups: Vec<binpack::Group> = positions
+    let groups: Vec<binpack::RequestGroup> = positions
         .iter()
         .map(|&position| request_group(ctx, &dimensions, &offerings, &batch.pending[position]))
         .collect();
-    let machine_types: Vec<binpack::Kind> = offerings
+    let machine_types: Vec<binpack::MachineType> = offerings
         .iter()
         .enumerate()
-        .map(|(index, &offering)| binpack::Kind {
-            has: dimensions.scale_capacity(&ctx.templates[offering].total),
+        .map(|(index, &offering)| binpack::MachineType {
+            capacity: dimensions.scale_capacity(&ctx.templates[offering].total),
             price: ctx.cost(offering),
-            room: limits.left_in_offering(offering),
+            max_new: limits.remaining_in_offering(offering),
             // Distinct priorities make the bin packer fill offerings of equal cost one after the other.
             priority: index as i32,
             is_last_resort: false,
-            here: 0,
+            existing: 0,
         })
         .collect();
-    let packing = binpack::pack(&binpack::Ask {
+    let packing = binpack::pack(&binpack::PackingInput {
         groups: &groups,
-        kinds: &machine_types,
-        supply: &limits.of_offerings(&offerings),
-        choice: binpack::Choice::Cost,
-        search: Some(if ctx.has_prices { SEARCH_BUDGET } else { Millis(0) }),
+        machine_types: &machine_types,
+        limits: &limits.select_offerings(&offerings),
+        objective: binpack::Objective::Cost,
+        search_time: Some(if ctx.has_prices { SEARCH_BUDGET } else { Millis(0) }),
     });
 
     // Translate the bin packer's indices back, and expand the requests that were packed as a single one.
     let mut packed = packing.batches;
     for machines in &mut packed {
-        machines.kind = offerings[machines.kind];
-        for (position, count) in &mut machines.holds {
+        machines.machine_type = offerings[machines.machine_type];
+        for (position, count) in &mut machines.load {
             *position = positions[*position];
             if batch.request(ctx, *position).amounts.is_empty() {
                 *count = batch.pending[*position].count;
@@ -99,16 +100,16 @@ fn request_group(
     dimensions: &Dimensions,
     offerings: &[OfferingIx],
     pending: &PendingRequest,
-) -> binpack::Group {
+) -> binpack::RequestGroup {
     let request = &ctx.requests.all[pending.request];
     let drawbacks = |offering: OfferingIx| Drawbacks::new(ctx, pending.request, offering);
     let fewest = offerings.iter().copied().filter_map(drawbacks).min();
 
-    binpack::Group {
-        ask: dimensions.scale_request(&request.amounts),
+    binpack::RequestGroup {
+        request: dimensions.scale_request(&request.amounts),
         // Any number of requests without resources fit on one machine, so they are packed as a single request.
         count: if request.amounts.is_empty() { 1 } else { pending.count.min(REQUESTS_PER_ROUND_MAX) },
-        kinds: OfferingIx::all(offerings.len())
+        allowed_types: OfferingIx::all(offerings.len())
             .filter(|&index| fewest.is_some() && drawbacks(offerings[index]) == fewest)
             .collect(),
     }

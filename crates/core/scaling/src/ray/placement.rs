@@ -12,7 +12,7 @@ use super::fit::{Load, RequestBatch};
 use super::greedy::{self, Candidate};
 use super::usage::Usage;
 use super::{pack, search};
-use crate::supply::Supply;
+use crate::limits::LaunchLimits;
 use alloc::vec::Vec;
 use ostler_model::{LaunchCause, OfferingIx};
 
@@ -90,7 +90,7 @@ pub(super) fn place_batch(
     heuristic: Heuristic,
     cluster: &SimulatedCluster,
     batch: &mut RequestBatch,
-    limits: Option<&Supply>,
+    limits: Option<&LaunchLimits>,
 ) -> Placement {
     let mut placement = Placement { on_groups: place_on_groups(ctx, cluster, batch), on_new: Vec::new() };
     let Some(initial_limits) = limits else { return placement };
@@ -101,11 +101,11 @@ pub(super) fn place_batch(
     let mut limits = initial_limits.clone();
 
     // First launch without the room that is a last resort, then with all the room that is left.
-    if let Some(mut preferred) = limits.preferred() {
+    if let Some(mut preferred) = limits.without_last_resort() {
         placement.on_new = place_on_new_machines(ctx, heuristic, &mut preferred, batch);
         undo_launches_wasting_accelerators(ctx, &mut placement.on_new, batch);
         for launch in &placement.on_new {
-            limits.take(launch.target, launch.count);
+            limits.reserve(launch.target, launch.count);
         }
     }
     placement.on_new.extend(place_on_new_machines(ctx, heuristic, &mut limits, batch));
@@ -173,7 +173,7 @@ fn undo_launches_wasting_accelerators(
 pub(super) fn place_on_new_machines(
     ctx: &Context<'_>,
     heuristic: Heuristic,
-    limits: &mut Supply,
+    limits: &mut LaunchLimits,
     batch: &mut RequestBatch,
 ) -> Vec<Assignment<OfferingIx>> {
     let mut launches = Vec::new();
@@ -198,7 +198,7 @@ pub(super) fn place_on_new_machines(
 /// Chooses new machines greedily by their score, and reserves them in `limits`.
 fn launch_by_score(
     ctx: &Context<'_>,
-    limits: &mut Supply,
+    limits: &mut LaunchLimits,
     batch: &mut RequestBatch,
 ) -> Vec<Assignment<OfferingIx>> {
     // There is one group for each offering, so the index of a group is also that of its offering.
@@ -209,7 +209,7 @@ fn launch_by_score(
 
     let mut candidates = Vec::new();
     for offering in ctx.offerings() {
-        let allowed = limits.left(offering);
+        let allowed = limits.remaining(offering);
         if allowed > 0 {
             candidates.push(Candidate::new(offering.0, allowed));
         }

@@ -125,12 +125,12 @@ impl Plan {
 
     /// How many new machines need room that the limits mark as a last resort. Launches for minimums do not count.
     pub(super) fn last_resort_launches(&self) -> u64 {
-        let Some(mut preferred) = self.fleet.limits.preferred() else { return 0 };
+        let Some(mut preferred) = self.fleet.limits.without_last_resort() else { return 0 };
 
         let mut total: u64 = 0;
         for (&(offering, cause), &count) in &self.launches {
             if cause != LaunchCause::Min {
-                total = total.saturating_add(count - preferred.take_up_to(offering, count));
+                total = total.saturating_add(count - preferred.reserve_up_to(offering, count));
             }
         }
         total

@@ -36,14 +36,14 @@ impl RemovalRank {
         let machine = &ctx.input.machines[index];
         let is_busy = ctx.is_busy(index);
         let price_if_idle = match ctx.offering_of[index] {
-            Some(offering) if machine.stage == Stage::Up && !is_busy => ctx.prices[offering],
+            Some(offering) if machine.stage == Stage::Running && !is_busy => ctx.prices[offering],
             _ => 0,
         };
         Self {
             is_busy,
             stage: machine.stage,
             price_if_idle: Reverse(price_if_idle),
-            idle_millis: Reverse(machine.up.as_ref().map_or(0, |node| node.idle.0)),
+            idle_millis: Reverse(machine.node.as_ref().map_or(0, |node| node.idle.0)),
             mean_utilization: mean_utilization(ctx, index),
         }
     }
@@ -51,7 +51,7 @@ impl RemovalRank {
 
 /// The mean used fraction of all resources that the machine's node reports, in units of 2⁻⁴⁰.
 fn mean_utilization(ctx: &Context<'_>, machine: usize) -> i128 {
-    let Some(node) = &ctx.input.machines[machine].up else { return 0 };
+    let Some(node) = &ctx.input.machines[machine].node else { return 0 };
     let mut sum = 0;
     let mut count = 0;
     for (name, total) in node.total.iter() {
@@ -106,10 +106,9 @@ pub(super) fn removable_above_minimum(
     plan: &Plan,
     is_candidate: impl Fn(usize) -> bool,
 ) -> Vec<usize> {
-    let running =
-        ctx.machines_by_id.iter().copied().filter(|&machine| {
-            plan.fleet.is_retained[machine] && ctx.input.machines[machine].stage == Stage::Up
-        });
+    let running = ctx.machines_by_id.iter().copied().filter(|&machine| {
+        plan.fleet.is_retained[machine] && ctx.input.machines[machine].stage == Stage::Running
+    });
 
     // Count by how many nodes each minimum is exceeded. Nodes that accept no work do not count.
     let mut surplus_by_minimum: BTreeMap<&str, i64> = BTreeMap::new();

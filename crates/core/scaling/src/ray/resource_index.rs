@@ -1,10 +1,10 @@
 //! Assigns a small index to each resource name, so that placement compares arrays and bit masks instead of strings.
 
-use super::problem::Problem;
+use super::types::ScalingInput;
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 use ostler_model::demand::{ACCELERATORS, is_custom};
-use ostler_model::{Resources, Shape, Want};
+use ostler_model::{DemandRequest, Resources, Shape};
 
 /// Every node has one unit of each resource whose name has this prefix. Ray calls it `IMPLICIT_RESOURCE_PREFIX`.
 const IMPLICIT_PREFIX: &str = "node:__internal_implicit_resource_";
@@ -29,7 +29,7 @@ pub(super) struct ResourceIndex<'a> {
 }
 
 impl<'a> ResourceIndex<'a> {
-    pub(super) fn new(input: &'a Problem) -> Self {
+    pub(super) fn new(input: &'a ScalingInput) -> Self {
         let declared = input.offerings.iter().map(|state| &state.offering.resources);
         let requested = requested_shapes(input).map(|shape| &shape.resources);
         let mut names: BTreeSet<&str> = BTreeSet::new();
@@ -94,7 +94,12 @@ pub(super) const fn resource_bit(resource: usize) -> u128 {
 }
 
 /// The shapes of all tasks, bundles, `request_resources` calls and headroom, with repetitions.
-pub(super) fn requested_shapes(input: &Problem) -> impl Iterator<Item = &Shape> {
-    let headroom = input.headroom.iter().map(|headroom| &headroom.places);
-    input.wants().flat_map(Want::versions).flatten().chain(headroom).map(|bundle| &bundle.shape)
+pub(super) fn requested_shapes(input: &ScalingInput) -> impl Iterator<Item = &Shape> {
+    let headroom = input.headroom.iter().map(|headroom| &headroom.tasks);
+    input
+        .demands()
+        .flat_map(DemandRequest::alternatives)
+        .flatten()
+        .chain(headroom)
+        .map(|bundle| &bundle.shape)
 }

@@ -8,10 +8,10 @@ use super::context::{Context, SoftPreferences};
 use super::removal_order;
 use crate::decision::Removal;
 use crate::fleet::{MachineIx, Stage};
-use crate::supply::Supply;
+use crate::limits::LaunchLimits;
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
-use ostler_model::{EndCause, OfferingIx};
+use ostler_model::{OfferingIx, RemovalCause};
 
 /// The starting point of every plan: the machines that stay, and how many more may be launched.
 #[derive(Clone, PartialEq, Eq)]
@@ -27,7 +27,7 @@ pub(super) struct RetainedFleet {
     /// Whether the cluster's maximum prevents an offering from reaching its minimum.
     pub(super) minimums_exceed_total: bool,
     /// What may be launched in addition to `minimum_launches`.
-    pub(super) limits: Supply,
+    pub(super) limits: LaunchLimits,
 }
 
 impl RetainedFleet {
@@ -36,9 +36,9 @@ impl RetainedFleet {
 
         // The weighted limits already include every machine, so start by counting all of them.
         let mut limits =
-            Supply::new(ctx.offerings().map(|offering| ctx.max_machines(offering)), input.max_machines);
+            LaunchLimits::new(ctx.offerings().map(|offering| ctx.max_machines(offering)), input.max_machines);
         for &offering in &ctx.offering_of {
-            limits.take(offering, 1);
+            limits.reserve(offering, 1);
         }
         let mut fleet = Self {
             is_retained: alloc::vec![true; input.machines.len()],
@@ -46,12 +46,12 @@ impl RetainedFleet {
             minimum_launches: Vec::new(),
             unmet_minimums: BTreeMap::new(),
             minimums_exceed_total: false,
-            limits: limits.within(&input.allowances),
+            limits: limits.with_weighted_limits(&input.weighted_limits),
         };
 
         for (index, machine) in input.machines.iter().enumerate() {
-            let is_running = machine.stage == Stage::Up && machine.up.is_some();
-            if !is_running && !machine.stage.is_coming() {
+            let is_running = machine.stage == Stage::Running && machine.node.is_some();
+            if !is_running && !machine.stage.is_starting() {
                 fleet.exclude(ctx, index);
             }
         }
@@ -64,16 +64,16 @@ impl RetainedFleet {
             fleet.remove_excess(
                 ctx,
                 Some(offering),
-                fleet.limits.over_in_offering(offering),
-                EndCause::MaxPerPool,
+                fleet.limits.excess_in_offering(offering),
+                RemovalCause::MaxPerPool,
             );
         }
-        fleet.remove_excess(ctx, None, fleet.limits.over_in_total(), EndCause::MaxTotal);
+        fleet.remove_excess(ctx, None, fleet.limits.excess_in_total(), RemovalCause::MaxTotal);
         fleet.cancel_launches_above_weighted_limits(ctx);
 
         // The head counts toward the cluster's maximum even if it is not among the machines.
-        if input.head_pool.is_some() && !(0..input.machines.len()).any(|machine| ctx.is_head(machine)) {
-            fleet.limits.take(None, 1);
+        if input.head_offering.is_some() && !(0..input.machines.len()).any(|machine| ctx.is_head(machine)) {
+            fleet.limits.reserve(None, 1);
         }
         for (offering, state) in OfferingIx::enumerate(&input.offerings) {
             if state.backing_off {
@@ -81,7 +81,7 @@ impl RetainedFleet {
             }
         }
         for &offering in &input.last_resort {
-            fleet.limits.defer(offering, u64::MAX);
+            fleet.limits.mark_last_resort(offering, u64::MAX);
         }
 
         fleet.launch_minimums(ctx);
@@ -96,10 +96,10 @@ impl RetainedFleet {
     }
 
     /// The limits as they were before `minimum_launches` were reserved.
-    pub(super) fn limits_before_minimums(&self) -> Supply {
+    pub(super) fn limits_before_minimums(&self) -> LaunchLimits {
         let mut limits = self.limits.clone();
         for &(offering, count) in &self.minimum_launches {
-            limits.give_back(offering, count);
+            limits.release(offering, count);
         }
         limits
     }
@@ -110,7 +110,7 @@ impl RetainedFleet {
             Self { minimum_launches: Vec::new(), limits: self.limits_before_minimums(), ..self.clone() };
         for &machine in starting.iter().flatten() {
             fleet.is_retained[machine] = false;
-            fleet.limits.give_back(ctx.offering_of[machine], 1);
+            fleet.limits.release(ctx.offering_of[machine], 1);
         }
         fleet.launch_minimums(ctx);
 
@@ -127,10 +127,10 @@ impl RetainedFleet {
             if !self.is_retained[index] || !ctx.is_removable(index) {
                 continue;
             }
-            if machine.stage.is_coming() && !ctx.is_configured(index) {
-                self.remove(ctx, index, EndCause::PoolGone);
+            if machine.stage.is_starting() && !ctx.is_configured(index) {
+                self.remove(ctx, index, RemovalCause::PoolGone);
             } else if machine.outdated {
-                self.remove(ctx, index, EndCause::Outdated);
+                self.remove(ctx, index, RemovalCause::Outdated);
             }
         }
     }
@@ -141,7 +141,7 @@ impl RetainedFleet {
         ctx: &Context<'_>,
         offering: Option<OfferingIx>,
         excess: u64,
-        cause: EndCause,
+        cause: RemovalCause,
     ) {
         if excess == 0 {
             return;
@@ -160,16 +160,17 @@ impl RetainedFleet {
     fn cancel_launches_above_weighted_limits(&mut self, ctx: &Context<'_>) {
         for &machine in ctx.machines_by_id.iter().rev() {
             if ctx.input.machines[machine].stage == Stage::Queued
-                && ctx.offering_of[machine].is_some_and(|offering| self.limits.is_overdrawn(offering))
+                && ctx.offering_of[machine]
+                    .is_some_and(|offering| self.limits.exceeds_weighted_limit(offering))
                 && self.is_retained[machine]
                 && ctx.is_removable(machine)
             {
-                self.remove(ctx, machine, EndCause::MaxTotal);
+                self.remove(ctx, machine, RemovalCause::MaxTotal);
             }
         }
     }
 
-    fn remove(&mut self, ctx: &Context<'_>, machine: usize, cause: EndCause) {
+    fn remove(&mut self, ctx: &Context<'_>, machine: usize, cause: RemovalCause) {
         self.exclude(ctx, machine);
         self.removals.push(Removal { machine: MachineIx(machine), cause });
     }
@@ -177,16 +178,16 @@ impl RetainedFleet {
     /// Takes a machine out of the fleet, and frees its room under the limits.
     fn exclude(&mut self, ctx: &Context<'_>, machine: usize) {
         self.is_retained[machine] = false;
-        self.limits.give_back(ctx.offering_of[machine], 1);
+        self.limits.release(ctx.offering_of[machine], 1);
 
         // A launch into the freed room has to wait until the machine is gone, which makes that room a last resort.
         let delays_launch = match ctx.input.machines[machine].stage {
             Stage::Queued => false,
-            Stage::Ending => ctx.soft_preferences == SoftPreferences::Honour,
+            Stage::Terminating => ctx.soft_preferences == SoftPreferences::Honour,
             _ => true,
         };
         if delays_launch && let Some(offering) = ctx.offering_of[machine] {
-            self.limits.defer(offering, 1);
+            self.limits.mark_last_resort(offering, 1);
         }
     }
 
@@ -197,11 +198,11 @@ impl RetainedFleet {
                 continue;
             }
             let missing = u64::from(state.offering.min).saturating_sub(self.count(ctx, offering));
-            if self.limits.left_in_total() < missing.min(self.limits.left_in_offering(offering)) {
+            if self.limits.remaining_in_total() < missing.min(self.limits.remaining_in_offering(offering)) {
                 self.minimums_exceed_total = true;
             }
 
-            let launched = self.limits.take_up_to(offering, missing);
+            let launched = self.limits.reserve_up_to(offering, missing);
             if launched > 0 {
                 self.minimum_launches.push((offering, launched));
             }

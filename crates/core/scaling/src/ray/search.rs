@@ -11,8 +11,8 @@ use super::fit::{PendingRequest, RequestBatch, labels_allow};
 use super::gang;
 use super::placement::{Assignment, Placement};
 use super::plan::Plan;
+use crate::limits::LaunchLimits;
 use crate::search::{Bin, BinSource, REQUEST_GROUPS_MAX, RequestGroup, find_cheapest_packing};
-use crate::supply::Supply;
 use alloc::vec::Vec;
 use ostler_model::{LaunchCause, OfferingIx};
 
@@ -59,7 +59,7 @@ pub(super) fn place_leftovers(ctx: &Context<'_>, mut plan: Plan) -> Plan {
 fn replan_with(
     empty: &PlanBuilder<'_, '_>,
     current: &Plan,
-    limits: &Supply,
+    limits: &LaunchLimits,
     demand: DemandId,
     still_pending: Option<PendingRequest>,
 ) -> Option<Plan> {
@@ -87,7 +87,7 @@ pub(super) fn place_all(
     ctx: &Context<'_>,
     groups: &[MachineGroup],
     batch: &RequestBatch,
-    limits: &Supply,
+    limits: &LaunchLimits,
 ) -> Option<Placement> {
     let active: Vec<(usize, &PendingRequest)> =
         batch.pending.iter().enumerate().filter(|(_, pending)| pending.count > 0).collect();

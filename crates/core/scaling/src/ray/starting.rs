@@ -65,7 +65,7 @@ pub(super) fn subtract_from_launches(
     // Starting machines that the plan does not use still count toward the limits.
     let mut limits = fleet.limits_before_minimums();
     for (offering, count) in OfferingIx::enumerate(plan.launches_per_offering(ctx)) {
-        if limits.take_up_to(offering, count) < count {
+        if limits.reserve_up_to(offering, count) < count {
             return None;
         }
     }

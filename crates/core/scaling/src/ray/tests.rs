@@ -1,13 +1,13 @@
 //! Tests each rule of the default Ray policy on a small cluster.
 
 use super::decide;
-use super::problem::{Keep, Machine, OfferingOption, Problem, Up};
+use super::types::{KeepReason, Machine, OfferingState, RunningNode, ScalingInput};
 use crate::decision::Unfit;
 use crate::fleet::{MachineIx, Stage};
 use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 use ostler_model::{
-    EndCause, Floor, Millis, NodeKind, Offering, Pool, Price, Quantity, Resources, Shape, Task,
+    Floor, Millis, NodeKind, Offering, Pool, Price, Quantity, RemovalCause, Resources, Shape, Task,
 };
 
 fn resources(text: &str) -> Resources {
@@ -18,15 +18,21 @@ fn resources(text: &str) -> Resources {
         .collect()
 }
 
-fn offering(id: &str, has: &str, min: u32, max: u32) -> OfferingOption {
+fn offering(id: &str, has: &str, min: u32, max: u32) -> OfferingState {
     let offering = Offering {
         resources: resources(has),
         min,
         max,
-        ..Offering::only_one_of(Pool::new(id.into(), "ray".into(), "none".into()))
+        ..Offering::from_plain_pool(Pool::new(id.into(), "ray".into(), "none".into()))
     };
     let (availability, recoverable) = (Quantity::ONE, Quantity::ONE);
-    OfferingOption { offering, availability, recoverable, backing_off: false, pending_unneeded: None }
+    OfferingState {
+        offering,
+        availability,
+        recoverable_availability: recoverable,
+        backing_off: false,
+        pending_unneeded: None,
+    }
 }
 
 fn tasks_needing(count: u64, needs: &str) -> Task {
@@ -35,12 +41,20 @@ fn tasks_needing(count: u64, needs: &str) -> Task {
 
 fn starting(id: &str, offering: &str, stage: Stage) -> Machine {
     let (kind, outdated, keep) = (NodeKind::Worker, false, false);
-    Machine { instance: id.into(), offering: offering.into(), kind, stage, outdated, keep, up: None }
+    Machine {
+        instance: id.into(),
+        offering: offering.into(),
+        kind,
+        stage,
+        outdated,
+        protected: keep,
+        node: None,
+    }
 }
 
 fn running(id: &str, offering: &str, has: &str, idle_s: u64) -> Machine {
-    let up = Up {
-        node: id.into(),
+    let up = RunningNode {
+        id: id.into(),
         total: resources(has),
         available: resources(has),
         labels: Default::default(),
@@ -49,16 +63,16 @@ fn running(id: &str, offering: &str, has: &str, idle_s: u64) -> Machine {
         busy: idle_s == 0,
         stateful: false,
     };
-    Machine { up: Some(up), ..starting(id, offering, Stage::Up) }
+    Machine { node: Some(up), ..starting(id, offering, Stage::Running) }
 }
 
-fn scaling_input(offerings: Vec<OfferingOption>, machines: Vec<Machine>, tasks: Vec<Task>) -> Problem {
+fn scaling_input(offerings: Vec<OfferingState>, machines: Vec<Machine>, tasks: Vec<Task>) -> ScalingInput {
     let idle_timeout = Some(Millis::secs(300));
-    Problem { offerings, machines, tasks, idle_timeout, conserve_gpu: true, ..Problem::default() }
+    ScalingInput { offerings, machines, tasks, idle_timeout, conserve_gpu: true, ..ScalingInput::default() }
 }
 
 /// Summarizes the decision: `1 A` for one launch of the offering `A`, and `-i` for the removal of the machine `i`.
-fn decide_as_text(input: &Problem) -> String {
+fn decide_as_text(input: &ScalingInput) -> String {
     let decision = decide(input);
     let launches = decision
         .launches
@@ -85,7 +99,7 @@ fn the_example_of_the_specification() {
     }
 }
 
-fn priced(id: &str, has: &str, price: u64) -> OfferingOption {
+fn priced(id: &str, has: &str, price: u64) -> OfferingState {
     let mut option = offering(id, has, 0, 9);
     option.offering.price = Price(price);
     option
@@ -226,7 +240,7 @@ fn above_the_maximum_queued_launches_are_removed_first_and_busy_machines_last() 
             starting("requested", "a", Stage::Requested),
             starting("queued", "a", Stage::Queued),
         ];
-        all[5].keep = false;
+        all[5].protected = false;
         all.to_vec()
     };
     let with =
@@ -240,17 +254,17 @@ fn above_the_maximum_queued_launches_are_removed_first_and_busy_machines_last() 
 #[test]
 fn the_head_and_protected_machines_stay() {
     let mut machines = [running("i-1", "a", "CPU 4", 900), running("head", "h", "CPU 4", 900)];
-    machines[0].keep = true;
+    machines[0].protected = true;
     machines[1].kind = NodeKind::Head;
     let mut input = scaling_input(
         [offering("a", "CPU 4", 0, 0), offering("h", "CPU 4", 0, 0)].into(),
         machines.to_vec(),
         Vec::new(),
     );
-    (input.head_pool, input.max_machines) = (Some("h".into()), Some(1));
+    (input.head_offering, input.max_machines) = (Some("h".into()), Some(1));
     let decision = decide(&input);
     assert!(decision.removals.is_empty());
-    assert_eq!(decision.kept, [(MachineIx(0), Keep::Protected), (MachineIx(1), Keep::Head)]);
+    assert_eq!(decision.kept, [(MachineIx(0), KeepReason::Protected), (MachineIx(1), KeepReason::Head)]);
 }
 
 #[test]
@@ -265,7 +279,7 @@ fn a_pool_that_backs_off_leaves_the_demand_to_another() {
     input.offerings[1].offering.max = 0;
     let decision = decide(&input);
     assert!(decision.launches.is_empty());
-    let why = decision.unplaced_tasks[0].why.iter().map(|(_, why)| why.clone()).collect::<Vec<_>>();
+    let why = decision.unplaced_tasks[0].reasons.iter().map(|(_, why)| why.clone()).collect::<Vec<_>>();
     assert_eq!(why, [Unfit::BackingOff, Unfit::PoolAtMax { max: 0 }]);
 }
 
@@ -281,7 +295,7 @@ fn unneeded_launches_are_cancelled_after_their_timeout() {
     input.offerings[0].pending_unneeded = Some(Millis::secs(60));
     assert_eq!(decide_as_text(&input), "");
     input.offerings[0].pending_unneeded = Some(Millis::secs(61));
-    assert_eq!(decide(&input).removals[0].cause, EndCause::PendingIdle);
+    assert_eq!(decide(&input).removals[0].cause, RemovalCause::PendingIdle);
     assert!(decide(&input).pending_unneeded.is_empty());
 }
 

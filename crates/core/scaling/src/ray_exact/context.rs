@@ -9,8 +9,8 @@ use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
 use super::catalog::Catalog;
-use super::decision::{Cause, NodeRef, Placed, Record};
-use super::input::{Amounts, Input, Instance, Kind, Node, NodeType, State};
+use super::decision::{NodeRef, Placed, Record, TerminationCause};
+use super::input::{Amounts, Input, Instance, InstanceStatus, Node, NodeKind, NodeType};
 use super::node_state::{NO_SHAPES, NodeState, NodeStateTable};
 use super::score::OrderedFloat;
 use super::score_class::{self, NodeResource, ScoreClass};
@@ -43,7 +43,7 @@ pub(super) struct SchedulingNode {
     /// The index of the node's instance. `None` for a node that the decision launches.
     pub(super) instance: Option<u32>,
     /// The status of the node's instance. `None` for a node that the decision launches.
-    pub(super) instance_status: Option<State>,
+    pub(super) instance_status: Option<InstanceStatus>,
     pub(super) is_head: bool,
     pub(super) idle_ms: i64,
     pub(super) status: NodeStatus,
@@ -68,7 +68,7 @@ pub(super) enum NodeStatus {
     ToLaunch,
     /// The node exists or is pending, and is kept.
     Schedulable,
-    ToTerminate(Cause),
+    ToTerminate(TerminationCause),
 }
 
 /// The state of one attempt to decide.
@@ -104,13 +104,13 @@ impl<'i, 'a> ScheduleContext<'i, 'a> {
     pub(super) fn new(input: &'i Input<'a>, catalog: Catalog<'a>, excluded: &ExcludedRecords) -> Self {
         // Number the configured node types first, then those that only instances name.
         let mut types_by_name: BTreeMap<&'a str, u32> = BTreeMap::new();
-        for (index, node_type) in input.pools.iter().enumerate() {
+        for (index, node_type) in input.node_types.iter().enumerate() {
             types_by_name.insert(node_type.name, index as u32);
         }
-        let mut type_count = input.pools.len() as u32;
+        let mut type_count = input.node_types.len() as u32;
         let mut instance_types = Vec::with_capacity(input.instances.len());
         for instance in &input.instances {
-            let node_type = *types_by_name.entry(instance.pool).or_insert(type_count);
+            let node_type = *types_by_name.entry(instance.node_type).or_insert(type_count);
             if node_type == type_count {
                 type_count += 1;
             }
@@ -125,8 +125,8 @@ impl<'i, 'a> ScheduleContext<'i, 'a> {
             states: NodeStateTable::new(),
             placed: Vec::new(),
             type_count: type_count as usize,
-            is_type_usable: (0..input.pools.len())
-                .map(|index| !excluded.contains(Record::Pool(index)))
+            is_type_usable: (0..input.node_types.len())
+                .map(|index| !excluded.contains(Record::NodeType(index)))
                 .collect(),
             type_ranks: Vec::new(),
             new_node_types: Vec::new(),
@@ -150,7 +150,7 @@ impl<'i, 'a> ScheduleContext<'i, 'a> {
     /// The configuration of a node type. `None` if the type is not configured, or is excluded.
     pub(super) fn type_config(&self, node_type: u32) -> Option<&'i NodeType<'a>> {
         let index = node_type as usize;
-        (self.is_type_usable.get(index) == Some(&true)).then(|| &self.input.pools[index])
+        (self.is_type_usable.get(index) == Some(&true)).then(|| &self.input.node_types[index])
     }
 
     /// The configured node types that are not excluded.
@@ -160,12 +160,12 @@ impl<'i, 'a> ScheduleContext<'i, 'a> {
 
     /// Appends an instance to the node list, unless Ray's scheduler ignores it.
     fn add_instance(&mut self, index: u32, instance: &'i Instance<'a>, node_type: u32) {
-        let mut is_head = instance.kind == Kind::Head;
+        let mut is_head = instance.kind == NodeKind::Head;
         let mut idle_ms = 0;
         let mut status = NodeStatus::Schedulable;
-        let states = match (instance.state, &instance.node) {
-            (State::Other, _) | (State::Running, None) => return,
-            (State::Running, Some(node)) => {
+        let states = match (instance.status, &instance.node) {
+            (InstanceStatus::Other, _) | (InstanceStatus::Running, None) => return,
+            (InstanceStatus::Running, Some(node)) => {
                 idle_ms = node.idle_ms;
                 self.running_states(node_type, node)
             }
@@ -175,7 +175,7 @@ impl<'i, 'a> ScheduleContext<'i, 'a> {
             _ if self.input.disable_launch_config_check => return,
             _ => {
                 is_head = false;
-                status = NodeStatus::ToTerminate(Cause::Outdated);
+                status = NodeStatus::ToTerminate(TerminationCause::Outdated);
                 [self.empty_state(node_type, false); 2]
             }
         };
@@ -184,7 +184,7 @@ impl<'i, 'a> ScheduleContext<'i, 'a> {
         self.nodes.push(SchedulingNode {
             node_type,
             instance: Some(index),
-            instance_status: Some(instance.state),
+            instance_status: Some(instance.status),
             is_head,
             idle_ms,
             status,
@@ -286,7 +286,7 @@ impl<'i, 'a> ScheduleContext<'i, 'a> {
     pub(super) fn launches_allowed_by_type(&self) -> Vec<u64> {
         let mut allowed = alloc::vec![0; self.type_count];
         for node_type in self.usable_types() {
-            allowed[node_type as usize] = self.input.max_nodes_of(&self.input.pools[node_type as usize]);
+            allowed[node_type as usize] = self.input.max_nodes_of(&self.input.node_types[node_type as usize]);
         }
         for &entry in &self.entries {
             let count = &mut allowed[self.node(entry).node_type as usize];

@@ -5,7 +5,7 @@ use alloc::string::String;
 use alloc::vec::Vec;
 use core::fmt;
 
-use super::input::State;
+use super::input::InstanceStatus;
 
 /// The nodes to launch and to terminate, and the demand that is infeasible. All indices refer to the lists of the
 /// [`Input`](super::Input).
@@ -31,7 +31,7 @@ pub struct Decision {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Launch {
     /// The index of the node type.
-    pub pool: usize,
+    pub node_type: usize,
     pub count: u64,
 }
 
@@ -40,14 +40,14 @@ pub struct Launch {
 pub struct Termination {
     /// The index of the instance. `None` if Ray terminates a node that it was only about to launch.
     pub instance: Option<usize>,
-    pub cause: Cause,
+    pub cause: TerminationCause,
     /// The status of the instance. `None` if there is no instance.
-    pub state: Option<State>,
+    pub status: Option<InstanceStatus>,
 }
 
 /// Why a node is terminated, with the details that Ray reports.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Cause {
+pub enum TerminationCause {
     /// Ray's `IDLE`: nothing has needed the node for longer than its timeout.
     Idle { idle_ms: i64 },
     /// Ray's `MAX_NUM_NODE_PER_TYPE`: the node's type has too many nodes.
@@ -112,7 +112,7 @@ pub struct Fault {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Record {
     /// The index of a node type.
-    Pool(usize),
+    NodeType(usize),
     /// The index of an instance.
     Instance(usize),
     /// A request, a gang, or a part of the cluster resource constraint.
@@ -125,9 +125,9 @@ pub enum FaultCode {
     /// `min_workers` is above `max_workers`.
     MinAboveMax,
     /// A running node has a type that is not configured.
-    PoolUnknown,
+    NodeTypeUnknown,
     /// A node's utilization of some resource is below 0 or above 1.
-    UsedOutOfRange,
+    UtilizationOutOfRange,
     /// An amount is not finite, or a request has a negative amount.
     AmountInvalid,
     /// A bundle of a gang has more than one placement constraint.
@@ -141,8 +141,8 @@ impl FaultCode {
     pub fn as_str(self) -> &'static str {
         match self {
             Self::MinAboveMax => "RAY-MIN-ABOVE-MAX",
-            Self::PoolUnknown => "RAY-POOL-UNKNOWN",
-            Self::UsedOutOfRange => "RAY-USED-OUT-OF-RANGE",
+            Self::NodeTypeUnknown => "RAY-POOL-UNKNOWN",
+            Self::UtilizationOutOfRange => "RAY-USED-OUT-OF-RANGE",
             Self::AmountInvalid => "RAY-AMOUNT-INVALID",
             Self::ConstraintsTooMany => "RAY-CONSTRAINTS-TOO-MANY",
             Self::LabelConflict => "RAY-LABEL-CONFLICT",

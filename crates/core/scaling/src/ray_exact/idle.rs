@@ -7,8 +7,8 @@ use alloc::borrow::ToOwned;
 use alloc::vec::Vec;
 
 use super::context::{Entry, NodeStatus, ScheduleContext, SchedulingNode};
-use super::decision::{Cause, Memory};
-use super::input::State;
+use super::decision::{Memory, TerminationCause};
+use super::input::InstanceStatus;
 use super::limits::TerminationRank;
 
 /// Terminates unneeded workers whose idle timeout has passed, in the order of [`TerminationRank`]. No node type falls
@@ -31,7 +31,7 @@ pub(super) fn terminate_idle(ctx: &mut ScheduleContext<'_, '_>) {
         if counts[node_type as usize] > min_workers {
             counts[node_type as usize] -= 1;
             let node = &mut ctx.nodes[entry.node as usize];
-            node.status = NodeStatus::ToTerminate(Cause::Idle { idle_ms: node.idle_ms });
+            node.status = NodeStatus::ToTerminate(TerminationCause::Idle { idle_ms: node.idle_ms });
         }
     }
 }
@@ -54,9 +54,9 @@ fn is_past_idle_timeout(ctx: &ScheduleContext<'_, '_>, node: &SchedulingNode) ->
 /// for all other nodes, including `Requested` ones, because a request to the provider cannot be recalled.
 fn cancellation_order(node: &SchedulingNode) -> Option<u8> {
     match node.instance_status? {
-        State::Queued => Some(0),
-        State::Allocated => Some(1),
-        State::Installing => Some(2),
+        InstanceStatus::Queued => Some(0),
+        InstanceStatus::Allocated => Some(1),
+        InstanceStatus::Installing => Some(2),
         _ => None,
     }
 }
@@ -100,7 +100,7 @@ pub(super) fn drop_timers_of_terminated(ctx: &ScheduleContext<'_, '_>, memory: &
     }
     for &entry in &ctx.entries {
         let node = ctx.node(entry);
-        if matches!(node.status, NodeStatus::ToTerminate(Cause::Idle { .. }))
+        if matches!(node.status, NodeStatus::ToTerminate(TerminationCause::Idle { .. }))
             && cancellation_order(node).is_some()
             && let Some(config) = ctx.type_config(node.node_type)
             && let Some(timers) = memory.unneeded_since_s.get_mut(config.name)

@@ -12,9 +12,9 @@ pub type Amounts<'a> = Vec<(&'a str, f64)>;
 #[derive(Debug, Clone, PartialEq, Default)]
 pub struct Input<'a> {
     /// The node types in the order of the configuration, which breaks ties. Their names are distinct.
-    pub pools: Vec<NodeType<'a>>,
+    pub node_types: Vec<NodeType<'a>>,
     /// The name of the head's node type. That type may have one node more than its `max_workers`.
-    pub head_pool: &'a str,
+    pub head_node_type: &'a str,
     /// The maximum number of nodes including the head, which is the cluster's `max_workers + 1`. `None` means no
     /// limit. A value of 0 prevents launches for demand, but terminates nothing.
     pub max_nodes: Option<u64>,
@@ -47,7 +47,7 @@ pub struct Input<'a> {
 impl Input<'_> {
     /// The maximum number of nodes of a type: its `max_workers`, plus one if it is the head's type.
     pub fn max_nodes_of(&self, node_type: &NodeType<'_>) -> u64 {
-        node_type.max_workers.saturating_add(u64::from(node_type.name == self.head_pool))
+        node_type.max_workers.saturating_add(u64::from(node_type.name == self.head_node_type))
     }
 }
 
@@ -80,7 +80,7 @@ pub struct NodeType<'a> {
 
 /// The statuses of an instance that Ray's scheduler distinguishes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum State {
+pub enum InstanceStatus {
     /// Ray's `QUEUED`.
     Queued,
     /// Ray's `REQUESTED`.
@@ -99,7 +99,7 @@ pub enum State {
 
 /// The role of a node in its cluster.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Kind {
+pub enum NodeKind {
     /// The node that runs the GCS. It is never terminated.
     Head,
     Worker,
@@ -109,9 +109,9 @@ pub enum Kind {
 #[derive(Debug, Clone, PartialEq)]
 pub struct Instance<'a> {
     /// The name of the instance's node type, which may no longer be configured.
-    pub pool: &'a str,
-    pub state: State,
-    pub kind: Kind,
+    pub node_type: &'a str,
+    pub status: InstanceStatus,
+    pub kind: NodeKind,
     /// The hash of the configuration that the instance was launched with. It is read only for running instances,
     /// unless [`Input::knows_launch_config`] is set.
     pub launch_config_hash: &'a str,
@@ -144,15 +144,15 @@ pub struct Request<'a> {
     /// Alternative label selectors, in order of preference. An empty list allows any node.
     pub selectors: Vec<Selector<'a>>,
     /// Whether the requests must share a node with the other bundles of their placement group, or must not.
-    pub placement: Vec<Placement<'a>>,
+    pub placement: Vec<PlacementConstraint<'a>>,
 }
 
 /// Constraints that must all hold for the labels of a node. An empty selector matches every node.
-pub type Selector<'a> = Vec<Rule<'a>>;
+pub type Selector<'a> = Vec<LabelConstraint<'a>>;
 
 /// A constraint on the value of one label.
 #[derive(Debug, Clone, PartialEq)]
-pub struct Rule<'a> {
+pub struct LabelConstraint<'a> {
     pub key: &'a str,
     pub operator: Operator,
     pub values: Vec<&'a str>,
@@ -171,7 +171,7 @@ pub enum Operator {
 
 /// A placement constraint. Its two fields are the key and the value of a label that identifies the placement group.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Placement<'a> {
+pub enum PlacementConstraint<'a> {
     /// All bundles must be on one node (`STRICT_PACK`).
     Affinity(&'a str, &'a str),
     /// Each bundle must be on a different node (`STRICT_SPREAD`).

@@ -7,7 +7,7 @@ use alloc::boxed::Box;
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
-use super::input::{Operator, Placement, Request, Selector};
+use super::input::{Operator, PlacementConstraint, Request, Selector};
 use super::intern::{NameInterner, SliceInterner};
 
 /// The id of a label's key, and the id of its value.
@@ -102,7 +102,7 @@ impl<'a> LabelTable<'a> {
     pub(super) fn intern_anti_affinity(&mut self, request: &Request<'a>) -> Box<[Label]> {
         let mut labels = Vec::new();
         for constraint in &request.placement {
-            if let Placement::AntiAffinity(key, value) = *constraint {
+            if let PlacementConstraint::AntiAffinity(key, value) = *constraint {
                 labels.push((self.keys.intern(key), self.values.intern(value)));
             }
         }

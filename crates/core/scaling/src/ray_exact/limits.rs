@@ -7,8 +7,8 @@ use alloc::vec::Vec;
 use core::cmp::Reverse;
 
 use super::context::{Entry, NodeStatus, ScheduleContext};
-use super::decision::Cause;
-use super::input::{Node, State};
+use super::decision::TerminationCause;
+use super::input::{InstanceStatus, Node};
 use super::score::OrderedFloat;
 
 /// Terminates the workers whose node type is no longer configured, or has another launch configuration now.
@@ -24,7 +24,7 @@ pub(super) fn terminate_outdated(ctx: &mut ScheduleContext<'_, '_>) {
                 && config.launch_config_hash != launch_config_hash(ctx, entry)
         });
         if node.status == NodeStatus::Schedulable && !node.is_head && is_outdated {
-            ctx.nodes[entry.node as usize].status = NodeStatus::ToTerminate(Cause::Outdated);
+            ctx.nodes[entry.node as usize].status = NodeStatus::ToTerminate(TerminationCause::Outdated);
         }
     }
 }
@@ -33,7 +33,7 @@ pub(super) fn terminate_outdated(ctx: &mut ScheduleContext<'_, '_>) {
 /// [`knows_launch_config`](super::Input::knows_launch_config) is set.
 fn launch_config_hash<'a>(ctx: &ScheduleContext<'_, 'a>, entry: Entry) -> &'a str {
     match ctx.input.instances.get(entry.id as usize) {
-        Some(instance) if instance.state == State::Running || ctx.input.knows_launch_config => {
+        Some(instance) if instance.status == InstanceStatus::Running || ctx.input.knows_launch_config => {
             instance.launch_config_hash
         }
         _ => "",
@@ -47,7 +47,7 @@ pub(super) fn enforce_min_workers(ctx: &mut ScheduleContext<'_, '_>) {
     let mut entries = Vec::new();
     for node_type in ctx.usable_types() {
         let missing =
-            ctx.input.pools[node_type as usize].min_workers.saturating_sub(counts[node_type as usize]);
+            ctx.input.node_types[node_type as usize].min_workers.saturating_sub(counts[node_type as usize]);
         if missing == 0 {
             continue;
         }
@@ -90,7 +90,7 @@ pub(super) fn enforce_max_per_type(ctx: &mut ScheduleContext<'_, '_>) {
                 ctx,
                 &mut entries,
                 excess as usize,
-                Cause::MaxNodesPerPool { max },
+                TerminationCause::MaxNodesPerPool { max },
             ));
         }
         kept.extend(entries);
@@ -107,7 +107,12 @@ pub(super) fn enforce_max_nodes(ctx: &mut ScheduleContext<'_, '_>) {
     if excess == 0 {
         return;
     }
-    terminating.extend(terminate_first(ctx, &mut remaining, excess as usize, Cause::MaxNodes { max }));
+    terminating.extend(terminate_first(
+        ctx,
+        &mut remaining,
+        excess as usize,
+        TerminationCause::MaxNodes { max },
+    ));
     terminating.extend(remaining);
     ctx.entries = terminating;
 }
@@ -123,7 +128,7 @@ fn terminate_first(
     ctx: &mut ScheduleContext<'_, '_>,
     entries: &mut Vec<Entry>,
     count: usize,
-    cause: Cause,
+    cause: TerminationCause,
 ) -> Vec<Entry> {
     entries.sort_by_cached_key(|&entry| TerminationRank::new(ctx, entry));
     let head_position = entries.iter().position(|&entry| ctx.node(entry).is_head);
@@ -149,7 +154,7 @@ impl TerminationRank {
     pub(super) fn new(ctx: &ScheduleContext<'_, '_>, entry: Entry) -> Self {
         let node = ctx.node(entry);
         let instance = node.instance.map(|index| &ctx.input.instances[index as usize]);
-        let running = instance.filter(|instance| instance.state == State::Running);
+        let running = instance.filter(|instance| instance.status == InstanceStatus::Running);
         let utilization = running.and_then(|instance| instance.node.as_ref()).map_or(0.0, mean_utilization);
         Self {
             is_running_ray: running.is_some_and(|instance| instance.has_ray_node_id),

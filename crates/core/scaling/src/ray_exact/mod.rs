@@ -40,11 +40,12 @@ mod tests;
 use alloc::vec::Vec;
 
 pub use decision::{
-    Cause, Decision, Demand, Fault, FaultCode, Launch, Memory, NodeRef, Placed, Record, Termination, Unplaced,
+    Decision, Demand, Fault, FaultCode, Launch, Memory, NodeRef, Placed, Record, Termination,
+    TerminationCause, Unplaced,
 };
 pub use input::{
-    Amounts, Gang, Input, Instance, Kind, Node, NodeType, Operator, PendingIdle, Placement, Request, Rule,
-    Selector, State,
+    Amounts, Gang, Input, Instance, InstanceStatus, LabelConstraint, Node, NodeKind, NodeType, Operator,
+    PendingIdle, PlacementConstraint, Request, Selector,
 };
 
 use catalog::Catalog;
@@ -116,13 +117,13 @@ fn collect_results(ctx: ScheduleContext<'_, '_>, decision: &mut Decision) {
                 let node_type = node.node_type as usize;
                 let position = *launch_positions[node_type].get_or_insert(decision.launches.len());
                 if position == decision.launches.len() {
-                    decision.launches.push(Launch { pool: node_type, count: 0 });
+                    decision.launches.push(Launch { node_type, count: 0 });
                 }
                 decision.launches[position].count += 1;
             }
             NodeStatus::ToTerminate(cause) => {
                 let instance = node.instance.map(|index| index as usize);
-                decision.terminations.push(Termination { instance, cause, state: node.instance_status });
+                decision.terminations.push(Termination { instance, cause, status: node.instance_status });
             }
         }
     }

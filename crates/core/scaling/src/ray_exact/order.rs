@@ -5,7 +5,7 @@ use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 use core::cmp::{Ordering, Reverse};
 
-use super::input::{Amounts, Gang, Operator, Placement, Request, Selector};
+use super::input::{Amounts, Gang, Operator, PlacementConstraint, Request, Selector};
 
 /// Ray's sort key for requests. Ray places the greatest first, and compares the number of placement constraints, the
 /// length of the first selector, the number of resources, the sum of their amounts, and finally the amounts by name.
@@ -79,7 +79,7 @@ pub(super) fn merge_affine_bundles<'a>(gang: &Gang<'a>) -> Vec<Request<'a>> {
     let mut merged: Vec<Request<'a>> = Vec::new();
     let mut merged_index_by_key = BTreeMap::new();
     for bundle in gang.bundles.iter().filter(|bundle| bundle.count > 0) {
-        let Some(&Placement::Affinity(label, value)) = bundle.placement.first() else {
+        let Some(&PlacementConstraint::Affinity(label, value)) = bundle.placement.first() else {
             requests.push(bundle.clone());
             continue;
         };

@@ -454,15 +454,15 @@ impl<'c, 'i, 'a, 'r> Scheduler<'c, 'i, 'a, 'r> {
         }
 
         let record = match phase {
-            Phase::NewNodes(node_types) => Record::Pool(node_types[group as usize] as usize),
+            Phase::NewNodes(node_types) => Record::NodeType(node_types[group as usize] as usize),
             Phase::ExistingNodes(entries) => {
                 let entry = entries[self.groups[group as usize].position as usize];
                 match self.ctx.node_ref(entry.id) {
                     NodeRef::Instance(instance) => Record::Instance(instance),
-                    NodeRef::New(_, node_type) => Record::Pool(node_type),
+                    NodeRef::New(_, node_type) => Record::NodeType(node_type),
                 }
             }
         };
-        Fault { record, code: FaultCode::UsedOutOfRange }
+        Fault { record, code: FaultCode::UtilizationOutOfRange }
     }
 }

@@ -29,7 +29,7 @@ fn parse(text: &str) -> Input<'_> {
             "max" => input.max_nodes = Some(number(rest) as u64),
             "idle" => input.idle_timeout_s = Some(number(rest)),
             "check" => input.disable_launch_config_check = false,
-            "pool" => input.pools.push(pool(rest)),
+            "pool" => input.node_types.push(pool(rest)),
             "node" => input.instances.push(node(rest)),
             "pending" => input.instances.push(pending(rest)),
             "want" => input.requests.push(request(rest)),
@@ -83,18 +83,25 @@ fn node(text: &str) -> Instance<'_> {
 
 fn pending(text: &str) -> Instance<'_> {
     let state = match text.split_whitespace().nth(1) {
-        Some("queued") => State::Queued,
-        Some("requested") => State::Requested,
-        Some("stopping") => State::StopRequested,
-        _ => State::Running,
+        Some("queued") => InstanceStatus::Queued,
+        Some("requested") => InstanceStatus::Requested,
+        Some("stopping") => InstanceStatus::StopRequested,
+        _ => InstanceStatus::Running,
     };
     let pool = text.split_whitespace().next().unwrap();
-    Instance { pool, state, kind: Kind::Worker, launch_config_hash: "", has_ray_node_id: false, node: None }
+    Instance {
+        node_type: pool,
+        status: state,
+        kind: NodeKind::Worker,
+        launch_config_hash: "",
+        has_ray_node_id: false,
+        node: None,
+    }
 }
 
 fn request(text: &str) -> Request<'_> {
     let (count, rest) = text.split_once(' ').unwrap();
-    let rule = |(key, value)| Rule { key, operator: Operator::In, values: Vec::from([value]) };
+    let rule = |(key, value)| LabelConstraint { key, operator: Operator::In, values: Vec::from([value]) };
     let mut selectors: Vec<Selector<'_>> = words(rest, "in:").map(|word| Vec::from([rule(word)])).collect();
     if rest.split_whitespace().any(|word| word == "else") {
         selectors.push(Vec::new());
@@ -105,8 +112,8 @@ fn request(text: &str) -> Request<'_> {
 fn gang(text: &str) -> Gang<'_> {
     let (strategy, rest) = text.split_once(' ').unwrap();
     let placement = match strategy {
-        "pack" => Vec::from([Placement::Affinity("group", "")]),
-        "spread" => Vec::from([Placement::AntiAffinity("group", "")]),
+        "pack" => Vec::from([PlacementConstraint::Affinity("group", "")]),
+        "spread" => Vec::from([PlacementConstraint::AntiAffinity("group", "")]),
         _ => Vec::new(),
     };
     Gang { bundles: Vec::from([Request { placement, ..request(rest) }]), in_requests_field: true }
@@ -115,7 +122,7 @@ fn gang(text: &str) -> Gang<'_> {
 fn render(input: &Input<'_>, decision: &Decision) -> String {
     let mut lines = Vec::new();
     for launch in &decision.launches {
-        lines.push(format!("launch {} {}", launch.count, input.pools[launch.pool].name));
+        lines.push(format!("launch {} {}", launch.count, input.node_types[launch.node_type].name));
     }
     lines.extend(decision.terminations.iter().map(|end| match end.instance {
         Some(index) => format!("end {index} {:?}", end.cause),

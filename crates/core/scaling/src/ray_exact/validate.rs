@@ -5,7 +5,7 @@ use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 
 use super::decision::{Demand, Fault, FaultCode, Record};
-use super::input::{Gang, Input, Instance, Kind, NodeType, Request, State};
+use super::input::{Gang, Input, Instance, InstanceStatus, NodeKind, NodeType, Request};
 
 /// The records that a decision ignores because they have a fault.
 #[derive(Debug, Default)]
@@ -28,9 +28,9 @@ pub(super) fn find_faults(input: &Input<'_>) -> Vec<Fault> {
     let mut faults = Vec::new();
 
     let mut valid_types: BTreeSet<&str> = BTreeSet::new();
-    for (index, node_type) in input.pools.iter().enumerate() {
+    for (index, node_type) in input.node_types.iter().enumerate() {
         if let Some(code) = node_type_fault(input, node_type) {
-            faults.push(Fault { record: Record::Pool(index), code });
+            faults.push(Fault { record: Record::NodeType(index), code });
         } else {
             valid_types.insert(node_type.name);
         }
@@ -71,7 +71,7 @@ fn instance_fault(
     valid_types: &BTreeSet<&str>,
     instance: &Instance<'_>,
 ) -> Option<FaultCode> {
-    if instance.state != State::Running {
+    if instance.status != InstanceStatus::Running {
         return None;
     }
     let node = instance.node.as_ref()?;
@@ -81,8 +81,8 @@ fn instance_fault(
 
     // Ray looks up the maximum of each running node's type, and fails if the type is unknown. It does not get that far
     // for a worker that it has already terminated as outdated.
-    let is_checked_first = !input.disable_launch_config_check && instance.kind == Kind::Worker;
-    (!is_checked_first && !valid_types.contains(instance.pool)).then_some(FaultCode::PoolUnknown)
+    let is_checked_first = !input.disable_launch_config_check && instance.kind == NodeKind::Worker;
+    (!is_checked_first && !valid_types.contains(instance.node_type)).then_some(FaultCode::NodeTypeUnknown)
 }
 
 fn request_fault(request: &Request<'_>) -> Option<FaultCode> {

@@ -10,9 +10,9 @@
 //! A word with `=` before any `:` is a label.
 
 use ostler_model::kube::{
-    AffinityTerm, Cluster, Compare, Daemon, Eviction, Field, HostPort, KubeNode, LabelSelector, NodeOperator,
-    NodeRequirement, NodeSelector, NodeSelectorTerm, Pod, PodSpec, Protocol, Spread, Taint, TaintEffect,
-    Toleration, VolumeNeed,
+    AffinityTerm, Cluster, Compare, DaemonSetTemplate, Eviction, Field, HostPort, KubeNode, LabelSelector,
+    NodeOperator, NodeRequirement, NodeSelector, NodeSelectorTerm, Pod, PodSpec, Protocol, Taint,
+    TaintEffect, Toleration, TopologySpread, VolumeConstraint,
 };
 use ostler_model::{NodeId, Quantity, SpecIx, Timestamp};
 use std::collections::{BTreeMap, BTreeSet};
@@ -143,7 +143,7 @@ fn pod(world: &mut World, kind: &str, name: &str, words: Vec<&str>) {
     let at = SpecIx::from(at);
     match kind {
         "ask" => world.asks.push((name.to_owned(), at)),
-        "daemon" => world.cluster.daemons.push(Daemon { name: name.into(), spec: at }),
+        "daemon" => world.cluster.daemon_sets.push(DaemonSetTemplate { name: name.into(), spec: at }),
         _ => world.cluster.pods.push(Pod { terminating, nominated, ..seated(name, at, on) }),
     }
 }
@@ -178,13 +178,13 @@ fn spec_word(spec: &mut PodSpec, verb: &str, rest: &str) {
         "port" => spec.ports.push(port(rest)),
         "near" => spec.affinity.push(term(&spec.namespace, rest)),
         "apart" => spec.anti_affinity.push(term(&spec.namespace, rest)),
-        "avoids" => spec.avoids.push(term(&spec.namespace, rest)),
+        "avoids" => spec.one_way_anti_affinity.push(term(&spec.namespace, rest)),
         "spread" => spec.spread.push(spread(rest, spec)),
         "volume" | "claim" | "zone" | "missing" => spec.volumes.push(volume(verb, rest)),
         "feature" => {
             spec.features.insert(rest.into());
         }
-        "unjudged" => spec.unjudged = Some(rest.into()),
+        "unjudged" => spec.unsupported = Some(rest.into()),
         resource => {
             spec.requests.0.insert(resource.into(), amount(rest));
         }
@@ -278,11 +278,11 @@ fn term(own: &Arc<str>, text: &str) -> AffinityTerm {
 }
 
 /// `TOPOLOGY:MAX_SKEW[:WORDS]` over the pod's own label `app`; words: `min=3`, `taints`, `anywhere`, `sel=SELECTOR`.
-fn spread(text: &str, spec: &PodSpec) -> Spread {
+fn spread(text: &str, spec: &PodSpec) -> TopologySpread {
     let mut parts = text.split(':');
     let topology = parts.next().unwrap_or("").into();
     let own = spec.labels.iter().filter(|(key, _)| &***key == "app");
-    let mut spread = Spread {
+    let mut spread = TopologySpread {
         topology,
         max_skew: parts.next().unwrap_or("1").parse().unwrap(),
         min_domains: 0,
@@ -305,16 +305,16 @@ fn spread(text: &str, spec: &PodSpec) -> Spread {
 }
 
 /// `NAME[:DRIVER[:PLACE[:alone]]]`.
-fn volume(verb: &str, text: &str) -> VolumeNeed {
+fn volume(verb: &str, text: &str) -> VolumeConstraint {
     let mut parts = text.split(':');
     let mut next = || parts.next().unwrap_or("");
     let (name, driver, at, alone): (Arc<str>, Arc<str>, _, _) =
         (next().into(), next().into(), next(), next() == "alone");
     let nodes = (!at.is_empty()).then(|| place(at));
     match verb {
-        "volume" => VolumeNeed::Bound { volume: name, driver, nodes, exclusive: alone },
-        "claim" => VolumeNeed::Unbound { claim: name, driver, nodes, exclusive: alone },
-        "zone" => VolumeNeed::Zone { volume: name, nodes: nodes.unwrap_or_default() },
-        _ => VolumeNeed::Missing { what: name },
+        "volume" => VolumeConstraint::Bound { volume: name, driver, nodes, exclusive: alone },
+        "claim" => VolumeConstraint::Unbound { claim: name, driver, nodes, exclusive: alone },
+        "zone" => VolumeConstraint::Zone { volume: name, nodes: nodes.unwrap_or_default() },
+        _ => VolumeConstraint::Missing { what: name },
     }
 }

@@ -9,7 +9,7 @@ use ostler_model::{
 };
 use ostler_scaling::fleet::Stage;
 use ostler_scaling::ray::decide;
-use ostler_scaling::ray::problem::{Decision, Machine, OfferingOption, Problem, Up};
+use ostler_scaling::ray::types::{Decision, Machine, OfferingState, RunningNode, ScalingInput};
 use ostler_testkit::Dice;
 
 const PROBLEMS: u64 = 3_000;
@@ -39,20 +39,26 @@ fn shape(dice: &mut Dice, wishes: bool) -> Shape {
 }
 
 /// A pool without labels and a price, which may have no machine.
-pub(crate) fn pool(n: u64, resources: Resources) -> OfferingOption {
+pub(crate) fn pool(n: u64, resources: Resources) -> OfferingState {
     let offering = Offering {
         resources,
         labels: ostler_model::Labels::new(),
-        ..Offering::only_one_of(Pool::new(format!("pool-{n}").into(), "tiny".into(), "none".into()))
+        ..Offering::from_plain_pool(Pool::new(format!("pool-{n}").into(), "tiny".into(), "none".into()))
     };
     let (availability, recoverable) = (Quantity::ONE, Quantity::ONE);
-    OfferingOption { offering, availability, recoverable, backing_off: false, pending_unneeded: None }
+    OfferingState {
+        offering,
+        availability,
+        recoverable_availability: recoverable,
+        backing_off: false,
+        pending_unneeded: None,
+    }
 }
 
-fn random(seed: u64) -> Problem {
+fn random(seed: u64) -> ScalingInput {
     let mut dice = Dice(seed);
     let wishes = dice.below(2) == 0;
-    let mut problem = Problem { conserve_gpu: wishes, ..Problem::default() };
+    let mut problem = ScalingInput { conserve_gpu: wishes, ..ScalingInput::default() };
     for n in 0..1 + dice.below(4) {
         let has = resources(dice.one_of(&[1, 2, 4, 8]), dice.one_of(&[0, 0, 1, 2]));
         let mut option = pool(n, has);
@@ -73,8 +79,8 @@ fn random(seed: u64) -> Problem {
                 .map(|(k, q)| (k.clone(), if dice.below(2) == 0 { q } else { Quantity::ZERO }))
                 .collect()
         };
-        let up = running.then(|| Up {
-            node: "node".into(),
+        let up = running.then(|| RunningNode {
+            id: "node".into(),
             total: offering.resources.clone(),
             available: free(&mut dice, &offering.resources),
             labels: offering.labels.clone(),
@@ -87,10 +93,10 @@ fn random(seed: u64) -> Problem {
             instance: format!("i-{n}").into(),
             offering: offering.id.clone(),
             kind: NodeKind::Worker,
-            stage: if running { Stage::Up } else { Stage::Requested },
+            stage: if running { Stage::Running } else { Stage::Requested },
             outdated: false,
-            keep: false,
-            up,
+            protected: false,
+            node: up,
         });
     }
     if dice.below(2) == 0 {
@@ -158,7 +164,7 @@ fn fits(parts: &[Part], rooms: &mut [Room]) -> bool {
 }
 
 /// What the decision says is placed.
-fn placed(problem: &Problem, decision: &Decision) -> Vec<Part> {
+fn placed(problem: &ScalingInput, decision: &Decision) -> Vec<Part> {
     let mut parts = Vec::new();
     for (n, task) in problem.tasks.iter().enumerate() {
         if !decision.unplaced_tasks.iter().any(|left| left.index == n) {
@@ -183,7 +189,7 @@ fn of_gang(n: usize, gang: &Gang) -> Vec<Part> {
     (0..bundle.count).map(|_| Part { shape: bundle.shape.clone(), apart }).collect()
 }
 
-fn rooms(problem: &Problem, launches: &[u64]) -> Vec<Room> {
+fn rooms(problem: &ScalingInput, launches: &[u64]) -> Vec<Room> {
     let whole = |option: &Offering| Room {
         free: option.resources.clone(),
         labels: option.labels.clone(),
@@ -195,7 +201,7 @@ fn rooms(problem: &Problem, launches: &[u64]) -> Vec<Room> {
     let mut rooms: Vec<Room> = problem
         .machines
         .iter()
-        .map(|machine| match &machine.up {
+        .map(|machine| match &machine.node {
             Some(up) => Room { free: up.available.clone(), labels: up.labels.clone(), taken_by: vec![] },
             None => whole(option(machine)),
         })
@@ -207,7 +213,7 @@ fn rooms(problem: &Problem, launches: &[u64]) -> Vec<Room> {
 }
 
 /// CPUs, 16 for a GPU, 2 for the machine itself, as `ray` weighs them.
-fn weight(problem: &Problem, launches: &[u64]) -> i128 {
+fn weight(problem: &ScalingInput, launches: &[u64]) -> i128 {
     let each = |offering: &Offering| {
         let of = |name: &str| offering.resources.get(name).as_ten_thousandths() / 10_000;
         of("CPU") + 16 * of("GPU") + 2
@@ -216,7 +222,7 @@ fn weight(problem: &Problem, launches: &[u64]) -> i128 {
 }
 
 /// All launches within the bounds.
-fn all_launches(problem: &Problem) -> Vec<Vec<u64>> {
+fn all_launches(problem: &ScalingInput) -> Vec<Vec<u64>> {
     let mut all = vec![Vec::new()];
     for option in &problem.offerings {
         let there = problem.machines.iter().filter(|m| m.offering == option.offering.id).count() as u64;

@@ -8,7 +8,7 @@ use expect_test::expect;
 use ostler_ray_cases::Case;
 use ostler_ray_cases::problem::{bill, launches, problem, used_a_leaving_machine};
 use ostler_scaling::ray::decide;
-use ostler_scaling::ray::problem::{Decision, Problem};
+use ostler_scaling::ray::types::{Decision, ScalingInput};
 use std::cmp::Ordering;
 use std::fmt::{self, Write as _};
 use std::fs::{File, read_to_string, write};
@@ -129,7 +129,7 @@ fn every_surprise_is_in_the_document() {
     assert!(missing.is_empty(), "not in docs/internals/ray-differences.md: {missing:?}");
 }
 
-fn show(problem: &Problem, decision: &Decision) -> String {
+fn show(problem: &ScalingInput, decision: &Decision) -> String {
     let mut text = String::new();
     for launch in &decision.launches {
         let cause = format!("{:?}", launch.cause).to_lowercase();

@@ -3,12 +3,12 @@
 
 use crate::ray_brute_force::{pool, resources};
 use ostler_model::{
-    Bundle, Floor, Gang, Millis, NodeKind, Offering, Price, Quantity, Resources, Shape, Strategy, Total,
+    Bundle, Floor, Gang, LimitKind, Millis, NodeKind, Offering, Price, Quantity, Resources, Shape, Strategy,
 };
 use ostler_scaling::fleet::Stage;
+use ostler_scaling::limits::WeightedLimit;
 use ostler_scaling::ray::decide;
-use ostler_scaling::ray::problem::{Decision, Keep, Machine, Problem, Up};
-use ostler_scaling::supply::Allowance;
+use ostler_scaling::ray::types::{Decision, KeepReason, Machine, RunningNode, ScalingInput};
 use ostler_testkit::Dice;
 
 const PROBLEMS: u64 = 2_000;
@@ -33,8 +33,8 @@ fn put(bundle: &mut Bundle, free: &mut Resources, most: u64) {
 }
 
 fn idle_machine(n: usize, offering: &Offering) -> Machine {
-    let up = Up {
-        node: format!("node-{n}").into(),
+    let up = RunningNode {
+        id: format!("node-{n}").into(),
         total: offering.resources.clone(),
         available: offering.resources.clone(),
         labels: offering.labels.clone(),
@@ -48,14 +48,14 @@ fn idle_machine(n: usize, offering: &Offering) -> Machine {
         instance,
         offering,
         kind: NodeKind::Worker,
-        stage: Stage::Up,
+        stage: Stage::Running,
         outdated: false,
-        keep: false,
-        up: Some(up),
+        protected: false,
+        node: Some(up),
     }
 }
 
-fn add_demand(dice: &mut Dice, problem: &mut Problem, fleet: &[Offering]) {
+fn add_demand(dice: &mut Dice, problem: &mut ScalingInput, fleet: &[Offering]) {
     let gang = |n: u64, dice: &mut Dice| Gang {
         id: format!("gang-{n}").into(),
         strategy: dice.one_of(&[
@@ -90,10 +90,10 @@ fn add_demand(dice: &mut Dice, problem: &mut Problem, fleet: &[Offering]) {
     problem.floors.extend((dice.below(4) == 0).then(|| Floor { tasks: vec![standing] }));
 }
 
-fn planted(seed: u64) -> Problem {
+fn planted(seed: u64) -> ScalingInput {
     let dice = &mut Dice(seed);
     let mut problem =
-        Problem { conserve_gpu: true, idle_timeout: Some(Millis::secs(300)), ..Problem::default() };
+        ScalingInput { conserve_gpu: true, idle_timeout: Some(Millis::secs(300)), ..ScalingInput::default() };
     let (mut fleet, mut existing) = (Vec::new(), Vec::new());
     for n in 0..2 + dice.below(3) {
         let (cpus, gpus, count) = (dice.one_of(&[2, 4, 8, 16]), dice.one_of(&[0, 0, 1, 2]), dice.below(3));
@@ -107,20 +107,22 @@ fn planted(seed: u64) -> Problem {
     add_demand(dice, &mut problem, &fleet);
     problem.machines = existing.iter().enumerate().map(|(n, offering)| idle_machine(n, offering)).collect();
     problem.max_machines = (dice.below(2) == 0).then_some(fleet.len() as u64);
-    for limit in [Total::PerHour, Total::Resource("CPU".into())].into_iter().filter(|_| dice.below(2) == 0) {
+    for limit in
+        [LimitKind::PerHour, LimitKind::Resource("CPU".into())].into_iter().filter(|_| dice.below(2) == 0)
+    {
         let takes = |offering: &Offering| match limit {
-            Total::PerHour => i128::from(offering.price.0),
+            LimitKind::PerHour => i128::from(offering.price.0),
             _ => Quantity::as_ten_thousandths(offering.resources.get("CPU")),
         };
         let left = fleet.iter().map(takes).sum::<i128>() - existing.iter().map(takes).sum::<i128>();
         let each = problem.offerings.iter().map(|option| takes(&option.offering)).collect();
-        problem.allowances.push(Allowance { limit, left, each });
+        problem.weighted_limits.push(WeightedLimit { limit, remaining: left, per_machine: each });
     }
     problem
 }
 
 /// Do the launches keep every limit, once the removed machines are gone?
-fn keeps_the_limits(problem: &Problem, decision: &Decision) -> bool {
+fn keeps_the_limits(problem: &ScalingInput, decision: &Decision) -> bool {
     let place = |machine: &Machine| {
         problem.offerings.iter().position(|one| one.offering.id == machine.offering).unwrap()
     };
@@ -129,11 +131,12 @@ fn keeps_the_limits(problem: &Problem, decision: &Decision) -> bool {
     decision.removals.iter().for_each(|removal| added[place(&problem.machines[removal.machine])] -= 1);
     let mut after = added.clone();
     problem.machines.iter().for_each(|machine| after[place(machine)] += 1);
-    let is_kept =
-        |one: &Allowance| added.iter().zip(&*one.each).map(|(n, each)| n * each).sum::<i128>() <= one.left;
+    let is_kept = |one: &WeightedLimit| {
+        added.iter().zip(&*one.per_machine).map(|(n, each)| n * each).sum::<i128>() <= one.remaining
+    };
     after.iter().zip(&problem.offerings).all(|(count, one)| *count <= one.offering.max.into())
         && problem.max_machines.is_none_or(|most| after.iter().sum::<i128>() <= most.into())
-        && (decision.launches.is_empty() || problem.allowances.iter().all(is_kept))
+        && (decision.launches.is_empty() || problem.weighted_limits.iter().all(is_kept))
 }
 
 #[test]
@@ -145,12 +148,12 @@ fn nothing_waits_that_some_fleet_holds() {
         assert!(keeps_the_limits(&problem, &decision), "seed {seed}: {decision:?}");
         let waits =
             |one: &Decision| one.unplaced_tasks.len() + one.unplaced_gangs.len() + one.unmet_floors.len() > 0;
-        if waits(&decision) && decision.kept.iter().any(|(_, why)| *why == Keep::NeededByDemand) {
+        if waits(&decision) && decision.kept.iter().any(|(_, why)| *why == KeepReason::NeededByDemand) {
             // Work that fits on an idle machine starts there at once, so such a machine cannot make room.
             for machine in std::mem::take(&mut problem.machines) {
                 let offering =
                     problem.offerings.iter().position(|one| one.offering.id == machine.offering).unwrap();
-                problem.allowances.iter_mut().for_each(|one| one.left += one.each[offering]);
+                problem.weighted_limits.iter_mut().for_each(|one| one.remaining += one.per_machine[offering]);
             }
             decision = decide(&problem);
         }

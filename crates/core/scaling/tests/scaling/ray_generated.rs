@@ -2,14 +2,14 @@
 
 use crate::ray_brute_force::resources;
 use ostler_model::{Bundle, Gang, Offering, Pool, Price, Quantity, Shape, Strategy};
-use ostler_scaling::ray::problem::{Decision, OfferingOption, Problem};
+use ostler_scaling::ray::types::{Decision, OfferingState, ScalingInput};
 use ostler_scaling::{ray, ray_exact};
 use ostler_testkit::Dice;
 
 const PROBLEMS: u64 = 5_000;
 
-fn problem(dice: &mut Dice) -> Problem {
-    let mut problem = Problem { conserve_gpu: true, ..Problem::default() };
+fn problem(dice: &mut Dice) -> ScalingInput {
+    let mut problem = ScalingInput { conserve_gpu: true, ..ScalingInput::default() };
     let has_prices = dice.below(2);
     for _ in 0..2 + dice.below(2) {
         let (cpus, gpus) =
@@ -23,14 +23,14 @@ fn problem(dice: &mut Dice) -> Problem {
             let mut offering = Offering {
                 resources: resources(cpus, gpus),
                 max: dice.one_of(&[1, 4, 50]),
-                ..Offering::only_one_of(pool)
+                ..Offering::from_plain_pool(pool)
             };
             offering.resources.0.insert("memory".into(), Quantity::units(dice.one_of(&[60, 64, 128]) << 30));
             offering.price = Price(has_prices * (cpus + 20 * gpus) as u64 * (30_000 + dice.below(20_000)));
-            problem.offerings.push(OfferingOption {
+            problem.offerings.push(OfferingState {
                 offering,
                 availability: Quantity::ONE,
-                recoverable: Quantity::ONE,
+                recoverable_availability: Quantity::ONE,
                 backing_off: false,
                 pending_unneeded: None,
             });
@@ -62,14 +62,14 @@ fn problem(dice: &mut Dice) -> Problem {
 }
 
 /// The new machines of each offering, if all demand is served.
-fn launches(problem: &Problem, decide: fn(&Problem) -> Decision) -> Option<Vec<u64>> {
+fn launches(problem: &ScalingInput, decide: fn(&ScalingInput) -> Decision) -> Option<Vec<u64>> {
     let decision = decide(problem);
     let mut counts = vec![0; problem.offerings.len()];
     decision.launches.iter().for_each(|launch| counts[launch.offering] += launch.count);
     (decision.unplaced_tasks.is_empty() && decision.unplaced_gangs.is_empty()).then_some(counts)
 }
 
-fn both(problem: &Problem) -> Option<(Vec<u64>, Vec<u64>)> {
+fn both(problem: &ScalingInput) -> Option<(Vec<u64>, Vec<u64>)> {
     launches(problem, ray::decide).zip(launches(problem, ray_exact::adapter::decide))
 }
 
@@ -103,7 +103,7 @@ fn a_pack_group_with_gpus_has_no_more_nodes_than_under_ray() {
         let whole = problem(&mut Dice(seed));
         for gang in whole.gangs.iter().filter(|gang| gang.strategy == Strategy::Pack) {
             let Some((ours, rays)) =
-                both(&Problem { tasks: Vec::new(), gangs: vec![gang.clone()], ..whole.clone() })
+                both(&ScalingInput { tasks: Vec::new(), gangs: vec![gang.clone()], ..whole.clone() })
             else {
                 continue;
             };

@@ -9,7 +9,7 @@ use ostler_ray_cases::Case;
 use ostler_ray_cases::problem::{breaches, launches, problem};
 use ostler_scaling::fleet::Stage;
 use ostler_scaling::ray::decide;
-use ostler_scaling::ray::problem::{Decision, Machine, Problem};
+use ostler_scaling::ray::types::{Decision, Machine, ScalingInput};
 use std::fs::File;
 use std::io::{BufRead, BufReader};
 use std::path::{Path, PathBuf};
@@ -26,7 +26,7 @@ fn files() -> Vec<PathBuf> {
 }
 
 /// Holds a law on every scene of every case; it says what breaks it.
-fn check(law: impl Fn(&Problem, &Decision, &ostler_ray_cases::Scene) -> Vec<String>) {
+fn check(law: impl Fn(&ScalingInput, &Decision, &ostler_ray_cases::Scene) -> Vec<String>) {
     let mut broken = Vec::new();
     for path in files() {
         let lines = BufReader::new(File::open(&path).unwrap()).lines();
@@ -49,7 +49,7 @@ fn never_worse_than_ray() {
     // Moving a standing request to cheaper nodes launches more than Ray on purpose, so no node counts as unused here.
     check(|problem, _, scene| {
         let mut problem = problem.clone();
-        let nodes = problem.machines.iter_mut().filter_map(|machine| machine.up.as_mut());
+        let nodes = problem.machines.iter_mut().filter_map(|machine| machine.node.as_mut());
         nodes.for_each(|up| up.unused = ostler_model::Millis(0));
         breaches(scene, &problem, &decide(&problem))
     });
@@ -72,10 +72,10 @@ fn deciding_again_changes_nothing() {
 }
 
 /// The same problem with the launches on their way and the removals leaving.
-fn applied(problem: &Problem, decision: &Decision) -> Problem {
+fn applied(problem: &ScalingInput, decision: &Decision) -> ScalingInput {
     let mut next = problem.clone();
     for removal in &decision.removals {
-        next.machines[removal.machine].stage = Stage::Ending;
+        next.machines[removal.machine].stage = Stage::Terminating;
     }
     for launch in &decision.launches {
         for _ in 0..launch.count {
@@ -86,8 +86,8 @@ fn applied(problem: &Problem, decision: &Decision) -> Problem {
                 kind: ostler_model::NodeKind::Worker,
                 stage: Stage::Queued,
                 outdated: false,
-                keep: false,
-                up: None,
+                protected: false,
+                node: None,
             });
         }
     }

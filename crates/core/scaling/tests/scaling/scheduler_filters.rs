@@ -3,16 +3,16 @@
 use crate::cluster_fixture::world;
 use expect_test::{Expect, expect};
 use ostler_model::kube::{Filter, KubePolicy};
-use ostler_scaling::kubernetes::scheduler::ledger::Ledger;
+use ostler_scaling::kubernetes::scheduler::cluster::SimulatedCluster;
 
 /// Every ask on every node.
 fn verdicts(text: &str, policy: &KubePolicy) -> String {
     let world = world(text);
-    let ledger = Ledger::new(&world.cluster, policy);
+    let ledger = SimulatedCluster::new(&world.cluster, policy);
     let mut lines = String::new();
     for (name, spec) in &world.asks {
         for (ix, node) in ledger.nodes().zip(&world.cluster.nodes) {
-            let verdict = match ledger.fit(*spec, ix) {
+            let verdict = match ledger.check_fit(*spec, ix) {
                 Ok(()) => "yes".to_owned(),
                 Err(why) => serde_json::to_string(&why).unwrap().replace('"', ""),
             };
@@ -581,8 +581,8 @@ fn a_filter_that_is_off_says_nothing() {
         Filter::NodeDeclaredFeatures,
     ];
     let world = world(text);
-    let all = Ledger::new(&world.cluster, &KubePolicy::default());
-    let node = all.node("n").unwrap();
+    let all = SimulatedCluster::new(&world.cluster, &KubePolicy::default());
+    let node = all.node_by_name("n").unwrap();
     for filter in filters {
         let name = format!("{filter:?}");
         let (_, spec) = world.asks.iter().find(|(ask, _)| *ask == name).unwrap();
@@ -592,7 +592,7 @@ fn a_filter_that_is_off_says_nothing() {
             filters_off.insert(Filter::NodeVolumeLimits);
         }
         let policy = KubePolicy { filters_off, ..KubePolicy::default() };
-        let fit = Ledger::new(&world.cluster, &policy).fit(*spec, node);
+        let fit = SimulatedCluster::new(&world.cluster, &policy).check_fit(*spec, node);
         assert_eq!(fit, Ok(()), "{name}");
     }
 }

@@ -5,7 +5,7 @@ use crate::cluster_fixture::{World, bare_node, seated, world};
 use ostler_model::kube::{Cluster, KubeNode, KubePolicy, PodSpec, Taint, TaintEffect};
 use ostler_model::{NodeId, Quantity, SpecIx};
 use ostler_scaling::decision::Unfit;
-use ostler_scaling::kubernetes::scheduler::ledger::{Ledger, NodeIx};
+use ostler_scaling::kubernetes::scheduler::cluster::{NodeIx, SimulatedCluster};
 use proptest::prelude::*;
 
 /// Specs that look at everything and at each other.
@@ -99,7 +99,7 @@ struct Story {
 }
 
 impl Story {
-    fn tell<'a>(&mut self, ledger: &mut Ledger<'a>, ops: &[Op], templates: &'a [KubeNode]) {
+    fn tell<'a>(&mut self, ledger: &mut SimulatedCluster<'a>, ops: &[Op], templates: &'a [KubeNode]) {
         for &op in ops {
             let nodes: Vec<NodeIx> = ledger.nodes().collect();
             match op {
@@ -110,7 +110,7 @@ impl Story {
                 }
                 Op::Unplace { at } if !self.pods.is_empty() => {
                     let (spec, node) = self.pods.swap_remove(at % self.pods.len());
-                    let there = ledger.is_there(node);
+                    let there = ledger.contains(node);
                     assert_eq!(ledger.unplace(spec, node), there);
                     // It is on its node still, should that come back.
                     self.pods.extend((!there).then_some((spec, node)));
@@ -132,7 +132,7 @@ impl Story {
                 Op::Withdraw { which } => {
                     let active = ledger.nominations().iter().filter(|one| one.active).nth(which);
                     if let Some(pod) = active.map(|one| one.pod) {
-                        assert!(ledger.withdraw(pod));
+                        assert!(ledger.withdraw_nomination(pod));
                         self.withdrawn.push(pod);
                     }
                 }
@@ -147,7 +147,7 @@ impl Story {
         for &pod in &self.withdrawn {
             cluster.pods[pod as usize].nominated = None;
         }
-        cluster.daemons.clear();
+        cluster.daemon_sets.clear();
         for &(spec, node) in &self.pods {
             if let Some(there) = before.nodes.get(node.0 as usize) {
                 cluster.pods.push(seated("later", spec, Some(there.id.clone())));
@@ -156,7 +156,7 @@ impl Story {
         cluster
     }
 
-    fn replay<'a>(&self, ledger: &mut Ledger<'a>, templates: &'a [KubeNode], of_cluster: usize) {
+    fn replay<'a>(&self, ledger: &mut SimulatedCluster<'a>, templates: &'a [KubeNode], of_cluster: usize) {
         for &template in &self.added {
             ledger.add_node(&templates[template]);
         }
@@ -169,16 +169,17 @@ impl Story {
     }
 }
 
-fn specs(ledger: &Ledger<'_>) -> usize {
+fn specs(ledger: &SimulatedCluster<'_>) -> usize {
     (0..).find(|&spec| ledger.spec(SpecIx::from(spec)).is_none()).unwrap_or(0)
 }
 
 /// Everything that a ledger says.
-fn all(ledger: &Ledger<'_>) -> Vec<(SpecIx, NodeIx, Result<(), Unfit>, bool)> {
+fn all(ledger: &SimulatedCluster<'_>) -> Vec<(SpecIx, NodeIx, Result<(), Unfit>, bool)> {
     let nodes = (0..ledger.len() as u32).map(NodeIx);
     let each = |node| {
-        SpecIx::all(specs(ledger))
-            .map(move |spec| (spec, node, ledger.fit(spec, node), ledger.static_fit(spec, node)))
+        SpecIx::all(specs(ledger)).map(move |spec| {
+            (spec, node, ledger.check_fit(spec, node), ledger.passes_static_filters(spec, node))
+        })
     };
     nodes.flat_map(each).collect()
 }
@@ -186,11 +187,11 @@ fn all(ledger: &Ledger<'_>) -> Vec<(SpecIx, NodeIx, Result<(), Unfit>, bool)> {
 /// What is free on a node, and the pods on it.
 type Row = (Vec<i64>, Vec<(SpecIx, bool)>);
 
-fn rows(ledger: &Ledger<'_>) -> Vec<Row> {
+fn rows(ledger: &SimulatedCluster<'_>) -> Vec<Row> {
     let row = |node| {
         let mut pods: Vec<_> = ledger.pods_on(node).collect();
         pods.sort_unstable();
-        (ledger.free(node).to_vec(), if ledger.is_there(node) { pods } else { Vec::new() })
+        (ledger.free(node).to_vec(), if ledger.contains(node) { pods } else { Vec::new() })
     };
     (0..ledger.len() as u32).map(NodeIx).map(row).collect()
 }
@@ -202,11 +203,11 @@ proptest! {
     fn judges_like_a_fresh_one(seats in seats(), ops in prop::collection::vec(op(), 0..40)) {
         let world = start(&seats);
         let (policy, templates) = (KubePolicy::default(), templates());
-        let mut ledger = Ledger::new(&world.cluster, &policy);
+        let mut ledger = SimulatedCluster::new(&world.cluster, &policy);
         let mut story = Story::default();
         story.tell(&mut ledger, &ops, &templates);
         let cluster = story.cluster(&world.cluster);
-        let mut fresh = Ledger::new(&cluster, &policy);
+        let mut fresh = SimulatedCluster::new(&cluster, &policy);
         story.replay(&mut fresh, &templates, world.cluster.nodes.len());
         prop_assert_eq!(all(&ledger), all(&fresh));
         prop_assert_eq!(rows(&ledger), rows(&fresh));
@@ -221,18 +222,18 @@ proptest! {
     ) {
         let world = start(&seats);
         let templates = templates();
-        let mut ledger = Ledger::new(&world.cluster, &KubePolicy::default());
+        let mut ledger = SimulatedCluster::new(&world.cluster, &KubePolicy::default());
         let mut story = Story::default();
         story.tell(&mut ledger, &first, &templates);
         let (before, rows_before) = (all(&ledger), rows(&ledger));
-        let mark = ledger.mark();
+        let mark = ledger.checkpoint();
         story.clone().tell(&mut ledger, &then, &templates);
-        ledger.back_to(mark);
+        ledger.revert(mark);
         prop_assert_eq!(&all(&ledger), &before);
         prop_assert_eq!(&rows(&ledger), &rows_before);
         // It also goes on like one that was never elsewhere.
         story.clone().tell(&mut ledger, &again, &templates);
-        let mut straight = Ledger::new(&world.cluster, &KubePolicy::default());
+        let mut straight = SimulatedCluster::new(&world.cluster, &KubePolicy::default());
         let mut straight_story = Story::default();
         straight_story.tell(&mut straight, &first, &templates);
         straight_story.tell(&mut straight, &again, &templates);
@@ -252,17 +253,17 @@ proptest! {
         for pod in &mut turned.pods {
             pod.spec = turn(pod.spec);
         }
-        for daemon in &mut turned.daemons {
+        for daemon in &mut turned.daemon_sets {
             daemon.spec = turn(daemon.spec);
         }
         let policy = KubePolicy::default();
-        let (one, other) = (Ledger::new(&world.cluster, &policy), Ledger::new(&turned, &policy));
+        let (one, other) = (SimulatedCluster::new(&world.cluster, &policy), SimulatedCluster::new(&turned, &policy));
         for node in &world.cluster.nodes {
-            let there = one.node(node.id.as_str()).unwrap();
-            let here = other.node(node.id.as_str()).unwrap();
+            let there = one.node_by_name(node.id.as_str()).unwrap();
+            let here = other.node_by_name(node.id.as_str()).unwrap();
             for spec in SpecIx::all(specs) {
-                prop_assert_eq!(one.fit(spec, there), other.fit(turn(spec), here));
-                prop_assert_eq!(one.is_plain(spec), other.is_plain(turn(spec)));
+                prop_assert_eq!(one.check_fit(spec, there), other.check_fit(turn(spec), here));
+                prop_assert_eq!(one.is_bin_packable(spec), other.is_bin_packable(turn(spec)));
             }
         }
     }
@@ -272,13 +273,13 @@ proptest! {
     fn plain_means_plain(seats in seats(), ops in prop::collection::vec(op(), 0..20)) {
         let world = start(&seats);
         let templates = templates();
-        let mut ledger = Ledger::new(&world.cluster, &KubePolicy::default());
+        let mut ledger = SimulatedCluster::new(&world.cluster, &KubePolicy::default());
         Story::default().tell(&mut ledger, &ops, &templates);
-        for node in ledger.nodes().filter(|&node| !ledger.is_awaited(node)) {
-            for spec in SpecIx::all(specs(&ledger)).filter(|&spec| ledger.is_plain(spec)) {
+        for node in ledger.nodes().filter(|&node| !ledger.has_nominations(node)) {
+            for spec in SpecIx::all(specs(&ledger)).filter(|&spec| ledger.is_bin_packable(spec)) {
                 let columns = ledger.request(spec).iter().zip(ledger.free(node));
                 let room = columns.clone().all(|(&asked, &free)| asked == 0 || asked <= free);
-                prop_assert_eq!(ledger.fits(spec, node), ledger.static_fit(spec, node) && room);
+                prop_assert_eq!(ledger.fits(spec, node), ledger.passes_static_filters(spec, node) && room);
             }
         }
     }
@@ -287,8 +288,8 @@ proptest! {
 #[test]
 fn some_specs_are_plain() {
     let world = world(SPECS);
-    let ledger = Ledger::new(&world.cluster, &KubePolicy::default());
-    let plain = world.asks.iter().filter(|(_, spec)| ledger.is_plain(*spec));
+    let ledger = SimulatedCluster::new(&world.cluster, &KubePolicy::default());
+    let plain = world.asks.iter().filter(|(_, spec)| ledger.is_bin_packable(*spec));
     let names: Vec<&str> = plain.map(|(name, _)| name.as_str()).collect();
     assert_eq!(names, ["s0", "s14", "s15"]);
 }
@@ -307,7 +308,7 @@ fn new_nodes_get_a_name_and_their_daemons() {
     let mut template = bare_node("pool");
     template.labels = [("zone".into(), "a".into())].into();
     template.allocatable.0.insert("cpu".into(), Quantity::units(4));
-    let mut ledger = Ledger::new(&world.cluster, &KubePolicy::default());
+    let mut ledger = SimulatedCluster::new(&world.cluster, &KubePolicy::default());
     let ask = |name: &str| world.asks.iter().find(|(ask, _)| ask == name).unwrap().1;
     let (one, spread, hosted) = (ask("one"), ask("spread"), ask("hosted"));
     let first = ledger.add_node(&template);
@@ -337,21 +338,24 @@ fn what_makes_no_sense_is_contained() {
     world.cluster.pods.push(seated("nowhere", SpecIx(0), Some(NodeId::new("gone"))));
     world.cluster.pods.push(seated("nothing", SpecIx(99), Some(NodeId::new("n"))));
     world.cluster.pods.push(seated("absurd", SpecIx(1), Some(NodeId::new("bare"))));
-    let mut ledger = Ledger::new(&world.cluster, &KubePolicy::default());
-    let n = ledger.node("n").unwrap();
+    let mut ledger = SimulatedCluster::new(&world.cluster, &KubePolicy::default());
+    let n = ledger.node_by_name("n").unwrap();
     assert_eq!(ledger.free(n), [2000, 0, 110]);
     assert!(ledger.fits(SpecIx(0), n));
-    assert!(matches!(ledger.fit(SpecIx(1), n), Err(Unfit::TooLarge { .. })), "more memory than any node has");
-    assert!(matches!(ledger.fit(SpecIx(99), n), Err(Unfit::CannotJudge { .. })));
-    assert!(matches!(ledger.fit(SpecIx(0), NodeIx(77)), Err(Unfit::CannotJudge { .. })));
+    assert!(
+        matches!(ledger.check_fit(SpecIx(1), n), Err(Unfit::TooLarge { .. })),
+        "more memory than any node has"
+    );
+    assert!(matches!(ledger.check_fit(SpecIx(99), n), Err(Unfit::CannotJudge { .. })));
+    assert!(matches!(ledger.check_fit(SpecIx(0), NodeIx(77)), Err(Unfit::CannotJudge { .. })));
     assert!(
         !ledger.place(SpecIx(99), n) && !ledger.place(SpecIx(0), NodeIx(77)) && !ledger.unplace(SpecIx(0), n)
     );
-    assert!(!ledger.remove_node(NodeIx(77)) && !ledger.withdraw(0));
-    let mark = ledger.mark();
+    assert!(!ledger.remove_node(NodeIx(77)) && !ledger.withdraw_nomination(0));
+    let mark = ledger.checkpoint();
     for _ in 0..100 {
         ledger.place(SpecIx(1), n);
     }
-    ledger.back_to(mark);
+    ledger.revert(mark);
     assert_eq!(ledger.free(n), [2000, 0, 110]);
 }

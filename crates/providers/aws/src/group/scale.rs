@@ -13,7 +13,8 @@ use async_trait::async_trait;
 use ostler_model::{CloudId, CloudPhase, FailureClass, LaunchToken, Millis};
 use ostler_provider::{ProviderError, now, tags};
 use ostler_replicas::{
-    Answers, Decision, Group, Ledger, Member, Pace, Refusal, Replacements, Requests, Rules, Service, Stage,
+    Decision, Group, Ledger, Member, Refusal, Replacements, Requests, ResizeMode, Responses, Rules, Service,
+    Stage,
 };
 use serde::de::IgnoredAny;
 use std::collections::BTreeMap;
@@ -25,10 +26,10 @@ const RULES: Rules = Rules {
     replacements: Replacements::Adopted,
     // Scale-in protection keeps AWS from choosing instances. `reconcile` overrides this for unprotected groups.
     picks_victims: false,
-    grace: CLAIM_WINDOW,
-    patience: Some(Millis::secs(600)),
+    adoption_grace: CLAIM_WINDOW,
+    launch_timeout: Some(Millis::secs(600)),
     abandon_after: Some(Millis::secs(120)),
-    remembered: 2_000,
+    max_removed_entries: 2_000,
 };
 
 /// One Auto Scaling group, with the clients and state that are needed to reconcile it.
@@ -45,7 +46,7 @@ type Terminations = BTreeMap<CloudId, Result<(), ProviderError>>;
 impl Service for GroupReconciler<'_> {
     type State = ();
 
-    async fn reconcile(&self, requests: &Requests) -> Result<((), Answers), ProviderError> {
+    async fn reconcile(&self, requests: &Requests) -> Result<((), Responses), ProviderError> {
         // Read the group's current state.
         let scaling = &self.groups.scaling;
         let description = self
@@ -57,13 +58,13 @@ impl Service for GroupReconciler<'_> {
         let instances = self.groups.members(&[self.name]).await?;
         let mut ledger = self.state.ledger.lock().clone();
         let mut group = self.build_group(&description, &instances, &mut ledger);
-        let counted = group.members.iter().filter(|member| member.stage != Stage::Ending).count() as i64;
+        let counted = group.members.iter().filter(|member| member.stage != Stage::Terminating).count() as i64;
 
         // If instances are missing, the group's last activity may explain why.
         if let Some(newest) = ledger.waiting.last()
             && counted < group.replicas
         {
-            group.failure = scaling.latest_failure(self.name, newest.since).await?;
+            group.creation_failure = scaling.latest_failure(self.name, newest.since).await?;
         }
         // Cancelling the placeholder launch gives up the desired capacity that no known launch accounts for.
         if requests.cancellations.contains(&LaunchToken::from(super::UNFILLED_TOKEN)) {
@@ -79,7 +80,7 @@ impl Service for GroupReconciler<'_> {
         let resized = self.resize(group.replicas, &decision, &mut ledger, &mut terminations).await;
 
         let explain = |launch: &LaunchToken, refusal: &Refusal| self.explain(group.max, launch, refusal);
-        let mut results = Answers::new(&ledger, &allowed, &decision.refused, explain);
+        let mut results = Responses::new(&ledger, &allowed, &decision.refused, explain);
         results.launches.extend(tagging_failures.into_iter().map(|(launch, error)| (launch, Err(error))));
         results.terminations.extend(terminations);
         match resized {
@@ -104,7 +105,7 @@ impl Service for GroupReconciler<'_> {
         Ok(((), results))
     }
 
-    fn poll(&self) -> Duration {
+    fn poll_interval(&self) -> Duration {
         Duration::from_secs(2)
     }
 }
@@ -128,11 +129,11 @@ impl GroupReconciler<'_> {
             let id = member.id();
             let instance = instances.get(member.instance_id.as_str());
             let stage = match instance.map(|instance| instance.phase()) {
-                _ if member.role() == MemberRole::Terminating => Stage::Ending,
-                Some(None | Some(CloudPhase::Stopping)) => Stage::Ending,
+                _ if member.role() == MemberRole::Terminating => Stage::Terminating,
+                Some(None | Some(CloudPhase::Stopping)) => Stage::Terminating,
                 Some(_) => Stage::Up,
                 // EC2 does not list the instance yet.
-                None => Stage::Pending(self.launch_timeout_error(RULES.patience.unwrap_or_default())),
+                None => Stage::Pending(self.launch_timeout_error(RULES.launch_timeout.unwrap_or_default())),
             };
 
             if stage == Stage::Up
@@ -155,14 +156,14 @@ impl GroupReconciler<'_> {
         let mut group = Group {
             min: description.min_size,
             max: description.max_size,
-            closed: description.configuration_error(),
+            launch_blocker: description.configuration_error(),
             ..Group::new(description.desired_capacity, members)
         };
         match description.update {
-            UpdateStatus::InProgress => group.pace = Pace::Rollout,
+            UpdateStatus::InProgress => group.resize_mode = ResizeMode::Rollout,
             UpdateStatus::Unavailable => {
-                group.pace = Pace::Frozen;
-                group.closed = self.update_error(description);
+                group.resize_mode = ResizeMode::Frozen;
+                group.launch_blocker = self.update_error(description);
             }
             UpdateStatus::None | UpdateStatus::Unknown(_) => {}
         }
@@ -200,7 +201,7 @@ impl GroupReconciler<'_> {
                 // An instance in standby is not part of the desired capacity.
                 MemberRole::Standby => self.groups.scaling.terminate(&member.instance_id, false).await,
                 MemberRole::Terminating | MemberRole::Outside => continue,
-                MemberRole::Counted if ledger.ending(&member.id()).is_some() => continue,
+                MemberRole::Counted if ledger.removal_of(&member.id()).is_some() => continue,
                 MemberRole::Counted if remaining_size <= description.min_size => {
                     let reason = format!(
                         "is at its minimum of {} instances; lower its minimum size",

@@ -16,7 +16,9 @@ fn the_page_of_providers_is_up_to_date() {
     let (appears_within, gone_within) = (Millis::secs(10), Millis::secs(300));
     let can =
         Capabilities { appears_within, gone_within, ..Fixture::command("true").open("ours").capabilities() };
-    ["exec", "webhook"].into_iter().for_each(|provider_type| conformance::documented(provider_type, &can));
+    ["exec", "webhook"]
+        .into_iter()
+        .for_each(|provider_type| conformance::assert_documented(provider_type, &can));
 }
 
 #[tokio::test(flavor = "multi_thread")]

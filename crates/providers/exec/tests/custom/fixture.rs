@@ -100,7 +100,7 @@ pub(crate) fn template(name: &str) -> String {
 fn spec(instance: &str) -> LaunchSpec {
     LaunchSpec {
         workload: "w".into(),
-        pool: "p".into(),
+        offering: "p".into(),
         instance: instance.into(),
         attempt: 1,
         kind: NodeKind::Worker,
@@ -116,21 +116,21 @@ fn spec(instance: &str) -> LaunchSpec {
 
 pub(crate) async fn launch(provider: &ExecProvider, instance: &str) -> Result<CloudId, ProviderError> {
     let spec = spec(instance);
-    provider.launch(&spec, &LaunchToken::of(&spec.instance, spec.attempt)).await
+    provider.launch(&spec, &LaunchToken::from_attempt(&spec.instance, spec.attempt)).await
 }
 
 #[async_trait]
-impl conformance::Subject for Fixture {
+impl conformance::ProviderFixture for Fixture {
     async fn connect(&self) -> std::sync::Arc<dyn Provider> {
         std::sync::Arc::new(self.open("ours"))
     }
     fn spec(&self) -> LaunchSpec {
         spec("i")
     }
-    fn refused(&self) -> Option<LaunchSpec> {
+    fn refused_spec(&self) -> Option<LaunchSpec> {
         Some(LaunchSpec { template: json!(null), ..spec("i") })
     }
-    async fn foreign(&self) -> Vec<CloudId> {
+    async fn create_foreign_machines(&self) -> Vec<CloudId> {
         vec![launch(&self.open("theirs"), "theirs").await.expect("a good launch")]
     }
     async fn second_site(&self) -> Option<std::sync::Arc<dyn Provider>> {
@@ -142,7 +142,7 @@ impl conformance::Subject for Fixture {
         std::fs::write(file, name).expect("it is written");
         true
     }
-    async fn foreign_lives(&self) -> bool {
+    async fn foreign_machines_exist(&self) -> bool {
         let theirs = self.open("theirs");
         let machines = theirs.list().await.expect("a listing").instances;
         for machine in &machines {

@@ -3,7 +3,7 @@
 use super::{Deletion, GroupRecord, RecordedIncrease, Stage, State, UnconfirmedDecrease};
 use crate::group::now;
 use ostler_model::{CloudId, LaunchToken, Timestamp};
-use ostler_replicas::{End, Ended, Waiting};
+use ostler_replicas::{RemovalState, RemovedMachine, WaitingLaunch};
 use serde::Deserialize;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -67,13 +67,13 @@ fn migrate_group(
     let mut migrated = GroupRecord { last_increase, pending_decrease, total_delta, ..GroupRecord::default() };
     for Outstanding { launch, since } in outstanding {
         let launch = launch.migrate(&mut migrated.heads);
-        migrated.ledger.waiting.push(Waiting { launch, since });
+        migrated.ledger.waiting.push(WaitingLaunch { launch, since });
     }
 
     for EndedMachine { id, machine } in ended {
-        let how = if machine.deletion().is_some() { End::Terminated } else { End::Lost };
+        let how = if machine.deletion().is_some() { RemovalState::Terminated } else { RemovalState::Lost };
         let launch = machine.launch.map(|launch| launch.migrate(&mut migrated.heads));
-        migrated.ledger.ended.push(Ended { id, launch, at: now(), how });
+        migrated.ledger.removed.push(RemovedMachine { id, launch, at: now(), state: how });
     }
 
     for (id, machine) in machines {
@@ -81,7 +81,12 @@ fn migrate_group(
         let launch = machine.launch.map(|launch| launch.migrate(&mut migrated.heads));
         if let Some(deletion) = deletion {
             migrated.deletions.insert(id.clone(), deletion);
-            migrated.ledger.ended.push(Ended { id, launch, at: deletion.at, how: End::Terminating });
+            migrated.ledger.removed.push(RemovedMachine {
+                id,
+                launch,
+                at: deletion.at,
+                state: RemovalState::Terminating,
+            });
         } else {
             migrated.ledger.machines.insert(id, launch);
         }

@@ -3,7 +3,7 @@
 use ostler_config::provider_for_test;
 use ostler_model::{Access, CloudId, CloudPhase, FailureClass, LaunchToken, NodeKind};
 use ostler_provider::{LaunchSpec, Listing, Provider, ProviderError, ServedPool};
-use ostler_provider_externalgrpc::double::{Cloud, Fleet};
+use ostler_provider_externalgrpc::mock::{MockGroup, MockServer};
 use ostler_provider_externalgrpc::{Config, ExternalGrpcProvider, Timing};
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -19,14 +19,17 @@ pub(crate) const fn ms(n: u64) -> Duration {
 pub(crate) struct Place {
     _dir: tempfile::TempDir,
     pub(crate) config: Config,
-    pub(crate) cloud: Cloud,
+    pub(crate) cloud: MockServer,
 }
 
 impl Place {
     /// A cloud with one group, `g`, of pool `p`.
-    pub(crate) async fn new(fleet: Fleet) -> Self {
-        let cloud =
-            Cloud::start([("g", fleet), ("theirs", Fleet::default().with(&["cloud:///theirs/m-1"]))]).await;
+    pub(crate) async fn new(fleet: MockGroup) -> Self {
+        let cloud = MockServer::start([
+            ("g", fleet),
+            ("theirs", MockGroup::default().with_machines(&["cloud:///theirs/m-1"])),
+        ])
+        .await;
         let dir = tempfile::tempdir().expect("a temporary directory");
         let config = config(&cloud.address(), &dir);
         Self { _dir: dir, config, cloud }
@@ -37,12 +40,12 @@ impl Place {
     }
 
     pub(crate) fn target(&self) -> i32 {
-        self.cloud.world(|world| world.fleets["g"].target)
+        self.cloud.with_state(|world| world.groups["g"].target)
     }
 
     /// Machines of the group whose end nobody asked for.
     pub(crate) fn alive(&self) -> Vec<String> {
-        self.cloud.world(|world| world.fleets["g"].alive().map(|machine| machine.id.clone()).collect())
+        self.cloud.with_state(|world| world.groups["g"].alive().map(|machine| machine.id.clone()).collect())
     }
 
     /// The launches that wait for a machine, according to the ledger.
@@ -52,22 +55,22 @@ impl Place {
         state["groups"]["g"]["ledger"]["waiting"].as_array().map_or(0, Vec::len)
     }
 
-    pub(crate) fn fleet(&self, change: impl FnOnce(&mut Fleet)) {
-        self.cloud.world(|world| change(world.fleets.get_mut("g").expect("it is there")));
+    pub(crate) fn fleet(&self, change: impl FnOnce(&mut MockGroup)) {
+        self.cloud.with_state(|world| change(world.groups.get_mut("g").expect("it is there")));
     }
 
     pub(crate) fn changes(&self) -> Vec<String> {
-        self.cloud.world(|world| world.changes.clone())
+        self.cloud.with_state(|world| world.changes.clone())
     }
 
     pub(crate) fn count(&self, call: &str) -> u32 {
-        self.cloud.world(|world| world.count(call))
+        self.cloud.with_state(|world| world.count(call))
     }
 }
 
 /// The pool of group `g`.
 pub(crate) fn pool() -> ServedPool {
-    ServedPool { workload: "w".into(), pool: "p".into(), template: serde_json::json!({"group": "g"}) }
+    ServedPool { workload: "w".into(), offering: "p".into(), template: serde_json::json!({"group": "g"}) }
 }
 
 /// Told of its one pool.
@@ -83,7 +86,7 @@ pub(crate) fn config(address: &str, dir: &tempfile::TempDir) -> Config {
         Config::new(settings, state_file, Access::ReadWrite).expect("there are no files to read");
     config.timing = Timing {
         poll: ms(20),
-        patience: ms(8_000),
+        operation_timeout: ms(8_000),
         settle: ms(400),
         increase_within: ms(500),
         ..Timing::default()
@@ -94,7 +97,7 @@ pub(crate) fn config(address: &str, dir: &tempfile::TempDir) -> Config {
 pub(crate) fn spec(instance: &str) -> LaunchSpec {
     LaunchSpec {
         workload: "w".into(),
-        pool: "p".into(),
+        offering: "p".into(),
         instance: instance.into(),
         attempt: 1,
         kind: NodeKind::Worker,
@@ -114,7 +117,7 @@ pub(crate) async fn try_launch(
     attempt: u32,
 ) -> Result<CloudId, ProviderError> {
     let spec = LaunchSpec { attempt, ..spec(instance) };
-    provider.launch(&spec, &LaunchToken::of(&spec.instance, spec.attempt)).await
+    provider.launch(&spec, &LaunchToken::from_attempt(&spec.instance, spec.attempt)).await
 }
 
 /// As callers do it: what is transient is repeated.

@@ -4,7 +4,7 @@
 use crate::common::{Place, listed, ms, serving, try_launch, until};
 use ostler_model::{FailureClass, Millis};
 use ostler_provider::{Provider, ProviderError};
-use ostler_provider_externalgrpc::double::{Fault, Fleet};
+use ostler_provider_externalgrpc::mock::{Fault, MockGroup};
 use ostler_provider_externalgrpc::{ExternalGrpcProvider, FileStorage, Storage};
 use std::io;
 use std::sync::Arc;
@@ -49,9 +49,9 @@ struct Lives {
 
 impl Lives {
     async fn begin(death: Death) -> Self {
-        let mut place = Place::new(Fleet::default()).await;
+        let mut place = Place::new(MockGroup::default()).await;
         place.config.settings.timeout = Millis(500);
-        place.config.timing.patience = ms(2_000);
+        place.config.timing.operation_timeout = ms(2_000);
         place.config.timing.settle = ms(1_000);
         place.config.timing.give_up_after = ms(10_000);
         let (left, keeps_last) = match death {
@@ -60,13 +60,13 @@ impl Lives {
             Death::InsteadOfCall(..) | Death::AfterCall(..) => (i64::MAX, false),
         };
         match death {
-            Death::InsteadOfCall(call, n) => place.cloud.world(|world| {
-                world.fault(call, &vec![Fault::Nothing; n]);
-                world.fault(call, &[Fault::Hang]);
+            Death::InsteadOfCall(call, n) => place.cloud.with_state(|world| {
+                world.inject_faults(call, &vec![Fault::Nothing; n]);
+                world.inject_faults(call, &[Fault::Hang]);
             }),
-            Death::AfterCall(call, n) => place.cloud.world(|world| {
-                world.fault(call, &vec![Fault::Nothing; n]);
-                world.fault(call, &[Fault::LostAnswer]);
+            Death::AfterCall(call, n) => place.cloud.with_state(|world| {
+                world.inject_faults(call, &vec![Fault::Nothing; n]);
+                world.inject_faults(call, &[Fault::LostResponse]);
             }),
             Death::BeforeWrite(_) | Death::AfterWrite(_) => {}
         }
@@ -123,7 +123,7 @@ async fn live(death: Death) -> u32 {
     lives.place.fleet(|fleet| fleet.failing = Some(("STOCKOUT", "none", 1)));
     let refused = lives.settle(async |p| try_launch(p, "k", 1).await).await.expect_err("it cannot be made");
     assert_eq!((refused.class, refused.code), (FailureClass::OutOfCapacity, "OSTLER-P308"), "{death:?}");
-    lives.place.fleet(|fleet| (fleet.failing, fleet.dry) = (None, true));
+    lives.place.fleet(|fleet| (fleet.failing, fleet.is_out_of_capacity) = (None, true));
     let refused = lives.settle(async |p| try_launch(p, "l", 1).await).await.expect_err("it does not come");
     assert_eq!((refused.class, refused.code), (FailureClass::OutOfCapacity, "OSTLER-P310"), "{death:?}");
 

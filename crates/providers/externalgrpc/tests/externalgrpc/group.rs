@@ -4,7 +4,7 @@
 use crate::common::{PATIENCE, Place, launch, launch_all, listed, listing, ms, spec, try_launch, until};
 use ostler_model::{CloudPhase, FailureClass, LaunchToken, Millis};
 use ostler_provider::Provider;
-use ostler_provider_externalgrpc::double::{Fault, Fleet};
+use ostler_provider_externalgrpc::mock::{Fault, MockGroup};
 use std::time::Instant;
 use tonic::Code;
 
@@ -12,7 +12,7 @@ const STOCKOUT: (&str, &str, i32) = ("STOCKOUT", "no such machine in zone a", 1)
 
 #[tokio::test]
 async fn what_cannot_be_made_is_refused_and_counts_no_longer() {
-    let place = Place::new(Fleet { failing: Some(STOCKOUT), ..Fleet::default() }).await;
+    let place = Place::new(MockGroup { failing: Some(STOCKOUT), ..MockGroup::default() }).await;
     let provider = place.open().await;
     let error = try_launch(&provider, "i", 1).await.expect_err("it could not be made");
     assert_eq!((error.class, error.code), (FailureClass::OutOfCapacity, "OSTLER-P308"));
@@ -29,7 +29,7 @@ async fn what_cannot_be_made_is_refused_and_counts_no_longer() {
 
 #[tokio::test]
 async fn a_refused_token_can_be_asked_again() {
-    let place = Place::new(Fleet { failing: Some(("QUOTA", "8 CPUs", 1)), ..Fleet::default() }).await;
+    let place = Place::new(MockGroup { failing: Some(("QUOTA", "8 CPUs", 1)), ..MockGroup::default() }).await;
     let provider = place.open().await;
     let error = try_launch(&provider, "i", 1).await.expect_err("it could not be made");
     assert_eq!(error.class, FailureClass::Quota);
@@ -41,9 +41,9 @@ async fn a_refused_token_can_be_asked_again() {
 
 #[tokio::test]
 async fn an_end_of_a_broken_machine_that_is_not_heard_is_asked_again() {
-    let place = Place::new(Fleet { failing: Some(STOCKOUT), ..Fleet::default() }).await;
-    place.cloud.world(|world| {
-        world.fault(
+    let place = Place::new(MockGroup { failing: Some(STOCKOUT), ..MockGroup::default() }).await;
+    place.cloud.with_state(|world| {
+        world.inject_faults(
             "NodeGroupDeleteNodes",
             &[Fault::Status(Code::Unavailable), Fault::Status(Code::Internal)],
         );
@@ -56,8 +56,10 @@ async fn an_end_of_a_broken_machine_that_is_not_heard_is_asked_again() {
 
 #[tokio::test]
 async fn what_does_not_come_is_taken_back_once() {
-    let mut place = Place::new(Fleet { dry: true, ..Fleet::default().with(&["a", "b"]) }).await;
-    place.config.timing.patience = ms(100);
+    let mut place =
+        Place::new(MockGroup { is_out_of_capacity: true, ..MockGroup::default().with_machines(&["a", "b"]) })
+            .await;
+    place.config.timing.operation_timeout = ms(100);
     place.config.timing.give_up_after = ms(4_000);
     let provider = place.open().await;
     let mut tasks = tokio::task::JoinSet::new();
@@ -67,9 +69,9 @@ async fn what_does_not_come_is_taken_back_once() {
     }
     until("the size grew", async || place.target() == 5).await;
     // One of three appears.
-    place.fleet(|fleet| fleet.dry = false);
+    place.fleet(|fleet| fleet.is_out_of_capacity = false);
     until("one came", async || place.alive().len() >= 3).await;
-    place.fleet(|fleet| fleet.dry = true);
+    place.fleet(|fleet| fleet.is_out_of_capacity = true);
     let came = place.alive().len() as i32;
     let outcomes = tasks.join_all().await;
     let given_up = outcomes.iter().filter_map(|outcome| outcome.as_ref().err());
@@ -88,9 +90,11 @@ async fn what_does_not_come_is_taken_back_once() {
 
 #[tokio::test]
 async fn a_size_whose_answer_was_lost_is_taken_back_once() {
-    let mut place = Place::new(Fleet { dry: true, ..Fleet::default() }).await;
+    let mut place = Place::new(MockGroup { is_out_of_capacity: true, ..MockGroup::default() }).await;
     place.config.timing.give_up_after = ms(1_500);
-    place.cloud.world(|world| world.fault("NodeGroupDecreaseTargetSize", &[Fault::LostAnswer]));
+    place
+        .cloud
+        .with_state(|world| world.inject_faults("NodeGroupDecreaseTargetSize", &[Fault::LostResponse]));
     let provider = place.open().await;
     let error = try_launch(&provider, "i", 1).await.expect_err("nothing comes");
     assert_eq!(error.code, "OSTLER-P310", "{error}");
@@ -99,9 +103,15 @@ async fn a_size_whose_answer_was_lost_is_taken_back_once() {
 
 #[tokio::test]
 async fn taking_back_leaves_what_the_cloud_replaces() {
-    let mut place = Place::new(Fleet { dry: true, ..Fleet::default().with(&["a", "b", "c", "d"]) }).await;
+    let mut place = Place::new(MockGroup {
+        is_out_of_capacity: true,
+        ..MockGroup::default().with_machines(&["a", "b", "c", "d"])
+    })
+    .await;
     place.config.timing.give_up_after = ms(1_500);
-    place.cloud.world(|world| world.fault("NodeGroupDecreaseTargetSize", &[Fault::LostAnswer]));
+    place
+        .cloud
+        .with_state(|world| world.inject_faults("NodeGroupDecreaseTargetSize", &[Fault::LostResponse]));
     let provider = place.open().await;
     assert_eq!(listed(&provider).await.len(), 4);
     place.fleet(|fleet| fleet.machines.truncate(1));
@@ -112,7 +122,7 @@ async fn taking_back_leaves_what_the_cloud_replaces() {
 
 #[tokio::test]
 async fn a_repeated_end_lowers_the_size_once() {
-    let place = Place::new(Fleet { notices: PATIENCE, ..Fleet::default() }).await;
+    let place = Place::new(MockGroup { deletion_delay: PATIENCE, ..MockGroup::default() }).await;
     let mut provider = place.open().await;
     let ids = launch_all(&provider, &["i", "j", "k"]).await;
     for round in 0..10 {
@@ -125,7 +135,7 @@ async fn a_repeated_end_lowers_the_size_once() {
     let shown = listed(&provider).await.into_iter().find(|(id, ..)| *id == ids[0].as_str());
     assert_eq!(shown.map(|(.., phase)| phase), Some(CloudPhase::Stopping), "the cloud has not noticed yet");
     assert_eq!((place.count("NodeGroupDeleteNodes"), place.target()), (1, 2));
-    place.fleet(|fleet| fleet.notices = ms(0));
+    place.fleet(|fleet| fleet.deletion_delay = ms(0));
     until("it is gone", async || listed(&provider).await.len() == 2).await;
     provider.terminate(&ids[0]).await.expect("it has ended");
     assert_eq!((place.count("NodeGroupDeleteNodes"), place.target(), place.alive().len()), (1, 2, 2));
@@ -133,10 +143,10 @@ async fn a_repeated_end_lowers_the_size_once() {
 
 #[tokio::test]
 async fn an_end_whose_answer_was_lost_is_not_asked_again() {
-    let place = Place::new(Fleet { notices: ms(60_000), ..Fleet::default() }).await;
+    let place = Place::new(MockGroup { deletion_delay: ms(60_000), ..MockGroup::default() }).await;
     let provider = place.open().await;
     let ids = launch_all(&provider, &["i", "j"]).await;
-    place.cloud.world(|world| world.fault("NodeGroupDeleteNodes", &[Fault::LostAnswer]));
+    place.cloud.with_state(|world| world.inject_faults("NodeGroupDeleteNodes", &[Fault::LostResponse]));
     let error = provider.terminate(&ids[0]).await.expect_err("no answer");
     assert_eq!((error.class, error.code), (FailureClass::Transient, "OSTLER-P305"));
     provider.terminate(&ids[0]).await.expect("the size says that it was heard");
@@ -145,11 +155,11 @@ async fn an_end_whose_answer_was_lost_is_not_asked_again() {
 
 #[tokio::test]
 async fn what_is_heard_late_is_not_asked_for_twice() {
-    let mut place = Place::new(Fleet { notices: ms(60_000), ..Fleet::default() }).await;
+    let mut place = Place::new(MockGroup { deletion_delay: ms(60_000), ..MockGroup::default() }).await;
     place.config.settings.timeout = Millis(300);
     place.config.timing.settle = ms(20_000);
     for call in ["NodeGroupIncreaseSize", "NodeGroupDeleteNodes"] {
-        place.cloud.world(|world| world.fault(call, &[Fault::Late(ms(900))]));
+        place.cloud.with_state(|world| world.inject_faults(call, &[Fault::Late(ms(900))]));
     }
     let provider = place.open().await;
     let id = launch(&provider, "i").await;
@@ -161,11 +171,13 @@ async fn what_is_heard_late_is_not_asked_for_twice() {
 
 #[tokio::test]
 async fn what_is_taken_back_late_is_taken_back_once() {
-    let mut place = Place::new(Fleet { dry: true, ..Fleet::default() }).await;
+    let mut place = Place::new(MockGroup { is_out_of_capacity: true, ..MockGroup::default() }).await;
     place.config.settings.timeout = Millis(300);
     place.config.timing.settle = ms(20_000);
     place.config.timing.give_up_after = ms(4_000);
-    place.cloud.world(|world| world.fault("NodeGroupDecreaseTargetSize", &[Fault::Late(ms(900))]));
+    place
+        .cloud
+        .with_state(|world| world.inject_faults("NodeGroupDecreaseTargetSize", &[Fault::Late(ms(900))]));
     let provider = place.open().await;
     let mut code = "";
     until("it is given up", async || {
@@ -180,10 +192,12 @@ async fn what_is_taken_back_late_is_taken_back_once() {
 
 #[tokio::test]
 async fn an_end_that_was_not_heard_is_asked_again() {
-    let place = Place::new(Fleet::default()).await;
+    let place = Place::new(MockGroup::default()).await;
     let provider = place.open().await;
     let ids = launch_all(&provider, &["i", "j"]).await;
-    place.cloud.world(|world| world.fault("NodeGroupDeleteNodes", &[Fault::Status(Code::Unavailable)]));
+    place
+        .cloud
+        .with_state(|world| world.inject_faults("NodeGroupDeleteNodes", &[Fault::Status(Code::Unavailable)]));
     let began = Instant::now();
     provider.terminate(&ids[0]).await.expect_err("not heard");
     until("it is asked again", async || {
@@ -199,8 +213,8 @@ async fn an_end_that_was_not_heard_is_asked_again() {
 
 #[tokio::test]
 async fn an_end_that_never_comes_is_said_and_costs_no_other_machine() {
-    let mut place = Place::new(Fleet { notices: ms(60_000), ..Fleet::default() }).await;
-    place.config.timing.ask_again_after = ms(50);
+    let mut place = Place::new(MockGroup { deletion_delay: ms(60_000), ..MockGroup::default() }).await;
+    place.config.timing.retry_deletion_after = ms(50);
     let provider = place.open().await;
     let ids = launch_all(&provider, &["i", "j"]).await;
     provider.terminate(&ids[0]).await.expect("accepted");
@@ -212,7 +226,11 @@ async fn an_end_that_never_comes_is_said_and_costs_no_other_machine() {
 
 #[tokio::test]
 async fn what_the_cloud_replaces_is_used_first() {
-    let place = Place::new(Fleet { dry: true, ..Fleet::default().with(&["a", "b", "c"]) }).await;
+    let place = Place::new(MockGroup {
+        is_out_of_capacity: true,
+        ..MockGroup::default().with_machines(&["a", "b", "c"])
+    })
+    .await;
     let provider = place.open().await;
     assert_eq!(listed(&provider).await.len(), 3);
     // Two vanish, and the group makes others in their place.
@@ -221,7 +239,7 @@ async fn what_the_cloud_replaces_is_used_first() {
     // A machine that came before its launch would be adopted instead.
     let come_late = async {
         until("both launches wait", async || place.waiting() == 2).await;
-        place.fleet(|fleet| fleet.dry = false);
+        place.fleet(|fleet| fleet.is_out_of_capacity = false);
     };
     let (ids, ()) = tokio::join!(launch_all(&provider, &["i", "j"]), come_late);
     assert_eq!((ids.len(), place.target()), (2, 3));
@@ -232,7 +250,7 @@ async fn what_the_cloud_replaces_is_used_first() {
 
 #[tokio::test]
 async fn machines_that_were_there_are_adopted_and_not_given_away() {
-    let place = Place::new(Fleet::default().with(&["a", "b"])).await;
+    let place = Place::new(MockGroup::default().with_machines(&["a", "b"])).await;
     let provider = place.open().await;
     // Before anything was listed.
     let id = launch(&provider, "i").await;
@@ -248,11 +266,11 @@ async fn machines_that_were_there_are_adopted_and_not_given_away() {
 
 #[tokio::test]
 async fn why_a_machine_cannot_be_made_is_said_where_a_person_looks() {
-    let place = Place::new(Fleet::default().with(&["a"])).await;
+    let place = Place::new(MockGroup::default().with_machines(&["a"])).await;
     let provider = place.open().await;
     let id = launch(&provider, "i").await;
     place.fleet(|fleet| {
-        fleet.notices = ms(60_000);
+        fleet.deletion_delay = ms(60_000);
         let machine =
             fleet.machines.iter_mut().find(|machine| machine.id == id.as_str()).expect("it is there");
         machine.failed = Some(STOCKOUT);
@@ -266,7 +284,7 @@ async fn why_a_machine_cannot_be_made_is_said_where_a_person_looks() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn launches_at_once_share_their_calls() {
-    let place = Place::new(Fleet { appears: ms(300), ..Fleet::default() }).await;
+    let place = Place::new(MockGroup { listing_delay: ms(300), ..MockGroup::default() }).await;
     let provider = place.open().await;
     let names: Vec<String> = (0..24).map(|n| format!("i-{n}")).collect();
     let names: Vec<&str> = names.iter().map(String::as_str).collect();
@@ -280,15 +298,15 @@ async fn launches_at_once_share_their_calls() {
 
 #[tokio::test]
 async fn a_new_attempt_takes_the_place_of_the_one_before() {
-    let mut place = Place::new(Fleet { dry: true, ..Fleet::default() }).await;
+    let mut place = Place::new(MockGroup { is_out_of_capacity: true, ..MockGroup::default() }).await;
     place.config.settings.timeout = Millis(500);
-    place.config.timing.patience = ms(0);
+    place.config.timing.operation_timeout = ms(0);
     let provider = place.open().await;
     for attempt in 1..=3 {
         let error = try_launch(&provider, "i", attempt).await.expect_err("nothing comes");
         assert_eq!(error.class, FailureClass::Transient, "{error}");
     }
-    place.fleet(|fleet| fleet.dry = false);
+    place.fleet(|fleet| fleet.is_out_of_capacity = false);
     until("it is there", async || try_launch(&provider, "i", 3).await.is_ok()).await;
     assert_eq!(place.changes(), ["increase g +1"]);
     assert_eq!(listed(&provider).await.len(), 1);
@@ -297,7 +315,7 @@ async fn a_new_attempt_takes_the_place_of_the_one_before() {
 
 #[tokio::test]
 async fn a_full_group_refuses_what_is_too_much() {
-    let place = Place::new(Fleet { max: 2, ..Fleet::default() }).await;
+    let place = Place::new(MockGroup { max: 2, ..MockGroup::default() }).await;
     let provider = place.open().await;
     let mut tasks = tokio::task::JoinSet::new();
     for instance in ["i", "j", "k", "l"] {
@@ -313,14 +331,14 @@ async fn a_full_group_refuses_what_is_too_much() {
 
 #[tokio::test]
 async fn a_refused_size_refuses_the_launch_by_its_class() {
-    let place = Place::new(Fleet::default()).await;
+    let place = Place::new(MockGroup::default()).await;
     let provider = place.open().await;
     for (code, class) in [
         (Code::ResourceExhausted, FailureClass::OutOfCapacity),
         (Code::PermissionDenied, FailureClass::Denied),
         (Code::InvalidArgument, FailureClass::Permanent),
     ] {
-        place.cloud.world(|world| world.fault("NodeGroupIncreaseSize", &[Fault::Status(code)]));
+        place.cloud.with_state(|world| world.inject_faults("NodeGroupIncreaseSize", &[Fault::Status(code)]));
         let error = try_launch(&provider, "i", 1).await.expect_err("refused");
         assert_eq!((error.class, error.code), (class, "OSTLER-P306"), "{error}");
     }
@@ -332,10 +350,10 @@ async fn a_refused_size_refuses_the_launch_by_its_class() {
 #[tokio::test]
 async fn a_size_whose_answer_was_lost_or_is_shown_late_is_not_asked_for_twice() {
     let lag = ms(300);
-    let mut place = Place::new(Fleet { lag, appears: ms(700), ..Fleet::default() }).await;
+    let mut place = Place::new(MockGroup { lag, listing_delay: ms(700), ..MockGroup::default() }).await;
     place.config.settings.timeout = Millis(300);
     place.config.timing.settle = ms(20_000);
-    place.cloud.world(|world| world.fault("NodeGroupIncreaseSize", &[Fault::LostAnswer]));
+    place.cloud.with_state(|world| world.inject_faults("NodeGroupIncreaseSize", &[Fault::LostResponse]));
     let provider = place.open().await;
     launch_all(&provider, &["i", "j"]).await;
     assert_eq!((place.target(), place.alive().len()), (2, 2));
@@ -343,12 +361,12 @@ async fn a_size_whose_answer_was_lost_or_is_shown_late_is_not_asked_for_twice() 
 
 #[tokio::test]
 async fn a_machine_that_is_missing_from_one_listing_is_the_same_again() {
-    let place = Place::new(Fleet::default()).await;
+    let place = Place::new(MockGroup::default()).await;
     let provider = place.open().await;
     let id = launch(&provider, "i").await;
-    let machines = place.cloud.world(|world| {
-        let fleet = world.fleets.get_mut("g").expect("it is there");
-        (fleet.target, fleet.dry) = (0, true);
+    let machines = place.cloud.with_state(|world| {
+        let fleet = world.groups.get_mut("g").expect("it is there");
+        (fleet.target, fleet.is_out_of_capacity) = (0, true);
         std::mem::take(&mut fleet.machines)
     });
     assert_eq!(listed(&provider).await, []);
@@ -359,14 +377,14 @@ async fn a_machine_that_is_missing_from_one_listing_is_the_same_again() {
 
 #[tokio::test]
 async fn a_listing_is_whole_or_an_error() {
-    let place = Place::new(Fleet::default().with(&["a"])).await;
+    let place = Place::new(MockGroup::default().with_machines(&["a"])).await;
     let provider = place.open().await;
     for call in ["Refresh", "NodeGroupNodes"] {
-        place.cloud.world(|world| world.fault(call, &[Fault::Status(Code::Internal)]));
+        place.cloud.with_state(|world| world.inject_faults(call, &[Fault::Status(Code::Internal)]));
         let error = provider.list().await.expect_err("not whole");
         assert!(error.class == FailureClass::Transient && error.message.contains(call), "{error}");
     }
-    place.fleet(|fleet| *fleet = std::mem::take(fleet).with(&["b", "b", ""]));
+    place.fleet(|fleet| *fleet = std::mem::take(fleet).with_machines(&["b", "b", ""]));
     let listing = provider.list().await.expect("whole, but for two");
     let ids: Vec<_> = listing.instances.iter().map(|machine| machine.id.as_str()).collect();
     assert_eq!(ids, ["a", "b"]);
@@ -381,7 +399,7 @@ async fn a_listing_is_whole_or_an_error() {
 
 #[tokio::test]
 async fn a_minimum_of_the_group_is_said() {
-    let place = Place::new(Fleet { min: 1, ..Fleet::default().with(&["a"]) }).await;
+    let place = Place::new(MockGroup { min: 1, ..MockGroup::default().with_machines(&["a"]) }).await;
     let provider = place.open().await;
     for _ in 0..2 {
         let error = provider.terminate(&"a".into()).await.expect_err("the group keeps it");
@@ -395,7 +413,7 @@ async fn a_minimum_of_the_group_is_said() {
 
 #[tokio::test]
 async fn a_pool_has_the_group_of_its_template_or_of_its_name() {
-    let place = Place::new(Fleet::default()).await;
+    let place = Place::new(MockGroup::default()).await;
     let provider = place.open().await;
     for (template, code, word) in [
         (serde_json::Value::Null, "OSTLER-P311", "group \"p\""),
@@ -403,8 +421,9 @@ async fn a_pool_has_the_group_of_its_template_or_of_its_name() {
         (serde_json::json!({"grup": "g"}), "OSTLER-P301", "grup"),
     ] {
         let spec = ostler_provider::LaunchSpec { template, ..spec("i") };
-        let error = provider.launch(&spec, &LaunchToken::of(&spec.instance, 1)).await.expect_err("refused");
+        let error =
+            provider.launch(&spec, &LaunchToken::from_attempt(&spec.instance, 1)).await.expect_err("refused");
         assert!(error.code == code && error.message.contains(word), "{error}");
     }
-    assert_eq!(place.cloud.world(|world| world.calls.len()), 0, "nothing was asked");
+    assert_eq!(place.cloud.with_state(|world| world.calls.len()), 0, "nothing was asked");
 }

@@ -3,7 +3,7 @@
 use crate::common::{PATIENCE, Place, config, launch, listed, ms, pool, serving, spec, try_launch};
 use ostler_model::{FailureClass, LaunchToken, Millis};
 use ostler_provider::{LaunchSpec, Provider, ServedPool};
-use ostler_provider_externalgrpc::double::{Cloud, Fault, Fleet};
+use ostler_provider_externalgrpc::mock::{Fault, MockGroup, MockServer};
 use ostler_provider_externalgrpc::{Config, ExternalGrpcProvider, Tls};
 use serde_json::json;
 use std::time::{Duration, Instant};
@@ -55,12 +55,12 @@ async fn a_server_that_is_none_is_said_in_time() {
 
 #[tokio::test]
 async fn a_server_that_hangs_costs_one_deadline() {
-    let mut place = Place::new(Fleet::default()).await;
+    let mut place = Place::new(MockGroup::default()).await;
     // Nobody else calls in between.
     place.config.timing.poll = PATIENCE;
     let provider = place.open().await;
     for call in ["Refresh", "NodeGroupNodes", "NodeGroupTargetSize", "NodeGroups", "NodeGroupIncreaseSize"] {
-        place.cloud.world(|world| world.fault(call, &[Fault::Hang]));
+        place.cloud.with_state(|world| world.inject_faults(call, &[Fault::Hang]));
         let error = try_launch(&provider, "i", 1).await.expect_err("no answer");
         assert_eq!((error.class, error.code), (FailureClass::Transient, "OSTLER-P305"), "{error}");
         assert!(error.message.contains(call), "{error}");
@@ -72,7 +72,7 @@ async fn a_server_that_hangs_costs_one_deadline() {
 
 #[tokio::test]
 async fn too_much_is_refused() {
-    let mut place = Place::new(Fleet::default().with(&["a"])).await;
+    let mut place = Place::new(MockGroup::default().with_machines(&["a"])).await;
     // Size is what counts here, not the speed of an unoptimized build.
     place.config.settings.timeout = Millis(60_000);
     let provider = place.open().await;
@@ -95,16 +95,16 @@ async fn too_much_is_refused() {
 }
 
 fn double_machine(
-    like: &ostler_provider_externalgrpc::double::Machine,
+    like: &ostler_provider_externalgrpc::mock::Machine,
     id: String,
-) -> ostler_provider_externalgrpc::double::Machine {
-    ostler_provider_externalgrpc::double::Machine { id, ..like.clone() }
+) -> ostler_provider_externalgrpc::mock::Machine {
+    ostler_provider_externalgrpc::mock::Machine { id, ..like.clone() }
 }
 
 #[tokio::test]
 async fn odd_sizes_and_ids_do_no_harm() {
     let long = "x".repeat(2_000);
-    let place = Place::new(Fleet::default().with(&["a", &long, "b\n"])).await;
+    let place = Place::new(MockGroup::default().with_machines(&["a", &long, "b\n"])).await;
     let provider = place.open().await;
     let listing = provider.list().await.expect("the rest stands");
     assert_eq!((listing.instances.len(), listing.skipped.len()), (1, 2));
@@ -133,7 +133,7 @@ async fn tls_both_ways() {
     let server = ServerTlsConfig::new()
         .identity(Identity::from_pem(pem("server.pem"), pem("server.key")))
         .client_ca_root(Certificate::from_pem(pem("ca.pem")));
-    let cloud = Cloud::start_tls([("g", Fleet::default())], server).await;
+    let cloud = MockServer::start_tls([("g", MockGroup::default())], server).await;
     let (_, port) =
         cloud.address().rsplit_once(':').map(|(a, b)| (a.to_owned(), b.to_owned())).expect("a port");
     let address = format!("localhost:{port}");
@@ -185,10 +185,10 @@ async fn mistakes_of_the_configuration_are_named() {
 
 #[tokio::test]
 async fn pools_come_and_go_while_it_runs() {
-    let place = Place::new(Fleet::default()).await;
+    let place = Place::new(MockGroup::default()).await;
     let provider = place.open().await;
     let machine = launch(&provider, "i").await;
-    let other = |template: serde_json::Value| ServedPool { pool: "q".into(), template, ..pool() };
+    let other = |template: serde_json::Value| ServedPool { offering: "q".into(), template, ..pool() };
     for (word, template) in [
         ("another pool uses it", json!({"group": "g"})),
         ("empty", json!({"group": ""})),
@@ -198,25 +198,25 @@ async fn pools_come_and_go_while_it_runs() {
         assert!(error.code == "OSTLER-P301" && error.message.contains(word), "{error}");
         assert_eq!(listed(&provider).await.len(), 1, "what was told before stays");
     }
-    let spec = LaunchSpec { pool: "q".into(), template: json!({"group": "late"}), ..spec("j") };
-    let token = LaunchToken::of(&spec.instance, spec.attempt);
+    let spec = LaunchSpec { offering: "q".into(), template: json!({"group": "late"}), ..spec("j") };
+    let token = LaunchToken::from_attempt(&spec.instance, spec.attempt);
     let error = provider.launch(&spec, &token).await.expect_err("nobody told of it");
     assert_eq!(error.class, FailureClass::Permanent, "{error}");
 
-    place.cloud.world(|world| world.fleets.insert("late".into(), Fleet::default()));
+    place.cloud.with_state(|world| world.groups.insert("late".into(), MockGroup::default()));
     provider.configure(&[pool(), other(json!({"group": "late"}))]).expect("a pool more");
     let late = provider.launch(&spec, &token).await.expect("a machine of the new pool");
     assert_eq!(listed(&provider).await.len(), 2);
     provider.configure(&[other(json!({"group": "late"}))]).expect("the first pool is gone");
     let left = provider.list().await.expect("a listing").instances;
-    assert_eq!(left.iter().map(|one| (&one.id, &one.pool)).collect::<Vec<_>>(), [(&late, &"q".into())]);
+    assert_eq!(left.iter().map(|one| (&one.id, &one.offering)).collect::<Vec<_>>(), [(&late, &"q".into())]);
     provider.terminate(&machine).await.expect("what is not ours is let alone");
     assert_eq!(place.alive().len(), 1);
 }
 
 #[tokio::test]
 async fn a_ledger_has_one_owner_and_one_form() {
-    let place = Place::new(Fleet::default()).await;
+    let place = Place::new(MockGroup::default()).await;
     let provider = place.open().await;
     launch(&provider, "i").await;
     let error = ExternalGrpcProvider::open(place.config.clone()).await.expect_err("it is taken");
@@ -235,7 +235,7 @@ async fn a_ledger_has_one_owner_and_one_form() {
 
 #[tokio::test]
 async fn no_secret_is_printed() {
-    let place = Place::new(Fleet::default()).await;
+    let place = Place::new(MockGroup::default()).await;
     let mut config = place.config.clone();
     config.tls = Some(Tls { ca: pem("ca.pem"), identity: Some((pem("client.pem"), pem("client.key"))) });
     let key = String::from_utf8_lossy(&pem("client.key")).lines().nth(1).map(str::to_owned).expect("a key");
@@ -248,8 +248,14 @@ async fn no_secret_is_printed() {
 
 #[tokio::test]
 async fn a_state_file_of_format_1_is_read_whole() {
-    let place = Place::new(Fleet { notices: ms(60_000), ..Fleet::default().with(&["a", "b", "c"]) }).await;
-    place.fleet(|fleet| (fleet.machines[2].ended, fleet.dry) = (Some(Instant::now()), true));
+    let place = Place::new(MockGroup {
+        deletion_delay: ms(60_000),
+        ..MockGroup::default().with_machines(&["a", "b", "c"])
+    })
+    .await;
+    place.fleet(|fleet| {
+        (fleet.machines[2].deleted_at, fleet.is_out_of_capacity) = (Some(Instant::now()), true)
+    });
     let file = &place.config.state_file;
     std::fs::create_dir_all(file.parent().expect("a directory")).expect("it is made");
     let now = ostler_provider::now().0.to_string();
@@ -267,7 +273,7 @@ async fn a_state_file_of_format_1_is_read_whole() {
     .assert_eq(&machines.join("\n"));
     assert_eq!(launch(&provider, "z").await.as_str(), "gone");
     provider.terminate(&"c".into()).await.expect("it was accepted before");
-    place.fleet(|fleet| fleet.dry = false);
+    place.fleet(|fleet| fleet.is_out_of_capacity = false);
     launch(&provider, "k").await;
     assert_eq!(place.changes(), [""; 0], "nothing is asked for a second time");
 }
@@ -276,8 +282,14 @@ async fn a_state_file_of_format_1_is_read_whole() {
 /// waits.
 #[tokio::test]
 async fn a_state_file_of_format_2_is_read_whole() {
-    let place = Place::new(Fleet { notices: ms(60_000), ..Fleet::default().with(&["a", "b", "c"]) }).await;
-    place.fleet(|fleet| (fleet.machines[2].ended, fleet.dry) = (Some(Instant::now()), true));
+    let place = Place::new(MockGroup {
+        deletion_delay: ms(60_000),
+        ..MockGroup::default().with_machines(&["a", "b", "c"])
+    })
+    .await;
+    place.fleet(|fleet| {
+        (fleet.machines[2].deleted_at, fleet.is_out_of_capacity) = (Some(Instant::now()), true)
+    });
     let file = &place.config.state_file;
     std::fs::create_dir_all(file.parent().expect("a directory")).expect("it is made");
     let now = ostler_provider::now().0.to_string();
@@ -295,7 +307,7 @@ async fn a_state_file_of_format_2_is_read_whole() {
         c Some(("i-2ee3a19d-3", 1)) Stopping"#]]
     .assert_eq(&machines.join("\n"));
     provider.terminate(&"c".into()).await.expect("it was accepted before");
-    place.fleet(|fleet| fleet.dry = false);
+    place.fleet(|fleet| fleet.is_out_of_capacity = false);
     launch(&provider, "i-2ee3a19d-4").await;
     assert_eq!(place.changes(), [""; 0], "nothing is asked for a second time");
 }

@@ -4,16 +4,16 @@
 use crate::common::{PATIENCE, Place, launch, launch_all, ms, try_launch, until};
 use ostler_model::{FailureClass, Labels, Millis, Node, NodeStatus, Resources};
 use ostler_provider::Provider;
-use ostler_provider_externalgrpc::double::{Fault, Fleet};
+use ostler_provider_externalgrpc::mock::{Fault, MockGroup};
 use std::sync::Arc;
 use tonic::Code;
 
 #[tokio::test]
 async fn a_slow_increase_is_not_repeated_even_after_a_restart() {
-    let mut place = Place::new(Fleet::default()).await;
+    let mut place = Place::new(MockGroup::default()).await;
     place.config.settings.timeout = Millis(500);
     place.config.timing.increase_within = PATIENCE;
-    place.cloud.world(|world| world.fault("NodeGroupIncreaseSize", &[Fault::Late(ms(3_000))]));
+    place.cloud.with_state(|world| world.inject_faults("NodeGroupIncreaseSize", &[Fault::Late(ms(3_000))]));
 
     let provider = place.open().await;
     until("the server has the call", async || {
@@ -29,9 +29,11 @@ async fn a_slow_increase_is_not_repeated_even_after_a_restart() {
 
 #[tokio::test]
 async fn an_increase_that_has_failed_refuses_its_launch() {
-    let mut place = Place::new(Fleet::default().with(&["a"])).await;
+    let mut place = Place::new(MockGroup::default().with_machines(&["a"])).await;
     place.config.timing.increase_within = PATIENCE * 2;
-    place.cloud.world(|world| world.fault("NodeGroupIncreaseSize", &[Fault::Status(Code::Unknown)]));
+    place
+        .cloud
+        .with_state(|world| world.inject_faults("NodeGroupIncreaseSize", &[Fault::Status(Code::Unknown)]));
     let provider = place.open().await;
 
     until("the launch is refused", async || {
@@ -47,12 +49,12 @@ async fn an_increase_that_has_failed_refuses_its_launch() {
 
 #[tokio::test]
 async fn a_deletion_has_the_name_and_the_labels_of_the_node() {
-    let place = Place::new(Fleet::default().with(&["cloud:///vm-1"])).await;
+    let place = Place::new(MockGroup::default().with_machines(&["cloud:///vm-1"])).await;
     let provider = place.open().await;
     let node = Node {
         id: "worker-1".into(),
         cloud: Some("cloud:///vm-1".into()),
-        pool: None,
+        offering: None,
         head: false,
         status: NodeStatus::Drained,
         idle: Millis(0),
@@ -65,20 +67,22 @@ async fn a_deletion_has_the_name_and_the_labels_of_the_node() {
         is_stateful: false,
         only_tasks: None,
     };
-    provider.nodes(&"w".into(), Some(&Arc::new(vec![node])));
-    provider.nodes(&"w".into(), None);
-    provider.nodes(&"another".into(), Some(&Arc::default()));
+    provider.observe_nodes(&"w".into(), Some(&Arc::new(vec![node])));
+    provider.observe_nodes(&"w".into(), None);
+    provider.observe_nodes(&"another".into(), Some(&Arc::default()));
 
     provider.terminate(&"cloud:///vm-1".into()).await.expect("accepted");
-    let sent = place.cloud.world(|world| world.deleted.remove(0));
+    let sent = place.cloud.with_state(|world| world.deleted.remove(0));
     assert_eq!((&*sent.name, &*sent.labels["cloud.example/node-id"]), ("worker-1", "7"));
 }
 
 #[tokio::test]
 async fn a_failed_deletion_keeps_the_servers_reason() {
-    let mut place = Place::new(Fleet::default().with(&["a"])).await;
+    let mut place = Place::new(MockGroup::default().with_machines(&["a"])).await;
     place.config.timing.settle = PATIENCE;
-    place.cloud.world(|world| world.fault("NodeGroupDeleteNodes", &[Fault::Status(Code::Unknown)]));
+    place
+        .cloud
+        .with_state(|world| world.inject_faults("NodeGroupDeleteNodes", &[Fault::Status(Code::Unknown)]));
     let provider = place.open().await;
 
     for _ in 0..2 {

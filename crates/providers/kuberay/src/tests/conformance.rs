@@ -19,8 +19,11 @@ pub(super) fn open(world: &FakeCluster, patience: Option<Millis>, writer: &str) 
         Marking::Off,
         writer.into(),
     );
-    let pool =
-        ostler_provider::ServedPool { workload: "demo".into(), pool: "small".into(), template: json!(null) };
+    let pool = ostler_provider::ServedPool {
+        workload: "demo".into(),
+        offering: "small".into(),
+        template: json!(null),
+    };
     provider.configure(&[pool]).expect("a good configuration");
     provider
 }
@@ -28,7 +31,7 @@ pub(super) fn open(world: &FakeCluster, patience: Option<Millis>, writer: &str) 
 pub(super) fn spec(pool: &str, instance: &str) -> LaunchSpec {
     LaunchSpec {
         workload: "demo".into(),
-        pool: pool.into(),
+        offering: pool.into(),
         instance: instance.into(),
         attempt: 1,
         kind: NodeKind::Worker,
@@ -43,21 +46,21 @@ pub(super) fn spec(pool: &str, instance: &str) -> LaunchSpec {
 }
 
 #[async_trait]
-impl conformance::Subject for Subject {
+impl conformance::ProviderFixture for Subject {
     async fn connect(&self) -> Arc<dyn Provider> {
         Arc::new(open(&self.0, None, "a test"))
     }
     fn spec(&self) -> LaunchSpec {
         spec("small", "i")
     }
-    fn refused(&self) -> Option<LaunchSpec> {
+    fn refused_spec(&self) -> Option<LaunchSpec> {
         Some(spec("renamed", "i"))
     }
     /// A pod that the operator has created on its own, and that nobody has listed yet, is not a machine.
-    async fn foreign(&self) -> Vec<CloudId> {
+    async fn create_foreign_machines(&self) -> Vec<CloudId> {
         vec!["demo-head".into()]
     }
-    async fn announce_end(&self, id: &CloudId) {
+    async fn announce_termination(&self, id: &CloudId) {
         let mut objects = self.0.objects();
         let n = objects.pods.iter().position(|pod| pod["metadata"]["name"] == id.as_str()).expect("the pod");
         objects.annotate(n, json!({"ostler.dev/leave": "its node is drained"}));
@@ -70,7 +73,7 @@ impl conformance::Subject for Subject {
         self.0.objects().operator_is_down = is_stalled;
         true
     }
-    async fn foreign_lives(&self) -> bool {
+    async fn foreign_machines_exist(&self) -> bool {
         self.0.objects().cluster["metadata"]["name"] == "demo"
     }
 }
@@ -80,5 +83,5 @@ async fn keeps_the_contract() {
     let world = FakeCluster::new(&[("small", json!({}))]);
     world.objects().is_live = true;
     conformance::suite(&Subject(world.clone())).await;
-    conformance::documented("kuberay", &open(&world, None, "a test").capabilities());
+    conformance::assert_documented("kuberay", &open(&world, None, "a test").capabilities());
 }

@@ -107,7 +107,7 @@ async fn a_refusal_reaches_its_caller() {
     let world = FakeCluster::new(&[("small", json!({}))]);
     world.objects().quota.insert("small".into(), 0);
     let provider = open(&world, None, "a test");
-    let (spec, token) = (spec("small", "i"), LaunchToken::of(&"i".into(), 1));
+    let (spec, token) = (spec("small", "i"), LaunchToken::from_attempt(&"i".into(), 1));
     world.objects().is_live = true;
     let error = provider.launch(&spec, &token).await.expect_err("the quota is used up");
     assert_eq!((error.class, error.code), (FailureClass::Quota, "OSTLER-P506"));

@@ -45,7 +45,7 @@ impl Sidecar {
         let node = |(n, pod): (usize, String)| Node {
             id: pod.as_str().into(),
             cloud: Some(pod.into()),
-            pool: None,
+            offering: None,
             head: false,
             status: if idle(n).is_some() { NodeStatus::Idle } else { NodeStatus::Running },
             idle: Millis::secs(idle(n).unwrap_or(0)),

@@ -24,7 +24,7 @@ impl Callers {
     }
 
     pub(super) fn launch(&mut self, group: &str, instance: &str) {
-        let token = LaunchToken::of(&instance.into(), 1);
+        let token = LaunchToken::from_attempt(&instance.into(), 1);
         self.wanted.specs.insert(token.clone(), spec(group, instance).into());
         self.wanted.launches.insert(token);
     }
@@ -225,7 +225,7 @@ fn pods_that_no_group_can_name_are_listed_as_unable_to_end() {
     callers.settle();
     let mut after_removing_a_group = || {
         callers.world.objects().cluster["spec"]["workerGroupSpecs"].as_array_mut().expect("a list").remove(0);
-        callers.settle().listing(&"demo".into()).instances.remove(0).cannot_end
+        callers.settle().listing(&"demo".into()).instances.remove(0).termination_blocker
     };
     assert_eq!(after_removing_a_group(), None);
     assert!(after_removing_a_group().is_some_and(|why| why.contains("old is no longer in the RayCluster")));

@@ -214,7 +214,7 @@ impl Cache {
         if node.is_kubelet_dead || node.behaviour.never_ready {
             return None;
         }
-        let booted_at = Timestamp(node.behaviour.asked_at) + node.behaviour.boot;
+        let booted_at = Timestamp(node.behaviour.launched_at) + node.behaviour.boot;
         if !node.is_ready {
             return Some(Action::Boot.due_at(booted_at));
         }

@@ -2,7 +2,7 @@
 
 use super::cache::Action;
 use super::pod::{Container, Pod};
-use crate::node::{self, SITE};
+use crate::node::{self, SITE_LABEL};
 use crate::provider::LEASE_NAMESPACE;
 use k8s_openapi::api::coordination::v1::Lease;
 use k8s_openapi::api::core::v1::{Node, Pod as FullPod};
@@ -89,7 +89,7 @@ impl KubeletClient {
         let lease = json!({
             "apiVersion": "coordination.k8s.io/v1",
             "kind": "Lease",
-            "metadata": { "name": name, "labels": { (SITE): self.site } },
+            "metadata": { "name": name, "labels": { (SITE_LABEL): self.site } },
             "spec": spec,
         });
         let lease: Lease = serde_json::from_value(lease).map_err(Error::SerdeError)?;
@@ -103,7 +103,7 @@ impl KubeletClient {
     /// Deletes the expired Leases of deleted nodes. Returns the names of the deleted nodes whose Leases are still kept.
     pub(super) async fn sweep_leases(&self) -> Result<Vec<String>, Error> {
         let lease_api: Api<Lease> = Api::namespaced(self.client.clone(), LEASE_NAMESPACE);
-        let in_site = ListParams::default().labels(&format!("{SITE}={}", self.site));
+        let in_site = ListParams::default().labels(&format!("{SITE_LABEL}={}", self.site));
 
         // List the Leases first, so that a node that is created between the two lists is not mistaken for a deleted
         // one.

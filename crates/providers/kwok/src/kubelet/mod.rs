@@ -9,7 +9,7 @@ mod client;
 mod pod;
 mod queue;
 
-use crate::node::{SITE, now};
+use crate::node::{SITE_LABEL, now};
 use cache::{Action, Cache, ObjectKey, ScheduledAction, pod_key};
 use client::KubeletClient;
 use k8s_openapi::api::core::v1::Node;
@@ -95,7 +95,7 @@ async fn run(api: KubeletClient) {
     let mut cache = Cache::default();
     let mut queue = WorkQueue::default();
 
-    let site_nodes = watcher::Config::default().labels(&format!("{SITE}={}", api.site));
+    let site_nodes = watcher::Config::default().labels(&format!("{SITE_LABEL}={}", api.site));
     let bound_pods = watcher::Config::default().fields("spec.nodeName!=");
     let mut node_events = pin!(watch(Api::<Node>::all(api.client.clone()), site_nodes).default_backoff());
     let mut pod_events = pin!(watch(Api::<Pod>::all(api.client.clone()), bound_pods).default_backoff());

@@ -78,7 +78,7 @@ impl Drop for Place {
 pub fn spec(instance: &str) -> LaunchSpec {
     LaunchSpec {
         workload: "w".into(),
-        pool: "p".into(),
+        offering: "p".into(),
         instance: instance.into(),
         attempt: 1,
         kind: NodeKind::Worker,
@@ -93,7 +93,7 @@ pub fn spec(instance: &str) -> LaunchSpec {
 }
 
 pub fn token(spec: &LaunchSpec) -> LaunchToken {
-    LaunchToken::of(&spec.instance, spec.attempt)
+    LaunchToken::from_attempt(&spec.instance, spec.attempt)
 }
 
 pub fn kill(signal: &str, pid: i32) {

@@ -11,7 +11,7 @@ impl Suite<'_> {
         }
 
         let (spec, token) = self.next_launch();
-        let open = OpenLaunch::of(&spec, &token);
+        let open = OpenLaunch::new(&spec, &token);
         let is_open = |listing: &Listing| listing.open_launches.contains(&open);
         tokio::select! {
             _ = self.poll_until("a stalled launch is listed as open", self.capabilities().appears_within, is_open) => {}
@@ -25,7 +25,7 @@ impl Suite<'_> {
         self.restart().await;
         let open_launches = self.list().await.open_launches;
         assert!(
-            open_launches.len() == 1 && open_launches[0].pool == open.pool,
+            open_launches.len() == 1 && open_launches[0].offering == open.offering,
             "a launch stays open after a restart: {open_launches:?}"
         );
 
@@ -47,7 +47,7 @@ impl Suite<'_> {
     pub(super) async fn expect_cancel_keeps_machine(&self, spec: &LaunchSpec, token: &LaunchToken) {
         assert_eq!(self.list().await.open_launches, [], "a launch with a machine is not open");
 
-        self.cancel(&OpenLaunch::of(spec, token)).await;
+        self.cancel(&OpenLaunch::new(spec, token)).await;
         let phase = self.find(spec).await.map(|machine| machine.phase);
         assert_eq!(phase, Some(CloudPhase::Running), "a late cancellation leaves the machine alone");
     }

@@ -5,7 +5,7 @@ use ostler_model::Millis;
 
 /// Asserts that the table's row for `provider_type` matches `capabilities`, which must come from a provider with
 /// default settings. With `UPDATE_EXPECT=1`, rewrites the row instead.
-pub fn documented(provider_type: &str, capabilities: &Capabilities) {
+pub fn assert_documented(provider_type: &str, capabilities: &Capabilities) {
     // Search upwards for the repository's root, because tests run in crate directories at different depths.
     // A path that is compiled in would keep clones of the repository from sharing build artifacts.
     let working_dir = std::env::current_dir().expect("a working directory");
@@ -49,6 +49,6 @@ fn cells(capabilities: &Capabilities) -> [String; 6] {
         within(capabilities.appears_within),
         within(capabilities.gone_within),
         yes_or_no(capabilities.shows_tags),
-        yes_or_no(capabilities.announces_ends),
+        yes_or_no(capabilities.has_termination_notices),
     ]
 }

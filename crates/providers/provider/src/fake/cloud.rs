@@ -1,9 +1,9 @@
 //! The state and behaviour of the fake cloud: machines, launch tokens, injected faults and a simulated clock.
 
-use super::fault::{self, Call, Fault, Trouble};
+use super::fault::{self, Call, CallFaultKind, Fault};
 use crate::{LaunchSpec, Listing, OpenLaunch, ProviderError, tags};
 use ostler_model::{
-    CloudId, CloudInstance, CloudPhase, EndNotice, FailureClass, LaunchToken, Millis, Timestamp,
+    CloudId, CloudInstance, CloudPhase, FailureClass, LaunchToken, Millis, TerminationNotice, Timestamp,
 };
 use std::collections::BTreeMap;
 
@@ -12,7 +12,7 @@ const OPEN_LAUNCH_WAIT: Millis = Millis::secs(5);
 
 /// How long the fake cloud's machines take to change state when no fault is injected.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub struct Habits {
+pub struct Latencies {
     /// The time from a launch until listings show the machine.
     pub appears_in: Millis,
     /// The time from a launch until the machine is running.
@@ -24,7 +24,7 @@ pub struct Habits {
 /// The result of a call, with the simulated time at which the caller receives it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[must_use]
-pub struct Answer<T> {
+pub struct Response<T> {
     /// When the response arrives. Never earlier than the time of the call.
     pub at: Timestamp,
     /// What the provider method returns.
@@ -33,7 +33,7 @@ pub struct Answer<T> {
 
 /// How often each method was called.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub struct Calls {
+pub struct CallCounts {
     /// The number of `list` calls.
     pub list: u64,
     /// The number of `launch` calls, including retries.
@@ -47,14 +47,14 @@ pub struct Calls {
 pub struct FakeCloud {
     /// The installation of Ostler on whose behalf calls are made.
     site: String,
-    habits: Habits,
+    latencies: Latencies,
     now: Timestamp,
     machines: BTreeMap<CloudId, Machine>,
     /// The machine that each token has created. Entries outlive their machines.
     tokens: BTreeMap<LaunchToken, CloudId>,
     queue: BTreeMap<LaunchToken, QueuedLaunch>,
     faults: Vec<Fault>,
-    calls: Calls,
+    calls: CallCounts,
     /// Whether machines have a temporary id until they are running.
     uses_pending_ids: bool,
     /// Increases whenever the machines or the queued launches change.
@@ -75,26 +75,26 @@ struct QueuedLaunch {
 struct Machine {
     site: String,
     /// The machine's tags, as parsed by [`tags::read`].
-    tags: Option<Result<tags::Tagged, String>>,
+    tags: Option<Result<tags::MachineTags, String>>,
     created_at: Timestamp,
     appears_at: Timestamp,
     runs_at: Timestamp,
     gone_at: Option<Timestamp>,
-    notice: Option<EndNotice>,
+    notice: Option<TerminationNotice>,
 }
 
 impl FakeCloud {
     /// Creates an empty cloud at time zero, whose calls are made for `site`.
-    pub fn new(site: impl Into<String>, latencies: Habits) -> Self {
+    pub fn new(site: impl Into<String>, latencies: Latencies) -> Self {
         Self {
             site: site.into(),
-            habits: latencies,
+            latencies,
             now: Timestamp(0),
             machines: BTreeMap::new(),
             tokens: BTreeMap::new(),
             queue: BTreeMap::new(),
             faults: Vec::new(),
-            calls: Calls::default(),
+            calls: CallCounts::default(),
             uses_pending_ids: false,
             changes: 0,
             may_have_terminations: false,
@@ -144,12 +144,12 @@ impl FakeCloud {
     }
 
     /// The latencies that the cloud was created with.
-    pub fn habits(&self) -> Habits {
-        self.habits
+    pub fn latencies(&self) -> Latencies {
+        self.latencies
     }
 
     /// Adds a fault for future calls.
-    pub fn order(&mut self, fault: Fault) {
+    pub fn inject_fault(&mut self, fault: Fault) {
         if fault.times > 0 {
             self.faults.push(fault);
         }
@@ -164,19 +164,19 @@ impl FakeCloud {
     }
 
     /// How often each method has been called.
-    pub fn calls(&self) -> Calls {
+    pub fn calls(&self) -> CallCounts {
         self.calls
     }
 
     /// [`Provider::launch`](crate::Provider::launch). A template `{"refuse": CLASS}` is refused with that class.
-    pub fn launch(&mut self, spec: &LaunchSpec, token: &LaunchToken) -> Answer<CloudId> {
+    pub fn launch(&mut self, spec: &LaunchSpec, token: &LaunchToken) -> Response<CloudId> {
         self.calls.launch += 1;
         if self.is_open(token) {
             return self.open_launch_timeout();
         }
 
-        let fault_kind = fault::take(&mut self.faults, Call::Launch, Some(&spec.pool));
-        if let Some(Trouble::Queue(delay)) = fault_kind
+        let fault_kind = fault::take(&mut self.faults, Call::Launch, Some(&spec.offering));
+        if let Some(CallFaultKind::Queue(delay)) = fault_kind
             && !self.tokens.contains_key(token)
             && requested_failure(spec).is_none()
         {
@@ -203,14 +203,14 @@ impl FakeCloud {
     /// The launches of this site that are still to be carried out.
     pub fn open_launches(&self) -> impl Iterator<Item = OpenLaunch> {
         let queued = self.queue.iter().filter(|(_, launch)| launch.site == self.site);
-        queued.map(|(token, launch)| OpenLaunch::of(&launch.spec, token))
+        queued.map(|(token, launch)| OpenLaunch::new(&launch.spec, token))
     }
 
     /// [`Provider::terminate`](crate::Provider::terminate)
-    pub fn terminate(&mut self, id: &CloudId) -> Answer<()> {
+    pub fn terminate(&mut self, id: &CloudId) -> Response<()> {
         self.calls.terminate += 1;
         let offering =
-            self.machines.get(id).and_then(|machine| machine.tags.clone()?.ok()).map(|tags| tags.pool);
+            self.machines.get(id).and_then(|machine| machine.tags.clone()?.ok()).map(|tags| tags.offering);
         let fault_kind = fault::take(&mut self.faults, Call::Terminate, offering.as_ref());
         self.respond(fault_kind, "terminate", |cloud, lag| {
             cloud.schedule_removal(id, lag);
@@ -219,14 +219,15 @@ impl FakeCloud {
     }
 
     /// [`Provider::list`](crate::Provider::list)
-    pub fn list(&mut self) -> Answer<Listing> {
+    pub fn list(&mut self) -> Response<Listing> {
         self.calls.list += 1;
         let fault_kind = fault::take(&mut self.faults, Call::List, None);
         self.respond(fault_kind, "list", |cloud, _| {
-            let mut listing = cloud
-                .listing(|machine| machine.appears_at <= cloud.now && fault_kind != Some(Trouble::Empty));
+            let mut listing = cloud.listing(|machine| {
+                machine.appears_at <= cloud.now && fault_kind != Some(CallFaultKind::Empty)
+            });
             listing.open_launches = cloud.open_launches().collect();
-            if fault_kind == Some(Trouble::Partial) {
+            if fault_kind == Some(CallFaultKind::Partial) {
                 listing.instances = listing.instances.into_iter().skip(1).step_by(2).collect();
             }
             Ok(listing)
@@ -239,7 +240,7 @@ impl FakeCloud {
     }
 
     /// The number of machines that were ever launched, by any site.
-    pub fn launched(&self) -> usize {
+    pub fn launched_count(&self) -> usize {
         self.tokens.len()
     }
 
@@ -250,7 +251,7 @@ impl FakeCloud {
     }
 
     /// Gives a machine a termination notice. If the notice has a time, the machine is removed at that time.
-    pub fn announce(&mut self, id: &CloudId, notice: EndNotice) {
+    pub fn announce_termination(&mut self, id: &CloudId, notice: TerminationNotice) {
         self.changes += 1;
         if let Some(machine) = self.machines.get_mut(id) {
             machine.notice = Some(notice);
@@ -277,15 +278,15 @@ impl FakeCloud {
     }
 
     /// Whether a machine with this id exists, at any site.
-    pub fn has(&self, id: &CloudId) -> bool {
+    pub fn contains(&self, id: &CloudId) -> bool {
         self.machines.contains_key(id)
     }
 
     /// The response to a launch that is still queued: a transient error after [`OPEN_LAUNCH_WAIT`].
-    fn open_launch_timeout(&self) -> Answer<CloudId> {
+    fn open_launch_timeout(&self) -> Response<CloudId> {
         let error =
             ProviderError::new(FailureClass::Transient, "OSTLER-P003", "launch: no machine has come yet");
-        Answer { at: self.now + OPEN_LAUNCH_WAIT, result: Err(error) }
+        Response { at: self.now + OPEN_LAUNCH_WAIT, result: Err(error) }
     }
 
     fn run_due_launches(&mut self) {
@@ -301,28 +302,28 @@ impl FakeCloud {
     /// effect. `call` names the method in error messages.
     fn respond<T>(
         &mut self,
-        fault_kind: Option<Trouble>,
+        fault_kind: Option<CallFaultKind>,
         call: &str,
         operation: impl Fn(&mut Self, Millis) -> Result<T, ProviderError>,
-    ) -> Answer<T> {
+    ) -> Response<T> {
         let now = self.now;
         let (at, result) = match fault_kind {
-            None | Some(Trouble::Partial | Trouble::Empty | Trouble::Queue(_)) => {
+            None | Some(CallFaultKind::Partial | CallFaultKind::Empty | CallFaultKind::Queue(_)) => {
                 (now, operation(self, Millis(0)))
             }
-            Some(Trouble::Twice) => {
+            Some(CallFaultKind::Twice) => {
                 let _first_delivery = operation(self, Millis(0));
                 (now, operation(self, Millis(0)))
             }
-            Some(Trouble::Lag(lag)) => (now, operation(self, lag)),
-            Some(Trouble::Slow(delay)) => (now + delay, operation(self, Millis(0))),
-            Some(Trouble::Refuse(class)) => (now, Err(refusal_error(class, call))),
-            Some(Trouble::LoseAnswer) => {
+            Some(CallFaultKind::Lag(lag)) => (now, operation(self, lag)),
+            Some(CallFaultKind::Slow(delay)) => (now + delay, operation(self, Millis(0))),
+            Some(CallFaultKind::Refuse(class)) => (now, Err(refusal_error(class, call))),
+            Some(CallFaultKind::LoseResponse) => {
                 let done = operation(self, Millis(0));
                 (now, done.and_then(|_| Err(lost_response_error(call))))
             }
         };
-        Answer { at, result }
+        Response { at, result }
     }
 
     /// Creates the machine for `token`, or returns the id of the one that the token has already created.
@@ -344,8 +345,8 @@ impl FakeCloud {
             site: self.site.clone(),
             tags,
             created_at: self.now,
-            appears_at: self.now + self.habits.appears_in + lag,
-            runs_at: self.now + self.habits.boots_in,
+            appears_at: self.now + self.latencies.appears_in + lag,
+            runs_at: self.now + self.latencies.boots_in,
             gone_at: None,
             notice: None,
         };
@@ -368,7 +369,7 @@ impl FakeCloud {
     /// Schedules the removal of a machine of this site. A repeated call keeps the first removal time.
     fn schedule_removal(&mut self, id: &CloudId, lag: Millis) {
         self.changes += 1;
-        let gone_at = self.now + self.habits.stops_in + lag;
+        let gone_at = self.now + self.latencies.stops_in + lag;
         let id = &CloudId::new(id.as_str().replace("pending-", "fake-"));
         if let Some(machine) = self.machines.get_mut(id)
             && machine.site == self.site
@@ -399,7 +400,7 @@ impl FakeCloud {
 }
 
 impl Machine {
-    fn describe(&self, id: &CloudId, tagged: tags::Tagged, now: Timestamp) -> CloudInstance {
+    fn describe(&self, id: &CloudId, tagged: tags::MachineTags, now: Timestamp) -> CloudInstance {
         let phase = match self.gone_at {
             Some(_) => CloudPhase::Stopping,
             None if now < self.runs_at => CloudPhase::Pending,
@@ -408,7 +409,7 @@ impl Machine {
         CloudInstance {
             id: id.clone(),
             workload: tagged.workload,
-            pool: tagged.pool,
+            offering: tagged.offering,
             launched_for: Some(tagged.launched_for),
             kind: tagged.kind,
             phase,
@@ -417,7 +418,7 @@ impl Machine {
             in_named_group: false,
             joined_as: None,
             outdated: None,
-            cannot_end: None,
+            termination_blocker: None,
             created_at: Some(self.created_at),
             address: id.as_str().to_owned(),
         }

@@ -8,11 +8,11 @@ pub struct Fault {
     /// The method whose calls are affected.
     pub call: Call,
     /// Restricts the fault to calls for one offering, so that it matches no listing. `None` matches all calls.
-    pub pool: Option<OfferingId>,
+    pub offering: Option<OfferingId>,
     /// The number of calls that are still to be affected.
     pub times: u32,
     /// What happens to an affected call.
-    pub trouble: Trouble,
+    pub kind: CallFaultKind,
 }
 
 /// A method of the provider.
@@ -28,11 +28,11 @@ pub enum Call {
 
 /// How a call of the fake cloud misbehaves.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Trouble {
+pub enum CallFaultKind {
     /// The call fails with this class, and has no effect.
     Refuse(FailureClass),
     /// The call takes effect, but the caller gets [`FailureClass::Transient`].
-    LoseAnswer,
+    LoseResponse,
     /// The call takes effect at once, but its response is delayed by this long.
     Slow(Millis),
     /// A launch or termination returns at once, but listings show its effect this much later than usual.
@@ -48,12 +48,17 @@ pub enum Trouble {
 }
 
 /// Uses the first fault that matches a call, and removes the fault from `faults` once it is used up.
-pub(super) fn take(faults: &mut Vec<Fault>, call: Call, offering: Option<&OfferingId>) -> Option<Trouble> {
-    let matches =
-        |fault: &Fault| fault.call == call && (fault.pool.is_none() || fault.pool.as_ref() == offering);
+pub(super) fn take(
+    faults: &mut Vec<Fault>,
+    call: Call,
+    offering: Option<&OfferingId>,
+) -> Option<CallFaultKind> {
+    let matches = |fault: &Fault| {
+        fault.call == call && (fault.offering.is_none() || fault.offering.as_ref() == offering)
+    };
     let index = faults.iter().position(matches)?;
     let fault = &mut faults[index];
-    let kind = fault.trouble;
+    let kind = fault.kind;
     fault.times = fault.times.saturating_sub(1);
     if fault.times == 0 {
         faults.remove(index);

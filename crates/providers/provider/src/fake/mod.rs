@@ -8,6 +8,6 @@ mod cloud;
 mod fault;
 mod provider;
 
-pub use cloud::{Answer, Calls, FakeCloud, Habits};
-pub use fault::{Call, Fault, Trouble};
+pub use cloud::{CallCounts, FakeCloud, Latencies, Response};
+pub use fault::{Call, CallFaultKind, Fault};
 pub use provider::FakeProvider;

@@ -1,6 +1,6 @@
 //! Implements the asynchronous [`Provider`] trait on top of the synchronous [`FakeCloud`].
 
-use super::cloud::{Answer, FakeCloud, Habits};
+use super::cloud::{FakeCloud, Latencies, Response};
 use crate::{Capabilities, LaunchSpec, Listing, OpenLaunch, Provider, ProviderError};
 use async_trait::async_trait;
 use ostler_model::{CloudId, LaunchToken, Millis};
@@ -27,7 +27,7 @@ struct Shared {
 
 impl FakeProvider {
     /// A connection to an empty cloud, see [`FakeCloud::new`].
-    pub fn new(site: impl Into<String>, latencies: Habits) -> Self {
+    pub fn new(site: impl Into<String>, latencies: Latencies) -> Self {
         let site = site.into();
         let shared = Shared { cloud: FakeCloud::new(site.clone(), latencies), waiting: Vec::new() };
         Self { site, shared: Arc::new(Mutex::new(shared)) }
@@ -40,7 +40,7 @@ impl FakeProvider {
     }
 
     /// Runs `action` on the cloud as this connection's site, for example to move the clock or inject a fault.
-    pub fn with<R>(&self, action: impl FnOnce(&mut FakeCloud) -> R) -> R {
+    pub fn with_cloud<R>(&self, action: impl FnOnce(&mut FakeCloud) -> R) -> R {
         let mut shared = self.shared.lock();
         let result = shared.cloud.for_site(&self.site, action);
         let waiting = std::mem::take(&mut shared.waiting);
@@ -53,11 +53,11 @@ impl FakeProvider {
 
     /// Moves the cloud's time forward.
     pub fn advance(&self, span: Millis) {
-        self.with(|cloud| cloud.set_now(cloud.now() + span));
+        self.with_cloud(|cloud| cloud.set_now(cloud.now() + span));
     }
 
     /// Waits until the cloud's clock reaches the response's arrival time.
-    async fn deliver<T>(&self, response: Answer<T>) -> Result<T, ProviderError> {
+    async fn deliver<T>(&self, response: Response<T>) -> Result<T, ProviderError> {
         poll_fn(|context| {
             let mut shared = self.shared.lock();
             if shared.cloud.now() >= response.at {
@@ -74,35 +74,35 @@ impl FakeProvider {
 #[async_trait]
 impl Provider for FakeProvider {
     fn capabilities(&self) -> Capabilities {
-        let latencies = self.shared.lock().cloud.habits();
+        let latencies = self.shared.lock().cloud.latencies();
         Capabilities {
             joins_by_itself: true,
             chooses_victims: false,
-            answers_within: Millis::secs(1),
+            responds_within: Millis::secs(1),
             appears_within: latencies.appears_in,
             gone_within: latencies.stops_in,
             shows_tags: true,
-            announces_ends: true,
+            has_termination_notices: true,
         }
     }
 
     async fn list(&self) -> Result<Listing, ProviderError> {
-        let response = self.with(FakeCloud::list);
+        let response = self.with_cloud(FakeCloud::list);
         self.deliver(response).await
     }
 
     async fn launch(&self, spec: &LaunchSpec, token: &LaunchToken) -> Result<CloudId, ProviderError> {
-        let response = self.with(|cloud| cloud.launch(spec, token));
+        let response = self.with_cloud(|cloud| cloud.launch(spec, token));
         self.deliver(response).await
     }
 
     async fn cancel(&self, launch: &OpenLaunch) -> Result<(), ProviderError> {
-        self.with(|cloud| cloud.cancel(launch));
+        self.with_cloud(|cloud| cloud.cancel(launch));
         Ok(())
     }
 
     async fn terminate(&self, id: &CloudId) -> Result<(), ProviderError> {
-        let response = self.with(|cloud| cloud.terminate(id));
+        let response = self.with_cloud(|cloud| cloud.terminate(id));
         self.deliver(response).await
     }
 }

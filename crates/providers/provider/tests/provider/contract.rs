@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 fn spec() -> LaunchSpec {
     LaunchSpec {
         workload: "w".into(),
-        pool: "p".into(),
+        offering: "p".into(),
         instance: "i".into(),
         attempt: 2,
         kind: NodeKind::Head,
@@ -26,7 +26,7 @@ fn tags_are_read_as_they_were_written() {
     let written = tags::write("site", &spec(), &LaunchToken::from("i.2")).expect("good tags");
     assert_eq!(written["team"], "blue");
     let read = tags::read("site", &written).expect("of this site").expect("whole");
-    assert_eq!((read.workload.as_str(), read.pool.as_str(), read.token.as_str()), ("w", "p", "i.2"));
+    assert_eq!((read.workload.as_str(), read.offering.as_str(), read.token.as_str()), ("w", "p", "i.2"));
     assert_eq!((read.launched_for, read.kind), (("i".into(), 2), NodeKind::Head));
     assert_eq!(tags::read("another", &written), None);
     assert_eq!(tags::read("site", &BTreeMap::new()), None);

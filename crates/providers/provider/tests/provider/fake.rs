@@ -2,18 +2,19 @@
 
 use async_trait::async_trait;
 use expect_test::{Expect, expect};
-use ostler_model::{CloudId, EndNotice, FailureClass, LaunchToken, Millis, NodeKind, Timestamp};
-use ostler_provider::fake::{Answer, Call, FakeCloud, FakeProvider, Fault, Habits, Trouble};
+use ostler_model::{CloudId, FailureClass, LaunchToken, Millis, NodeKind, TerminationNotice, Timestamp};
+use ostler_provider::fake::{Call, CallFaultKind, FakeCloud, FakeProvider, Fault, Latencies, Response};
 use ostler_provider::{LaunchSpec, Provider, ProviderError, conformance, tags};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-const HABITS: Habits = Habits { appears_in: Millis(300), boots_in: Millis(1_000), stops_in: Millis(2_000) };
+const HABITS: Latencies =
+    Latencies { appears_in: Millis(300), boots_in: Millis(1_000), stops_in: Millis(2_000) };
 
 fn spec(pool: &str, instance: &str) -> LaunchSpec {
     LaunchSpec {
         workload: "w".into(),
-        pool: pool.into(),
+        offering: pool.into(),
         instance: instance.into(),
         attempt: 1,
         kind: NodeKind::Worker,
@@ -31,43 +32,45 @@ fn spec(pool: &str, instance: &str) -> LaunchSpec {
 struct Subject(FakeProvider);
 
 #[async_trait]
-impl conformance::Subject for Subject {
+impl conformance::ProviderFixture for Subject {
     async fn connect(&self) -> Arc<dyn Provider> {
         Arc::new(self.0.clone())
     }
     fn spec(&self) -> LaunchSpec {
         spec("small", "i")
     }
-    fn refused(&self) -> Option<LaunchSpec> {
+    fn refused_spec(&self) -> Option<LaunchSpec> {
         Some(LaunchSpec { template: serde_json::json!({"refuse": "quota"}), ..self.spec() })
     }
-    async fn foreign(&self) -> Vec<CloudId> {
+    async fn create_foreign_machines(&self) -> Vec<CloudId> {
         let theirs = tags::write("their-site", &self.spec(), &LaunchToken::from("t")).expect("good tags");
-        self.0.with(|cloud| cloud.insert("theirs".into(), theirs));
-        self.0.with(|cloud| cloud.insert("untagged".into(), BTreeMap::new()));
+        self.0.with_cloud(|cloud| cloud.insert("theirs".into(), theirs));
+        self.0.with_cloud(|cloud| cloud.insert("untagged".into(), BTreeMap::new()));
         vec!["theirs".into(), "untagged".into()]
     }
-    async fn foreign_lives(&self) -> bool {
-        self.0.with(|cloud| cloud.has(&"theirs".into()) && cloud.has(&"untagged".into()))
+    async fn foreign_machines_exist(&self) -> bool {
+        self.0.with_cloud(|cloud| cloud.contains(&"theirs".into()) && cloud.contains(&"untagged".into()))
     }
     async fn second_site(&self) -> Option<Arc<dyn Provider>> {
         Some(Arc::new(self.0.for_site("second")))
     }
     async fn disturb(&self, disturbance: Option<conformance::Disturbance>) -> bool {
-        self.0.with(FakeCloud::cancel_faults);
+        self.0.with_cloud(FakeCloud::cancel_faults);
         let (call, trouble) = match disturbance {
-            Some(conformance::Disturbance::EmptyListing) => (Call::List, Trouble::Empty),
+            Some(conformance::Disturbance::EmptyListing) => (Call::List, CallFaultKind::Empty),
             Some(conformance::Disturbance::DeniedTermination) => {
-                (Call::Terminate, Trouble::Refuse(FailureClass::Denied))
+                (Call::Terminate, CallFaultKind::Refuse(FailureClass::Denied))
             }
             Some(conformance::Disturbance::Noise) | None => return false,
         };
-        self.0.with(|cloud| cloud.order(Fault { call, pool: None, times: u32::MAX, trouble }));
+        self.0.with_cloud(|cloud| {
+            cloud.inject_fault(Fault { call, offering: None, times: u32::MAX, kind: trouble })
+        });
         true
     }
-    async fn announce_end(&self, id: &CloudId) {
-        let notice = EndNotice { at: None, reason: "maintenance".into(), is_request: false };
-        self.0.with(|cloud| cloud.announce(id, notice));
+    async fn announce_termination(&self, id: &CloudId) {
+        let notice = TerminationNotice { at: None, reason: "maintenance".into(), is_request: false };
+        self.0.with_cloud(|cloud| cloud.announce_termination(id, notice));
     }
     async fn pause(&self, span: Millis) {
         self.0.advance(span);
@@ -78,13 +81,13 @@ impl conformance::Subject for Subject {
 #[tokio::test]
 async fn keeps_the_contract() {
     conformance::suite(&Subject(FakeProvider::new("site", HABITS))).await;
-    conformance::suite(&Subject(FakeProvider::new("site", Habits::default()))).await;
+    conformance::suite(&Subject(FakeProvider::new("site", Latencies::default()))).await;
 }
 
 #[tokio::test]
 async fn keeps_the_contract_while_ids_change() {
     let provider = FakeProvider::new("site", HABITS);
-    provider.with(FakeCloud::rename_machines);
+    provider.with_cloud(FakeCloud::rename_machines);
     conformance::suite(&Subject(provider)).await;
 }
 
@@ -105,7 +108,7 @@ fn step(cloud: &mut FakeCloud, line: &str) -> String {
         }
         ["launch", pool, instance] => {
             let spec = spec(pool, instance);
-            told(cloud.launch(&spec, &LaunchToken::of(&spec.instance, 1)), |id| id.to_string())
+            told(cloud.launch(&spec, &LaunchToken::from_attempt(&spec.instance, 1)), |id| id.to_string())
         }
         ["terminate", id] => told(cloud.terminate(&id.into()), |()| "ok".into()),
         ["list"] => told(cloud.list(), |listing| {
@@ -122,7 +125,7 @@ fn step(cloud: &mut FakeCloud, line: &str) -> String {
             "ok".into()
         }
         ["fault", times, call, pool, ref trouble @ ..] => {
-            cloud.order(fault(times, call, pool, trouble));
+            cloud.inject_fault(fault(times, call, pool, trouble));
             "ok".into()
         }
         _ => panic!("no such step: {line}"),
@@ -136,17 +139,17 @@ fn fault(times: &str, call: &str, pool: &str, trouble: &[&str]) -> Fault {
         _ => Call::Terminate,
     };
     let trouble = match trouble {
-        ["quota"] => Trouble::Refuse(FailureClass::Quota),
-        ["lost"] => Trouble::LoseAnswer,
-        ["slow", ms] => Trouble::Slow(Millis(ms.parse().expect("milliseconds"))),
-        ["lag", ms] => Trouble::Lag(Millis(ms.parse().expect("milliseconds"))),
+        ["quota"] => CallFaultKind::Refuse(FailureClass::Quota),
+        ["lost"] => CallFaultKind::LoseResponse,
+        ["slow", ms] => CallFaultKind::Slow(Millis(ms.parse().expect("milliseconds"))),
+        ["lag", ms] => CallFaultKind::Lag(Millis(ms.parse().expect("milliseconds"))),
         other => panic!("no such trouble: {other:?}"),
     };
     let pool = (pool != "any").then(|| pool.into());
-    Fault { call, pool, times: times.parse().expect("a number"), trouble }
+    Fault { call, offering: pool, times: times.parse().expect("a number"), kind: trouble }
 }
 
-fn told<T>(answer: Answer<T>, show: impl Fn(T) -> String) -> String {
+fn told<T>(answer: Response<T>, show: impl Fn(T) -> String) -> String {
     let text = answer.result.map_or_else(|e: ProviderError| format!("{:?}: {e}", e.class), show);
     format!("[{}] {text}", answer.at.0)
 }
@@ -270,11 +273,11 @@ fn machines_die_and_bad_records_are_named() {
 #[tokio::test]
 async fn a_slow_answer_waits_for_the_clouds_time() {
     let provider = FakeProvider::new("site", HABITS);
-    let slow = Fault { call: Call::List, pool: None, times: 1, trouble: Trouble::Slow(Millis(50)) };
-    provider.with(|cloud| cloud.order(slow));
+    let slow = Fault { call: Call::List, offering: None, times: 1, kind: CallFaultKind::Slow(Millis(50)) };
+    provider.with_cloud(|cloud| cloud.inject_fault(slow));
     let other = provider.clone();
     let answer = tokio::spawn(async move { other.list().await });
-    while provider.with(|cloud| cloud.calls().list) == 0 {
+    while provider.with_cloud(|cloud| cloud.calls().list) == 0 {
         tokio::task::yield_now().await;
     }
     provider.advance(Millis(49));

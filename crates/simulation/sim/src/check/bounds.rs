@@ -5,7 +5,7 @@
 //! decided later.
 
 use super::{Check, limits, record_of, requesting_record};
-use crate::world::{Site, World};
+use crate::environment::{Environment, WorkloadEnv};
 use ostler_lifecycle::{Instance, StateName};
 use ostler_model::{CloudInstance, Offering, OfferingId, Timestamp};
 use std::collections::{BTreeMap, BTreeSet};
@@ -18,8 +18,8 @@ impl Check for BoundsCheck {
         "bounds"
     }
 
-    fn after_event(&mut self, env: &World) -> Result<(), String> {
-        for workload_env in env.sites.values() {
+    fn after_event(&mut self, env: &Environment) -> Result<(), String> {
+        for workload_env in env.workloads.values() {
             check_new_machines(workload_env, env.now)?;
         }
         Ok(())
@@ -27,23 +27,23 @@ impl Check for BoundsCheck {
 }
 
 /// Checks the bounds for each machine that was created at `now`.
-fn check_new_machines(workload_env: &Site, now: Timestamp) -> Result<(), String> {
+fn check_new_machines(workload_env: &WorkloadEnv, now: Timestamp) -> Result<(), String> {
     // After losing its store, Ostler cannot know the size and price of removed offerings.
     let removed: &[Offering] =
         if workload_env.has_lost_a_store { &[] } else { &workload_env.removed_offerings };
     let mut existing: BTreeMap<&OfferingId, u64> = BTreeMap::new();
     for machine in &workload_env.machines {
-        *existing.entry(&machine.pool).or_default() += 1;
+        *existing.entry(&machine.offering).or_default() += 1;
     }
 
     // The offering and request time of each batch of launches that has passed the quick test below.
     let mut passed_batches = BTreeSet::new();
     for machine in workload_env.machines.iter().filter(|machine| machine.created_at == Some(now)) {
         let requested_at = requesting_record(workload_env, machine).map_or(now, Instance::since);
-        if passed_batches.contains(&(&machine.pool, requested_at)) {
+        if passed_batches.contains(&(&machine.offering, requested_at)) {
             continue;
         }
-        let Some(offering) = workload_env.pool(&machine.pool) else { continue };
+        let Some(offering) = workload_env.offering(&machine.offering) else { continue };
 
         // Finding the records of a large launch is slow, and unnecessary if even all existing machines are within
         // bounds.
@@ -52,7 +52,7 @@ fn check_new_machines(workload_env: &Site, now: Timestamp) -> Result<(), String>
         if limits::exceeded_limit(workload_env, offering, requested_at, removed, count_existing).is_none()
             && workload_env.machines.len() <= lowest_max as usize
         {
-            passed_batches.insert((&machine.pool, requested_at));
+            passed_batches.insert((&machine.offering, requested_at));
             continue;
         }
 
@@ -67,7 +67,7 @@ fn check_new_machines(workload_env: &Site, now: Timestamp) -> Result<(), String>
 
 /// Checks the bounds that apply to `offering`, counting only the machines that Ostler knew of at `requested_at`.
 fn check_known_machines(
-    workload_env: &Site,
+    workload_env: &WorkloadEnv,
     offering: &Offering,
     requested_at: Timestamp,
     removed: &[Offering],
@@ -91,7 +91,7 @@ fn check_known_machines(
     Ok(())
 }
 
-fn was_requested_before_reconfiguration(workload_env: &Site, machine: &CloudInstance) -> bool {
+fn was_requested_before_reconfiguration(workload_env: &WorkloadEnv, machine: &CloudInstance) -> bool {
     requesting_record(workload_env, machine).is_some_and(|record| {
         record.since() <= workload_env.reconfigured_at
             || workload_env.launches_before_reconfiguration.contains(&(record.id().clone(), record.attempt()))
@@ -99,10 +99,10 @@ fn was_requested_before_reconfiguration(workload_env: &Site, machine: &CloudInst
 }
 
 /// The number of machines whose record existed at the time `at` and is not terminated. `None` counts all offerings.
-fn known_machine_count(workload_env: &Site, offering: Option<&OfferingId>, at: Timestamp) -> u64 {
+fn known_machine_count(workload_env: &WorkloadEnv, offering: Option<&OfferingId>, at: Timestamp) -> u64 {
     let mut count = 0;
     for machine in
-        workload_env.machines.iter().filter(|machine| offering.is_none_or(|id| machine.pool == *id))
+        workload_env.machines.iter().filter(|machine| offering.is_none_or(|id| machine.offering == *id))
     {
         let first_entry = record_of(workload_env, machine).and_then(|record| record.history().first());
         if has_live_record(workload_env, machine) && first_entry.is_none_or(|entry| entry.at <= at) {
@@ -112,6 +112,6 @@ fn known_machine_count(workload_env: &Site, offering: Option<&OfferingId>, at: T
     count
 }
 
-fn has_live_record(workload_env: &Site, machine: &CloudInstance) -> bool {
+fn has_live_record(workload_env: &WorkloadEnv, machine: &CloudInstance) -> bool {
     record_of(workload_env, machine).is_some_and(|record| record.state().name() != StateName::Terminated)
 }

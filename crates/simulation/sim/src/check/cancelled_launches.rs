@@ -2,7 +2,7 @@
 //! still carry out the launch, it must cancel the launch before it reports it to the engine as failed or cancelled.
 
 use super::{Check, LISTINGS_UNTIL_KNOWN};
-use crate::world::World;
+use crate::environment::Environment;
 use ostler_engine::Input;
 use ostler_lifecycle::Instance;
 use ostler_model::{EffectOutcome, FailureClass, InstanceId, LaunchToken, ProviderId, Timestamp};
@@ -32,7 +32,7 @@ impl Check for CancelledLaunchCheck {
         "cancelled"
     }
 
-    fn after_event(&mut self, env: &World) -> Result<(), String> {
+    fn after_event(&mut self, env: &Environment) -> Result<(), String> {
         // Launches that are no longer open at their provider are dropped.
         let mut before = std::mem::take(&mut self.open);
         for (provider, cloud) in &env.clouds {
@@ -41,7 +41,7 @@ impl Check for CancelledLaunchCheck {
                     continue;
                 };
                 if tracked.is_given_up {
-                    let OpenLaunch { token, pool, .. } = launch;
+                    let OpenLaunch { token, offering: pool, .. } = launch;
                     return Err(format!(
                         "launch {token} of {pool} was given up, but its machine will still come"
                     ));
@@ -56,7 +56,7 @@ impl Check for CancelledLaunchCheck {
         match input {
             // After a restart, Ostler has forgotten the earlier listings.
             Input::Loaded { workload, .. } => self.open.retain(|launch, _| launch.workload != *workload),
-            Input::Listed { provider, look: listing, .. } if listing.result.is_ok() => {
+            Input::Listed { provider, listing, .. } if listing.result.is_ok() => {
                 for tracked in self.open.values_mut().filter(|tracked| tracked.provider == *provider) {
                     tracked.listings += 1;
                 }
@@ -76,11 +76,12 @@ impl Check for CancelledLaunchCheck {
 }
 
 /// Starts tracking an open launch. Returns `None` if it is not the current attempt of any record.
-fn track(env: &World, provider: &ProviderId, launch: &OpenLaunch) -> Option<TrackedLaunch> {
+fn track(env: &Environment, provider: &ProviderId, launch: &OpenLaunch) -> Option<TrackedLaunch> {
     let has_requested = |record: &&Instance| {
-        *record.offering() == launch.pool && LaunchToken::of(record.id(), record.attempt()) == launch.token
+        *record.offering() == launch.offering
+            && LaunchToken::from_attempt(record.id(), record.attempt()) == launch.token
     };
-    let record = env.sites.get(&launch.workload)?.records.values().find(has_requested)?;
+    let record = env.workloads.get(&launch.workload)?.records.values().find(has_requested)?;
     Some(TrackedLaunch {
         provider: provider.clone(),
         record: record.id().clone(),

@@ -1,8 +1,8 @@
 //! The `wasted` check: Ostler does not repeatedly launch machines and terminate them unused for the same demand.
 
 use super::Check;
-use crate::world::{Site, World};
-use ostler_model::{CloudId, EndCause, Millis, OfferingId, WorkloadId};
+use crate::environment::{Environment, WorkloadEnv};
+use ostler_model::{CloudId, Millis, OfferingId, RemovalCause, WorkloadId};
 use std::collections::BTreeMap;
 
 /// The check pauses until this long after the last fault, because machines launched during a fault may go unused.
@@ -23,34 +23,34 @@ impl Check for ChurnCheck {
         "wasted"
     }
 
-    fn after_event(&mut self, env: &World) -> Result<(), String> {
+    fn after_event(&mut self, env: &Environment) -> Result<(), String> {
         if !env.is_fault_free_for(RECOVERY_TIME) {
             self.launched.clear();
             self.unused.clear();
             return Ok(());
         }
-        for (id, workload_env) in &env.sites {
+        for (id, workload_env) in &env.workloads {
             for machine in workload_env.machines.iter().filter(|machine| machine.created_at == Some(env.now))
             {
-                self.launched.insert(machine.id.clone(), (id.clone(), machine.pool.clone()));
+                self.launched.insert(machine.id.clone(), (id.clone(), machine.offering.clone()));
             }
         }
 
-        if env.ended.len() == self.terminated_count {
+        if env.terminated.len() == self.terminated_count {
             return Ok(());
         }
-        self.terminated_count = env.ended.len();
+        self.terminated_count = env.terminated.len();
 
         let terminated: Vec<CloudId> =
-            self.launched.keys().filter(|id| env.ended.contains_key(*id)).cloned().collect();
+            self.launched.keys().filter(|id| env.terminated.contains_key(*id)).cloned().collect();
         for machine in terminated {
             let Some((workload, offering)) = self.launched.remove(&machine) else { continue };
-            let Some(workload_env) = env.sites.get(&workload) else { continue };
+            let Some(workload_env) = env.workloads.get(&workload) else { continue };
             if workload_env.cluster.has_worked(&machine) || expects_unused_machines(workload_env, &offering) {
                 continue;
             }
 
-            let burst = burst_id(env, workload_env, env.ended[&machine]);
+            let burst = burst_id(env, workload_env, env.terminated[&machine]);
             let count = self.unused.entry((workload.clone(), offering.clone(), burst)).or_default();
             *count += 1;
             let unused_in_burst = *count;
@@ -58,7 +58,7 @@ impl Check for ChurnCheck {
 
             // One burst may waste up to the offering's maximum. Beyond that number, each unused machine must be
             // explained by a request that had to wait.
-            let max = workload_env.pool(&offering).map_or(0, |offering| offering.max);
+            let max = workload_env.offering(&offering).map_or(0, |offering| offering.max);
             if unused_in_burst > max
                 || unused_in_total.saturating_sub(max) as usize > requests_that_waited(env, workload_env)
             {
@@ -80,7 +80,7 @@ impl ChurnCheck {
 }
 
 /// Whether `max_age`, `headroom: auto` or a schedule asks for machines that may never run work.
-fn expects_unused_machines(workload_env: &Site, offering: &OfferingId) -> bool {
+fn expects_unused_machines(workload_env: &WorkloadEnv, offering: &OfferingId) -> bool {
     let policy = &workload_env.setup.policy;
     let max_age = policy.kubernetes().and_then(|kube| kube.rules(offering)?.max_age);
     max_age.is_some()
@@ -88,26 +88,29 @@ fn expects_unused_machines(workload_env: &Site, offering: &OfferingId) -> bool {
         || policy
             .schedule
             .iter()
-            .any(|entry| entry.pool.is_either(offering, &offering.presumed_pool().into()))
+            .any(|entry| entry.pool.names_offering_or_pool(offering, &offering.presumed_pool().into()))
 }
 
 /// Identifies the current burst of demand by the number of requests so far.
 ///
 /// Capacity may become free while the machines for a burst boot, so machines that are removed as unneeded are counted
 /// per burst. Returns `None` for other causes, which share one count.
-fn burst_id(env: &World, workload_env: &Site, cause: EndCause) -> Option<usize> {
-    let request_count = || workload_env.cluster.served(env.now).len();
+fn burst_id(env: &Environment, workload_env: &WorkloadEnv, cause: RemovalCause) -> Option<usize> {
+    let request_count = || workload_env.cluster.request_stats(env.now).len();
     match workload_env.cluster.kube() {
         // The replacement of an evicted pod is not a new request.
-        Some(cluster) if cause == EndCause::Idle => Some(request_count().saturating_sub(cluster.evictions)),
-        _ if cause == EndCause::NeverNeeded => Some(request_count()),
+        Some(cluster) if cause == RemovalCause::Idle => {
+            Some(request_count().saturating_sub(cluster.evictions))
+        }
+        _ if cause == RemovalCause::NeverNeeded => Some(request_count()),
         _ => None,
     }
 }
 
 /// The number of requests that were pending for some time. A pod that is scheduled at once, such as that of a small
 /// CronJob, cannot have caused a launch.
-fn requests_that_waited(env: &World, workload_env: &Site) -> usize {
-    let waited = workload_env.cluster.served(env.now).iter().filter(|request| request.waited.0 > 0).count();
-    waited + workload_env.cluster.kube().map_or(0, |cluster| cluster.abandoned.len())
+fn requests_that_waited(env: &Environment, workload_env: &WorkloadEnv) -> usize {
+    let waited =
+        workload_env.cluster.request_stats(env.now).iter().filter(|request| request.waited.0 > 0).count();
+    waited + workload_env.cluster.kube().map_or(0, |cluster| cluster.abandoned_waits.len())
 }

@@ -6,8 +6,8 @@ use super::minimum::{
     one_offering_per_group,
 };
 use super::record_of;
-use crate::simulation::Broken;
-use crate::world::{Site, World};
+use crate::environment::{Environment, WorkloadEnv};
+use crate::simulation::Violation;
 use ostler_model::{Millis, Offering, OfferingId, Timestamp};
 use std::collections::BTreeMap;
 
@@ -18,20 +18,20 @@ const SCHEDULE_GRACE_PERIOD: Millis = Millis::secs(100);
 ///
 /// # Errors
 /// The first violation.
-pub(crate) fn check_convergence(env: &World, clock: Timestamp) -> Result<(), Broken> {
-    for workload_env in env.sites.values() {
+pub(crate) fn check_convergence(env: &Environment, clock: Timestamp) -> Result<(), Violation> {
+    for workload_env in env.workloads.values() {
         if let Err(message) = check_workload(workload_env, env.now, clock) {
-            return Err(Broken { at: env.now, check: "settled", what: message });
+            return Err(Violation { at: env.now, check: "settled", message });
         }
     }
     Ok(())
 }
 
-fn check_workload(workload_env: &Site, now: Timestamp, clock: Timestamp) -> Result<(), String> {
+fn check_workload(workload_env: &WorkloadEnv, now: Timestamp, clock: Timestamp) -> Result<(), String> {
     if let Some(machine) =
         workload_env.machines.iter().find(|machine| record_of(workload_env, machine).is_none())
     {
-        return Err(format!("machine {} of {} has no record", machine.id, machine.pool));
+        return Err(format!("machine {} of {} has no record", machine.id, machine.offering));
     }
     if let Some(record) = workload_env.records_without_machine().next() {
         return Err(format!("record {} ({}) has no machine", record.id(), record.state().name()));
@@ -46,7 +46,7 @@ fn check_workload(workload_env: &Site, now: Timestamp, clock: Timestamp) -> Resu
 }
 
 /// For Polars, where only the sum of the minimums holds.
-fn check_total_workers(workload_env: &Site, count: u64, now: Timestamp) -> Result<(), String> {
+fn check_total_workers(workload_env: &WorkloadEnv, count: u64, now: Timestamp) -> Result<(), String> {
     let min: u64 = one_offering_per_group(workload_env).map(effective_min).sum();
     // Ostler does not learn when the workers of a schedule are free, so they stay until the scheduler's next request.
     let max = min + workload_env.setup.policy.schedule.iter().map(|entry| u64::from(entry.min)).sum::<u64>();
@@ -61,12 +61,12 @@ fn check_total_workers(workload_env: &Site, count: u64, now: Timestamp) -> Resul
 
 /// Checks that each pool has at least its minimum, and no more workers than its schedule or its headroom explains.
 fn check_workers_per_pool(
-    workload_env: &Site,
+    workload_env: &WorkloadEnv,
     workers: &BTreeMap<OfferingId, u64>,
     now: Timestamp,
     clock: Timestamp,
 ) -> Result<(), String> {
-    if let Some(offering) = workers.keys().find(|offering| workload_env.pool(offering).is_none()) {
+    if let Some(offering) = workers.keys().find(|offering| workload_env.offering(offering).is_none()) {
         return Err(format!("pool {offering} is no longer configured, and still has workers"));
     }
 
@@ -90,10 +90,10 @@ fn check_workers_per_pool(
 }
 
 /// The configured headroom for the offering's pool, including that for other offerings of the same pool.
-fn headroom_count(workload_env: &Site, offering: &Offering) -> u32 {
+fn headroom_count(workload_env: &WorkloadEnv, offering: &Offering) -> u32 {
     let mut count = 0;
     for headroom in workload_env.setup.policy.pool_headroom() {
-        let target = workload_env.pool(&headroom.pool.as_str().into());
+        let target = workload_env.offering(&headroom.pool.as_str().into());
         if headroom.pool.selects(offering)
             || target.is_some_and(|other| other.pool.name == offering.pool.name)
         {

@@ -3,9 +3,9 @@
 //! setting.
 
 use super::Check;
-use crate::world::{Site, World};
+use crate::environment::{Environment, WorkloadEnv};
 use ostler_model::kube::DrainBudget;
-use ostler_model::{EndCause, NodeId, WorkloadId};
+use ostler_model::{NodeId, RemovalCause, WorkloadId};
 use ostler_planner::{Overrides, Plan};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -27,9 +27,9 @@ impl Check for DrainCheck {
         Ok(())
     }
 
-    fn after_event(&mut self, env: &World) -> Result<(), String> {
+    fn after_event(&mut self, env: &Environment) -> Result<(), String> {
         let before = std::mem::take(&mut self.evictions_at_veto);
-        for workload_env in env.sites.values() {
+        for workload_env in env.workloads.values() {
             let Some(cluster) = workload_env.cluster.kube() else { continue };
             for (node, drain) in &cluster.draining {
                 // More evictions than pods means that replacements land on the node and are evicted in turn.
@@ -57,13 +57,18 @@ impl Check for DrainCheck {
 }
 
 impl DrainCheck {
-    fn is_vetoed(&self, workload_env: &Site, node: &NodeId, cause: EndCause) -> bool {
+    fn is_vetoed(&self, workload_env: &WorkloadEnv, node: &NodeId, cause: RemovalCause) -> bool {
         let Some(policy) = workload_env.setup.policy.kubernetes() else { return false };
         let Some(cluster) = workload_env.cluster.kube() else { return false };
 
         // No veto applies to these removals.
-        if matches!(cause, EndCause::Asked | EndCause::Shutdown | EndCause::Reclaimed | EndCause::NeverJoined)
-        {
+        if matches!(
+            cause,
+            RemovalCause::Asked
+                | RemovalCause::Shutdown
+                | RemovalCause::Reclaimed
+                | RemovalCause::NeverJoined
+        ) {
             return false;
         }
 
@@ -72,14 +77,15 @@ impl DrainCheck {
         let is_overridden = stops_drain(&workload_env.memory.overrides, workload_env, node)
             && published.is_some_and(|overrides| stops_drain(overrides, workload_env, node));
         // Budgets do not apply to a machine that is still starting.
-        let has_zero_budget = cause != EndCause::PendingIdle && policy.budgets.iter().any(forbids_all_drains);
+        let has_zero_budget =
+            cause != RemovalCause::PendingIdle && policy.budgets.iter().any(forbids_all_drains);
 
         is_overridden || cluster.annotated.contains(node) || !policy.scale_down || has_zero_budget
     }
 }
 
 /// Whether the overrides pause disruption or protect the node.
-fn stops_drain(overrides: &Overrides, workload_env: &Site, node: &NodeId) -> bool {
+fn stops_drain(overrides: &Overrides, workload_env: &WorkloadEnv, node: &NodeId) -> bool {
     let mut protected = overrides.protected.iter().filter_map(|id| workload_env.records.get(id));
     overrides.has_a_pause() || protected.any(|record| record.state().node() == Some(node))
 }

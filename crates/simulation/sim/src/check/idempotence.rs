@@ -6,9 +6,9 @@
 //! Ray's own autoscaler gets several rounds.
 
 use ostler_lifecycle::{Event, Instance};
-use ostler_model::{EndCause, InstanceId, LaunchCause};
+use ostler_model::{InstanceId, LaunchCause, RemovalCause};
 use ostler_planner::{Plan, PoolReport, Reason, Snapshot, Step, plan};
-use ostler_scaling::ray::problem::Keep;
+use ostler_scaling::ray::types::KeepReason;
 use std::collections::BTreeMap;
 
 /// The rounds that the policy which imitates Ray's autoscaler gets. That policy counts on nodes that it removes in the
@@ -69,19 +69,19 @@ fn is_at_a_limit(next: &Snapshot, plan: &Plan) -> bool {
     let has_removed_offering = report
         .instances
         .iter()
-        .any(|instance| next.offerings.iter().all(|offering| offering.id != instance.pool));
+        .any(|instance| next.offerings.iter().all(|offering| offering.id != instance.offering));
 
     plan.steps.iter().any(is_forced)
         || report.pools.iter().any(is_full_or_blocked)
         || report.unplaced.iter().any(|demand| !demand.impossible)
         || has_removed_offering
         || next.memory.offerings.values().any(|offering| offering.shortage.is_some())
-        || !next.memory.announced.is_empty()
+        || !next.memory.interruption_notices.is_empty()
 }
 
 /// Whether the step enforces a bound, or removes a machine that is outdated, unready or unneeded while it starts.
 fn is_forced(step: &Step) -> bool {
-    use EndCause::{MaxPerPool, MaxTotal, Outdated, PendingIdle, PoolGone, Unready};
+    use RemovalCause::{MaxPerPool, MaxTotal, Outdated, PendingIdle, PoolGone, Unready};
     matches!(
         step.reason,
         Reason::Removed { cause: MaxPerPool | MaxTotal | Outdated | PendingIdle | PoolGone | Unready }
@@ -95,7 +95,8 @@ fn is_forced(step: &Step) -> bool {
 /// A floor counts whole machines, busy or not, so a machine that is launched for work serves the floor too. An idle
 /// machine that was kept only for the floor may then be removed, or replaced by a smaller one.
 fn swaps_floor_machines(first: &Plan, second: &[Step]) -> bool {
-    let reports = first.report.instances.iter().filter(|report| report.kept == Some(Keep::NeededByFloor));
+    let reports =
+        first.report.instances.iter().filter(|report| report.kept == Some(KeepReason::NeededByFloor));
     let kept_for_floor: Vec<&InstanceId> = reports.map(|report| &report.instance).collect();
     let launches_for_work = first
         .steps
@@ -104,7 +105,7 @@ fn swaps_floor_machines(first: &Plan, second: &[Step]) -> bool {
 
     let is_part_of_swap = |step: &Step| match step.reason {
         Reason::Wanted { cause } => cause == LaunchCause::Floor,
-        Reason::Removed { cause } => cause == EndCause::Idle && kept_for_floor.contains(&&step.instance),
+        Reason::Removed { cause } => cause == RemovalCause::Idle && kept_for_floor.contains(&&step.instance),
         _ => matches!(step.event, Some(Event::LaunchRequested { .. })),
     };
     launches_for_work && !kept_for_floor.is_empty() && second.iter().all(is_part_of_swap)
@@ -144,7 +145,7 @@ fn snapshot_after(snapshot: &Snapshot, plan: &Plan) -> Snapshot {
 fn format_steps(steps: &[Step]) -> String {
     let format_step = |step: &Step| {
         let event = step.event.as_ref().map_or("made", Event::code);
-        format!("{} of {} {event} ({})", step.instance, step.pool, step.reason.code())
+        format!("{} of {} {event} ({})", step.instance, step.offering, step.reason.code())
     };
     steps.iter().map(format_step).collect::<Vec<_>>().join(", ")
 }

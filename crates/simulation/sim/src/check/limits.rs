@@ -1,7 +1,7 @@
 //! Evaluates the limits that several offerings share, for use by the checks. This deliberately shares no code with the
 //! planner's evaluation.
 
-use crate::world::Site;
+use crate::environment::WorkloadEnv;
 use ostler_model::{Offering, OfferingId, Resources, Timestamp};
 use std::cell::LazyCell;
 use std::collections::BTreeSet;
@@ -9,17 +9,17 @@ use std::collections::BTreeSet;
 /// Describes the first exceeded limit that `offering` contributes to, if each offering has `count(offering)` machines.
 /// `removed` lists offerings that are no longer configured, but whose machines still count.
 pub(super) fn exceeded_limit(
-    workload_env: &Site,
+    workload_env: &WorkloadEnv,
     offering: &Offering,
     now: Timestamp,
     removed: &[Offering],
     count: impl Fn(&Offering) -> u64,
 ) -> Option<String> {
-    let machines = workload_env.machines.iter().map(|machine| &machine.pool);
+    let machines = workload_env.machines.iter().map(|machine| &machine.offering);
     let in_use: BTreeSet<&OfferingId> = machines.chain([&offering.id]).collect();
     // Counting can be slow, and is unnecessary if no limit applies.
     let counts = LazyCell::new(|| {
-        let offerings = in_use.iter().filter_map(|id| workload_env.pool(id)).chain(removed);
+        let offerings = in_use.iter().filter_map(|id| workload_env.offering(id)).chain(removed);
         offerings.map(|other| (other, i128::from(count(other)))).collect::<Vec<_>>()
     });
     // `weight` returns how much one machine of an offering counts toward the limit.
@@ -52,7 +52,8 @@ pub(super) fn exceeded_limit(
     }
 
     // The workload's price limits. What is left of a monthly budget also caps the hourly price.
-    for rate in limits.per_hour.into_iter().chain(limits.monthly_rate(workload_env.memory.spending, now)) {
+    for rate in limits.per_hour.into_iter().chain(limits.max_hourly_price(workload_env.memory.spending, now))
+    {
         if exceeds(rate.0.into(), &|other| other.price.0.into()) {
             return Some(format!("the limit of {rate} per hour"));
         }
@@ -62,9 +63,10 @@ pub(super) fn exceeded_limit(
 
 /// Whether the limits allow `more` machines of the offering beside all existing ones, including those of removed
 /// offerings.
-pub(super) fn allow_more(workload_env: &Site, offering: &Offering, more: u64, now: Timestamp) -> bool {
+pub(super) fn allow_more(workload_env: &WorkloadEnv, offering: &Offering, more: u64, now: Timestamp) -> bool {
     let count = |other: &Offering| {
-        let existing = workload_env.machines.iter().filter(|machine| machine.pool == other.id).count() as u64;
+        let existing =
+            workload_env.machines.iter().filter(|machine| machine.offering == other.id).count() as u64;
         if other.id == offering.id { existing + more } else { existing }
     };
     let removed: Vec<Offering> =
@@ -74,7 +76,7 @@ pub(super) fn allow_more(workload_env: &Site, offering: &Offering, more: u64, no
 
 /// A removed offering with the highest price and resources that Ostler may assume for it. After losing its store,
 /// Ostler must assume that it was as large as any configured offering.
-fn worst_case(workload_env: &Site, removed: &Offering) -> Offering {
+fn worst_case(workload_env: &WorkloadEnv, removed: &Offering) -> Offering {
     let mut worst = removed.clone();
     if !workload_env.has_lost_a_store {
         return worst;

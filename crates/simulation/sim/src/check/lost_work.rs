@@ -3,8 +3,8 @@
 
 use super::Check;
 use crate::cluster::AnyCluster;
-use crate::world::{Site, World};
-use ostler_model::{EndCause, Millis, NodeId, Timestamp, WorkloadId};
+use crate::environment::{Environment, WorkloadEnv};
+use ostler_model::{Millis, NodeId, RemovalCause, Timestamp, WorkloadId};
 use std::collections::BTreeMap;
 
 /// The longest time from a Polars scale-down request until Ostler has committed the removal.
@@ -29,8 +29,8 @@ impl Check for LostWorkCheck {
         "busy"
     }
 
-    fn after_event(&mut self, env: &World) -> Result<(), String> {
-        for (id, workload_env) in &env.sites {
+    fn after_event(&mut self, env: &Environment) -> Result<(), String> {
+        for (id, workload_env) in &env.workloads {
             self.track_released_workers(workload_env, env.now);
 
             let losses = workload_env.cluster.lost_work();
@@ -47,7 +47,7 @@ impl Check for LostWorkCheck {
                 {
                     return Err(format!(
                         "{} at work on {} failed: it was ended as {cause}",
-                        loss.work, loss.node
+                        loss.count, loss.node
                     ));
                 }
             }
@@ -57,10 +57,11 @@ impl Check for LostWorkCheck {
 }
 
 impl LostWorkCheck {
-    fn track_released_workers(&mut self, workload_env: &Site, now: Timestamp) {
+    fn track_released_workers(&mut self, workload_env: &WorkloadEnv, now: Timestamp) {
         let AnyCluster::Polars(polars) = &workload_env.cluster else { return };
         for record in workload_env.records.values() {
-            let is_being_removed = record.state().end_cause().is_some() && record.state().cloud().is_some();
+            let is_being_removed =
+                record.state().removal_cause().is_some() && record.state().cloud().is_some();
             let name = record.name().as_str();
             if is_being_removed && polars.has_released(name, now - MAX_COMMIT_DELAY) {
                 self.released_workers.insert(name.into(), now);
@@ -68,26 +69,26 @@ impl LostWorkCheck {
         }
     }
 
-    fn was_recently_released(&self, worker: &NodeId, env: &World) -> bool {
+    fn was_recently_released(&self, worker: &NodeId, env: &Environment) -> bool {
         let Some(&released_at) = self.released_workers.get(worker) else { return false };
         env.now <= released_at.max(env.faults_until) + MAX_TERMINATION_DELAY
     }
 }
 
 /// Whether a removal with this cause is allowed to make work fail.
-fn may_interrupt_work(env: &World, workload_env: &Site, cause: EndCause) -> bool {
+fn may_interrupt_work(env: &Environment, workload_env: &WorkloadEnv, cause: RemovalCause) -> bool {
     let is_mandatory = matches!(
         cause,
-        EndCause::MaxPerPool
-            | EndCause::MaxTotal
-            | EndCause::Outdated
-            | EndCause::PoolGone
-            | EndCause::Asked
-            | EndCause::Reclaimed
+        RemovalCause::MaxPerPool
+            | RemovalCause::MaxTotal
+            | RemovalCause::Outdated
+            | RemovalCause::PoolGone
+            | RemovalCause::Asked
+            | RemovalCause::Reclaimed
     );
     // To Ostler, a node that is missing from observations or has an unknown status appears never to have joined.
-    let was_unobservable =
-        cause == EndCause::NeverJoined && env.now < env.bad_observations_until + NEVER_JOINED_GRACE_PERIOD;
+    let was_unobservable = cause == RemovalCause::NeverJoined
+        && env.now < env.bad_observations_until + NEVER_JOINED_GRACE_PERIOD;
 
     match workload_env.cluster {
         // Work on a Ray node that must be removed runs only until the drain's deadline.

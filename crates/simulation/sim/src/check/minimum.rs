@@ -2,7 +2,7 @@
 
 use super::{Check, limits};
 use crate::cluster::AnyCluster;
-use crate::world::{Site, World};
+use crate::environment::{Environment, WorkloadEnv};
 use ostler_model::{Millis, Offering, OfferingId, Timestamp, WorkloadId};
 use std::collections::BTreeMap;
 
@@ -22,9 +22,9 @@ impl Check for MinimumCheck {
         "minimum"
     }
 
-    fn after_event(&mut self, env: &World) -> Result<(), String> {
+    fn after_event(&mut self, env: &Environment) -> Result<(), String> {
         for (id, workload_env) in
-            env.sites.iter().filter(|(_, workload_env)| !is_scaled_by_request(workload_env))
+            env.workloads.iter().filter(|(_, workload_env)| !is_scaled_by_request(workload_env))
         {
             for offering in
                 one_offering_per_group(workload_env).filter(|offering| effective_min(offering) > 0)
@@ -32,7 +32,7 @@ impl Check for MinimumCheck {
                 let key = (id.clone(), group_name(offering));
                 let count = workload_env
                     .live_machines()
-                    .filter(|machine| counts_toward_min(&machine.pool, offering))
+                    .filter(|machine| counts_toward_min(&machine.offering, offering))
                     .count();
                 let is_below = (count as u64) < effective_min(offering)
                     && limits_allow_min(workload_env, offering, env.now);
@@ -70,7 +70,7 @@ impl Check for MinimumCheck {
 
 /// The first offering of each group that has a minimum of its own. The offerings of a pool with `requirements` form one
 /// group, and are adjacent. Any other offering is a group by itself.
-pub(super) fn one_offering_per_group(workload_env: &Site) -> impl Iterator<Item = &Offering> {
+pub(super) fn one_offering_per_group(workload_env: &WorkloadEnv) -> impl Iterator<Item = &Offering> {
     let mut rest = &workload_env.setup.offerings[..];
     std::iter::from_fn(move || {
         let first = rest.first()?;
@@ -102,13 +102,13 @@ pub(super) fn effective_min(offering: &Offering) -> u64 {
 
 /// Whether the workload's scheduler requests a worker count and chooses which workers are removed, as with Polars. Only
 /// the sum of the pools' minimums then holds.
-pub(super) fn is_scaled_by_request(workload_env: &Site) -> bool {
+pub(super) fn is_scaled_by_request(workload_env: &WorkloadEnv) -> bool {
     matches!(workload_env.cluster, AnyCluster::Polars(_))
 }
 
 /// Whether the limits allow another machine of the offering, and `max_workers` allows the sum of all minimums. Both
 /// take precedence over a minimum.
-pub(super) fn limits_allow_min(workload_env: &Site, offering: &Offering, now: Timestamp) -> bool {
+pub(super) fn limits_allow_min(workload_env: &WorkloadEnv, offering: &Offering, now: Timestamp) -> bool {
     let total: u64 = one_offering_per_group(workload_env).map(effective_min).sum();
     limits::allow_more(workload_env, offering, 1, now)
         && workload_env.setup.policy.max_workers.is_none_or(|max| total <= u64::from(max))

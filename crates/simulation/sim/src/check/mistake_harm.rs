@@ -2,7 +2,7 @@
 //! drains no node that it cannot terminate. The `mistakes` module detects the harm, and this check reports it.
 
 use super::Check;
-use crate::world::World;
+use crate::environment::Environment;
 
 #[derive(Debug)]
 pub(super) struct MistakeHarmCheck;
@@ -12,7 +12,7 @@ impl Check for MistakeHarmCheck {
         "harmless"
     }
 
-    fn after_event(&mut self, env: &World) -> Result<(), String> {
+    fn after_event(&mut self, env: &Environment) -> Result<(), String> {
         match &env.mistakes.harm {
             Some(description) => Err(description.clone()),
             None => Ok(()),

@@ -29,7 +29,7 @@ pub(crate) use idempotence::check_idempotence;
 pub(crate) use shadow::ShadowCheck;
 pub(crate) use starvation::servable_requests;
 
-use crate::world::{Site, World};
+use crate::environment::{Environment, WorkloadEnv};
 use ostler_engine::Input;
 use ostler_lifecycle::{Instance, StateName};
 use ostler_model::{CloudInstance, Timestamp, WorkloadId};
@@ -45,7 +45,7 @@ pub(crate) trait Check: Debug + Send {
     fn name(&self) -> &'static str;
 
     /// Called after an event that may have changed the environment.
-    fn after_event(&mut self, _env: &World) -> Result<(), String> {
+    fn after_event(&mut self, _env: &Environment) -> Result<(), String> {
         Ok(())
     }
 
@@ -80,7 +80,7 @@ pub(crate) fn all() -> Vec<Box<dyn Check>> {
 }
 
 /// The instance record of a machine: the one that has the machine's id, or else its [`requesting_record`].
-pub(crate) fn record_of<'s>(workload_env: &'s Site, machine: &CloudInstance) -> Option<&'s Instance> {
+pub(crate) fn record_of<'s>(workload_env: &'s WorkloadEnv, machine: &CloudInstance) -> Option<&'s Instance> {
     let has_machine = |record: &&Instance| record.state().cloud() == Some(&machine.id);
     let cached =
         workload_env.owners.get(&machine.id).and_then(|id| workload_env.records.get(id)).filter(has_machine);
@@ -90,10 +90,13 @@ pub(crate) fn record_of<'s>(workload_env: &'s Site, machine: &CloudInstance) -> 
 }
 
 /// The record whose current launch attempt has created this machine, if Ostler does not know the outcome yet.
-pub(crate) fn requesting_record<'s>(workload_env: &'s Site, machine: &CloudInstance) -> Option<&'s Instance> {
+pub(crate) fn requesting_record<'s>(
+    workload_env: &'s WorkloadEnv,
+    machine: &CloudInstance,
+) -> Option<&'s Instance> {
     let (id, attempt) = machine.launched_for.as_ref()?;
     let record = workload_env.records.get(id)?;
     let is_requested = record.state().name() == StateName::Requested;
     // After a backup is restored, the same id may be reused for another offering.
-    (is_requested && record.attempt() == *attempt && *record.offering() == machine.pool).then_some(record)
+    (is_requested && record.attempt() == *attempt && *record.offering() == machine.offering).then_some(record)
 }

@@ -2,7 +2,7 @@
 //! terminated.
 
 use super::{Check, record_of};
-use crate::world::{World, split};
+use crate::environment::{Environment, split_qualified_id};
 use ostler_model::{CloudId, Millis, Timestamp};
 use std::collections::BTreeMap;
 
@@ -26,27 +26,27 @@ impl Check for OrphanCheck {
         "owned"
     }
 
-    fn after_event(&mut self, env: &World) -> Result<(), String> {
+    fn after_event(&mut self, env: &Environment) -> Result<(), String> {
         if self.checked_changes == Some(env.changes) && self.unowned_since.is_empty() {
             return Ok(());
         }
         self.checked_changes = Some(env.changes);
 
         let previous = std::mem::take(&mut self.unowned_since);
-        for workload_env in env.sites.values() {
+        for workload_env in env.workloads.values() {
             for machine in
                 workload_env.live_machines().filter(|machine| record_of(workload_env, machine).is_none())
             {
                 // The timer does not start before the last fault has ended.
                 let since = previous.get(&machine.id).copied().unwrap_or(env.now).max(env.faults_until);
-                let may_be_incomplete = split(&machine.id)
+                let may_be_incomplete = split_qualified_id(&machine.id)
                     .is_some_and(|(provider, _)| env.providers_omitting_machines.contains(&provider));
                 let timeout =
                     if may_be_incomplete { ADOPTION_TIMEOUT_IF_INCOMPLETE } else { ADOPTION_TIMEOUT };
                 if env.now.since(since) > timeout {
                     return Err(format!(
                         "machine {} of {} has no record for {timeout}",
-                        machine.id, machine.pool
+                        machine.id, machine.offering
                     ));
                 }
                 self.unowned_since.insert(machine.id.clone(), since);

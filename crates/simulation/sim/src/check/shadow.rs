@@ -31,12 +31,12 @@ impl ShadowCheck {
             Input::Configured(setups) => {
                 let mut setups = setups.clone();
                 for setup in &mut setups {
-                    setup.policy.make_shadow();
+                    setup.policy.enable_shadow_mode();
                 }
                 Some(Input::Configured(setups))
             }
             Input::Loaded { .. } if self.inherits_records => Some(input.clone()),
-            Input::Observed { .. } | Input::Listed { .. } | Input::Asked { .. } | Input::Tick => {
+            Input::Observed { .. } | Input::Listed { .. } | Input::RequestReceived { .. } | Input::Tick => {
                 Some(input.clone())
             }
             _ => None,
@@ -71,7 +71,7 @@ impl ShadowCheck {
                 check_no_node_is_tainted(&workload, &plan)?;
                 None
             }
-            Output::Look(_) | Output::Reply { .. } | Output::WakeAt(_) => None,
+            Output::Observe(_) | Output::Reply { .. } | Output::WakeAt(_) => None,
         })
     }
 }
@@ -110,19 +110,19 @@ fn check_no_node_is_tainted(workload: &WorkloadId, plan: &Plan) -> Result<(), St
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::world::World;
+    use crate::environment::Environment;
     use ostler_config::scenario::load_scenario;
-    use ostler_engine::Setup;
+    use ostler_engine::WorkloadSetup;
     use ostler_model::{Observed, WorkloadState};
     use std::path::Path;
 
     /// Runs the check on a pool that is below its minimum. The configuration bypasses `mirror_input`, so shadow mode is
     /// enabled only if `change` enables it.
-    fn run_check(change: fn(&mut Setup)) -> Result<(), String> {
+    fn run_check(change: fn(&mut WorkloadSetup)) -> Result<(), String> {
         let text = "end: 1s\nworkloads: {w: {kind: polars, pools: {a: {provider: p, min: 2, max: 4}}}}\n\
                     providers: {p: {}}\ntimeline: []";
         let scenario = load_scenario(text, Path::new("scenario")).expect("a scenario");
-        let env = World::new(&scenario);
+        let env = Environment::new(&scenario);
         let mut setups = env.setups();
         setups.iter_mut().for_each(change);
 
@@ -138,12 +138,12 @@ mod tests {
             },
             Input::Listed {
                 provider: "p".into(),
-                look: Observed { at, result: Ok(Vec::new()) },
+                listing: Observed { at, result: Ok(Vec::new()) },
                 caveats: Default::default(),
             },
             Input::Observed {
                 workload: "w".into(),
-                look: Observed { at, result: Ok(WorkloadState::default()) },
+                observation: Observed { at, result: Ok(WorkloadState::default()) },
             },
         ];
         inputs.iter().try_for_each(|input| shadow.on_input(at, input))
@@ -151,7 +151,7 @@ mod tests {
 
     #[test]
     fn an_ostler_that_acts_is_caught() {
-        assert_eq!(run_check(|setup| setup.policy.make_shadow()), Ok(()));
+        assert_eq!(run_check(|setup| setup.policy.enable_shadow_mode()), Ok(()));
         assert!(run_check(|_| {}).is_err_and(|message| message.contains("changes record")));
     }
 }

@@ -2,7 +2,7 @@
 //! it.
 
 use super::{Check, limits};
-use crate::world::{Site, World};
+use crate::environment::{Environment, WorkloadEnv};
 use ostler_lifecycle::{Instance, StateName};
 use ostler_model::{Millis, Offering, Timestamp, WorkloadId};
 use std::collections::BTreeMap;
@@ -30,7 +30,7 @@ impl Check for StarvationCheck {
         "neglected"
     }
 
-    fn after_event(&mut self, env: &World) -> Result<(), String> {
+    fn after_event(&mut self, env: &Environment) -> Result<(), String> {
         let elapsed = env.now.since(self.checked_at);
         if elapsed < CHECK_INTERVAL {
             return Ok(());
@@ -43,7 +43,7 @@ impl Check for StarvationCheck {
             return Ok(());
         }
 
-        for (id, workload_env) in &env.sites {
+        for (id, workload_env) in &env.workloads {
             let paused = if has_slow_start(workload_env, env.now) { elapsed } else { Millis(0) };
             let timeout = pending_timeout(workload_env);
             for request in servable_requests(env, workload_env) {
@@ -63,7 +63,7 @@ impl Check for StarvationCheck {
 }
 
 /// [`BASE_TIMEOUT`], or more if the workload's settings ask for longer waits.
-fn pending_timeout(workload_env: &Site) -> Millis {
+fn pending_timeout(workload_env: &WorkloadEnv) -> Millis {
     let policy = &workload_env.setup.policy;
     let backoff_ms = policy.launch_backoff_max.0.saturating_add(AFTER_BACKOFF.0);
     let hung_node_ms =
@@ -72,7 +72,7 @@ fn pending_timeout(workload_env: &Site) -> Millis {
 }
 
 /// Whether a machine is taking longer than usual to start, but is still within its timeout.
-fn has_slow_start(workload_env: &Site, now: Timestamp) -> bool {
+fn has_slow_start(workload_env: &WorkloadEnv, now: Timestamp) -> bool {
     let policy = &workload_env.setup.policy;
     let is_slow = |record: &Instance| {
         let start = policy.start_timeout(record.offering());
@@ -89,12 +89,15 @@ fn has_slow_start(workload_env: &Site, now: Timestamp) -> bool {
 }
 
 /// Describes each pending request that a new machine could serve within all maximums and limits.
-pub(crate) fn servable_requests<'w>(env: &'w World, workload_env: &'w Site) -> impl Iterator<Item = String> {
+pub(crate) fn servable_requests<'w>(
+    env: &'w Environment,
+    workload_env: &'w WorkloadEnv,
+) -> impl Iterator<Item = String> {
     let has_room = |offering: &Offering, more: u64| {
         let existing =
-            workload_env.machines.iter().filter(|machine| machine.pool == offering.id).count() as u64;
+            workload_env.machines.iter().filter(|machine| machine.offering == offering.id).count() as u64;
         let all = workload_env.machines.len() as u64;
-        let max = workload_env.pool(&offering.id).map_or(0, |offering| u64::from(offering.max));
+        let max = workload_env.offering(&offering.id).map_or(0, |offering| u64::from(offering.max));
 
         // Part of the maximum may be reserved for replacing nodes.
         let rules = workload_env.setup.policy.kubernetes().and_then(|policy| policy.rules(&offering.id));

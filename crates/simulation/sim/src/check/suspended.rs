@@ -3,7 +3,7 @@
 //! Ostler may still remove its own nodes from the pool, and retry a launch that it requested earlier.
 
 use super::{Check, LISTINGS_UNTIL_KNOWN};
-use crate::world::World;
+use crate::environment::Environment;
 use ostler_engine::Input;
 use ostler_lifecycle::Event;
 use ostler_model::{PoolName, ProviderId, Timestamp, WorkloadId};
@@ -30,7 +30,7 @@ impl Check for SuspensionCheck {
         "suspended"
     }
 
-    fn after_event(&mut self, env: &World) -> Result<(), String> {
+    fn after_event(&mut self, env: &Environment) -> Result<(), String> {
         self.pools.retain(|pool, _| env.suspended.contains_key(pool));
         for (pool, suspension) in &env.suspended {
             let new =
@@ -43,7 +43,7 @@ impl Check for SuspensionCheck {
     fn on_input(&mut self, _: Timestamp, input: &Input) -> Result<(), String> {
         for ((pool_workload, pool), tracked) in &mut self.pools {
             match input {
-                Input::Listed { provider, look: listing, .. }
+                Input::Listed { provider, listing, .. }
                     if *provider == tracked.provider && listing.result.is_ok() =>
                 {
                     tracked.listings += 1;
@@ -64,7 +64,7 @@ impl Check for SuspensionCheck {
 fn check_no_launch(plan: &Plan, pool: &PoolName) -> Result<(), String> {
     let is_launch = |step: &&Step| {
         matches!(step.event, Some(Event::LaunchRequested { .. }))
-            && step.pool.presumed_pool() == pool.as_str()
+            && step.offering.presumed_pool() == pool.as_str()
     };
     match plan.steps.iter().find(is_launch) {
         Some(step) => Err(format!("{} is launched in pool {pool}, which is suspended", step.instance)),

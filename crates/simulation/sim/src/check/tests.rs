@@ -2,14 +2,14 @@
 
 use super::{Check, check_convergence, check_idempotence, transitions};
 use crate::call::Call;
+use crate::environment::{Environment, WorkloadEnv};
 use crate::simulation::{QueuedEvent, Simulation};
-use crate::world::{Site, World};
 use ostler_config::scenario::load_scenario;
 use ostler_engine::Input;
-use ostler_lifecycle::{Act, Effect, Instance};
+use ostler_lifecycle::{Effect, EffectKind, Instance};
 use ostler_model::{
-    CloudId, EffectOutcome, EffectReport, EndCause, InstanceId, LaunchToken, Millis, NodeKind, Observed,
-    OfferingId, Price, ProviderId, Quantity, Totals, WorkloadId,
+    CloudId, EffectOutcome, EffectReport, InstanceId, LaunchToken, Millis, NodeKind, Observed, OfferingId,
+    Price, ProviderId, Quantity, RemovalCause, WorkloadId, WorkloadLimits,
 };
 use ostler_planner::{Note, Reason, Severity, Snapshot, Subject, plan};
 use std::path::Path;
@@ -38,12 +38,12 @@ fn simulation_at(seconds: u64) -> Simulation {
 
 /// Continues the run, and returns the name of the check that fails, if any.
 fn run_for(simulation: &mut Simulation, seconds: u64) -> Result<(), String> {
-    let end = simulation.world.now + Millis::secs(seconds);
+    let end = simulation.env.now + Millis::secs(seconds);
     simulation.run_until(end).map_err(|violation| violation.check.to_owned())
 }
 
 fn assert_caught_by(simulation: &mut Simulation, check: &str) {
-    simulation.world.changes += 1;
+    simulation.env.changes += 1;
     assert_eq!(run_for(simulation, 1800), Err(check.to_owned()));
 }
 
@@ -51,22 +51,22 @@ fn workload() -> WorkloadId {
     "train".into()
 }
 
-fn workload_env(simulation: &mut Simulation) -> &mut Site {
-    simulation.world.sites.get_mut(&workload()).expect("the workload is there")
+fn workload_env(simulation: &mut Simulation) -> &mut WorkloadEnv {
+    simulation.env.workloads.get_mut(&workload()).expect("the workload is there")
 }
 
 /// Runs an effect that no plan has asked for.
-fn inject_effect(simulation: &mut Simulation, pool: &str, act: Act) {
-    let now = simulation.world.now;
+fn inject_effect(simulation: &mut Simulation, pool: &str, act: EffectKind) {
+    let now = simulation.env.now;
     let (instance, pool) = (InstanceId::from("rogue"), OfferingId::from(pool));
-    let effect = Effect { instance, pool, epoch: 0, not_before: now, act };
+    let effect = Effect { instance, offering: pool, epoch: 0, not_before: now, kind: act };
     let call = Call::RunEffect(workload(), effect, None);
     simulation.schedule(now, QueuedEvent::CallArrives { incarnation: simulation.incarnation, call });
 }
 
 fn launch(simulation: &mut Simulation, pool: &str, attempt: u32) {
-    let token = LaunchToken::of(&"rogue".into(), attempt);
-    inject_effect(simulation, pool, Act::Launch { token, attempt });
+    let token = LaunchToken::from_attempt(&"rogue".into(), attempt);
+    inject_effect(simulation, pool, EffectKind::Launch { token, attempt });
 }
 
 fn first_machine(simulation: &mut Simulation) -> CloudId {
@@ -77,14 +77,14 @@ fn first_machine(simulation: &mut Simulation) -> CloudId {
 fn terminating_a_busy_machine_is_caught() {
     let mut simulation = simulation_at(360);
     let cloud = first_machine(&mut simulation);
-    inject_effect(&mut simulation, "a", Act::Terminate { cloud, cause: EndCause::Idle });
+    inject_effect(&mut simulation, "a", EffectKind::Terminate { cloud, cause: RemovalCause::Idle });
     assert_caught_by(&mut simulation, "busy");
 }
 
 #[test]
 fn a_machine_without_a_record_is_caught() {
     let mut simulation = simulation_at(10);
-    simulation.world.hidden.insert("b".into());
+    simulation.env.hidden_offerings.insert("b".into());
     launch(&mut simulation, "b", 1);
     assert_caught_by(&mut simulation, "owned");
 }
@@ -96,7 +96,7 @@ fn a_launch_is_reported_as_cancelled_but_stays_open() {
         Simulation::new(load_scenario(&text, Path::new("scenario")).expect("it is in order"));
     run_for(&mut simulation, 330).expect("nothing is wrong yet");
 
-    let at = simulation.world.now;
+    let at = simulation.env.now;
     let mut records = workload_env(&mut simulation).records.values();
     let record = records.find(|record| record.state().cloud().is_none()).expect("a launch is open");
     let (instance, epoch) = (record.id().clone(), record.epoch());
@@ -108,7 +108,7 @@ fn a_launch_is_reported_as_cancelled_but_stays_open() {
 #[test]
 fn two_records_have_one_machine() {
     let mut simulation = simulation_at(360);
-    let (cloud, now) = (first_machine(&mut simulation), simulation.world.now);
+    let (cloud, now) = (first_machine(&mut simulation), simulation.env.now);
     let twin = Instance::adopted("twin".into(), 99, "a".into(), NodeKind::Worker, cloud, now);
     workload_env(&mut simulation).records.insert("twin".into(), twin);
     assert_caught_by(&mut simulation, "owner");
@@ -124,8 +124,11 @@ fn a_maximum_is_ignored() {
 /// The limit is set only in the environment, so the engine does not know it.
 #[test]
 fn a_limit_is_ignored() {
-    let cpus = Totals { resources: [("CPU", Quantity::ONE)].into_iter().collect(), ..Totals::default() };
-    let price = Totals { per_hour: Some(Price(1_000_000)), ..Totals::default() };
+    let cpus = WorkloadLimits {
+        resources: [("CPU", Quantity::ONE)].into_iter().collect(),
+        ..WorkloadLimits::default()
+    };
+    let price = WorkloadLimits { per_hour: Some(Price(1_000_000)), ..WorkloadLimits::default() };
     for limits in [cpus, price] {
         let mut simulation = simulation_at(10);
         workload_env(&mut simulation).setup.policy.limits = Some(limits);
@@ -143,8 +146,9 @@ fn the_machines_of_a_renamed_pool_are_not_counted() {
         Simulation::new(load_scenario(&text, Path::new("scenario")).expect("it is in order"));
     run_for(&mut simulation, 480).expect("nothing is wrong yet");
     let workload_env = workload_env(&mut simulation);
-    assert!(workload_env.machines.iter().any(|machine| machine.pool.as_str() == "a"));
-    workload_env.setup.policy.limits = Some(Totals { per_hour: Some(Price(2_000_000)), ..Totals::default() });
+    assert!(workload_env.machines.iter().any(|machine| machine.offering.as_str() == "a"));
+    workload_env.setup.policy.limits =
+        Some(WorkloadLimits { per_hour: Some(Price(2_000_000)), ..WorkloadLimits::default() });
     assert_caught_by(&mut simulation, "bounds");
 }
 
@@ -163,7 +167,7 @@ fn a_minimum_is_ignored() {
 #[test]
 fn unserved_demand_is_caught() {
     let mut simulation = simulation_at(10);
-    simulation.shell = None;
+    simulation.process = None;
     assert_caught_by(&mut simulation, "neglected");
 }
 
@@ -175,7 +179,11 @@ fn churn_of_unused_machines_is_caught() {
         launch(&mut simulation, "b", attempt);
         run_for(&mut simulation, 1).expect("it comes");
         let cloud = workload_env(&mut simulation).machines.last().expect("a machine").id.clone();
-        inject_effect(&mut simulation, "b", Act::Terminate { cloud, cause: EndCause::PendingIdle });
+        inject_effect(
+            &mut simulation,
+            "b",
+            EffectKind::Terminate { cloud, cause: RemovalCause::PendingIdle },
+        );
         found = run_for(&mut simulation, 5);
     }
     assert_eq!(found, Err("wasted".to_owned()));
@@ -192,8 +200,8 @@ fn a_plan_with_a_missing_step_fails_the_audit() {
         _ => None,
     };
     while simulation.queue.values_mut().find_map(planned).is_none() {
-        let end = simulation.world.now + Millis::secs(60);
-        assert_eq!(simulation.next(end), Ok(true), "a plan comes");
+        let end = simulation.env.now + Millis::secs(60);
+        assert_eq!(simulation.run_next_event(end), Ok(true), "a plan comes");
     }
     assert_caught_by(&mut simulation, "audit");
 }
@@ -201,7 +209,7 @@ fn a_plan_with_a_missing_step_fails_the_audit() {
 #[test]
 fn a_plan_that_is_not_idempotent_is_caught() {
     let mut simulation = simulation_at(302);
-    let now = simulation.world.now;
+    let now = simulation.env.now;
     let workload_env = workload_env(&mut simulation);
     workload_env.records.clear();
     let listed = Observed { at: now, result: Ok(Vec::new()) };
@@ -233,11 +241,11 @@ fn a_step_is_illegal() {
 
 #[test]
 fn a_leftover_machine_is_caught() {
-    let check = |env: &World| check_convergence(env, env.now).map_err(|violation| violation.check);
+    let check = |env: &Environment| check_convergence(env, env.now).map_err(|violation| violation.check);
     let mut simulation = simulation_at(360);
     workload_env(&mut simulation).records.clear();
-    assert_eq!(check(&simulation.world), Err("settled"));
-    assert_eq!(check(&simulation_at(60).world), Ok(()));
+    assert_eq!(check(&simulation.env), Err("settled"));
+    assert_eq!(check(&simulation_at(60).env), Ok(()));
 }
 
 #[test]
@@ -262,7 +270,7 @@ timeline:
         launch(&mut simulation, "b", attempt);
         run_for(&mut simulation, 1).expect("it comes");
         let cloud = workload_env(&mut simulation).machines.last().expect("a machine").id.clone();
-        inject_effect(&mut simulation, "b", Act::Terminate { cloud, cause: EndCause::Idle });
+        inject_effect(&mut simulation, "b", EffectKind::Terminate { cloud, cause: RemovalCause::Idle });
         found = run_for(&mut simulation, 59);
     }
     assert_eq!(found, Err("wasted".to_owned()));
@@ -274,7 +282,7 @@ fn a_suspension_is_ignored() {
     let text = include_str!("../../../../../scenarios/pools/suspended-pool-launches-nothing.yaml");
     let mut simulation = Simulation::new(load_scenario(text, Path::new("scenario")).expect("it is in order"));
     run_for(&mut simulation, 120).expect("nothing is wrong yet");
-    simulation.feed_engine(Input::Configured(simulation.world.setups()));
+    simulation.feed_engine(Input::Configured(simulation.env.setups()));
     assert_caught_by(&mut simulation, "suspended");
 }
 
@@ -289,7 +297,7 @@ fn in_a_drain() -> Simulation {
 #[test]
 fn a_drain_that_evicts_a_successor_is_caught() {
     let mut simulation = in_a_drain();
-    for drain in simulation.world.kube_clusters().flat_map(|cluster| cluster.draining.values_mut()) {
+    for drain in simulation.env.kube_clusters().flat_map(|cluster| cluster.draining.values_mut()) {
         drain.audit.evicted.entry("worker".into()).or_default().insert("its-successor".into());
     }
     assert_caught_by(&mut simulation, "drains");
@@ -298,7 +306,7 @@ fn a_drain_that_evicts_a_successor_is_caught() {
 #[test]
 fn a_drain_that_ignores_a_veto_is_caught() {
     let mut simulation = in_a_drain();
-    for workload_env in simulation.world.sites.values_mut() {
+    for workload_env in simulation.env.workloads.values_mut() {
         if let ostler_model::WorkloadPolicy::Kubernetes(policy) = &mut workload_env.setup.policy.workload {
             policy.scale_down = false;
         }

@@ -1,7 +1,7 @@
 //! The `owner` check: no machine belongs to two instance records, and no launch attempt creates two machines.
 
 use super::Check;
-use crate::world::{Site, World};
+use crate::environment::{Environment, WorkloadEnv};
 use std::collections::BTreeMap;
 
 #[derive(Debug, Default)]
@@ -15,13 +15,13 @@ impl Check for UniqueOwnershipCheck {
         "owner"
     }
 
-    fn after_event(&mut self, env: &World) -> Result<(), String> {
+    fn after_event(&mut self, env: &Environment) -> Result<(), String> {
         if self.checked_changes == Some(env.changes) {
             return Ok(());
         }
         self.checked_changes = Some(env.changes);
 
-        for workload_env in env.sites.values() {
+        for workload_env in env.workloads.values() {
             check_one_record_per_machine(workload_env)?;
             check_one_machine_per_attempt(workload_env)?;
         }
@@ -29,7 +29,7 @@ impl Check for UniqueOwnershipCheck {
     }
 }
 
-fn check_one_record_per_machine(workload_env: &Site) -> Result<(), String> {
+fn check_one_record_per_machine(workload_env: &WorkloadEnv) -> Result<(), String> {
     let mut owners = BTreeMap::new();
     for record in workload_env.records.values() {
         let Some(machine_id) = record.state().cloud() else { continue };
@@ -40,13 +40,13 @@ fn check_one_record_per_machine(workload_env: &Site) -> Result<(), String> {
     Ok(())
 }
 
-fn check_one_machine_per_attempt(workload_env: &Site) -> Result<(), String> {
+fn check_one_machine_per_attempt(workload_env: &WorkloadEnv) -> Result<(), String> {
     let mut machine_by_attempt = BTreeMap::new();
     for machine in &workload_env.machines {
         let Some(attempt) = &machine.launched_for else { continue };
         // The key includes the offering: after a backup is restored, an id may be reused for another offering before
         // any listing shows the earlier machine.
-        if let Some(other) = machine_by_attempt.insert((attempt, &machine.pool), &machine.id) {
+        if let Some(other) = machine_by_attempt.insert((attempt, &machine.offering), &machine.id) {
             let (id, number) = attempt;
             return Err(format!("attempt {number} of {id} made {other} and {}", machine.id));
         }

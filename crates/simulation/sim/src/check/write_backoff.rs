@@ -1,7 +1,7 @@
 //! The `patient` check: Ostler backs off when the Kubernetes API server keeps denying its writes to a node.
 
 use super::Check;
-use crate::world::World;
+use crate::environment::Environment;
 use ostler_model::Millis;
 
 /// The denied writes per node that are allowed at any rate. A backoff that doubles from one second reaches a minute
@@ -18,8 +18,8 @@ impl Check for WriteBackoffCheck {
         "patient"
     }
 
-    fn after_event(&mut self, env: &World) -> Result<(), String> {
-        let clusters = env.sites.values().filter_map(|workload_env| workload_env.cluster.kube());
+    fn after_event(&mut self, env: &Environment) -> Result<(), String> {
+        let clusters = env.workloads.values().filter_map(|workload_env| workload_env.cluster.kube());
         for (node, denied) in clusters.flat_map(|cluster| &cluster.denied) {
             let count = denied.count;
             let elapsed = env.now.since(denied.first_at);

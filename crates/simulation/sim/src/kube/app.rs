@@ -1,11 +1,11 @@
 //! The apps of the simulated Kubernetes cluster (Deployments, StatefulSets and Jobs), their pods, and the controller
 //! that creates and deletes those pods.
 
-use super::VirtualKube;
+use super::SimKube;
 use ostler_config::scenario::{DaemonSet, Pods};
 use ostler_kube_sim::replica_set::{Replica, sort_for_deletion};
 use ostler_model::kube::{
-    AffinityTerm, Eviction, LabelSelector, Owner, PODS, PodSpec, Spread, Taint, Toleration,
+    AffinityTerm, Eviction, LabelSelector, Owner, PODS, PodSpec, Taint, Toleration, TopologySpread,
 };
 use ostler_model::{Millis, NodeId, Quantity, Timestamp};
 use std::cmp::Reverse;
@@ -19,10 +19,10 @@ pub struct App {
     /// The pod template.
     pub spec: PodSpec,
     /// The specs of the pods with ordinals 1, 2 and so on, in a StatefulSet whose pods have their own volumes.
-    pub further_specs: Vec<Arc<PodSpec>>,
+    pub ordinal_specs: Vec<Arc<PodSpec>>,
     pub replicas: usize,
     /// The kind in the pods' owner reference, such as `ReplicaSet`. `None` for bare pods.
-    pub owner: Option<&'static str>,
+    pub owner_kind: Option<&'static str>,
     /// The full owner reference of an app from a recording, which overrides `owner`. Several apps may share one.
     pub controller: Option<Arc<Owner>>,
     /// The annotations and properties that decide whether the pods may be evicted.
@@ -30,7 +30,7 @@ pub struct App {
     /// Whether a single replica is moved by a rolling update, which starts its replacement first.
     pub surges: bool,
     /// Why the pods cannot be scheduled regardless of capacity, such as a scheduling gate.
-    pub ignored: Option<&'static str>,
+    pub unschedulable_reason: Option<&'static str>,
     /// The `minAvailable` of the app's PodDisruptionBudget, if it has one.
     pub min_available: Option<usize>,
     /// Time from the scheduling of a pod until it is available.
@@ -46,7 +46,7 @@ pub struct App {
 impl App {
     /// The spec for the pod's StatefulSet ordinal, or `None` if the pod uses the common template.
     fn ordinal_spec(&self, pod: &PodState) -> Option<&Arc<PodSpec>> {
-        self.further_specs.get(pod.ordinal.checked_sub(1)?)
+        self.ordinal_specs.get(pod.ordinal.checked_sub(1)?)
     }
 
     /// Creates a ReplicaSet whose pods each request `cpu` millicores and `memory` MiB.
@@ -65,13 +65,13 @@ impl App {
         };
         Self {
             spec,
-            further_specs: Vec::new(),
+            ordinal_specs: Vec::new(),
             replicas,
-            owner: Some("ReplicaSet"),
+            owner_kind: Some("ReplicaSet"),
             controller: None,
             eviction: Eviction::default(),
             surges: false,
-            ignored: None,
+            unschedulable_reason: None,
             min_available: None,
             startup: Millis(0),
             grace_period: Millis(0),
@@ -93,7 +93,7 @@ fn apply_constraints(spec: &mut PodSpec, event: &Pods) {
         }];
     }
     if let Some(topology) = &event.spread {
-        spec.spread = vec![Spread {
+        spec.spread = vec![TopologySpread {
             topology: topology.as_str().into(),
             max_skew: 1,
             min_domains: event.min_domains,
@@ -155,7 +155,7 @@ impl PodState {
     }
 }
 
-impl VirtualKube {
+impl SimKube {
     /// Creates or updates an app from a `pods` event.
     pub(super) fn apply_pods_event(&mut self, event: &Pods) {
         if event.rollout {
@@ -167,7 +167,7 @@ impl VirtualKube {
         let app = self.apps.entry(event.app.as_str().into()).or_insert_with(new);
         app.replicas = event.replicas as usize;
         app.min_available = event.min_available.map(|least| least as usize).or(app.min_available);
-        app.owner = if event.job {
+        app.owner_kind = if event.job {
             Some("Job")
         } else if event.runs_once {
             Some("Workflow")
@@ -184,7 +184,7 @@ impl VirtualKube {
         if event.node_name {
             app.node_name = node_name;
         }
-        app.ignored = if event.gated { Some("it has a scheduling gate") } else { None };
+        app.unschedulable_reason = if event.gated { Some("it has a scheduling gate") } else { None };
         app.spec.group = if event.gang { Some(event.app.as_str().into()) } else { None };
         apply_constraints(&mut app.spec, event);
     }
@@ -208,7 +208,7 @@ impl VirtualKube {
 
     /// The lowest StatefulSet ordinal that no current pod of the app has, or 0 if there is none.
     fn free_ordinal(&self, app: &str) -> usize {
-        let last = self.apps.get(app).map_or(0, |app| app.further_specs.len());
+        let last = self.apps.get(app).map_or(0, |app| app.ordinal_specs.len());
         if last == 0 {
             return 0;
         }
@@ -248,7 +248,7 @@ impl VirtualKube {
         }
 
         for name in &to_delete {
-            self.terminate(now, name);
+            self.terminate_pod(now, name);
         }
         for (app, count) in to_create {
             for _ in 0..count {
@@ -275,7 +275,7 @@ impl VirtualKube {
             deletion_cost: 0,
         };
         self.pods.insert(name.clone(), pod);
-        self.touch();
+        self.mark_changed();
         name
     }
 
@@ -283,7 +283,7 @@ impl VirtualKube {
     pub(super) fn force_delete_pod(&mut self, pod: &str) {
         self.pods.remove(pod);
         self.terminating.remove(pod);
-        self.touch();
+        self.mark_changed();
     }
 
     /// Updates the lowest number of available pods of each app, once the app has been fully available.
@@ -291,8 +291,8 @@ impl VirtualKube {
         let available = available_by_app(&self.pods, now);
         for (name, app) in &self.apps {
             let available = available.get(&**name).copied().unwrap_or(0);
-            if available >= app.replicas || self.fewest.contains_key(name) {
-                let fewest = self.fewest.entry(name.clone()).or_insert(available);
+            if available >= app.replicas || self.lowest_available.contains_key(name) {
+                let fewest = self.lowest_available.entry(name.clone()).or_insert(available);
                 *fewest = available.min(*fewest);
             }
         }
@@ -311,12 +311,12 @@ impl VirtualKube {
     }
 
     /// The number of the app's pods that have a node.
-    pub fn placed(&self, app: &str) -> usize {
+    pub fn scheduled_count(&self, app: &str) -> usize {
         self.pods.values().filter(|pod| &*pod.app == app && pod.node.is_some()).count()
     }
 
     /// The number of pending pods.
-    pub fn waiting(&self) -> usize {
+    pub fn pending_count(&self) -> usize {
         self.pods.values().filter(|pod| pod.node.is_none()).count()
     }
 

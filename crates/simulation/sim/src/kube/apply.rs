@@ -1,7 +1,7 @@
 //! Implements the `apply` event, which turns Kubernetes manifests into the apps and DaemonSets of the simulated
 //! cluster. Scenarios are loaded through this file, so that invalid manifests are rejected before the run.
 
-use super::{App, VirtualKube};
+use super::{App, SimKube};
 use ostler_config::Diagnostics;
 use ostler_config::scenario::{Change, Objects, Scenario, app_name, load_checked_scenario};
 use ostler_model::kube::PodSpec;
@@ -36,7 +36,7 @@ fn add_manifests(manifests: &mut Manifests, objects: &Objects) -> Result<Demand,
     manifests.demand()
 }
 
-impl VirtualKube {
+impl SimKube {
     /// Applies manifests, like `kubectl apply`. Workloads that are not among `objects` keep their replica counts, but
     /// get any new volume claims and PodDisruptionBudgets.
     pub(crate) fn apply(&mut self, objects: &Objects) {
@@ -49,11 +49,11 @@ impl VirtualKube {
         for workload in all.workloads {
             self.apply_workload(&workload, applied.contains(&workload.key));
         }
-        for (key, spec) in all.daemons {
-            let index = *self.daemon_set_indexes.entry(key).or_insert(self.daemons.len());
-            match self.daemons.get_mut(index) {
+        for (key, spec) in all.daemon_sets {
+            let index = *self.daemon_set_indexes.entry(key).or_insert(self.daemon_sets.len());
+            match self.daemon_sets.get_mut(index) {
                 Some(existing) => *existing = spec,
-                None => self.daemons.push(spec),
+                None => self.daemon_sets.push(spec),
             }
         }
     }
@@ -69,7 +69,7 @@ impl VirtualKube {
 
         let app = self.apps.entry(name).or_insert_with_key(|name| App::new(name, 0, 0, 0));
         app.min_available = workload.min_available.or(app.min_available);
-        app.further_specs = workload.specs[1..].to_vec();
+        app.ordinal_specs = workload.specs[1..].to_vec();
         if !is_applied {
             app.spec.volumes = spec.volumes;
             return;
@@ -77,10 +77,10 @@ impl VirtualKube {
 
         app.spec = spec;
         app.replicas = workload.replicas;
-        app.owner = workload.owner;
+        app.owner_kind = workload.owner;
         app.eviction = workload.pod.eviction.clone();
         app.surges = workload.pod.surge.is_some();
-        app.ignored = if workload.pod.waits.is_some() {
+        app.unschedulable_reason = if workload.pod.hold_reason.is_some() {
             Some("it has a scheduling gate, or asks for no node")
         } else {
             None

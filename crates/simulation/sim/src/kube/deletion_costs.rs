@@ -1,13 +1,13 @@
 //! Sets the `pod-deletion-cost` of pods in the simulated cluster, as `workload-kubernetes` does in a real one. The
 //! costs make a ReplicaSet that scales down delete its pods from the nodes that Ostler wants to empty.
 
-use super::VirtualKube;
+use super::SimKube;
 use ostler_model::Timestamp;
 use ostler_model::kube::deletion_costs::Replica;
 use ostler_planner::Report;
 use std::collections::BTreeMap;
 
-impl VirtualKube {
+impl SimKube {
     /// Updates the costs for the report's node order, as far as the rate limit allows. Resets them if the feature is
     /// off.
     pub(super) fn write_deletion_costs(&mut self, now: Timestamp, report: &Report) {
@@ -22,7 +22,7 @@ impl VirtualKube {
         }
 
         let managed = self.managed_nodes.values().map(|node| (&node.id, &node.labels));
-        let unmanaged = self.foreign.iter().map(|node| (&node.id, &node.labels));
+        let unmanaged = self.unmanaged_nodes.iter().map(|node| (&node.id, &node.labels));
         let labels: BTreeMap<_, _> = managed.chain(unmanaged).collect();
 
         // During a rolling update, the old and the new pods of an app are in separate ReplicaSets.
@@ -32,7 +32,7 @@ impl VirtualKube {
             if let Some(node) = &pod.node
                 && let Some(node_labels) = labels.get(node)
                 && !self.draining.contains_key(node)
-                && self.apps.get(&pod.app).is_some_and(|app| app.owner == Some("ReplicaSet"))
+                && self.apps.get(&pod.app).is_some_and(|app| app.owner_kind == Some("ReplicaSet"))
             {
                 let replica = Replica {
                     pod: name.clone(),

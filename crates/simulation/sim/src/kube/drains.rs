@@ -2,11 +2,14 @@
 //! `ostler_drain`, and carries out the steps that its [`Evictor`] returns.
 
 use super::evictions::DrainAudit;
-use super::{PodState, VirtualKube};
-use ostler_drain::{Answer, App, Drain, DrainPod, Evictor, Marks, Permits, Replica, Step, survey};
-use ostler_model::kube::{Budget, DRAIN_TAINT, Taint, TaintEffect};
-use ostler_model::{EndCause, NodeId, NodeStatus, SpecIx, Timestamp, WorkloadState};
-use ostler_workload::{DrainAnswer, DrainCause, DrainRequest};
+use super::{PodState, SimKube};
+use ostler_drain::{
+    ApiResponse, App, Drain, DrainAnnotations, DrainPod, Evictor, PermittedDrains, Replica, Step,
+    drain_statuses,
+};
+use ostler_model::kube::{DRAIN_TAINT, DisruptionBudget, Taint, TaintEffect};
+use ostler_model::{NodeId, NodeStatus, RemovalCause, SpecIx, Timestamp, WorkloadState};
+use ostler_workload::{DrainCause, DrainRequest, DrainResponse};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -14,7 +17,7 @@ use std::sync::Arc;
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Drainer {
     /// The drains that the engine currently allows to continue.
-    pub(crate) permits: Permits,
+    pub(crate) permits: PermittedDrains,
     /// Until when the process is frozen.
     pub(crate) suspended_until: Timestamp,
     evictor: Evictor,
@@ -25,18 +28,18 @@ pub(crate) struct Drainer {
 /// A node that has Ostler's drain taint.
 #[derive(Debug, Clone)]
 pub(crate) struct DrainingNode {
-    annotations: Marks,
+    annotations: DrainAnnotations,
     /// The cause in the drain request, which determines the value of the taint.
     pub(super) cause: DrainCause,
     /// The planner's cause for the removal, from which `cause` was derived.
-    pub(crate) removal_cause: EndCause,
+    pub(crate) removal_cause: RemovalCause,
     pub(crate) audit: DrainAudit,
 }
 
 impl DrainingNode {
     /// The drain annotations, or `None` before the start time that they contain.
-    pub(super) fn active_annotations(&self, now: Timestamp) -> Option<&Marks> {
-        (self.annotations.began? <= now).then_some(&self.annotations)
+    pub(super) fn active_annotations(&self, now: Timestamp) -> Option<&DrainAnnotations> {
+        (self.annotations.started_at? <= now).then_some(&self.annotations)
     }
 
     pub(super) fn taint(&self) -> Taint {
@@ -48,13 +51,13 @@ impl DrainingNode {
     }
 }
 
-impl VirtualKube {
+impl SimKube {
     /// Sets the drain taint without the annotations, like a drain that was abandoned right after its first write.
-    pub fn mark(&mut self, node: NodeId) {
+    pub fn add_drain_taint(&mut self, node: NodeId) {
         let drain = DrainingNode {
-            annotations: Marks::default(),
+            annotations: DrainAnnotations::default(),
             cause: DrainCause::Preemption,
-            removal_cause: EndCause::Asked,
+            removal_cause: RemovalCause::Asked,
             audit: DrainAudit::default(),
         };
         self.draining.insert(node, drain);
@@ -66,11 +69,13 @@ impl VirtualKube {
         now: Timestamp,
         node: &NodeId,
         request: &DrainRequest,
-        removal_cause: EndCause,
-    ) -> DrainAnswer {
-        if let Some(drain) = self.draining.get_mut(node).filter(|drain| drain.annotations.began.is_some()) {
-            drain.annotations.until = request.deadline.unwrap_or(drain.annotations.until);
-            return DrainAnswer::Accepted;
+        removal_cause: RemovalCause,
+    ) -> DrainResponse {
+        if let Some(drain) =
+            self.draining.get_mut(node).filter(|drain| drain.annotations.started_at.is_some())
+        {
+            drain.annotations.deadline = request.deadline.unwrap_or(drain.annotations.deadline);
+            return DrainResponse::Accepted;
         }
 
         // The daemon checks the pods after the `settle` delay, in which the scheduler may not have seen the taint yet.
@@ -78,23 +83,24 @@ impl VirtualKube {
         let cause = request.cause;
         let pods = self.pods.iter().filter(|(_, pod)| pod.node.as_ref() == Some(node));
         for pod in pods.map(|(name, pod)| self.drain_pod(now, name, pod)) {
-            if let Some(why) = self.drain_settings.objection(&pod, cause.motive(), cause.must_be_empty(), now)
+            if let Some(why) =
+                self.drain_settings.reason_not_to_drain(&pod, cause.motive(), cause.must_be_empty(), now)
             {
-                return DrainAnswer::Rejected(why);
+                return DrainResponse::Rejected(why);
             }
         }
         if self.reject_drains > 0 {
             self.reject_drains -= 1;
-            return DrainAnswer::Rejected("a pod was placed on it".to_owned());
+            return DrainResponse::Rejected("a pod was placed on it".to_owned());
         }
 
         let starts_at = now + self.drain_settings.settle_for(cause.motive());
-        let annotations = request.marks(self.drain_settings.timeout, starts_at);
+        let annotations = request.annotations(self.drain_settings.timeout, starts_at);
         let drain = DrainingNode { annotations, cause, removal_cause, audit: DrainAudit::default() };
         self.draining.insert(node.clone(), drain);
         self.closed.insert(node.clone(), self.drain_settings.soft_taints());
         self.audit_pods_on(node);
-        DrainAnswer::Accepted
+        DrainResponse::Accepted
     }
 
     /// Removes the taints and annotations of a drain from the node.
@@ -102,7 +108,7 @@ impl VirtualKube {
         if self.draining.remove(node).is_some() {
             self.closed.remove(node);
         }
-        self.touch();
+        self.mark_changed();
     }
 
     /// Runs the evictor until it evicts no more pods. The daemon runs it ten times per second, so steps that follow
@@ -128,7 +134,7 @@ impl VirtualKube {
             );
             for step in &steps {
                 let response = self.apply_drain_step(now, step);
-                evictor.note(step, response, now);
+                evictor.record_response(step, response, now);
             }
             if !steps.iter().any(|step| matches!(step, Step::Evict { .. })) {
                 break;
@@ -138,39 +144,43 @@ impl VirtualKube {
     }
 
     /// Applies a step of the evictor, and returns the API server's response.
-    fn apply_drain_step(&mut self, now: Timestamp, step: &Step) -> Answer {
+    fn apply_drain_step(&mut self, now: Timestamp, step: &Step) -> ApiResponse {
         if now < self.denies_until {
-            return Answer::Refused { why: "an admission rule denies this".to_owned(), retry_after: None };
+            return ApiResponse::Refused {
+                message: "an admission rule denies this".to_owned(),
+                retry_after: None,
+            };
         }
 
         match step {
             Step::Evict { node, pod } => return self.evict(now, &pod.pod.name, node),
-            Step::AskToLeave { node, pod } => self.begin_surge(&pod.pod.name, node),
-            Step::Mark { node, marks: annotations } => {
+            Step::RequestMove { node, pod } => self.begin_surge(&pod.pod.name, node),
+            Step::Annotate { node, annotations } => {
                 if let Some(drain) = self.draining.get_mut(node) {
                     drain.annotations = annotations.clone();
                 }
             }
-            Step::Cancel { node, why } => {
+            Step::Cancel { node, reason: why } => {
                 self.failed_drains.push(why.clone());
                 self.end_drain(node);
             }
         }
-        Answer::Accepted
+        ApiResponse::Accepted
     }
 
     /// Sets the status `Drained` on each node whose machine may now be terminated. Volumes detach at once in the
     /// simulation, so they never delay that.
     pub(super) fn mark_drained_nodes(&mut self, now: Timestamp, state: &mut WorkloadState) {
         let drains = self.active_drains(now);
-        let mut emptied = survey(&drains, &DrainView { cluster: self, now }, &self.drain_settings, now);
+        let mut emptied =
+            drain_statuses(&drains, &DrainView { cluster: self, now }, &self.drain_settings, now);
         emptied.retain(|status| status.is_empty());
         self.drainer.empty_since.retain(|id, _| emptied.iter().any(|status| status.drain.node == *id));
 
         for status in emptied {
             let id = &status.drain.node;
             let empty_since = *self.drainer.empty_since.entry(id.clone()).or_insert(now);
-            if self.drain_settings.farewell.ends_at(&status, false, empty_since) <= now
+            if self.drain_settings.termination_delays.terminate_at(&status, false, empty_since) <= now
                 && let Some(node) = Arc::make_mut(&mut state.nodes).iter_mut().find(|node| node.id == *id)
             {
                 node.status = NodeStatus::Drained;
@@ -186,11 +196,11 @@ impl VirtualKube {
             let Some(annotations) = draining.active_annotations(now).cloned() else { continue };
             let drain = Drain {
                 node: node.clone(),
-                marks: annotations,
-                is_silent: self.lost.contains_key(node),
+                annotations,
+                is_unreachable: self.unreachable_nodes.contains_key(node),
                 is_held: self.annotated.contains(node),
                 pods: Vec::new(),
-                unreadable: None,
+                unreadable_pod: None,
             };
             drains.insert(node, drain);
         }
@@ -219,19 +229,19 @@ impl VirtualKube {
             app: Some((spec.namespace.clone(), state.app.clone())),
             spec,
             is_ready: state.is_available(now),
-            gone_by: self.terminating.get(name).map(|terminating| terminating.until),
-            evict_daemon: false,
+            deletion_timestamp: self.terminating.get(name).map(|terminating| terminating.until),
+            wants_daemon_eviction: false,
         }
     }
 }
 
 /// The cluster at one point in time, as `ostler_drain` queries it.
 struct DrainView<'c> {
-    cluster: &'c VirtualKube,
+    cluster: &'c SimKube,
     now: Timestamp,
 }
 
-impl ostler_drain::Cluster for DrainView<'_> {
+impl ostler_drain::ClusterView for DrainView<'_> {
     fn replicas(&self, apps: &BTreeSet<&App>) -> BTreeMap<App, Vec<Replica>> {
         let Self { cluster, now } = *self;
         let replica = |(name, pod): (&Arc<str>, &PodState)| Replica {
@@ -243,7 +253,7 @@ impl ostler_drain::Cluster for DrainView<'_> {
         apps.iter().map(|&app| (app.clone(), cluster.pods_of(&app.1).map(replica).collect())).collect()
     }
 
-    fn budgets(&self) -> Vec<Budget> {
+    fn budgets(&self) -> Vec<DisruptionBudget> {
         self.cluster.budgets(self.now)
     }
 }

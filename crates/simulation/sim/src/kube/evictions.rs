@@ -1,13 +1,13 @@
 //! The Eviction API of the simulated Kubernetes cluster, and an audit of each drain that records harmful evictions as
 //! lost work. The audit uses only the cluster's own state, so it is independent of the logic in `ostler_drain`.
 
-use super::{PodState, VirtualKube};
+use super::{PodState, SimKube};
 use crate::cluster::LostWork;
-use ostler_drain::Answer;
-use ostler_model::kube::Budget;
-use ostler_model::{EndCause, Millis, NodeId, Timestamp};
+use ostler_drain::ApiResponse;
+use ostler_model::kube::DisruptionBudget;
+use ostler_model::{Millis, NodeId, RemovalCause, Timestamp};
 use ostler_planner::{Reason, Report};
-use ostler_scaling::kubernetes::problem::Keep;
+use ostler_scaling::kubernetes::types::KeepReason;
 use ostler_workload::DrainCause;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -29,14 +29,14 @@ pub(crate) struct DrainAudit {
     pub(super) was_seen_drained: bool,
 }
 
-impl VirtualKube {
+impl SimKube {
     /// Handles an eviction request for a pod on a draining node.
-    pub(super) fn evict(&mut self, now: Timestamp, name: &Arc<str>, node: &NodeId) -> Answer {
-        let Some(pod) = self.pods.get(name).cloned() else { return Answer::Gone };
+    pub(super) fn evict(&mut self, now: Timestamp, name: &Arc<str>, node: &NodeId) -> ApiResponse {
+        let Some(pod) = self.pods.get(name).cloned() else { return ApiResponse::Gone };
         let available_after = self.available_count(&pod.app, now) - usize::from(pod.is_available(now));
         if let Some(budget) = self.exceeded_budget(now, &pod, available_after) {
-            return Answer::Refused {
-                why: format!("the disruption budget {budget} needs it"),
+            return ApiResponse::Refused {
+                message: format!("the disruption budget {budget} needs it"),
                 retry_after: None,
             };
         }
@@ -46,12 +46,12 @@ impl VirtualKube {
         let causes_outage = available_after == 0 && self.should_wait_for_replica(now, &pod, drain.cause);
         if !has_deadline(drain.removal_cause) && (causes_outage || self.must_run_to_completion(&pod)) {
             let ostler_cause = Some(drain.removal_cause);
-            self.lost_work.push(LostWork { at: now, node: node.clone(), work: 1, ostler_cause });
+            self.lost_work.push(LostWork { at: now, node: node.clone(), count: 1, ostler_cause });
         }
 
-        self.terminate(now, name);
+        self.terminate_pod(now, name);
         self.count_eviction(node, &pod.app, name);
-        if let Some(fewest) = self.fewest.get_mut(&pod.app) {
+        if let Some(fewest) = self.lowest_available.get_mut(&pod.app) {
             *fewest = available_after.min(*fewest);
         }
 
@@ -59,7 +59,7 @@ impl VirtualKube {
         if pod.old_spec.is_none() && self.apps.contains_key(&pod.app) {
             self.create_pod(now, &pod.app);
         }
-        Answer::Accepted
+        ApiResponse::Accepted
     }
 
     /// The name of a PodDisruptionBudget that forbids removing the pod, which would leave its app with
@@ -68,7 +68,7 @@ impl VirtualKube {
         if self.apps.get(&pod.app)?.min_available.is_some_and(|min| available_after < min) {
             return Some(pod.app.clone());
         }
-        let is_used_up = |budget: &Budget| {
+        let is_used_up = |budget: &DisruptionBudget| {
             pod.is_available(now) && budget.allowed == 0 && budget.covers(self.spec_of(pod))
         };
         self.shared_budgets_now(now).into_iter().find(is_used_up).map(|budget| budget.name)
@@ -111,7 +111,7 @@ impl VirtualKube {
         drain.audit.was_seen_drained = true;
         if lost_pods > 0 {
             let ostler_cause = Some(drain.removal_cause);
-            self.lost_work.push(LostWork { at: now, node: node.clone(), work: lost_pods, ostler_cause });
+            self.lost_work.push(LostWork { at: now, node: node.clone(), count: lost_pods, ostler_cause });
         }
     }
 
@@ -142,9 +142,9 @@ impl VirtualKube {
             let (Some(node), Some(Reason::NodeKept { why })) = (&record.node, &record.reason) else {
                 continue;
             };
-            if *why == Keep::ReplacementComing {
+            if *why == KeepReason::AwaitsReplacement {
                 self.replaced.insert(node.clone());
-            } else if *why != Keep::Leaving && record.waste.is_none() {
+            } else if *why != KeepReason::BeingRemoved && record.waste.is_none() {
                 self.replaced.remove(node);
             }
         }
@@ -156,10 +156,10 @@ impl VirtualKube {
         drain.audit.evicted.entry(app.clone()).or_default().insert(pod.clone());
 
         let cause = match drain.removal_cause {
-            EndCause::Underused | EndCause::Consolidated if self.replaced.contains(node) => {
+            RemovalCause::Underused | RemovalCause::Consolidated if self.replaced.contains(node) => {
                 "replacement".to_owned()
             }
-            EndCause::Underused | EndCause::Consolidated => "removal".to_owned(),
+            RemovalCause::Underused | RemovalCause::Consolidated => "removal".to_owned(),
             cause => cause.to_string(),
         };
         self.evictions += 1;
@@ -180,20 +180,23 @@ impl VirtualKube {
         // With `drain_first`, the node is removed before its replacement is launched, so unschedulable pods stay pending.
         let is_unschedulable =
             |other: &PodState| other.node.is_none() && now.since(other.created_at) >= UNSCHEDULABLE_AFTER;
-        has_several && !(cause == DrainCause::Renewal { goes_first: true } && others.all(is_unschedulable))
+        has_several && !(cause == DrainCause::Renewal { drain_first: true } && others.all(is_unschedulable))
     }
 
     /// Whether the pod belongs to a Job or a Workflow that the policy lets finish.
     fn must_run_to_completion(&self, pod: &PodState) -> bool {
         let Some(app) = self.apps.get(&pod.app) else { return false };
         let may_be_interrupted = app.eviction.safe == Some(true) || self.policy.is_expendable(&app.spec);
-        matches!(app.owner, Some("Job" | "Workflow"))
+        matches!(app.owner_kind, Some("Job" | "Workflow"))
             && self.policy.drain.let_jobs_finish
             && !may_be_interrupted
     }
 }
 
 /// Whether a removal with this cause proceeds at a deadline, even if pods are still running.
-pub(super) const fn has_deadline(cause: EndCause) -> bool {
-    matches!(cause, EndCause::Reclaimed | EndCause::Asked | EndCause::Broken | EndCause::Shutdown)
+pub(super) const fn has_deadline(cause: RemovalCause) -> bool {
+    matches!(
+        cause,
+        RemovalCause::Reclaimed | RemovalCause::Asked | RemovalCause::Broken | RemovalCause::Shutdown
+    )
 }

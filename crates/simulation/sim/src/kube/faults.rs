@@ -1,7 +1,7 @@
 //! Two faults of the simulated Kubernetes cluster: nodes that differ from what their offering declares, and an API
 //! server that denies Ostler's writes.
 
-use super::VirtualKube;
+use super::SimKube;
 use super::nodes::ManagedNode;
 use ostler_config::scenario::OddNodes;
 use ostler_model::{FailureClass, NodeId, Timestamp};
@@ -14,7 +14,7 @@ pub(crate) struct DeniedWrites {
     pub(crate) count: u64,
 }
 
-impl VirtualKube {
+impl SimKube {
     /// Applies an `odd_nodes` event. With `running`, it changes the oldest existing nodes, and otherwise future ones.
     pub(super) fn inject_node_fault(&mut self, fault: &OddNodes) {
         if !fault.running {

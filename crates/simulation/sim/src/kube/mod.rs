@@ -22,22 +22,22 @@ mod terminating;
 pub use app::{App, PodState};
 pub use spending::Spending;
 
-use crate::cluster::{Cluster, LostWork, Progress, Request, running_ids, utilization_permille};
+use crate::cluster::{Cluster, LostWork, Progress, RequestStats, running_ids, utilization_permille};
 use drains::{Drainer, DrainingNode};
 use nodes::ManagedNode;
 use ostler_config::KubernetesConfig;
-use ostler_config::scenario::{DeleteNodes, Event, Habits, NotReady, OddNodes, Scoring, Silence};
-use ostler_drain::{Farewell, Settings};
-use ostler_engine::Setup;
+use ostler_config::scenario::{DeleteNodes, Event, MachineBehaviour, NotReady, OddNodes, Scoring, Silence};
+use ostler_drain::{Settings, TerminationDelays};
+use ostler_engine::WorkloadSetup;
 use ostler_kube_sim::ClosedNodes;
-use ostler_model::kube::{Budget, KubeNode, KubePolicy, PODS, PodSpec};
+use ostler_model::kube::{DisruptionBudget, KubeNode, KubePolicy, PODS, PodSpec};
 use ostler_model::{
-    CloudId, CloudInstance, EndCause, Failure, FailureClass, Labels, Millis, NodeId, Offering, OfferingId,
-    Price, Resources, Timestamp, WorkloadState,
+    CloudId, CloudInstance, Failure, FailureClass, Labels, Millis, NodeId, Offering, OfferingId, Price,
+    RemovalCause, Resources, Timestamp, WorkloadState,
 };
 use ostler_planner::Report;
 use ostler_scaling::kubernetes;
-use ostler_workload::{DrainAnswer, DrainRequest, WorkloadError};
+use ostler_workload::{DrainRequest, DrainResponse, WorkloadError};
 use ostler_workload_kubernetes::map::{Key, manifests::Manifests};
 use partition::Partition;
 use std::collections::{BTreeMap, BTreeSet};
@@ -46,24 +46,24 @@ use terminating::TerminatingPod;
 
 /// The objects of a Kubernetes cluster, the faults that a scenario has injected, and statistics for the score.
 #[derive(Debug, Clone, Default)]
-pub struct VirtualKube {
+pub struct SimKube {
     /// Deployments, StatefulSets, Jobs and the like, by name.
     pub apps: BTreeMap<Arc<str>, App>,
     /// The pods of `apps` that are not terminating, by name.
     pub pods: BTreeMap<Arc<str>, PodState>,
     /// The pod template of each DaemonSet.
-    pub daemons: Vec<PodSpec>,
+    pub daemon_sets: Vec<PodSpec>,
     /// Spare capacity that objects in the cluster request, each as a pod spec and a number of pods.
     pub headroom: Vec<(PodSpec, u32)>,
     /// Nodes that Ostler does not manage.
-    pub foreign: Vec<KubeNode>,
+    pub unmanaged_nodes: Vec<KubeNode>,
     /// Nodes whose kubelet cannot reach the API server, and since when.
-    pub lost: BTreeMap<NodeId, Timestamp>,
+    pub unreachable_nodes: BTreeMap<NodeId, Timestamp>,
     /// For each app, a value of the node label `kind` that the scheduler avoids. This models a scheduling rule that
     /// Ostler cannot see.
-    pub refuses: BTreeMap<Arc<str>, Arc<str>>,
+    pub avoided_node_kinds: BTreeMap<Arc<str>, Arc<str>>,
     /// The scheduler places no pods before this time.
-    pub scheduler_rests_until: Option<Timestamp>,
+    pub scheduler_paused_until: Option<Timestamp>,
     /// An additional condition for each node, as `TYPE=STATUS`.
     pub conditions: BTreeMap<NodeId, Arc<str>>,
     /// The number of pods moved so far, by eviction or by a surge.
@@ -79,19 +79,19 @@ pub struct VirtualKube {
     /// How often the taints in `closed` changed for a node. Each change is a write to the API server.
     pub taint_changes: usize,
     /// For each app, the lowest number of available pods since all of its replicas were first available.
-    pub fewest: BTreeMap<Arc<str>, usize>,
+    pub lowest_available: BTreeMap<Arc<str>, usize>,
     /// The app and the pending time of each scheduled pod, in the order of scheduling.
     pub waits: Vec<(Arc<str>, Millis)>,
     /// The pending times of the pods that were deleted before they were scheduled.
-    pub(crate) abandoned: Vec<Millis>,
+    pub(crate) abandoned_waits: Vec<Millis>,
     /// PodDisruptionBudgets that may cover several apps. `allowed` is the value while all covered pods are available.
-    pub(crate) shared_budgets: BTreeMap<String, Budget>,
+    pub(crate) shared_budgets: BTreeMap<String, DisruptionBudget>,
     /// The labels of each namespace.
     pub(crate) namespaces: BTreeMap<Arc<str>, Labels>,
     /// The labels of new nodes, for offerings whose nodes have more labels than the offering declares.
     pub(crate) known_labels: BTreeMap<OfferingId, Labels>,
     /// Whether to skip the availability, cost and utilization statistics, which are slow to compute.
-    pub(crate) skips_books: bool,
+    pub(crate) skips_statistics: bool,
     /// All manifests that `apply` events have applied.
     manifests: Manifests,
     pub(crate) device_classes: ostler_model::kube::DeviceClasses,
@@ -112,7 +112,7 @@ pub struct VirtualKube {
     /// The nodes that have the annotation `ostler.dev/do-not-disrupt`.
     pub annotated: BTreeSet<NodeId>,
     managed_nodes: BTreeMap<CloudId, ManagedNode>,
-    offerings: BTreeMap<OfferingId, (Offering, Habits)>,
+    offerings: BTreeMap<OfferingId, (Offering, MachineBehaviour)>,
     /// The cheapest offering of each size. The others cannot lower `floor`.
     cheapest: Vec<Offering>,
     policy: KubePolicy,
@@ -149,11 +149,14 @@ pub struct VirtualKube {
     in_use: u64,
 }
 
-impl Cluster for VirtualKube {
-    fn configure(&mut self, setup: &Setup, behaviours: &BTreeMap<OfferingId, Habits>) {
+impl Cluster for SimKube {
+    fn configure(&mut self, setup: &WorkloadSetup, behaviours: &BTreeMap<OfferingId, MachineBehaviour>) {
         self.policy = setup.policy.kubernetes().cloned().unwrap_or_default();
-        self.drain_settings =
-            Settings::of(&setup.policy, self.drain_settings.settle, self.drain_settings.farewell);
+        self.drain_settings = Settings::from_policy(
+            &setup.policy,
+            self.drain_settings.settle,
+            self.drain_settings.termination_delays,
+        );
         for offering in &setup.offerings {
             let behaviour = behaviours.get(&offering.id).cloned().unwrap_or_default();
             self.offerings.insert(offering.id.clone(), (offering.clone(), behaviour));
@@ -168,24 +171,24 @@ impl Cluster for VirtualKube {
                 self.cheapest.push(offering.clone());
             }
         }
-        self.touch();
+        self.mark_changed();
     }
 
     fn advance(
         &mut self,
         now: Timestamp,
         machines: &[CloudInstance],
-        terminated: &BTreeMap<CloudId, EndCause>,
+        terminated: &BTreeMap<CloudId, RemovalCause>,
     ) {
         self.update_unreachable_nodes(now);
         if !running_ids(machines).eq(self.managed_nodes.keys()) {
             self.remove_lost_nodes(now, machines, terminated);
             self.add_new_nodes(now, machines);
-            self.touch();
+            self.mark_changed();
         }
         self.remove_stopped_pods(now);
         self.run_evictor(now);
-        if now < self.idle_until && self.lost.is_empty() {
+        if now < self.idle_until && self.unreachable_nodes.is_empty() {
             return;
         }
 
@@ -194,7 +197,7 @@ impl Cluster for VirtualKube {
         self.undo_surges();
         self.reconcile(now);
         self.schedule(now);
-        if !self.skips_books {
+        if !self.skips_statistics {
             self.record_availability(now);
             self.update_cost_statistics(now);
         }
@@ -219,12 +222,12 @@ impl Cluster for VirtualKube {
         now: Timestamp,
         node: &NodeId,
         request: &DrainRequest,
-        cause: EndCause,
-    ) -> Result<DrainAnswer, WorkloadError> {
+        cause: RemovalCause,
+    ) -> Result<DrainResponse, WorkloadError> {
         self.check_reachable(now)?;
         // A node that does not exist has nothing to drain.
         if !self.has_managed_node(node) || self.deleted.contains_key(node) {
-            return Ok(DrainAnswer::Accepted);
+            return Ok(DrainResponse::Accepted);
         }
         self.admit_write(now, node)?;
         Ok(self.begin_drain(now, node, request, cause))
@@ -240,11 +243,11 @@ impl Cluster for VirtualKube {
     }
 
     fn apply_event(&mut self, now: Timestamp, event: &Event) -> Timestamp {
-        self.touch();
+        self.mark_changed();
         match event {
             Event::Pods(pods) => self.apply_pods_event(pods),
             Event::Apply(apply) => self.apply(&apply.manifests),
-            Event::DaemonSet(set) => self.daemons.push(app::daemon_set_spec(set)),
+            Event::DaemonSet(set) => self.daemon_sets.push(app::daemon_set_spec(set)),
             Event::Silence(Silence { lasts, .. }) => {
                 self.unreachable_until = self.unreachable_until.max(now + *lasts);
                 return now + *lasts;
@@ -269,22 +272,22 @@ impl Cluster for VirtualKube {
         now
     }
 
-    fn heal(&mut self, now: Timestamp) {
+    fn clear_faults(&mut self, now: Timestamp) {
         self.unreachable_until = now;
         self.denies_until = now;
         self.odd_nodes.clear();
         self.never_ready = 0;
         self.reject_drains = 0;
-        self.lost.clear();
+        self.unreachable_nodes.clear();
         self.deleted.clear();
         self.reconnects_at.clear();
-        self.touch();
+        self.mark_changed();
     }
 
     fn clear_demand(&mut self) {
         self.apps.clear();
         self.pods.clear();
-        self.touch();
+        self.mark_changed();
     }
 
     fn lost_work(&self) -> &[LostWork] {
@@ -304,11 +307,12 @@ impl Cluster for VirtualKube {
         self.apps.is_empty() && self.terminating.values().any(|pod| !pod.is_overdue)
     }
 
-    fn served(&self, now: Timestamp) -> Vec<Request> {
-        let placed = self.waits.iter().map(|&(_, waited)| Request { waited, progress: Progress::Running });
+    fn request_stats(&self, now: Timestamp) -> Vec<RequestStats> {
+        let placed =
+            self.waits.iter().map(|&(_, waited)| RequestStats { waited, progress: Progress::Running });
         let waiting = self.pods.values().filter(|pod| pod.node.is_none());
-        let waiting =
-            waiting.map(|pod| Request { waited: now.since(pod.created_at), progress: Progress::Waiting });
+        let waiting = waiting
+            .map(|pod| RequestStats { waited: now.since(pod.created_at), progress: Progress::Waiting });
         placed.chain(waiting).collect()
     }
 
@@ -325,11 +329,12 @@ impl Cluster for VirtualKube {
     }
 }
 
-impl VirtualKube {
+impl SimKube {
     pub(crate) fn new(scoring: Scoring, config: &KubernetesConfig) -> Self {
-        let delays = Farewell { load_balancers: config.drain.load_balancers, detach: config.drain.detach };
+        let delays =
+            TerminationDelays { load_balancers: config.drain.load_balancers, detach: config.drain.detach };
         let drain_settings =
-            Settings { settle: config.drain.settle, farewell: delays, ..Settings::default() };
+            Settings { settle: config.drain.settle, termination_delays: delays, ..Settings::default() };
         Self { scoring, drain_settings, ..Self::default() }
     }
 
@@ -347,7 +352,7 @@ impl VirtualKube {
 
     /// Drops the cached view, and makes the controllers and the scheduler run at the next step. Call this after
     /// changing a public field.
-    pub fn touch(&mut self) {
+    pub fn mark_changed(&mut self) {
         self.cached_view = None;
         self.idle_until = Timestamp(0);
     }
@@ -363,7 +368,7 @@ impl VirtualKube {
         let pod_starts = self.pods.values().filter_map(|pod| pod.available_at);
         let pod_stops = self.terminating.values().map(|pod| pod.until);
 
-        let times = node_times.chain(pod_starts).chain(pod_stops).chain(self.scheduler_rests_until);
+        let times = node_times.chain(pod_starts).chain(pod_stops).chain(self.scheduler_paused_until);
         times.filter(|at| *at > now).min().unwrap_or(Timestamp(u64::MAX))
     }
 
@@ -447,7 +452,7 @@ impl VirtualKube {
             total_requests.add(requests);
         }
 
-        self.floor = kubernetes::floor(self.cheapest.iter(), &total_requests);
+        self.floor = kubernetes::price_floor(self.cheapest.iter(), &total_requests);
         self.spending = self.split_node_prices(now, &requested);
         self.in_use = in_use;
     }

@@ -1,12 +1,12 @@
 //! Adds and removes the nodes of the simulated Kubernetes cluster as their machines start and stop.
 
-use super::VirtualKube;
+use super::SimKube;
 use super::evictions::has_deadline;
 use crate::cluster::{LostWork, running_ids, take_node_fault};
-use ostler_config::scenario::Habits;
+use ostler_config::scenario::MachineBehaviour;
 use ostler_model::kube::HOSTNAME;
 use ostler_model::{
-    CloudId, CloudInstance, CloudPhase, EndCause, Labels, Millis, NodeId, Offering, Quantity, Resources,
+    CloudId, CloudInstance, CloudPhase, Labels, Millis, NodeId, Offering, Quantity, RemovalCause, Resources,
     Timestamp,
 };
 use std::collections::{BTreeMap, BTreeSet};
@@ -17,7 +17,7 @@ pub(super) struct ManagedNode {
     pub(super) id: NodeId,
     /// The offering as it was configured when the node was created.
     pub(super) offering: Offering,
-    pub(super) behaviour: Habits,
+    pub(super) behaviour: MachineBehaviour,
     pub(super) labels: Labels,
     pub(super) allocatable: Resources,
     /// When the Node object was created.
@@ -25,7 +25,7 @@ pub(super) struct ManagedNode {
     /// When the node first becomes ready, or `None` if it never does.
     pub(super) ready_at: Option<Timestamp>,
     /// The indexes of the DaemonSets that have a pod on this node.
-    pub(super) daemons: Vec<usize>,
+    pub(super) daemon_sets: Vec<usize>,
     /// The last time at which Ostler was allowed to remove the node without a drain, as when it is unreachable for
     /// long.
     pub(super) removal_allowed_at: Option<Timestamp>,
@@ -40,7 +40,7 @@ impl ManagedNode {
     }
 }
 
-impl VirtualKube {
+impl SimKube {
     /// The name of a machine's node, or `None` if the node has never been ready.
     pub(crate) fn node_of(&self, now: Timestamp, machine: &CloudId) -> Option<String> {
         self.managed_nodes
@@ -54,7 +54,7 @@ impl VirtualKube {
     }
 
     /// Sets a node's allocatable amount of a resource.
-    pub fn offer(&mut self, node: &NodeId, resource: &str, amount: Quantity) {
+    pub fn set_allocatable(&mut self, node: &NodeId, resource: &str, amount: Quantity) {
         for managed in self.managed_nodes.values_mut().filter(|managed| managed.id == *node) {
             managed.allocatable.0.insert(resource.into(), amount);
         }
@@ -70,7 +70,7 @@ impl VirtualKube {
         &mut self,
         now: Timestamp,
         machines: &[CloudInstance],
-        terminated: &BTreeMap<CloudId, EndCause>,
+        terminated: &BTreeMap<CloudId, RemovalCause>,
     ) {
         let running: BTreeSet<&CloudId> = running_ids(machines).collect();
         let gone: Vec<CloudId> =
@@ -79,7 +79,7 @@ impl VirtualKube {
             let Some(node) = self.managed_nodes.remove(&machine) else { continue };
             let was_drained =
                 self.draining.remove(&node.id).is_some_and(|drain| drain.audit.was_seen_drained);
-            self.lost.remove(&node.id);
+            self.unreachable_nodes.remove(&node.id);
             let was_deleted = self.deleted.remove(&node.id).is_some();
             let lost_pods = self.remove_pods_on(&node.id) as u64;
 
@@ -95,11 +95,11 @@ impl VirtualKube {
                 Some(&cause) if was_allowed || (was_deleted && has_deadline(cause)) => None,
                 cause => cause.copied(),
             };
-            self.lost_work.push(LostWork { at: now, node: node.id, work: lost_pods, ostler_cause });
+            self.lost_work.push(LostWork { at: now, node: node.id, count: lost_pods, ostler_cause });
         }
 
         // Also drop the pods of any unmanaged node that has been removed.
-        let unmanaged: BTreeSet<&NodeId> = self.foreign.iter().map(|node| &node.id).collect();
+        let unmanaged: BTreeSet<&NodeId> = self.unmanaged_nodes.iter().map(|node| &node.id).collect();
         let managed: BTreeSet<&NodeId> = self.managed_nodes.values().map(|node| &node.id).collect();
         let exists = |node: &NodeId| unmanaged.contains(node) || managed.contains(node);
         self.pods.retain(|_, pod| pod.node.as_ref().is_none_or(exists));
@@ -108,7 +108,7 @@ impl VirtualKube {
     /// Registers a node for each running machine that has none.
     pub(super) fn add_new_nodes(&mut self, now: Timestamp, machines: &[CloudInstance]) {
         for machine in machines.iter().filter(|machine| machine.phase == CloudPhase::Running) {
-            let Some((offering, behaviour)) = self.offerings.get(&machine.pool) else { continue };
+            let Some((offering, behaviour)) = self.offerings.get(&machine.offering) else { continue };
             if self.managed_nodes.contains_key(&machine.id) {
                 continue;
             }
@@ -139,7 +139,7 @@ impl VirtualKube {
                 behaviour: behaviour.clone(),
                 registered_at: now,
                 ready_at,
-                daemons: Vec::new(),
+                daemon_sets: Vec::new(),
                 removal_allowed_at: None,
             };
             if let Some(fault) = take_node_fault(&mut self.odd_nodes, offering) {

@@ -3,17 +3,18 @@
 
 use super::app::available_by_app;
 use super::nodes::ManagedNode;
-use super::{PodState, VirtualKube};
+use super::{PodState, SimKube};
 use ostler_kube_sim::nodes::daemon_pod;
 use ostler_model::kube::{
-    Budget, Cluster, Daemon, Eviction, Headroom, KubeNode, LabelSelector, NodeTemplate, Owner, Pod, PodSpec,
+    Cluster, DaemonSetTemplate, DisruptionBudget, Eviction, Headroom, KubeNode, LabelSelector, NodeTemplate,
+    Owner, Pod, PodSpec,
 };
 use ostler_model::{Millis, Node, NodeId, NodeStatus, Resources, SpecIx, Timestamp, WorkloadState};
 use std::cell::LazyCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-impl VirtualKube {
+impl SimKube {
     /// The nodes, pods and PodDisruptionBudgets at `now`. Has no side effects, and ignores an unreachable API server.
     pub(super) fn current_state(&self, now: Timestamp) -> WorkloadState {
         let mut cluster = self.cached_view.clone().unwrap_or_else(|| self.pods_and_specs());
@@ -27,7 +28,7 @@ impl VirtualKube {
                 id: kube_node.id.clone(),
                 cloud: Some(id.clone()),
                 // Providers do not label nodes with Ostler's offering ids.
-                pool: None,
+                offering: None,
                 head: false,
                 status: self.status(now, &kube_node, !hosts.contains(&kube_node.id)),
                 idle: Millis(0),
@@ -42,7 +43,7 @@ impl VirtualKube {
             });
             cluster.nodes.push(kube_node);
         }
-        cluster.nodes.extend(self.foreign.iter().cloned());
+        cluster.nodes.extend(self.unmanaged_nodes.iter().cloned());
 
         // Ostler reads only the conditions that its repair policy names.
         let conditions = self
@@ -69,7 +70,7 @@ impl VirtualKube {
     fn observe_node(&self, now: Timestamp, managed: &ManagedNode) -> KubeNode {
         let template: NodeTemplate = managed.offering.node.as_deref().cloned().unwrap_or_default();
         let created_at = managed.ready_at.map_or(managed.registered_at, |at| at.min(now));
-        let unreachable_since = self.lost.get(&managed.id).copied();
+        let unreachable_since = self.unreachable_nodes.get(&managed.id).copied();
         let is_annotated = self.annotated.contains(&managed.id);
 
         let behaviour = &managed.behaviour;
@@ -99,12 +100,12 @@ impl VirtualKube {
         let default_owner = |kind: &str| {
             Arc::new(Owner { kind: kind.into(), name: state.app.clone(), uid: state.app.clone() })
         };
-        let owner = app.and_then(|app| app.controller.clone().or_else(|| app.owner.map(default_owner)));
+        let owner = app.and_then(|app| app.controller.clone().or_else(|| app.owner_kind.map(default_owner)));
         let eviction = match app {
             Some(app) => Eviction { surge: self.surge_of(name, state, app), ..app.eviction.clone() },
             None => Eviction::default(),
         };
-        let ignored = if state.node.is_none() { app.and_then(|app| app.ignored) } else { None };
+        let ignored = if state.node.is_none() { app.and_then(|app| app.unschedulable_reason) } else { None };
         Pod {
             name: name.clone(),
             uid: name.clone(),
@@ -136,14 +137,15 @@ impl VirtualKube {
             cluster.pods.push(self.observe_pod(name, state, index));
         }
 
-        for (n, spec) in self.daemons.iter().enumerate() {
-            cluster
-                .daemons
-                .push(Daemon { name: format!("daemon-{n}").into(), spec: intern_spec(&mut specs, spec) });
+        for (n, spec) in self.daemon_sets.iter().enumerate() {
+            cluster.daemon_sets.push(DaemonSetTemplate {
+                name: format!("daemon-{n}").into(),
+                spec: intern_spec(&mut specs, spec),
+            });
         }
         for node in self.managed_nodes.values() {
-            for &index in &node.daemons {
-                cluster.pods.push(daemon_pod(&cluster.daemons[index], &node.id, Timestamp(0)));
+            for &index in &node.daemon_sets {
+                cluster.pods.push(daemon_pod(&cluster.daemon_sets[index], &node.id, Timestamp(0)));
             }
         }
         for (n, (spec, count)) in self.headroom.iter().enumerate() {
@@ -158,13 +160,13 @@ impl VirtualKube {
     }
 
     /// All PodDisruptionBudgets, each with the number of disruptions that it allows at `now`.
-    pub(super) fn budgets(&self, now: Timestamp) -> Vec<Budget> {
+    pub(super) fn budgets(&self, now: Timestamp) -> Vec<DisruptionBudget> {
         let available_pods = LazyCell::new(|| available_by_app(&self.pods, now));
         let mut budgets = Vec::new();
         for (name, app) in &self.apps {
             let Some(min_available) = app.min_available else { continue };
             let available = available_pods.get(&**name).copied().unwrap_or(0);
-            budgets.push(Budget {
+            budgets.push(DisruptionBudget {
                 namespace: app.spec.namespace.clone(),
                 name: name.clone(),
                 selector: Some(LabelSelector { labels: app.spec.labels.clone(), ..LabelSelector::default() }),

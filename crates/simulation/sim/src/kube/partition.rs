@@ -4,7 +4,7 @@
 //! unreachable that a network partition is the likely cause. This file works out independently when a removal is
 //! allowed, so that the checks can report one that is not.
 
-use super::VirtualKube;
+use super::SimKube;
 use crate::cluster::LostWork;
 use ostler_model::{Millis, NodeId, Timestamp};
 use std::collections::BTreeSet;
@@ -39,7 +39,7 @@ impl Partition {
     }
 }
 
-impl VirtualKube {
+impl SimKube {
     /// Records that Ostler's clock has jumped forward by `step`.
     pub(crate) fn record_clock_step(&mut self, now: Timestamp, step: Millis) {
         if step < MIN_DETECTED_CLOCK_STEP {
@@ -54,7 +54,7 @@ impl VirtualKube {
         nodes.truncate((nodes.len() * percent as usize).div_ceil(100));
 
         for node in &nodes {
-            self.lost.entry(node.clone()).or_insert(now);
+            self.unreachable_nodes.entry(node.clone()).or_insert(now);
             self.reconnects_at.insert(node.clone(), now + duration);
         }
         nodes
@@ -79,9 +79,9 @@ impl VirtualKube {
     pub(super) fn update_unreachable_nodes(&mut self, now: Timestamp) {
         let reconnected: Vec<_> = self.reconnects_at.extract_if(.., |_, at| *at <= now).collect();
         for (node, _) in reconnected {
-            self.lost.remove(&node);
+            self.unreachable_nodes.remove(&node);
             self.deleted.remove(&node);
-            self.touch();
+            self.mark_changed();
         }
         self.garbage_collect_pods(now);
 
@@ -90,11 +90,11 @@ impl VirtualKube {
             let timer_started_at = self.partition.known_at.max(*unreachable_since);
             self.partition.perceived_elapsed(timer_started_at, now) >= self.policy.unready
         };
-        if !self.lost.values().any(has_timed_out) || self.is_partitioned(now) {
+        if !self.unreachable_nodes.values().any(has_timed_out) || self.is_partitioned(now) {
             return;
         }
         for node in self.managed_nodes.values_mut() {
-            if self.lost.get(&node.id).is_some_and(has_timed_out) {
+            if self.unreachable_nodes.get(&node.id).is_some_and(has_timed_out) {
                 node.removal_allowed_at = Some(now);
             }
         }
@@ -108,7 +108,7 @@ impl VirtualKube {
 
     /// Tracks for how long Ostler has observed a partition. Called on each observation of the cluster.
     pub(super) fn record_observation(&mut self, now: Timestamp) {
-        if self.lost.is_empty() || !self.is_partitioned(now) {
+        if self.unreachable_nodes.is_empty() || !self.is_partitioned(now) {
             self.partition.observed_since = None;
             return;
         }
@@ -122,7 +122,7 @@ impl VirtualKube {
     fn is_partitioned(&self, now: Timestamp) -> bool {
         let Some(cluster) = self.current_state(now).cluster else { return false };
         let deleted = self.deleted.keys().filter(|node| self.partition.recorded.contains(*node)).count();
-        self.policy.is_too_many_lost(cluster.lost_nodes() + deleted, cluster.nodes.len() + deleted)
+        self.policy.is_too_many_lost(cluster.lost_node_count() + deleted, cluster.nodes.len() + deleted)
     }
 
     /// Removes the pods of nodes that were deleted at least [`POD_GC_DELAY`] ago.
@@ -132,8 +132,8 @@ impl VirtualKube {
         for node in nodes {
             let lost_pods = self.remove_pods_on(&node) as u64;
             if lost_pods > 0 {
-                self.lost_work.push(LostWork { at: now, node, work: lost_pods, ostler_cause: None });
-                self.touch();
+                self.lost_work.push(LostWork { at: now, node, count: lost_pods, ostler_cause: None });
+                self.mark_changed();
             }
         }
     }

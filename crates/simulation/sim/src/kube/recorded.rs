@@ -1,14 +1,14 @@
 //! Operations on the simulated Kubernetes cluster that only the replay of a recording needs.
 
-use super::VirtualKube;
-use ostler_model::kube::{Budget, PodSpec};
+use super::SimKube;
+use ostler_model::kube::{DisruptionBudget, PodSpec};
 use ostler_model::{CloudId, Labels, NodeId, Quantity, Resources, Timestamp};
 use ostler_savings::Usage;
 use std::collections::BTreeMap;
 use std::ops::Bound;
 use std::sync::Arc;
 
-impl VirtualKube {
+impl SimKube {
     /// Gives a machine's node the labels, resources and age of a recorded node, and returns its name. The node keeps
     /// the recorded hostname label, because local volumes select it by that label.
     pub(crate) fn restore_node(
@@ -18,7 +18,7 @@ impl VirtualKube {
         allocatable: &Resources,
         created_at: Timestamp,
     ) -> Option<NodeId> {
-        self.touch();
+        self.mark_changed();
         let managed = self.managed_nodes.get_mut(machine)?;
         managed.labels.extend(labels.iter().map(|(key, value)| (key.clone(), value.clone())));
         managed.allocatable.overwrite(allocatable);
@@ -47,7 +47,7 @@ impl VirtualKube {
 
         let app_pods =
             self.pods.values().filter(|other| other.node == old.node).map(|other| self.spec_of(other));
-        let daemon_pods = node.daemons.iter().map(|&index| &self.daemons[index]);
+        let daemon_pods = node.daemon_sets.iter().map(|&index| &self.daemon_sets[index]);
         let others: Vec<&PodSpec> = app_pods.chain(daemon_pods).collect();
         let fits = self.apps[app].spec.requests.iter().all(|(resource, amount)| {
             let requested: Quantity = others.iter().map(|other| other.requests.get(resource)).sum();
@@ -75,7 +75,7 @@ impl VirtualKube {
         self.pods.values().filter_map(move |pod| {
             let usage = match previous {
                 Some((app, usage)) if *app == pod.app => usage,
-                _ => Usage::of(&self.spec_of(pod).requests),
+                _ => Usage::from_resources(&self.spec_of(pod).requests),
             };
             previous = Some((&pod.app, usage));
 
@@ -86,7 +86,10 @@ impl VirtualKube {
 
     /// For each pending pod that was created before `time`: its name, its controller as `KIND NAMESPACE/NAME`, and its
     /// spec.
-    pub(crate) fn waiting_since(&self, time: Timestamp) -> impl Iterator<Item = (&str, String, &PodSpec)> {
+    pub(crate) fn pods_pending_since(
+        &self,
+        time: Timestamp,
+    ) -> impl Iterator<Item = (&str, String, &PodSpec)> {
         let waiting = self.pods.iter().filter(move |(_, pod)| pod.node.is_none() && pod.created_at < time);
         waiting.map(|(name, pod)| {
             let spec = self.spec_of(pod);
@@ -107,12 +110,12 @@ impl VirtualKube {
     }
 
     /// Whether no pod is pending, and nothing has changed since Ostler's last observation.
-    pub(crate) fn is_as_last_seen(&self) -> bool {
-        self.cached_view.is_some() && self.waiting() == 0
+    pub(crate) fn is_unchanged_since_observation(&self) -> bool {
+        self.cached_view.is_some() && self.pending_count() == 0
     }
 
     /// Completes a pod, and lowers its app's replica count so that the pod is not recreated.
-    pub(crate) fn complete(&mut self, pod: &str) {
+    pub(crate) fn complete_pod(&mut self, pod: &str) {
         if let Some(app) = self.pods.get(pod).and_then(|pod| self.apps.get_mut(&pod.app)) {
             app.replicas = app.replicas.saturating_sub(1);
         }
@@ -120,7 +123,7 @@ impl VirtualKube {
     }
 
     /// Removes an app if it has no pods left, so that a long recording does not slow down. Returns whether it did.
-    pub(crate) fn forget_if_ended(&mut self, app: &str) -> bool {
+    pub(crate) fn remove_app_if_empty(&mut self, app: &str) -> bool {
         let prefix = format!("{app}-");
         let from_prefix = (Bound::Included(prefix.as_str()), Bound::Unbounded);
         let first_pod = self.pods.range::<str, _>(from_prefix).next();
@@ -131,31 +134,31 @@ impl VirtualKube {
             return false;
         }
         self.apps.remove(app);
-        self.fewest.remove(app);
+        self.lowest_available.remove(app);
         true
     }
 
     /// Replaces all DaemonSets. Their old pods disappear at once, and the scheduler places the new ones at its next
     /// step.
-    pub(crate) fn replace_daemons(&mut self, daemons: Vec<PodSpec>) {
-        self.daemons = daemons;
+    pub(crate) fn replace_daemon_sets(&mut self, daemons: Vec<PodSpec>) {
+        self.daemon_sets = daemons;
         for managed in self.managed_nodes.values_mut() {
-            managed.daemons.clear();
+            managed.daemon_sets.clear();
         }
-        self.touch();
+        self.mark_changed();
     }
 
     /// The shared PodDisruptionBudgets, each with its `allowed` reduced by the covered pods that are unavailable.
-    pub(super) fn shared_budgets_now(&self, now: Timestamp) -> Vec<Budget> {
+    pub(super) fn shared_budgets_now(&self, now: Timestamp) -> Vec<DisruptionBudget> {
         if self.shared_budgets.is_empty() {
             return Vec::new();
         }
 
         let unavailable = self.pods.values().filter(|pod| !pod.is_available(now));
         let unavailable: Vec<&PodSpec> = unavailable.map(|pod| self.spec_of(pod)).collect();
-        let with_current_allowance = |budget: &Budget| {
+        let with_current_allowance = |budget: &DisruptionBudget| {
             let missing = unavailable.iter().filter(|spec| budget.covers(spec)).count() as u32;
-            Budget { allowed: budget.allowed.saturating_sub(missing), ..budget.clone() }
+            DisruptionBudget { allowed: budget.allowed.saturating_sub(missing), ..budget.clone() }
         };
         self.shared_budgets.values().map(with_current_allowance).collect()
     }

@@ -1,24 +1,24 @@
 //! The scheduling queue of the simulated Kubernetes cluster, with gang scheduling, preemption and injected faults.
 //! Filtering and scoring nodes is left to [`Scheduler`].
 
-use super::VirtualKube;
+use super::SimKube;
 use super::drains::DrainingNode;
 use ostler_config::scenario::Scoring;
 use ostler_kube_sim::{Profile, Scheduler};
 use ostler_model::kube::{Cluster, KubeNode, Pod};
 use ostler_model::{NodeId, Timestamp};
-use ostler_scaling::kubernetes::scheduler::ledger::NodeIx;
+use ostler_scaling::kubernetes::scheduler::cluster::NodeIx;
 use std::cmp::Reverse;
 use std::sync::Arc;
 
-impl VirtualKube {
+impl SimKube {
     /// Runs one scheduling round: first DaemonSet pods, then the pending pods by priority and age.
     pub(super) fn schedule(&mut self, now: Timestamp) {
         self.bind_pods_with_node_name(now);
-        let is_paused = self.scheduler_rests_until.is_some_and(|until| now < until);
+        let is_paused = self.scheduler_paused_until.is_some_and(|until| now < until);
         let has_all_daemon_pods =
-            self.managed_nodes.values().all(|node| node.daemons.len() == self.daemons.len());
-        if is_paused || (has_all_daemon_pods && self.waiting() == 0) {
+            self.managed_nodes.values().all(|node| node.daemon_sets.len() == self.daemon_sets.len());
+        if is_paused || (has_all_daemon_pods && self.pending_count() == 0) {
             return;
         }
 
@@ -40,7 +40,8 @@ impl VirtualKube {
             if cluster.specs[pod.spec].group.is_some() && !self.is_gang_admitted(&mut scheduler, pod) {
                 continue;
             }
-            let avoided_kind = self.pods.get(&pod.name).and_then(|state| self.refuses.get(&state.app));
+            let avoided_kind =
+                self.pods.get(&pod.name).and_then(|state| self.avoided_node_kinds.get(&state.app));
             let may_use = |node: &KubeNode| avoided_kind.is_none() || node.labels.get("kind") != avoided_kind;
             if let Some(node) = scheduler.place(pod, may_use) {
                 self.bind(now, &pod.name, &cluster.nodes[node.0 as usize].id);
@@ -59,7 +60,7 @@ impl VirtualKube {
         let mut bindings = Vec::new();
         for (app_name, app) in &self.apps {
             let Some(node) = &app.node_name else { continue };
-            if self.has_managed_node(node) && !self.lost.contains_key(node) {
+            if self.has_managed_node(node) && !self.unreachable_nodes.contains_key(node) {
                 let pending = self.pods_of(app_name).filter(|(_, pod)| pod.node.is_none());
                 bindings.extend(pending.map(|(name, _)| (name.clone(), node.clone())));
             }
@@ -73,9 +74,9 @@ impl VirtualKube {
         // `cluster.nodes` starts with the managed nodes that are not deleted, in the same order.
         let listed = self.managed_nodes.values_mut().filter(|node| !self.deleted.contains_key(&node.id));
         for (node_index, node) in (0..).map(NodeIx).zip(listed) {
-            for (index, daemon_set) in cluster.daemons.iter().enumerate() {
-                if !node.daemons.contains(&index) && scheduler.place_daemon(daemon_set.spec, node_index) {
-                    node.daemons.push(index);
+            for (index, daemon_set) in cluster.daemon_sets.iter().enumerate() {
+                if !node.daemon_sets.contains(&index) && scheduler.place_daemon(daemon_set.spec, node_index) {
+                    node.daemon_sets.push(index);
                     self.cached_view = None;
                 }
             }
@@ -99,6 +100,6 @@ impl VirtualKube {
             self.used_machines.insert(machine.clone());
         }
         self.audit_pods_on(node);
-        self.touch();
+        self.mark_changed();
     }
 }

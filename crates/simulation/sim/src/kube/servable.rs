@@ -1,17 +1,17 @@
 //! Finds the pending pods of the simulated Kubernetes cluster that a new node could run. The checks use this to detect
 //! pods that Ostler leaves pending without a good reason.
 
-use super::VirtualKube;
+use super::SimKube;
 use crate::cluster::persistent_node_fault;
-use ostler_config::scenario::{Habits, OddNodes};
+use ostler_config::scenario::{MachineBehaviour, OddNodes};
 use ostler_kube_sim::nodes::template;
 use ostler_model::kube::{KubeNode, Pod};
 use ostler_model::{Offering, SpecIx, Timestamp};
-use ostler_scaling::kubernetes::scheduler::ledger::Ledger;
+use ostler_scaling::kubernetes::scheduler::cluster::SimulatedCluster;
 use std::cell::LazyCell;
 use std::collections::BTreeMap;
 
-impl VirtualKube {
+impl SimKube {
     /// Describes each pending pod that fits on a new node of some offering. `has_room(offering, count)` returns whether
     /// the limits allow `count` more machines of the offering.
     pub(super) fn servable_pods(
@@ -39,7 +39,7 @@ impl VirtualKube {
             .filter(|pod| !self.policy.is_expendable(&cluster.specs[pod.spec]))
             .collect();
 
-        let mut simulated = Ledger::new(&cluster, &self.policy);
+        let mut simulated = SimulatedCluster::new(&cluster, &self.policy);
         let mut fits_by_spec = BTreeMap::new();
         let mut servable = Vec::new();
         for pod in &pending {
@@ -66,17 +66,17 @@ impl VirtualKube {
 }
 
 /// Whether a pod with this spec could be scheduled on `node` if that were added. Leaves `simulated` unchanged.
-fn fits_new_node<'c>(simulated: &mut Ledger<'c>, spec: SpecIx, node: &'c KubeNode) -> bool {
-    let checkpoint = simulated.mark();
+fn fits_new_node<'c>(simulated: &mut SimulatedCluster<'c>, spec: SpecIx, node: &'c KubeNode) -> bool {
+    let checkpoint = simulated.checkpoint();
     let index = simulated.add_node(node);
     let fits = simulated.fits(spec, index);
-    simulated.back_to(checkpoint);
+    simulated.revert(checkpoint);
     fits
 }
 
 /// A node with only what the offering declares and its real nodes also provide: the taints of both, and the smaller
 /// amount of each resource. Ostler cannot be expected to serve a pod that does not fit on this node.
-fn guaranteed_node(offering: &Offering, behaviour: &Habits, faults: &[OddNodes]) -> KubeNode {
+fn guaranteed_node(offering: &Offering, behaviour: &MachineBehaviour, faults: &[OddNodes]) -> KubeNode {
     let fault = persistent_node_fault(faults, offering);
     let mut node = template(offering);
     node.taints.extend(behaviour.taints.iter().chain(fault.map(|fault| &fault.taints)).flatten().cloned());

@@ -1,7 +1,7 @@
 //! Splits the cost of a simulated Kubernetes cluster into categories, such as pod requests and free capacity.
 
 use super::nodes::ManagedNode;
-use super::{PodState, VirtualKube};
+use super::{PodState, SimKube};
 use ostler_model::kube::{NEURON_CORE, POD_ENI, PODS, WINDOWS_ADDRESS};
 use ostler_model::{NodeId, Resources, SpecIx, Timestamp};
 use serde::Serialize;
@@ -84,7 +84,7 @@ impl fmt::Display for Spending<ostler_model::Price> {
     }
 }
 
-impl VirtualKube {
+impl SimKube {
     /// Splits the hourly prices of the ready nodes, in millionths. `requested` has the summed requests on each node.
     pub(super) fn split_node_prices(
         &self,
@@ -124,8 +124,8 @@ impl VirtualKube {
     /// stranded.
     fn node_shares(&self, node: &ManagedNode, requests: &Resources) -> NodeShares {
         let mut daemon_requests = Resources::default();
-        for &index in &node.daemons {
-            daemon_requests.add(&self.daemons[index].requests);
+        for &index in &node.daemon_sets {
+            daemon_requests.add(&self.daemon_sets[index].requests);
         }
 
         let mut shares = Vec::new();

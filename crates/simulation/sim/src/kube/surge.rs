@@ -1,12 +1,12 @@
 //! Simulates a surge, which moves the pod of a single-replica Deployment without downtime. Ostler triggers a rolling
 //! update, so the replacement starts before the old pod stops. The real counterpart is in `workload-kubernetes`.
 
-use super::{App, PodState, VirtualKube};
+use super::{App, PodState, SimKube};
 use ostler_model::NodeId;
 use ostler_model::kube::moves::Surge;
 use std::sync::Arc;
 
-impl VirtualKube {
+impl SimKube {
     /// The state of a surge for this pod, or `None` if the pod is not the scheduled only replica of an app that surges.
     pub(super) fn surge_of(&self, name: &str, pod: &PodState, app: &App) -> Option<Surge> {
         if !app.surges || app.replicas != 1 || pod.node.is_none() {
@@ -30,7 +30,7 @@ impl VirtualKube {
         pod.old_spec = Some(Arc::new(spec));
         self.surging.insert(name.clone());
         self.count_eviction(node, &app, name);
-        self.touch();
+        self.mark_changed();
     }
 
     /// Rolls back each surge whose node is no longer draining. The old pod becomes the current revision again, so its
@@ -42,7 +42,7 @@ impl VirtualKube {
                 self.surging.insert(name);
             } else {
                 pod.old_spec = None;
-                self.touch();
+                self.mark_changed();
             }
         }
     }

@@ -1,7 +1,7 @@
 //! Graceful pod termination in the simulated Kubernetes cluster. A deleted or evicted pod keeps its resources on its
 //! node until its grace period ends, although its controller has already replaced it.
 
-use super::{PodState, VirtualKube};
+use super::{PodState, SimKube};
 use ostler_model::{Millis, NodeId, Timestamp};
 use std::sync::Arc;
 
@@ -17,13 +17,13 @@ pub(super) struct TerminatingPod {
     pub(super) is_overdue: bool,
 }
 
-impl VirtualKube {
+impl SimKube {
     /// Deletes a pod gracefully. A pod that is pending, or has no grace period and is not stuck, disappears at once.
-    pub(crate) fn terminate(&mut self, now: Timestamp, name: &Arc<str>) {
-        self.touch();
+    pub(crate) fn terminate_pod(&mut self, now: Timestamp, name: &Arc<str>) {
+        self.mark_changed();
         let Some(mut pod) = self.pods.remove(name) else { return };
         if pod.node.is_none() {
-            self.abandoned.push(now.since(pod.created_at));
+            self.abandoned_waits.push(now.since(pod.created_at));
             return;
         }
         let Some(app) = self.apps.get(&pod.app) else { return };
@@ -48,7 +48,7 @@ impl VirtualKube {
         let before = self.terminating.len();
         self.terminating.retain(|_, pod| pod.is_stuck || !pod.is_overdue);
         if self.terminating.len() < before {
-            self.touch();
+            self.mark_changed();
         }
     }
 

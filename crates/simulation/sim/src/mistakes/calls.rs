@@ -2,10 +2,10 @@
 
 use super::observations::SECOND_SITE_SUFFIX;
 use crate::cluster::AnyCluster;
-use crate::world::World;
+use crate::environment::Environment;
 use ostler_config::scenario::MistakeKind;
-use ostler_lifecycle::{Act, Effect, Event};
-use ostler_model::{CloudId, EffectOutcome, EndCause, Failure, FailureClass, Millis, WorkloadId};
+use ostler_lifecycle::{Effect, EffectKind, Event};
+use ostler_model::{CloudId, EffectOutcome, Failure, FailureClass, Millis, RemovalCause, WorkloadId};
 use ostler_planner::Plan;
 
 /// The greatest age of a provider listing that a plan can be based on, under any generated faults.
@@ -13,44 +13,46 @@ const MAX_LISTING_AGE: Millis = Millis::secs(110);
 /// The greatest age of a cluster observation that a plan can be based on. No fault slows those down.
 const MAX_OBSERVATION_AGE: Millis = Millis::secs(15);
 
-impl World {
+impl Environment {
     /// Returns the outcome of an effect that does not reach the real cluster or cloud because of a mistake. Returns
     /// `None` if the effect should run normally.
     pub(crate) fn intercept(&mut self, workload: &WorkloadId, effect: &Effect) -> Option<EffectOutcome> {
         self.mistakes.active.as_ref()?;
         let is_active = |kind| self.mistakes.active_for(kind, workload).is_some();
         let refused = |class, message| Some(EffectOutcome::Failed(Failure::new(class, message)));
-        match &effect.act {
-            Act::Launch { .. } if is_active(MistakeKind::WrongAccount) => {
+        match &effect.kind {
+            EffectKind::Launch { .. } if is_active(MistakeKind::WrongAccount) => {
                 refused(FailureClass::Denied, "no such template")
             }
             // The other account does not have this machine, so the call succeeds without effect.
-            Act::Terminate { cloud, .. }
+            EffectKind::Terminate { cloud, .. }
                 if self.mistakes.uses_wrong_account(workload)
                     && !cloud.as_str().ends_with(SECOND_SITE_SUFFIX) =>
             {
                 Some(EffectOutcome::Done)
             }
-            Act::Terminate { .. } if is_active(MistakeKind::CannotShrink) => {
+            EffectKind::Terminate { .. } if is_active(MistakeKind::CannotShrink) => {
                 refused(FailureClass::Transient, "a rollout")
             }
-            Act::Launch { .. } => {
+            EffectKind::Launch { .. } => {
                 self.decide_whether_machine_joins(workload, effect);
                 None
             }
             // The provider is taking the machine away in any case.
-            Act::Terminate { cause: EndCause::Reclaimed, .. } => None,
-            Act::Terminate { cloud, .. } | Act::Install { cloud, .. }
+            EffectKind::Terminate { cause: RemovalCause::Reclaimed, .. } => None,
+            EffectKind::Terminate { cloud, .. } | EffectKind::Install { cloud, .. }
                 if self.runs_foreign_work(workload, cloud) =>
             {
                 self.mistakes.harm = Some(format!("somebody else's work on {cloud} was ended"));
                 Some(EffectOutcome::Done)
             }
-            Act::Drain { node, .. } if self.mistakes.uses_wrong_cluster(workload) => {
+            EffectKind::Drain { node, .. } if self.mistakes.uses_wrong_cluster(workload) => {
                 self.mistakes.harm = Some(format!("node {node} was drained in another cluster"));
                 Some(EffectOutcome::Done)
             }
-            Act::Undrain { .. } if self.mistakes.uses_wrong_cluster(workload) => Some(EffectOutcome::Done),
+            EffectKind::Undrain { .. } if self.mistakes.uses_wrong_cluster(workload) => {
+                Some(EffectOutcome::Done)
+            }
             _ => None,
         }
     }
@@ -58,14 +60,14 @@ impl World {
     /// Whether the machine belongs to the second site, or is the host on which somebody has started a worker manually.
     fn runs_foreign_work(&self, workload: &WorkloadId, machine_id: &CloudId) -> bool {
         let mut machines =
-            self.sites.get(workload).into_iter().flat_map(|workload_env| &workload_env.machines);
+            self.workloads.get(workload).into_iter().flat_map(|workload_env| &workload_env.machines);
         machine_id.as_str().ends_with(SECOND_SITE_SUFFIX)
             || machines.any(|machine| machine.id == *machine_id && self.mistakes.is_busy_host(machine))
     }
 
     /// Adds a launch to `never_joining` if the mistake keeps its machine from joining the real cluster.
     fn decide_whether_machine_joins(&mut self, workload: &WorkloadId, effect: &Effect) {
-        let Some(workload_env) = self.sites.get(workload) else { return };
+        let Some(workload_env) = self.workloads.get(workload) else { return };
         let has_machine = workload_env
             .machines
             .iter()
@@ -75,9 +77,9 @@ impl World {
         }
 
         let cloud = workload_env
-            .pool(&effect.pool)
+            .offering(&effect.offering)
             .and_then(|offering| self.mistakes.clouds.get(&offering.pool.provider));
-        let is_undetectable = workload_env.has_no_sign_of_wrong_cluster(&effect.pool)
+        let is_undetectable = workload_env.has_no_sign_of_wrong_cluster(&effect.offering)
             || self.mistakes.will_lose_store(self.now);
         let misses_real_cluster = self.mistakes.uses_wrong_cluster(workload)
             && match &workload_env.cluster {
@@ -118,7 +120,8 @@ impl World {
             let Some(Event::DrainRequested { cause, .. }) = &step.event else { continue };
             let record = plan.changed.iter().find(|record| *record.id() == step.instance);
             let machine_id = record.and_then(|record| record.state().cloud());
-            if *cause != EndCause::Reclaimed && self.machines().any(|machine| Some(&machine.id) == machine_id)
+            if *cause != RemovalCause::Reclaimed
+                && self.machines().any(|machine| Some(&machine.id) == machine_id)
             {
                 self.mistakes.harm =
                     Some(format!("{} was drained, and its provider cannot remove it", step.instance));

@@ -7,11 +7,11 @@
 mod calls;
 mod observations;
 
+use crate::environment::{Environment, WorkloadEnv};
 use crate::simulation::Simulation;
-use crate::world::{Site, World};
-use ostler_config::scenario::{Cloud, Event, Found, Mistake, MistakeKind, Scenario};
+use ostler_config::scenario::{Cloud, Event, Mistake, MistakeKind, Scenario, SurvivingRecords};
 use ostler_effective_config::apply_capabilities;
-use ostler_model::whereabouts::Vantage;
+use ostler_model::location::ObserverLocation;
 use ostler_model::{ClusterMark, InstanceId, Millis, ProviderId, ScaleRequest, Timestamp, WorkloadId};
 use ostler_planner::{Action, HeldMachine};
 use ostler_provider::Capabilities;
@@ -43,7 +43,7 @@ pub(crate) struct Mistakes {
     /// A description of harm that Ostler has done. The `harmless` check reports it.
     pub(crate) harm: Option<String>,
     /// A defect that all providers have, for testing that the checks catch the resulting harm.
-    pub(crate) provider_fault: Option<Careless>,
+    pub(crate) provider_fault: Option<ProviderFault>,
 }
 
 #[derive(Debug, Clone)]
@@ -60,7 +60,7 @@ struct ActiveMistake {
 
 /// A defect in a provider's listings that defeats one of Ostler's safeguards.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Careless {
+pub enum ProviderFault {
     /// The provider reports every machine that has a pool's tags as a member of the pool's group.
     ClaimsByName,
     /// The provider does not report which machines have joined a cluster.
@@ -74,7 +74,9 @@ impl Mistakes {
         let is_enabled =
             scenario.timeline.iter().any(|scheduled| matches!(scheduled.event, Event::Mistake(_)));
         let losses = scenario.timeline.iter().filter_map(|scheduled| match &scheduled.event {
-            Event::Restart(restart) if restart.records != Found::All => Some(crate::START + restart.when.at),
+            Event::Restart(restart) if restart.records != SurvivingRecords::All => {
+                Some(crate::START + restart.when.at)
+            }
             _ => None,
         });
         Self {
@@ -111,20 +113,20 @@ impl Mistakes {
     }
 
     /// Returns which records really survive a restart for which the scenario specifies `surviving`, and records a loss.
-    pub(crate) fn on_restart(&mut self, surviving: Found) -> Found {
+    pub(crate) fn on_restart(&mut self, surviving: SurvivingRecords) -> SurvivingRecords {
         // Losing the original store does not affect an Ostler that runs on a copy, and a shutdown keeps the store that
         // it began with.
         let kind = self.active.as_ref().map(|active| active.kind);
         if matches!(kind, Some(MistakeKind::CopiedStore | MistakeKind::DownElsewhere)) {
-            return Found::All;
+            return SurvivingRecords::All;
         }
-        self.may_need_operator |= surviving != Found::All;
+        self.may_need_operator |= surviving != SurvivingRecords::All;
         surviving
     }
 
     /// Fills in the parts of a workload's policy that the daemon derives from its providers and its host, as they are
     /// under the active mistake.
-    pub(crate) fn configure(&self, workload: &WorkloadId, workload_env: &mut Site) {
+    pub(crate) fn configure(&self, workload: &WorkloadId, workload_env: &mut WorkloadEnv) {
         if workload_env.setup.policy.ray().is_some() && self.clouds.values().any(|cloud| cloud.sets_up) {
             let capabilities = self.clouds.iter().map(|(id, cloud)| {
                 (id.clone(), Capabilities { joins_by_itself: !cloud.sets_up, ..Capabilities::default() })
@@ -138,7 +140,7 @@ impl Mistakes {
         policy.ownership.shared.extend(with_groups.map(|(id, _)| id.clone()));
         policy.ownership.mark = match self.mark {
             Some(own) if self.uses_wrong_cluster(workload) => {
-                Some(ClusterMark::of(&format!("another cluster than {own}")))
+                Some(ClusterMark::from_identity(&format!("another cluster than {own}")))
             }
             mark => mark,
         };
@@ -156,25 +158,25 @@ impl Mistakes {
         // A copied store runs on another host, and a wrong cluster has another address. Kubernetes needs neither to
         // identify its cluster.
         let is_copy = self.active_for(MistakeKind::CopiedStore, workload).is_some();
-        let host = ClusterMark::of(if is_copy { "clone" } else { "original" });
+        let host = ClusterMark::from_identity(if is_copy { "clone" } else { "original" });
         let is_wrong_address = self.active_for(MistakeKind::WrongCluster, workload).is_some();
         let endpoint = if is_wrong_address { "other:6379" } else { "head:6379" };
-        policy.ownership.vantage = match policy.kubernetes() {
+        policy.ownership.observer = match policy.kubernetes() {
             Some(_) => None,
-            None => Some(Vantage { host, endpoint: endpoint.to_owned(), store: Some(host) }),
+            None => Some(ObserverLocation { host, endpoint: endpoint.to_owned(), store: Some(host) }),
         };
     }
 }
 
-impl World {
+impl Environment {
     /// Gives every provider this defect.
-    pub fn make_providers_careless(&mut self, fault: Careless) {
+    pub fn set_provider_fault(&mut self, fault: ProviderFault) {
         self.mistakes.provider_fault = Some(fault);
     }
 
     /// Calls [`Mistakes::configure`] for every workload.
     pub(crate) fn configure_for_mistakes(&mut self) {
-        for (id, workload_env) in &mut self.sites {
+        for (id, workload_env) in &mut self.workloads {
             self.mistakes.configure(id, workload_env);
         }
     }
@@ -189,89 +191,93 @@ impl Simulation {
         workload: Option<&WorkloadId>,
         mistake: &Mistake,
     ) {
-        if self.world.mistakes.active.is_some() || self.shell.is_none() {
+        if self.env.mistakes.active.is_some() || self.process.is_none() {
             return;
         }
-        let Some(workload) = workload.or(self.world.sites.keys().next()).cloned() else { return };
+        let Some(workload) = workload.or(self.env.workloads.keys().next()).cloned() else { return };
         let kind = mistake.kind;
 
         // A store can be copied only after Ostler has written its own location to it.
-        let is_unwritten = |workload_env: &Site| {
-            workload_env.setup.policy.ownership.vantage.is_some()
+        let is_unwritten = |workload_env: &WorkloadEnv| {
+            workload_env.setup.policy.ownership.observer.is_some()
                 && workload_env.memory.identity.vantage.is_none()
         };
-        if kind == MistakeKind::CopiedStore && self.world.sites.values().any(is_unwritten) {
+        if kind == MistakeKind::CopiedStore && self.env.workloads.values().any(is_unwritten) {
             return;
         }
         // With an empty store, only the operator can tell which cluster the machines belong to.
-        let is_store_empty =
-            self.world.sites.get(&workload).is_none_or(|workload_env| workload_env.memory.session.is_empty());
+        let is_store_empty = self
+            .env
+            .workloads
+            .get(&workload)
+            .is_none_or(|workload_env| workload_env.memory.session.is_empty());
         if kind == MistakeKind::DownElsewhere && is_store_empty {
             return;
         }
 
-        let since = self.world.now;
+        let since = self.env.now;
         let until = since + mistake.lasts;
-        self.world.faults_until = self.world.faults_until.max(until);
-        self.world.mistakes.active =
+        self.env.faults_until = self.env.faults_until.max(until);
+        self.env.mistakes.active =
             Some(ActiveMistake { kind, workload, event_index, since, until, busy_host_launch: None });
 
         // Ostler continues on the current store as the copy. The backup stands for the original.
         if kind == MistakeKind::CopiedStore {
-            self.world.stores.back_up(event_index);
+            self.env.store.back_up(event_index);
         }
         if matches!(kind, MistakeKind::WrongCluster | MistakeKind::CopiedStore | MistakeKind::DownElsewhere) {
-            self.world.configure_for_mistakes();
-            self.restart(event_index, Found::All, false);
+            self.env.configure_for_mistakes();
+            self.restart(event_index, SurvivingRecords::All, false);
         }
     }
 
     /// Simulates what the operator and the wrong cluster do over time. Runs on every tick.
     pub(crate) fn advance_mistake(&mut self) {
-        let Some(active) = self.world.mistakes.active.clone() else {
+        let Some(active) = self.env.mistakes.active.clone() else {
             self.adopt_held_machines();
             return;
         };
-        let has_switched = |workload_env: &Site| workload_env.memory.session == observations::OTHER_SESSION;
-        self.world.mistakes.may_need_operator |= self.world.sites.values().any(has_switched);
-        if self.shell.is_none() {
+        let has_switched =
+            |workload_env: &WorkloadEnv| workload_env.memory.session == observations::OTHER_SESSION;
+        self.env.mistakes.may_need_operator |= self.env.workloads.values().any(has_switched);
+        if self.process.is_none() {
             return;
         }
 
-        if self.world.now >= active.until {
+        if self.env.now >= active.until {
             self.correct_mistake(&active);
-        } else if active.kind == MistakeKind::CopiedStore && self.world.now >= self.paused_until {
+        } else if active.kind == MistakeKind::CopiedStore && self.env.now >= self.paused_until {
             self.request_zero_workers();
         }
     }
 
     /// Makes the operator correct the active mistake at the next tick.
     pub(crate) fn end_mistake(&mut self) {
-        if let Some(active) = &mut self.world.mistakes.active {
-            active.until = active.until.min(self.world.now);
+        if let Some(active) = &mut self.env.mistakes.active {
+            active.until = active.until.min(self.env.now);
         }
     }
 
     /// Restores the right configuration, and restarts Ostler if it was connected to the wrong cluster.
     fn correct_mistake(&mut self, active: &ActiveMistake) {
-        self.trace.say(self.world.now, || "the operator corrects the mistake".to_owned());
-        self.world.mistakes.active = None;
-        self.world.faults_until = self.world.faults_until.max(self.world.now);
-        self.world.configure_for_mistakes();
+        self.trace.log(self.env.now, || "the operator corrects the mistake".to_owned());
+        self.env.mistakes.active = None;
+        self.env.faults_until = self.env.faults_until.max(self.env.now);
+        self.env.configure_for_mistakes();
         match active.kind {
             MistakeKind::WrongCluster | MistakeKind::DownElsewhere => {
-                self.restart(active.event_index, Found::All, false)
+                self.restart(active.event_index, SurvivingRecords::All, false)
             }
-            MistakeKind::CopiedStore => self.restart(active.event_index, Found::Old, false),
+            MistakeKind::CopiedStore => self.restart(active.event_index, SurvivingRecords::Old, false),
             _ => {}
         }
     }
 
     /// Sends the request of another Polars cluster's scheduler, which has no queries and so wants no workers.
     fn request_zero_workers(&mut self) {
-        for workload in self.world.polars_workloads() {
+        for workload in self.env.polars_workloads() {
             let clock = self.clock();
-            if let Some(process) = &mut self.shell {
+            if let Some(process) = &mut self.process {
                 let input = process.foreign_scale_request(clock, &workload, ScaleRequest::default());
                 self.feed_engine(input);
             }
@@ -281,7 +287,7 @@ impl Simulation {
     /// Adopts the machines that Ostler reports as held or unowned, as `ostler status` suggests. The operator does that
     /// only if Ostler cannot be expected to identify its machines by itself.
     fn adopt_held_machines(&mut self) {
-        if !self.world.mistakes.may_need_operator || !self.world.is_fault_free_for(STATUS_CHECK_DELAY) {
+        if !self.env.mistakes.may_need_operator || !self.env.is_fault_free_for(STATUS_CHECK_DELAY) {
             return;
         }
 
@@ -292,7 +298,7 @@ impl Simulation {
             }
 
             // The operator knows which of the unowned machines really belong to this workload.
-            let Some(workload_env) = self.world.sites.get(workload) else { continue };
+            let Some(workload_env) = self.env.workloads.get(workload) else { continue };
             for unowned in &plan.report.unowned {
                 if workload_env.machines.iter().any(|machine| machine.id == unowned.cloud) {
                     to_adopt.push((workload.clone(), unowned.cloud.clone()));
@@ -300,7 +306,7 @@ impl Simulation {
             }
         }
         for (workload, machine) in to_adopt {
-            self.world.faults_until = self.world.now;
+            self.env.faults_until = self.env.now;
             self.send_action(&workload, Action::Adopt(machine));
         }
     }

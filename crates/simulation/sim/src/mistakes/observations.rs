@@ -1,11 +1,11 @@
 //! Changes cluster observations and provider listings according to the operator's active mistake. It also adds the
 //! details from which Ostler can detect a mistake, such as the cluster's identity and group membership.
 
-use super::{Careless, Mistakes};
+use super::{Mistakes, ProviderFault};
 use crate::cluster::AnyCluster;
-use crate::world::{Site, World};
+use crate::environment::{Environment, WorkloadEnv};
 use ostler_config::scenario::MistakeKind;
-use ostler_model::whereabouts::{FormerHead, Head, Port};
+use ostler_model::location::{FormerHead, Head, PortState};
 use ostler_model::{
     CloudId, CloudInstance, CloudPhase, Millis, Node, NodeId, NodeKind, NodeStatus, Offering, ProviderId,
     Resources, WorkloadId, WorkloadState,
@@ -23,7 +23,7 @@ const BUSY_HOST: &str = "10.0.9.9";
 /// Ends the ids of the machines of the second site: another cluster that was created from the same configuration file.
 pub(super) const SECOND_SITE_SUFFIX: &str = "-of-the-second-site";
 
-impl World {
+impl Environment {
     /// Turns the real state of a workload's cluster into the state that Ostler observes.
     pub(crate) fn distort_observation(
         &self,
@@ -34,7 +34,7 @@ impl World {
         if !mistakes.is_enabled {
             return state;
         }
-        let Some(workload_env) = self.sites.get(workload) else { return state };
+        let Some(workload_env) = self.workloads.get(workload) else { return state };
 
         // The wrong cluster is an empty one with another identity.
         let is_wrong_cluster = mistakes.uses_wrong_cluster(workload);
@@ -59,9 +59,9 @@ impl World {
         if let AnyCluster::Ray(ray) = &workload_env.cluster {
             state.former_head = mistakes.probed_heads.get(workload).map(|raylet| {
                 let port = match raylet.as_str() {
-                    OTHER_RAYLET if !is_wrong_cluster => Port::Closed,
-                    address if address == OTHER_RAYLET || address == ray.raylet_address() => Port::Open,
-                    _ => Port::Silent,
+                    OTHER_RAYLET if !is_wrong_cluster => PortState::Closed,
+                    address if address == OTHER_RAYLET || address == ray.raylet_address() => PortState::Open,
+                    _ => PortState::Silent,
                 };
                 FormerHead { raylet: raylet.clone(), port }
             });
@@ -82,15 +82,17 @@ impl World {
         machines.retain(|machine| !mistakes.uses_wrong_account(&machine.workload));
         for machine in machines.iter_mut() {
             machine.in_named_group = cloud.groups;
-            if cloud.knows_nodes && fault != Some(Careless::HidesNodes) {
-                let cluster =
-                    self.sites.get(&machine.workload).and_then(|workload_env| workload_env.cluster.kube());
+            if cloud.knows_nodes && fault != Some(ProviderFault::HidesNodes) {
+                let cluster = self
+                    .workloads
+                    .get(&machine.workload)
+                    .and_then(|workload_env| workload_env.cluster.kube());
                 machine.joined_as = cluster.and_then(|cluster| cluster.node_of(self.now, &machine.id));
             }
             if mistakes.active_for(MistakeKind::CannotShrink, &machine.workload).is_some()
-                && fault != Some(Careless::HidesRefusals)
+                && fault != Some(ProviderFault::HidesRefusals)
             {
-                machine.cannot_end = Some("its group is being rolled out".to_owned());
+                machine.termination_blocker = Some("its group is being rolled out".to_owned());
             }
             if mistakes.is_busy_host(machine) {
                 BUSY_HOST.clone_into(&mut machine.address);
@@ -100,9 +102,9 @@ impl World {
         // The second site has one machine of each offering that allows any.
         if let Some(active) = &mistakes.active
             && matches!(active.kind, MistakeKind::SecondSite | MistakeKind::DownElsewhere)
-            && let Some(workload_env) = self.sites.get(&active.workload)
+            && let Some(workload_env) = self.workloads.get(&active.workload)
         {
-            let in_named_group = cloud.groups && fault == Some(Careless::ClaimsByName);
+            let in_named_group = cloud.groups && fault == Some(ProviderFault::ClaimsByName);
             let offerings = workload_env
                 .setup
                 .offerings
@@ -119,7 +121,7 @@ impl World {
         CloudInstance {
             id: CloudId::new(format!("{}/{}{SECOND_SITE_SUFFIX}", offering.pool.provider, offering.id)),
             workload: offering.pool.workload.clone(),
-            pool: offering.id.clone(),
+            offering: offering.id.clone(),
             launched_for: Some((format!("i-5ec0d517-{}", index + 1).into(), 1)),
             kind: NodeKind::Worker,
             phase: CloudPhase::Running,
@@ -131,7 +133,7 @@ impl World {
             in_named_group: false,
             joined_as: None,
             outdated: None,
-            cannot_end: None,
+            termination_blocker: None,
         }
     }
 }
@@ -168,7 +170,7 @@ impl Mistakes {
     }
 }
 
-impl Site {
+impl WorkloadEnv {
     /// Whether nothing in the store suggests a wrong cluster: Ostler has not just switched clusters, and has no machine
     /// of this offering whose membership is unconfirmed.
     pub(super) fn has_no_sign_of_wrong_cluster(&self, offering: &ostler_model::OfferingId) -> bool {
@@ -183,7 +185,7 @@ fn foreign_node(id: &str, address: &str) -> Node {
     Node {
         id: NodeId::new(id),
         cloud: Some(CloudId::new(id)),
-        pool: None,
+        offering: None,
         head: false,
         status: NodeStatus::Running,
         idle: Millis(0),

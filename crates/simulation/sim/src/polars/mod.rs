@@ -1,23 +1,23 @@
 //! A simulated Polars cluster. A worker registers a few seconds after its machine runs, and the scheduler asks Ostler
 //! for the number of workers that it needs. The scheduler itself is modelled in `ostler_polars_scheduler`.
 
-use crate::cluster::{Cluster, LostWork, Progress, Request, running_ids};
-use ostler_config::scenario::{Event, Habits, Query, Silence};
-use ostler_engine::Setup;
+use crate::cluster::{Cluster, LostWork, Progress, RequestStats, running_ids};
+use ostler_config::scenario::{Event, MachineBehaviour, Query, Silence};
+use ostler_engine::WorkloadSetup;
 use ostler_model::{
-    CloudId, CloudInstance, CloudPhase, EndCause, Failure, FailureClass, InstanceId, Labels, Millis, Node,
-    NodeId, NodeStatus, Offering, OfferingId, Resources, ScaleRequest, Timestamp, WorkloadState,
+    CloudId, CloudInstance, CloudPhase, Failure, FailureClass, InstanceId, Labels, Millis, Node, NodeId,
+    NodeStatus, Offering, OfferingId, RemovalCause, Resources, ScaleRequest, Timestamp, WorkloadState,
 };
-use ostler_polars_scheduler::{Answer, Call, Scheduler, Settings};
-use ostler_workload::{DrainAnswer, DrainRequest, WorkloadError};
+use ostler_polars_scheduler::{Call, Response, Scheduler, Settings};
+use ostler_workload::{DrainRequest, DrainResponse, WorkloadError};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The scheduler and the workers of a Polars cluster, with the faults that a scenario has injected.
 #[derive(Debug, Clone)]
-pub struct VirtualPolars {
+pub struct SimPolars {
     pub scheduler: Scheduler,
     workers: BTreeMap<CloudId, Worker>,
-    offerings: BTreeMap<OfferingId, (Offering, Habits)>,
+    offerings: BTreeMap<OfferingId, (Offering, MachineBehaviour)>,
     /// When the scheduler made the call that is awaiting Ostler's response, if there is one.
     call_pending_since: Option<Timestamp>,
     /// Until when the workers do not respond to Ostler's health checks.
@@ -55,7 +55,7 @@ struct Worker {
 /// How long the scheduler waits for Ostler's response.
 const CALL_TIMEOUT: Millis = Millis::secs(5);
 
-impl Default for VirtualPolars {
+impl Default for SimPolars {
     fn default() -> Self {
         // Queries never time out here. The score and the checks report long waits instead.
         let settings = Settings { scale_up_timeout: u64::MAX, ..Settings::default() };
@@ -75,17 +75,17 @@ impl Default for VirtualPolars {
     }
 }
 
-impl VirtualPolars {
+impl SimPolars {
     /// Returns the call that the scheduler makes to Ostler now, if any. At most one call is pending at a time.
     pub fn next_call(&mut self, now: Timestamp) -> Option<Call> {
         if self.call_pending_since.is_some_and(|since| now.since(since) > CALL_TIMEOUT) {
-            self.receive_response(now, Answer::TryAgain);
+            self.receive_response(now, Response::TryAgain);
         }
         if self.call_pending_since.is_some() {
             return None;
         }
 
-        let call = self.scheduler.call(now.0)?;
+        let call = self.scheduler.next_call(now.0)?;
         self.call_pending_since = Some(now);
         if let Call::ScaleTo { amount, keep, .. } = &call
             && (self.request_lost || self.scheduler.size().is_some_and(|size| *amount < size))
@@ -97,7 +97,7 @@ impl VirtualPolars {
 
     /// Whether the scheduler wants the worker deleted, or did not ask to keep it in a scale-down at or after `since`.
     pub(crate) fn has_released(&self, worker: &str, since: Timestamp) -> bool {
-        self.scheduler.given_up.contains(worker)
+        self.scheduler.released_workers.contains(worker)
             || self
                 .last_scale_down
                 .as_ref()
@@ -111,12 +111,12 @@ impl VirtualPolars {
     }
 
     /// Passes Ostler's response to the scheduler. The response is dropped if no call is pending.
-    pub fn receive_response(&mut self, now: Timestamp, response: Answer) {
+    pub fn receive_response(&mut self, now: Timestamp, response: Response) {
         if self.call_pending_since.take().is_none() {
             return;
         }
-        self.scheduler.answered(now.0, response);
-        if response == Answer::Accepted {
+        self.scheduler.handle_response(now.0, response);
+        if response == Response::Accepted {
             self.request_lost = false;
             self.restarted = false;
         }
@@ -124,9 +124,9 @@ impl VirtualPolars {
         // After a restart, the scheduler may count on workers that it has never requested. Ostler cannot know that,
         // so only another restart resolves it.
         if self.restarted
-            && matches!(response, Answer::Config(desired, ..) if Some(desired) < self.scheduler.size())
+            && matches!(response, Response::Config(desired, ..) if Some(desired) < self.scheduler.size())
         {
-            self.scheduler.leader_changes(now.0);
+            self.scheduler.fail_over(now.0);
         }
     }
 
@@ -135,22 +135,22 @@ impl VirtualPolars {
         &mut self,
         now: Timestamp,
         machines: &[CloudInstance],
-        terminated: &BTreeMap<CloudId, EndCause>,
+        terminated: &BTreeMap<CloudId, RemovalCause>,
     ) {
         let running: BTreeSet<&CloudId> = running_ids(machines).collect();
         let gone: Vec<CloudId> = self.workers.keys().filter(|id| !running.contains(id)).cloned().collect();
         for id in gone {
             let Some(worker) = self.workers.remove(&id) else { continue };
-            if self.scheduler.holds(&worker.name) {
+            if self.scheduler.runs_query(&worker.name) {
                 let node = NodeId::from(worker.name.as_str());
                 self.lost_work.push(LostWork {
                     at: now,
                     node,
-                    work: 1,
+                    count: 1,
                     ostler_cause: terminated.get(&id).copied(),
                 });
             }
-            self.scheduler.gone(now.0, &worker.name);
+            self.scheduler.remove_worker(now.0, &worker.name);
         }
     }
 
@@ -160,8 +160,11 @@ impl VirtualPolars {
             if self.workers.contains_key(&machine.id) {
                 continue;
             }
-            let behaviour =
-                self.offerings.get(&machine.pool).map(|(_, behaviour)| behaviour.clone()).unwrap_or_default();
+            let behaviour = self
+                .offerings
+                .get(&machine.offering)
+                .map(|(_, behaviour)| behaviour.clone())
+                .unwrap_or_default();
             let ready_at = if behaviour.never_ready {
                 None
             } else if self.never_ready > 0 {
@@ -174,7 +177,7 @@ impl VirtualPolars {
                 Some((instance, _)) => instance.to_string(),
                 None => machine.id.to_string(),
             };
-            let worker = Worker { name, offering: machine.pool.clone(), ready_at, registered: false };
+            let worker = Worker { name, offering: machine.offering.clone(), ready_at, registered: false };
             self.workers.insert(machine.id.clone(), worker);
         }
     }
@@ -186,8 +189,8 @@ pub(crate) fn scale_request(amount: u32, keep: &BTreeSet<String>, delete: &BTree
     ScaleRequest { amount, keep: ids(keep), delete: ids(delete) }
 }
 
-impl Cluster for VirtualPolars {
-    fn configure(&mut self, setup: &Setup, behaviours: &BTreeMap<OfferingId, Habits>) {
+impl Cluster for SimPolars {
+    fn configure(&mut self, setup: &WorkloadSetup, behaviours: &BTreeMap<OfferingId, MachineBehaviour>) {
         for offering in &setup.offerings {
             let behaviour = behaviours.get(&offering.id).cloned().unwrap_or_default();
             self.offerings.insert(offering.id.clone(), (offering.clone(), behaviour));
@@ -198,7 +201,7 @@ impl Cluster for VirtualPolars {
         &mut self,
         now: Timestamp,
         machines: &[CloudInstance],
-        terminated: &BTreeMap<CloudId, EndCause>,
+        terminated: &BTreeMap<CloudId, RemovalCause>,
     ) {
         if !running_ids(machines).eq(self.workers.keys()) {
             self.remove_lost_workers(now, machines, terminated);
@@ -213,7 +216,7 @@ impl Cluster for VirtualPolars {
 
         self.scheduler.run_queries(now.0);
         for (id, worker) in &self.workers {
-            if !self.used_machines.contains(id) && self.scheduler.holds(&worker.name) {
+            if !self.used_machines.contains(id) && self.scheduler.runs_query(&worker.name) {
                 self.used_machines.insert(id.clone());
             }
         }
@@ -232,8 +235,8 @@ impl Cluster for VirtualPolars {
         _: Timestamp,
         node: &NodeId,
         _: &DrainRequest,
-        _: EndCause,
-    ) -> Result<DrainAnswer, WorkloadError> {
+        _: RemovalCause,
+    ) -> Result<DrainResponse, WorkloadError> {
         Err(WorkloadError::new(
             FailureClass::Permanent,
             "sim.drain",
@@ -266,18 +269,18 @@ impl Cluster for VirtualPolars {
 
     /// Also restarts the scheduler. It sends a request only when its demand changes, so an Ostler that has lost its
     /// store would otherwise never learn the demand.
-    fn heal(&mut self, now: Timestamp) {
+    fn clear_faults(&mut self, now: Timestamp) {
         self.call_pending_since = None;
         self.restarted = true;
-        self.scheduler.leader_changes(now.0);
+        self.scheduler.fail_over(now.0);
         self.unreachable_until = now;
         self.never_ready = 0;
     }
 
     /// Also restarts the scheduler, which can release recently registered workers only after counting them again.
     fn clear_demand(&mut self) {
-        self.scheduler.leader_changes(0);
-        self.scheduler.forget_waiting();
+        self.scheduler.fail_over(0);
+        self.scheduler.drop_waiting_queries();
     }
 
     fn lost_work(&self) -> &[LostWork] {
@@ -299,23 +302,23 @@ impl Cluster for VirtualPolars {
         self.scheduler.is_busy()
     }
 
-    fn served(&self, now: Timestamp) -> Vec<Request> {
+    fn request_stats(&self, now: Timestamp) -> Vec<RequestStats> {
         let mut requests = Vec::new();
         for (index, &waited_ms) in self.scheduler.waits.iter().enumerate() {
             let is_done = index < self.scheduler.finished as usize;
             let progress = if is_done { Progress::Done } else { Progress::Running };
-            requests.push(Request { waited: Millis(waited_ms), progress });
+            requests.push(RequestStats { waited: Millis(waited_ms), progress });
         }
 
         let waited = now.since(Timestamp(self.scheduler.waiting_since().unwrap_or(now.0)));
         for _ in self.scheduler.waiting() {
-            requests.push(Request { waited, progress: Progress::Waiting });
+            requests.push(RequestStats { waited, progress: Progress::Waiting });
         }
         requests
     }
 
     fn in_use(&self) -> u64 {
-        self.workers.values().filter(|worker| self.scheduler.holds(&worker.name)).count() as u64 * 1000
+        self.workers.values().filter(|worker| self.scheduler.runs_query(&worker.name)).count() as u64 * 1000
     }
 
     fn workers(&self, _: Timestamp) -> BTreeMap<OfferingId, u64> {
@@ -331,7 +334,7 @@ fn worker_node(id: &CloudId, worker: &Worker) -> Node {
     Node {
         id: worker.name.as_str().into(),
         cloud: Some(id.clone()),
-        pool: Some(worker.offering.clone()),
+        offering: Some(worker.offering.clone()),
         head: false,
         status: NodeStatus::Running,
         idle: Millis(0),

@@ -1,7 +1,7 @@
 //! Fault injection for the simulated Ray cluster: an unreachable or replaced head, invalid observations, rejected
 //! drains, and nodes that hang or never join.
 
-use super::{Life, VirtualRay};
+use super::{NodeState, SimRay};
 use ostler_config::scenario::{
     BadRecords, Event, Hang, NeverJoin, OddNodes, RejectDrains, Rejoin, ReplaceHead, Silence,
 };
@@ -67,7 +67,7 @@ const fn try_decrement(counter: &mut u32) -> bool {
     was_positive
 }
 
-impl VirtualRay {
+impl SimRay {
     /// Applies a fault event. Returns when the fault ends, or `now` if it has no duration.
     pub(super) fn inject_fault(&mut self, now: Timestamp, event: &Event) -> Timestamp {
         let faults = &mut self.faults;
@@ -95,7 +95,8 @@ impl VirtualRay {
 
     /// Makes one more node of the offering accept no new work, although it still appears healthy.
     fn hang_node(&mut self, offering: &OfferingId) {
-        let node = self.nodes.values_mut().find(|node| node.pool.as_ref() == Some(offering) && !node.is_hung);
+        let node =
+            self.nodes.values_mut().find(|node| node.offering.as_ref() == Some(offering) && !node.is_hung);
         if let Some(node) = node {
             node.is_hung = true;
         }
@@ -120,15 +121,15 @@ impl VirtualRay {
         for node in workers {
             match rejoin {
                 // The node registers again under its id, and its work continues.
-                Rejoin::Same if matches!(node.life, Life::Up) => {
+                Rejoin::Same if matches!(node.state, NodeState::Up) => {
                     if let Some(node) = self.nodes.get_mut(&node.id) {
                         node.hidden_until = up_at + rejoin_delay;
                     }
                 }
                 // The node's work fails, and a new node joins from the same machine.
-                Rejoin::New if matches!(node.life, Life::Up | Life::Draining { .. }) => {
+                Rejoin::New if matches!(node.state, NodeState::Up | NodeState::Draining { .. }) => {
                     self.remove_node(&node.id, now);
-                    if let Some(machine) = node.cloud.as_ref().and_then(|id| self.machines.get_mut(id)) {
+                    if let Some(machine) = node.machine.as_ref().and_then(|id| self.machines.get_mut(id)) {
                         machine.joins_at = Some(up_at + rejoin_delay);
                     }
                 }

@@ -1,7 +1,7 @@
 //! Ray's default scheduling policy for tasks, which Ray calls hybrid. Nodes are filled to one half in a fixed order,
 //! and after that the least utilized node comes first.
 
-use super::node::VirtualNode;
+use super::node::SimRayNode;
 use super::scheduler::Nodes;
 use ostler_kube_sim::random::Random;
 use ostler_model::{NodeId, Shape, Timestamp};
@@ -51,14 +51,14 @@ impl Ranking {
     }
 
     /// Adds the node if the task fits on it.
-    pub(super) fn add(&mut self, node: &VirtualNode) {
+    pub(super) fn add(&mut self, node: &SimRayNode) {
         if node.fits(&self.shape) {
             self.ranks.insert(self.rank(node));
         }
     }
 
     /// Removes the node. Call this before its resources change, since they determine its rank.
-    pub(super) fn remove(&mut self, node: &VirtualNode) {
+    pub(super) fn remove(&mut self, node: &SimRayNode) {
         self.ranks.remove(&self.rank(node));
     }
 
@@ -76,7 +76,7 @@ impl Ranking {
         Some(random.pick(&candidates).node.clone())
     }
 
-    fn rank(&self, node: &VirtualNode) -> Rank {
+    fn rank(&self, node: &SimRayNode) -> Rank {
         let used_permille = |name| {
             let total = node.total.get(name).as_ten_thousandths();
             (total - node.free.get(name).as_ten_thousandths()) * 1000 / total.max(1)

@@ -1,9 +1,10 @@
 //! How the nodes of the simulated Ray cluster join and die as their machines start and stop.
 
-use super::{Life, Stage, VirtualNode, VirtualRay, release_resources};
+use super::{NodeState, SimRay, SimRayNode, WorkState, release_resources};
 use crate::cluster::{LostWork, running_ids, take_node_fault};
 use ostler_model::{
-    CloudId, CloudInstance, CloudPhase, EndCause, Labels, Millis, NodeId, OfferingId, Resources, Timestamp,
+    CloudId, CloudInstance, CloudPhase, Labels, Millis, NodeId, OfferingId, RemovalCause, Resources,
+    Timestamp,
 };
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -18,7 +19,7 @@ pub(super) struct RunningMachine {
     pub(super) joins_at: Option<Timestamp>,
 }
 
-impl VirtualRay {
+impl SimRay {
     /// Runs the start commands on a machine, unless they have already run for this session. With `is_wrong_cluster`,
     /// the commands point the machine at another cluster, so it does not join this one.
     pub(crate) fn install(&mut self, now: Timestamp, machine_id: &CloudId, is_wrong_cluster: bool) {
@@ -30,11 +31,13 @@ impl VirtualRay {
 
         // The commands stop any node on the machine. Ostler is to blame for lost work only if it uses the wrong
         // cluster, because a node of an earlier session is of no use to the current head.
-        let ostler_cause = if is_wrong_cluster { Some(EndCause::NodeLost) } else { None };
+        let ostler_cause = if is_wrong_cluster { Some(RemovalCause::NodeLost) } else { None };
         let stopped: Vec<NodeId> = self
             .nodes
             .values()
-            .filter(|node| node.cloud.as_ref() == Some(machine_id) && !matches!(node.life, Life::Dead { .. }))
+            .filter(|node| {
+                node.machine.as_ref() == Some(machine_id) && !matches!(node.state, NodeState::Dead { .. })
+            })
             .map(|node| node.id.clone())
             .collect();
         for id in stopped {
@@ -53,9 +56,9 @@ impl VirtualRay {
         let running: BTreeSet<&CloudId> = running_ids(machines).collect();
         self.machines.retain(|id, _| running.contains(id));
         for node in self.nodes.values_mut() {
-            let is_gone = node.cloud.as_ref().is_some_and(|id| !running.contains(id));
-            if is_gone && matches!(node.life, Life::Up | Life::Draining { .. }) {
-                node.life = Life::Lost { noticed_at: now + self.speed.notices };
+            let is_gone = node.machine.as_ref().is_some_and(|id| !running.contains(id));
+            if is_gone && matches!(node.state, NodeState::Up | NodeState::Draining { .. }) {
+                node.state = NodeState::Lost { noticed_at: now + self.speed.notices };
             }
         }
     }
@@ -66,11 +69,14 @@ impl VirtualRay {
             if self.machines.contains_key(&machine.id) {
                 continue;
             }
-            let behaviour =
-                self.offerings.get(&machine.pool).map(|(_, behaviour)| behaviour.clone()).unwrap_or_default();
+            let behaviour = self
+                .offerings
+                .get(&machine.offering)
+                .map(|(_, behaviour)| behaviour.clone())
+                .unwrap_or_default();
             let joins_at = if behaviour.never_ready || self.faults.take_never_join() {
                 None
-            } else if self.installed_offerings.contains(&machine.pool) {
+            } else if self.installed_offerings.contains(&machine.offering) {
                 // `install` sets the time.
                 self.installed_session.insert(machine.id.clone(), None);
                 None
@@ -78,7 +84,7 @@ impl VirtualRay {
                 Some(now + behaviour.boot)
             };
             self.machines
-                .insert(machine.id.clone(), RunningMachine { offering: machine.pool.clone(), joins_at });
+                .insert(machine.id.clone(), RunningMachine { offering: machine.offering.clone(), joins_at });
         }
     }
 
@@ -138,11 +144,11 @@ impl VirtualRay {
             }
         }
 
-        let node = VirtualNode {
+        let node = SimRayNode {
             id: id.clone(),
-            cloud: machine_id,
-            pool: offering_id,
-            life: Life::Up,
+            machine: machine_id,
+            offering: offering_id,
+            state: NodeState::Up,
             hidden_until: Timestamp(0),
             idle_since: now,
             running: 0,
@@ -159,7 +165,7 @@ impl VirtualRay {
 
     /// Kills the nodes whose drain has finished or timed out, or whose loss the GCS has noticed. Forgets nodes that
     /// have been dead for long enough.
-    pub(super) fn reap_nodes(&mut self, now: Timestamp, terminated: &BTreeMap<CloudId, EndCause>) {
+    pub(super) fn reap_nodes(&mut self, now: Timestamp, terminated: &BTreeMap<CloudId, RemovalCause>) {
         let dying: Vec<NodeId> = self
             .nodes
             .values()
@@ -171,49 +177,54 @@ impl VirtualRay {
             self.kill_node(&id, now, ostler_cause);
         }
 
-        self.nodes
-            .retain(|_, node| !matches!(node.life, Life::Dead { at } if now.since(at) > DEAD_NODE_RETENTION));
+        self.nodes.retain(
+            |_, node| !matches!(node.state, NodeState::Dead { at } if now.since(at) > DEAD_NODE_RETENTION),
+        );
     }
 
-    fn is_due_to_die(&self, node: &VirtualNode, now: Timestamp) -> bool {
-        match node.life {
-            Life::Draining { since, .. } if node.running == 0 => {
+    fn is_due_to_die(&self, node: &SimRayNode, now: Timestamp) -> bool {
+        match node.state {
+            NodeState::Draining { since, .. } if node.running == 0 => {
                 node.idle_since.max(since) + self.speed.drains <= now
             }
-            Life::Draining { deadline: Some(deadline), .. } => deadline <= now,
-            Life::Lost { noticed_at } => noticed_at <= now,
+            NodeState::Draining { deadline: Some(deadline), .. } => deadline <= now,
+            NodeState::Lost { noticed_at } => noticed_at <= now,
             _ => false,
         }
     }
 
     /// Why Ostler removed a dying node, or `None` if Ostler is not responsible.
-    fn ostler_cause(&self, node: &VirtualNode, terminated: &BTreeMap<CloudId, EndCause>) -> Option<EndCause> {
-        if let Some(&cause) = node.cloud.as_ref().and_then(|id| terminated.get(id)) {
+    fn ostler_cause(
+        &self,
+        node: &SimRayNode,
+        terminated: &BTreeMap<CloudId, RemovalCause>,
+    ) -> Option<RemovalCause> {
+        if let Some(&cause) = node.machine.as_ref().and_then(|id| terminated.get(id)) {
             return Some(cause);
         }
         // The machine is gone although Ostler has not terminated it.
-        if matches!(node.life, Life::Lost { .. }) {
+        if matches!(node.state, NodeState::Lost { .. }) {
             return None;
         }
-        self.drain_causes.get(&node.id).copied().filter(|&cause| cause != EndCause::Reclaimed)
+        self.drain_causes.get(&node.id).copied().filter(|&cause| cause != RemovalCause::Reclaimed)
     }
 
     /// Marks a node as dead. The work on it fails and becomes pending again.
-    pub(super) fn kill_node(&mut self, id: &NodeId, now: Timestamp, ostler_cause: Option<EndCause>) {
+    pub(super) fn kill_node(&mut self, id: &NodeId, now: Timestamp, ostler_cause: Option<RemovalCause>) {
         let mut failed = 0;
         for work in self.work[self.first_unfinished..].iter_mut().filter(|work| work.count_on_node(id) > 0) {
-            if let Stage::Running { on: hosts, .. } = std::mem::replace(&mut work.stage, Stage::Waiting) {
+            if let WorkState::Running { hosts, .. } = std::mem::replace(&mut work.state, WorkState::Waiting) {
                 release_resources(&mut self.nodes, &hosts, work.shape(), now);
                 failed += 1;
             }
         }
         if failed > 0 {
             self.first_pending = self.first_unfinished;
-            self.lost_work.push(LostWork { at: now, node: id.clone(), work: failed, ostler_cause });
+            self.lost_work.push(LostWork { at: now, node: id.clone(), count: failed, ostler_cause });
         }
 
         if let Some(node) = self.nodes.get_mut(id) {
-            node.life = Life::Dead { at: now };
+            node.state = NodeState::Dead { at: now };
         }
     }
 }

@@ -11,27 +11,27 @@ mod recorded;
 mod scheduler;
 mod work;
 
-pub use node::{Life, VirtualNode};
-pub use work::{Kind, Stage, Work};
+pub use node::{NodeState, SimRayNode};
+pub use work::{Work, WorkKind, WorkState};
 
-use crate::cluster::{Cluster, LostWork, Progress, Request, persistent_node_fault, running_ids};
+use crate::cluster::{Cluster, LostWork, Progress, RequestStats, persistent_node_fault, running_ids};
 use faults::Faults;
 use membership::RunningMachine;
-use ostler_config::scenario::{Event, Habits, Speed};
-use ostler_engine::Setup;
+use ostler_config::scenario::{Event, MachineBehaviour, Speed};
+use ostler_engine::WorkloadSetup;
 use ostler_kube_sim::random::Random;
-use ostler_model::demand::is_special;
+use ostler_model::demand::is_reservable;
 use ostler_model::{
-    CloudId, CloudInstance, EndCause, Failure, FailureClass, Millis, Node, NodeId, NodeStatus, Offering,
-    OfferingId, PoolName, Shape, Timestamp, WorkloadState,
+    CloudId, CloudInstance, Failure, FailureClass, Millis, Node, NodeId, NodeStatus, Offering, OfferingId,
+    PoolName, RemovalCause, Shape, Timestamp, WorkloadState,
 };
 use ostler_savings::Usage;
-use ostler_workload::{DrainAnswer, DrainCause, DrainRequest, WorkloadError};
+use ostler_workload::{DrainCause, DrainRequest, DrainResponse, WorkloadError};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The nodes and the work of a Ray cluster, with the faults that a scenario has injected.
 #[derive(Debug, Clone)]
-pub struct VirtualRay {
+pub struct SimRay {
     /// All submitted work, in the order of submission.
     pub work: Vec<Work>,
     /// The waiting times of the finished work that has been removed from `work`.
@@ -39,10 +39,10 @@ pub struct VirtualRay {
     /// The requested resource-hours of the finished work that has been removed from `work`.
     archived_usage: Usage,
     lost_work: Vec<LostWork>,
-    nodes: BTreeMap<NodeId, VirtualNode>,
+    nodes: BTreeMap<NodeId, SimRayNode>,
     speed: Speed,
     random: Random,
-    offerings: BTreeMap<OfferingId, (Offering, Habits)>,
+    offerings: BTreeMap<OfferingId, (Offering, MachineBehaviour)>,
     head_offering: Option<OfferingId>,
     /// Pools that Ostler launches only for requests that need a special resource, such as a GPU.
     reserved_pools: BTreeSet<PoolName>,
@@ -54,7 +54,7 @@ pub struct VirtualRay {
     /// For each machine that needs the start commands, the session for which they last ran. `None` if they have not
     /// run, or ran for another cluster.
     installed_session: BTreeMap<CloudId, Option<u32>>,
-    drain_causes: BTreeMap<NodeId, EndCause>,
+    drain_causes: BTreeMap<NodeId, RemovalCause>,
     /// The number of nodes that have ever joined, from which node ids are made.
     join_count: u64,
     /// Incremented when the head is replaced.
@@ -73,7 +73,7 @@ pub struct VirtualRay {
     last_step_at: Timestamp,
 }
 
-impl VirtualRay {
+impl SimRay {
     /// Creates a cluster with only a head node. The head gets its resources from [`Cluster::configure`].
     pub(crate) fn new(speed: &Speed) -> Self {
         let mut ray = Self {
@@ -107,7 +107,7 @@ impl VirtualRay {
     }
 
     /// All nodes, including those that died recently.
-    pub fn nodes(&self) -> impl Iterator<Item = &VirtualNode> {
+    pub fn nodes(&self) -> impl Iterator<Item = &SimRayNode> {
         self.nodes.values()
     }
 
@@ -121,14 +121,16 @@ impl VirtualRay {
         self.first_unfinished +=
             self.work[self.first_unfinished..].iter().take_while(|work| work.is_done()).count();
         for work in &mut self.work[self.first_unfinished..] {
-            match (&work.kind, &work.stage) {
-                (Kind::Floor { .. }, Stage::Waiting) if work.arrives + work.lasts <= now => {
-                    work.stage = Stage::Done { at: now };
+            match (&work.kind, &work.state) {
+                (WorkKind::RequestResources { .. }, WorkState::Waiting)
+                    if work.submitted_at + work.duration <= now =>
+                {
+                    work.state = WorkState::Done { at: now };
                 }
-                (_, Stage::Running { on: hosts, until }) if *until <= now => {
+                (_, WorkState::Running { hosts, until }) if *until <= now => {
                     let at = *until;
                     release_resources(&mut self.nodes, hosts, work.shape(), at);
-                    work.stage = Stage::Done { at };
+                    work.state = WorkState::Done { at };
                 }
                 _ => {}
             }
@@ -138,7 +140,7 @@ impl VirtualRay {
     /// Whether Ostler could launch machines on which the work fits.
     fn is_servable(&self, work: &Work, has_room: &dyn Fn(&Offering, u64) -> bool) -> bool {
         let (shape, node_count) = work.node_requirements();
-        let may_use_reserved = shape.resources.0.keys().any(|name| is_special(name));
+        let may_use_reserved = shape.resources.0.keys().any(|name| is_reservable(name));
         self.offerings.values().any(|(offering, behaviour)| {
             fits_empty_node(offering, behaviour, &shape)
                 && persistent_node_fault(&self.faults.odd_nodes, offering).is_none()
@@ -148,12 +150,12 @@ impl VirtualRay {
     }
 }
 
-impl Cluster for VirtualRay {
-    fn configure(&mut self, setup: &Setup, behaviours: &BTreeMap<OfferingId, Habits>) {
+impl Cluster for SimRay {
+    fn configure(&mut self, setup: &WorkloadSetup, behaviours: &BTreeMap<OfferingId, MachineBehaviour>) {
         for offering in &setup.offerings {
             let behaviour = behaviours.get(&offering.id).cloned().unwrap_or_default();
             self.offerings.insert(offering.id.clone(), (offering.clone(), behaviour));
-            if setup.policy.sets_up(&offering.id) {
+            if setup.policy.installs_machines(&offering.id) {
                 self.installed_offerings.insert(offering.id.clone());
             }
         }
@@ -173,7 +175,7 @@ impl Cluster for VirtualRay {
         &mut self,
         now: Timestamp,
         machines: &[CloudInstance],
-        terminated: &BTreeMap<CloudId, EndCause>,
+        terminated: &BTreeMap<CloudId, RemovalCause>,
     ) {
         self.finish_work(now);
 
@@ -187,7 +189,8 @@ impl Cluster for VirtualRay {
 
         if self.faults.is_head_up(now) {
             let remaining = self.work[self.first_pending..].iter();
-            self.first_pending += remaining.take_while(|work| !matches!(work.stage, Stage::Waiting)).count();
+            self.first_pending +=
+                remaining.take_while(|work| !matches!(work.state, WorkState::Waiting)).count();
             let work = &mut self.work[self.first_pending..];
             scheduler::schedule(work, &mut self.nodes, &mut self.random, self.last_step_at, now);
         }
@@ -195,7 +198,7 @@ impl Cluster for VirtualRay {
 
         for node in self.nodes.values_mut().filter(|node| node.running > 0 && !node.has_run_work) {
             node.has_run_work = true;
-            self.used_machines.extend(node.cloud.clone());
+            self.used_machines.extend(node.machine.clone());
         }
     }
 
@@ -240,8 +243,8 @@ impl Cluster for VirtualRay {
         now: Timestamp,
         id: &NodeId,
         request: &DrainRequest,
-        cause: EndCause,
-    ) -> Result<DrainAnswer, WorkloadError> {
+        cause: RemovalCause,
+    ) -> Result<DrainResponse, WorkloadError> {
         let unreachable = |message: &str| WorkloadError::new(FailureClass::Transient, "sim.away", message);
         if !self.faults.is_head_reachable(now) {
             return Err(unreachable("the head does not answer"));
@@ -249,24 +252,24 @@ impl Cluster for VirtualRay {
         let has_bundles = work::nodes_with_bundles(&self.work).contains(id);
         // A node that the GCS does not know has nothing to drain.
         let Some(node) = self.nodes.get_mut(id).filter(|node| node.hidden_until <= now) else {
-            return Ok(DrainAnswer::Accepted);
+            return Ok(DrainResponse::Accepted);
         };
 
         let must_be_idle = matches!(request.cause, DrainCause::Idle { .. });
-        match node.life {
-            Life::Lost { .. } => Err(unreachable("the node does not answer")),
-            Life::Up if must_be_idle && (node.running > 0 || self.faults.take_rejected_drain()) => {
-                Ok(DrainAnswer::Rejected(format!("node {id} is no longer idle")))
+        match node.state {
+            NodeState::Lost { .. } => Err(unreachable("the node does not answer")),
+            NodeState::Up if must_be_idle && (node.running > 0 || self.faults.take_rejected_drain()) => {
+                Ok(DrainResponse::Rejected(format!("node {id} is no longer idle")))
             }
-            Life::Up if has_bundles && request.cause.motive().is_choice() => {
-                Ok(DrainAnswer::Rejected(format!("node {id} has bundles of a placement group")))
+            NodeState::Up if has_bundles && request.cause.motive().is_discretionary() => {
+                Ok(DrainResponse::Rejected(format!("node {id} has bundles of a placement group")))
             }
-            Life::Up => {
-                node.life = Life::Draining { since: now, deadline: request.deadline };
+            NodeState::Up => {
+                node.state = NodeState::Draining { since: now, deadline: request.deadline };
                 self.drain_causes.insert(id.clone(), cause);
-                Ok(DrainAnswer::Accepted)
+                Ok(DrainResponse::Accepted)
             }
-            Life::Draining { .. } | Life::Dead { .. } => Ok(DrainAnswer::Accepted),
+            NodeState::Draining { .. } | NodeState::Dead { .. } => Ok(DrainResponse::Accepted),
         }
     }
 
@@ -284,12 +287,12 @@ impl Cluster for VirtualRay {
         }
     }
 
-    fn heal(&mut self, _: Timestamp) {
+    fn clear_faults(&mut self, _: Timestamp) {
         self.clear_injected_faults();
     }
 
     fn clear_demand(&mut self) {
-        self.work.retain(|work| matches!(work.stage, Stage::Running { .. } | Stage::Done { .. }));
+        self.work.retain(|work| matches!(work.state, WorkState::Running { .. } | WorkState::Done { .. }));
         self.first_unfinished = 0;
         self.first_pending = 0;
     }
@@ -306,7 +309,7 @@ impl Cluster for VirtualRay {
         let mut servable = Vec::new();
         for (index, work) in self.work.iter().enumerate().skip(self.first_pending) {
             if work.is_pending(now)
-                && !matches!(work.kind, Kind::Floor { .. })
+                && !matches!(work.kind, WorkKind::RequestResources { .. })
                 && self.is_servable(work, has_room)
             {
                 servable.push(format!("request {} for {}", index + 1, work.shape()));
@@ -316,20 +319,21 @@ impl Cluster for VirtualRay {
     }
 
     fn is_busy(&self) -> bool {
-        self.work.iter().any(|work| matches!(work.stage, Stage::Running { .. }))
+        self.work.iter().any(|work| matches!(work.state, WorkState::Running { .. }))
     }
 
-    fn served(&self, now: Timestamp) -> Vec<Request> {
-        let work = self.work.iter().filter(|work| !matches!(work.kind, Kind::Floor { .. }));
-        let request = |work: &Work| Request {
-            waited: work.started.unwrap_or(now).since(work.arrives),
-            progress: match work.stage {
-                Stage::Waiting => Progress::Waiting,
-                Stage::Running { .. } => Progress::Running,
-                Stage::Done { .. } => Progress::Done,
+    fn request_stats(&self, now: Timestamp) -> Vec<RequestStats> {
+        let work = self.work.iter().filter(|work| !matches!(work.kind, WorkKind::RequestResources { .. }));
+        let request = |work: &Work| RequestStats {
+            waited: work.started_at.unwrap_or(now).since(work.submitted_at),
+            progress: match work.state {
+                WorkState::Waiting => Progress::Waiting,
+                WorkState::Running { .. } => Progress::Running,
+                WorkState::Done { .. } => Progress::Done,
             },
         };
-        let archived = self.archived_waits.iter().map(|&waited| Request { waited, progress: Progress::Done });
+        let archived =
+            self.archived_waits.iter().map(|&waited| RequestStats { waited, progress: Progress::Done });
         archived.chain(work.map(request)).collect()
     }
 
@@ -344,7 +348,7 @@ impl Cluster for VirtualRay {
     fn workers(&self, now: Timestamp) -> BTreeMap<OfferingId, u64> {
         let mut workers = BTreeMap::new();
         for offering in
-            self.nodes.values().filter(|node| node.is_up(now)).filter_map(|node| node.pool.clone())
+            self.nodes.values().filter(|node| node.is_up(now)).filter_map(|node| node.offering.clone())
         {
             *workers.entry(offering).or_insert(0) += 1;
         }
@@ -353,7 +357,7 @@ impl Cluster for VirtualRay {
 }
 
 /// Whether a request fits on an empty node of the offering, both as declared and with the node's real resources.
-fn fits_empty_node(offering: &Offering, behaviour: &Habits, shape: &Shape) -> bool {
+fn fits_empty_node(offering: &Offering, behaviour: &MachineBehaviour, shape: &Shape) -> bool {
     if behaviour.allocatable.iter().any(|(name, allocatable)| shape.resources.get(name) > allocatable) {
         return false;
     }
@@ -369,7 +373,7 @@ fn fits_empty_node(offering: &Offering, behaviour: &Habits, shape: &Shape) -> bo
 
 /// Releases the resources of one `shape` for each entry of `hosts`.
 fn release_resources(
-    nodes: &mut BTreeMap<NodeId, VirtualNode>,
+    nodes: &mut BTreeMap<NodeId, SimRayNode>,
     hosts: &[NodeId],
     shape: &Shape,
     at: Timestamp,

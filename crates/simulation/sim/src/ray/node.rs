@@ -13,14 +13,14 @@ const IMPLICIT_RESOURCE_PREFIX: &str = "node:__internal_implicit_resource_";
 
 /// The head or a worker node.
 #[derive(Debug, Clone)]
-pub struct VirtualNode {
+pub struct SimRayNode {
     pub id: NodeId,
     /// The node's machine. `None` for the head, which no provider lists.
-    pub cloud: Option<CloudId>,
+    pub machine: Option<CloudId>,
     /// `None` for the head.
-    pub pool: Option<OfferingId>,
+    pub offering: Option<OfferingId>,
     /// The node's real state, which the GCS may not know yet.
-    pub life: Life,
+    pub state: NodeState,
     /// After a head replacement, the time at which the node registers with the new GCS.
     pub hidden_until: Timestamp,
     /// When the node joined or last became empty.
@@ -41,7 +41,7 @@ pub struct VirtualNode {
 
 /// The lifecycle state of a node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Life {
+pub enum NodeState {
     Up,
     /// The node accepts no new work, and dies once it is empty or at the deadline.
     Draining {
@@ -67,14 +67,14 @@ fn allocated(fractions: &[Quantity]) -> Quantity {
     fractions.iter().copied().sum()
 }
 
-impl VirtualNode {
+impl SimRayNode {
     pub(super) fn is_head(&self) -> bool {
-        self.cloud.is_none()
+        self.machine.is_none()
     }
 
     /// Whether the node is registered with the GCS, and is neither draining, lost nor dead.
     pub fn is_up(&self, now: Timestamp) -> bool {
-        self.life == Life::Up && self.hidden_until <= now
+        self.state == NodeState::Up && self.hidden_until <= now
     }
 
     /// Whether the node has the labels and the free resources for a task or bundle.
@@ -161,16 +161,16 @@ impl VirtualNode {
         if now < self.hidden_until {
             return None;
         }
-        let status = match self.life {
-            Life::Dead { .. } => NodeStatus::Dead,
-            Life::Draining { .. } => NodeStatus::Draining,
-            Life::Up | Life::Lost { .. } if self.running > 0 => NodeStatus::Running,
-            Life::Up | Life::Lost { .. } => NodeStatus::Idle,
+        let status = match self.state {
+            NodeState::Dead { .. } => NodeStatus::Dead,
+            NodeState::Draining { .. } => NodeStatus::Draining,
+            NodeState::Up | NodeState::Lost { .. } if self.running > 0 => NodeStatus::Running,
+            NodeState::Up | NodeState::Lost { .. } => NodeStatus::Idle,
         };
         Some(Node {
             id: self.id.clone(),
-            cloud: self.cloud.clone(),
-            pool: self.pool.clone(),
+            cloud: self.machine.clone(),
+            offering: self.offering.clone(),
             head: self.is_head(),
             status,
             idle: self.idle(now),

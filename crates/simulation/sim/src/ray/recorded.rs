@@ -1,21 +1,22 @@
 //! Operations on the simulated Ray cluster that only the replay of a recording needs.
 
-use super::{Kind, Stage, VirtualRay, Work};
+use super::{SimRay, Work, WorkKind, WorkState};
 use crate::recorded::hours;
 use ostler_model::{Millis, NodeId, Resources, Shape, Timestamp};
 use ostler_savings::Usage;
 
-impl VirtualRay {
+impl SimRay {
     /// Removes finished work and keeps only its waiting time and usage, so that a long recording does not slow down.
-    pub(crate) fn put_away_finished_work(&mut self, now: Timestamp) {
+    pub(crate) fn archive_finished_work(&mut self, now: Timestamp) {
         // The id of a pending placement group is its index in `work`, so nothing before the last one may be removed.
-        let is_pending_gang =
-            |work: &Work| matches!((&work.kind, &work.stage), (Kind::Gang { .. }, Stage::Waiting));
+        let is_pending_gang = |work: &Work| {
+            matches!((&work.kind, &work.state), (WorkKind::PlacementGroup { .. }, WorkState::Waiting))
+        };
         let first_removable = self.work.iter().rposition(is_pending_gang).map_or(0, |index| index + 1);
 
         for work in self.work.extract_if(first_removable.., |work| work.is_done()) {
-            if let Some(started) = work.started {
-                self.archived_waits.push(started.since(work.arrives));
+            if let Some(started) = work.started_at {
+                self.archived_waits.push(started.since(work.submitted_at));
             }
             self.archived_usage += work.usage(now);
         }
@@ -40,22 +41,24 @@ impl VirtualRay {
 impl Work {
     /// The requested resources times the hours for which the current attempt has run.
     fn usage(&self, now: Timestamp) -> Usage {
-        let remaining = match self.stage {
-            Stage::Waiting => self.lasts,
-            Stage::Running { until, .. } => until.since(now),
-            Stage::Done { .. } => Millis(0),
+        let remaining = match self.state {
+            WorkState::Waiting => self.duration,
+            WorkState::Running { until, .. } => until.since(now),
+            WorkState::Done { .. } => Millis(0),
         };
-        self.kind.requests().times(hours(self.lasts) - hours(remaining))
+        self.kind.requests().times(hours(self.duration) - hours(remaining))
     }
 }
 
-impl Kind {
+impl WorkKind {
     /// The resources that work of this kind occupies while it runs.
     pub(crate) fn requests(&self) -> Usage {
         match self {
-            Self::Task(shape) => Usage::of(&shape.resources),
-            Self::Gang { shape, count, .. } => Usage::of(&shape.resources).times(*count as f64),
-            Self::Floor { .. } => Usage::default(),
+            Self::Task(shape) => Usage::from_resources(&shape.resources),
+            Self::PlacementGroup { shape, count, .. } => {
+                Usage::from_resources(&shape.resources).times(*count as f64)
+            }
+            Self::RequestResources { .. } => Usage::default(),
         }
     }
 }

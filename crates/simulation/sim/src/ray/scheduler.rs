@@ -2,13 +2,13 @@
 //! code with Ostler's planner.
 
 use super::hybrid::Ranking;
-use super::node::VirtualNode;
-use super::work::{Kind, Stage, Work};
+use super::node::SimRayNode;
+use super::work::{Work, WorkKind, WorkState};
 use ostler_kube_sim::random::Random;
 use ostler_model::{NodeId, Shape, Strategy, Timestamp};
 use std::collections::{BTreeMap, BTreeSet};
 
-pub(super) type Nodes = BTreeMap<NodeId, VirtualNode>;
+pub(super) type Nodes = BTreeMap<NodeId, SimRayNode>;
 
 /// Starts all pending work that fits, in the order of submission.
 pub(super) fn schedule(
@@ -25,8 +25,8 @@ pub(super) fn schedule(
 
     for work in work.iter_mut().filter(|work| work.is_pending(now)) {
         let hosts = match &work.kind {
-            Kind::Task(shape) if without_room.contains(shape) => continue,
-            Kind::Task(shape) => {
+            WorkKind::Task(shape) if without_room.contains(shape) => continue,
+            WorkKind::Task(shape) => {
                 ranking.take_if(|ranking| ranking.shape != *shape);
                 let node = ranking.get_or_insert_with(|| Ranking::new(nodes, shape, now)).choose(random);
                 if node.is_none() {
@@ -34,9 +34,11 @@ pub(super) fn schedule(
                 }
                 node.map(|node| vec![node])
             }
-            Kind::Gang { strategy, shape, count } => place_bundles(nodes, *strategy, shape, *count, now),
+            WorkKind::PlacementGroup { strategy, shape, count } => {
+                place_bundles(nodes, *strategy, shape, *count, now)
+            }
             // A `request_resources` call occupies nothing.
-            Kind::Floor { .. } => continue,
+            WorkKind::RequestResources { .. } => continue,
         };
         let Some(hosts) = hosts else { continue };
 
@@ -53,8 +55,12 @@ pub(super) fn schedule(
         }
 
         // Ray starts work that fits at once, so the time until the simulator's next step does not count as waiting.
-        work.started.get_or_insert(if work.arrives >= previous_step_at { work.arrives } else { now });
-        work.stage = Stage::Running { on: hosts, until: now + work.lasts };
+        work.started_at.get_or_insert(if work.submitted_at >= previous_step_at {
+            work.submitted_at
+        } else {
+            now
+        });
+        work.state = WorkState::Running { hosts, until: now + work.duration };
     }
 }
 
@@ -78,7 +84,7 @@ fn place_bundles(
 }
 
 /// How many bundles of `shape` still fit on the node, up to `limit`.
-fn bundles_that_fit(node: &VirtualNode, shape: &Shape, limit: u64, now: Timestamp) -> u64 {
+fn bundles_that_fit(node: &SimRayNode, shape: &Shape, limit: u64, now: Timestamp) -> u64 {
     if !node.is_up(now) || !node.fits(shape) {
         return 0;
     }

@@ -13,34 +13,34 @@ use std::collections::{BTreeMap, BTreeSet};
 #[derive(Debug, Clone)]
 pub struct Work {
     /// When the work is submitted.
-    pub arrives: Timestamp,
+    pub submitted_at: Timestamp,
     /// How long the work runs, or how long a `request_resources` call stays in force.
-    pub lasts: Millis,
-    pub kind: Kind,
-    pub stage: Stage,
+    pub duration: Millis,
+    pub kind: WorkKind,
+    pub state: WorkState,
     /// When the first attempt started, or `None` if the work has never run.
-    pub started: Option<Timestamp>,
+    pub started_at: Option<Timestamp>,
 }
 
 /// The type of a [`Work`], with the resources that it requests.
 #[derive(Debug, Clone)]
-pub enum Kind {
+pub enum WorkKind {
     /// A task or an actor.
     Task(Shape),
     /// A placement group of `count` bundles, each of which requests `shape`.
-    Gang { strategy: Strategy, shape: Shape, count: u64 },
+    PlacementGroup { strategy: Strategy, shape: Shape, count: u64 },
     /// A `request_resources` call: capacity for `count` times `shape` should exist, whether or not it is used.
-    Floor { shape: Shape, count: u64 },
+    RequestResources { shape: Shape, count: u64 },
 }
 
 /// The scheduling state of a [`Work`].
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Stage {
+pub enum WorkState {
     /// Not started yet, or to be retried.
     Waiting,
     Running {
         /// The node of the task, or the node of each bundle.
-        on: Vec<NodeId>,
+        hosts: Vec<NodeId>,
         until: Timestamp,
     },
     Done {
@@ -49,8 +49,8 @@ pub enum Stage {
 }
 
 impl Work {
-    pub const fn new(submitted_at: Timestamp, duration: Millis, kind: Kind) -> Self {
-        Self { arrives: submitted_at, lasts: duration, kind, stage: Stage::Waiting, started: None }
+    pub const fn new(submitted_at: Timestamp, duration: Millis, kind: WorkKind) -> Self {
+        Self { submitted_at, duration, kind, state: WorkState::Waiting, started_at: None }
     }
 
     /// The work that an event of the scenario submits. Empty for events that submit none.
@@ -60,10 +60,10 @@ impl Work {
         match event {
             Event::Tasks(Tasks { count, shape, labels, lasts, .. }) => {
                 let shape = Shape { resources: shape.clone(), selectors: selectors(labels) };
-                vec![Self::new(now, *lasts, Kind::Task(shape)); *count as usize]
+                vec![Self::new(now, *lasts, WorkKind::Task(shape)); *count as usize]
             }
             Event::PlacementGroup(PlacementGroup { strategy, count, shape, lasts, .. }) => {
-                let kind = Kind::Gang {
+                let kind = WorkKind::PlacementGroup {
                     strategy: *strategy,
                     shape: without_selectors(shape),
                     count: (*count).into(),
@@ -74,7 +74,7 @@ impl Work {
                 vec![Self::new(
                     now,
                     *lasts,
-                    Kind::Floor { shape: without_selectors(shape), count: (*count).into() },
+                    WorkKind::RequestResources { shape: without_selectors(shape), count: (*count).into() },
                 )]
             }
             _ => Vec::new(),
@@ -84,38 +84,42 @@ impl Work {
     /// Returns the largest shape that must fit on a single node, and the most nodes that the work may need.
     pub(super) fn node_requirements(&self) -> (Shape, u64) {
         match &self.kind {
-            Kind::Gang { strategy: Strategy::StrictPack, shape, count } => {
+            WorkKind::PlacementGroup { strategy: Strategy::StrictPack, shape, count } => {
                 let all = shape
                     .resources
                     .iter()
                     .map(|(name, amount)| (name.clone(), packed_amount(name, amount, *count)));
                 (Shape { resources: all.collect(), selectors: shape.selectors.clone() }, 1)
             }
-            Kind::Gang { shape, count, .. } | Kind::Floor { shape, count } => (shape.clone(), *count),
-            Kind::Task(shape) => (shape.clone(), 1),
+            WorkKind::PlacementGroup { shape, count, .. } | WorkKind::RequestResources { shape, count } => {
+                (shape.clone(), *count)
+            }
+            WorkKind::Task(shape) => (shape.clone(), 1),
         }
     }
 
     /// The resources and selectors of the task, or of each bundle.
     pub const fn shape(&self) -> &Shape {
         match &self.kind {
-            Kind::Task(shape) | Kind::Gang { shape, .. } | Kind::Floor { shape, .. } => shape,
+            WorkKind::Task(shape)
+            | WorkKind::PlacementGroup { shape, .. }
+            | WorkKind::RequestResources { shape, .. } => shape,
         }
     }
 
     pub const fn is_done(&self) -> bool {
-        matches!(self.stage, Stage::Done { .. })
+        matches!(self.state, WorkState::Done { .. })
     }
 
     /// Whether the work has been submitted by `now`, and is neither running nor done.
     pub fn is_pending(&self, now: Timestamp) -> bool {
-        self.arrives <= now && self.stage == Stage::Waiting
+        self.submitted_at <= now && self.state == WorkState::Waiting
     }
 
     /// How many tasks or bundles of this work run on the node.
     pub fn count_on_node(&self, node: &NodeId) -> u64 {
-        match &self.stage {
-            Stage::Running { on: hosts, .. } => hosts.iter().filter(|id| *id == node).count() as u64,
+        match &self.state {
+            WorkState::Running { hosts, .. } => hosts.iter().filter(|id| *id == node).count() as u64,
             _ => 0,
         }
     }
@@ -142,8 +146,8 @@ pub(super) fn demand(work: &[Work], first_unfinished: usize, submitted_by: Times
         work.iter().enumerate().skip(first_unfinished).filter(|(_, work)| work.is_pending(submitted_by))
     {
         match &work.kind {
-            Kind::Task(shape) => *tasks.entry(shape).or_insert(0) += 1,
-            Kind::Gang { strategy, shape, count } => gangs.push(Gang {
+            WorkKind::Task(shape) => *tasks.entry(shape).or_insert(0) += 1,
+            WorkKind::PlacementGroup { strategy, shape, count } => gangs.push(Gang {
                 id: GangId::new(format!("gang-{index}")),
                 strategy: *strategy,
                 bundles: vec![Bundle { shape: shape.clone(), count: *count }],
@@ -151,7 +155,7 @@ pub(super) fn demand(work: &[Work], first_unfinished: usize, submitted_by: Times
                 topology: None,
                 details: String::new(),
             }),
-            Kind::Floor { shape, count } => {
+            WorkKind::RequestResources { shape, count } => {
                 floors.push(Floor { tasks: vec![Task { shape: shape.clone(), count: *count }] });
             }
         }
@@ -174,7 +178,8 @@ fn packed_amount(name: &str, amount: Quantity, count: u64) -> Quantity {
 pub(super) fn nodes_with_bundles(all_work: &[Work]) -> BTreeSet<&NodeId> {
     let mut nodes = BTreeSet::new();
     for work in all_work {
-        if let (Kind::Gang { .. }, Stage::Running { on: hosts, .. }) = (&work.kind, &work.stage) {
+        if let (WorkKind::PlacementGroup { .. }, WorkState::Running { hosts, .. }) = (&work.kind, &work.state)
+        {
             nodes.extend(hosts);
         }
     }
@@ -185,10 +190,10 @@ pub(super) fn nodes_with_bundles(all_work: &[Work]) -> BTreeSet<&NodeId> {
 pub(super) fn tasks_by_node(all_work: &[Work], now: Timestamp) -> BTreeMap<&NodeId, (u64, RunningTasks)> {
     let mut by_node: BTreeMap<&NodeId, (u64, RunningTasks)> = BTreeMap::new();
     for work in all_work {
-        if let (Kind::Task(shape), Stage::Running { on: hosts, until }) = (&work.kind, &work.stage) {
+        if let (WorkKind::Task(shape), WorkState::Running { hosts, until }) = (&work.kind, &work.state) {
             let (count, tasks) = by_node.entry(&hosts[0]).or_default();
             *count += 1;
-            tasks.add(now.since(*until - work.lasts), &shape.resources);
+            tasks.add(now.since(*until - work.duration), &shape.resources);
         }
     }
     by_node

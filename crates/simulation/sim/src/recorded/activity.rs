@@ -1,6 +1,6 @@
 //! Tracks when a recorded Ray node was busy. No autoscaler could have removed it then, or moved its work.
 
-use super::boots::between;
+use super::timing::time_between;
 use ostler_model::Millis;
 use std::ops::Range;
 
@@ -55,7 +55,7 @@ impl Activity {
         for busy_period in spans.split(|(_, state)| !state.is_busy()) {
             let is_initial = busy_period.first().is_some_and(|(span, _)| span.start == Millis(0));
             let shows_pin = |(span, state): &&(Range<Millis>, State)| {
-                is_initial || (!state.uses_resources && between(span.start, span.end) >= BUSY_LAG)
+                is_initial || (!state.uses_resources && time_between(span.start, span.end) >= BUSY_LAG)
             };
 
             // Work without resources is invisible while tasks run beside it, so assume that it lasted from the first

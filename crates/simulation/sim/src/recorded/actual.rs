@@ -1,10 +1,10 @@
 //! The recorded side of a comparison: what its nodes cost, how much work ran on them, and how long that work waited.
 
-use super::boots::{between, hours};
-use super::case::{ComparedNode, Trial};
-use super::outcome::{Lease, Outcome, Service};
-use super::pods::{PodLife, Remover};
-use super::tasks::Request;
+use super::case::{ComparedNode, ReplayCase};
+use super::outcome::{BilledSpan, Outcome, WorkStats};
+use super::pods::{RecordedPod, Remover};
+use super::tasks::RecordedWork;
+use super::timing::{hours, time_between};
 use crate::ray;
 use ostler_model::Millis;
 use ostler_savings::Usage;
@@ -18,11 +18,11 @@ pub(super) struct PodRun {
     pub(super) requests: Usage,
 }
 
-impl<'h> Trial<'h> {
+impl<'h> ReplayCase<'h> {
     /// Bills what really happened, at the prices of this case.
-    pub fn actual(&self) -> Outcome {
-        let mut stats = Service { usage: self.usage(), ..Service::default() };
-        for pod in self.pods() {
+    pub fn actual_outcome(&self) -> Outcome {
+        let mut stats = WorkStats { usage: self.usage(), ..WorkStats::default() };
+        for pod in self.compared_pods() {
             if pod.evicted_by() == Some(Remover::Autoscaler) {
                 stats.evictions += 1;
             }
@@ -40,87 +40,90 @@ impl<'h> Trial<'h> {
     }
 
     /// Whether the pod takes part in the comparison. It does not if it ran only on nodes that are left out.
-    pub(super) fn counts(&self, pod: &PodLife) -> bool {
+    pub(super) fn is_compared(&self, pod: &RecordedPod) -> bool {
         pod.placed_at.is_none() || self.compared_runs(pod).next().is_some()
     }
 
     /// The pods that take part in the comparison.
-    pub(super) fn pods(&self) -> impl Iterator<Item = &'h PodLife> {
-        self.history.pods.lives.iter().filter(|pod| self.counts(pod))
+    pub(super) fn compared_pods(&self) -> impl Iterator<Item = &'h RecordedPod> {
+        self.history.pods.entries.iter().filter(|pod| self.is_compared(pod))
     }
 
     /// The periods in which the pod ran on nodes that take part in the comparison.
-    pub(super) fn compared_runs(&self, pod: &PodLife) -> impl Iterator<Item = PodRun> {
-        pod.stays(self.history.length).filter_map(|(span, interval)| {
+    pub(super) fn compared_runs(&self, pod: &RecordedPod) -> impl Iterator<Item = PodRun> {
+        pod.intervals(self.history.length).filter_map(|(span, interval)| {
             let node = interval.node.filter(|&node| self.offering_of(node).is_some())?;
-            Some(PodRun { span, node, requests: Usage::of(&interval.spec.requests) })
+            Some(PodRun { span, node, requests: Usage::from_resources(&interval.spec.requests) })
         })
     }
 
     /// The requested resource-hours that ran on the compared nodes.
     pub(super) fn usage(&self) -> Usage {
-        let runs = self.history.pods.lives.iter().flat_map(|pod| self.compared_runs(pod));
-        let of_pods = runs.map(|run| run.requests.times(hours(between(run.span.start, run.span.end))));
-        let of_tasks = self.tasks().map(|request| resource_hours(request, request.ran.unwrap_or_default()));
+        let runs = self.history.pods.entries.iter().flat_map(|pod| self.compared_runs(pod));
+        let of_pods = runs.map(|run| run.requests.times(hours(time_between(run.span.start, run.span.end))));
+        let of_tasks =
+            self.tasks().map(|request| resource_hours(request, request.run_time.unwrap_or_default()));
 
         of_pods.chain(of_tasks).sum()
     }
 
     /// The resource-hours that did not run, because work waited for longer than a launch takes.
     pub(super) fn missed_usage(&self) -> Usage {
-        let pods = self.pods().filter(|pod| self.has_waited_in_vain(pod));
-        let of_pods =
-            pods.map(|pod| Usage::of(&pod.spec.requests).times(hours(pod.wait(self.history.length))));
+        let pods = self.compared_pods().filter(|pod| self.has_waited_in_vain(pod));
+        let of_pods = pods
+            .map(|pod| Usage::from_resources(&pod.spec.requests).times(hours(pod.wait(self.history.length))));
         let tasks = self.tasks().filter(|request| self.is_unserved(request));
 
         of_pods.chain(tasks.map(|request| resource_hours(request, self.wait_of(request)))).sum()
     }
 
     /// Whether the pod lost run time by waiting for longer than a launch takes. A Job that completed has lost none.
-    pub(super) fn has_waited_in_vain(&self, pod: &PodLife) -> bool {
+    pub(super) fn has_waited_in_vain(&self, pod: &RecordedPod) -> bool {
         let has_completed = pod.runs_to_completion && pod.placed_at.is_some() && pod.ended_at.is_some();
-        !has_completed && pod.wait(self.history.length) > self.history.timing.patience() && self.counts(pod)
+        !has_completed
+            && pod.wait(self.history.length) > self.history.timing.longest_launch_wait()
+            && self.is_compared(pod)
     }
 
     /// Whether Ray work never started, although it waited for longer than a launch takes.
-    pub(super) fn is_unserved(&self, request: &Request) -> bool {
-        request.started_at.is_none() && self.wait_of(request) > self.history.timing.patience()
+    pub(super) fn is_unserved(&self, request: &RecordedWork) -> bool {
+        request.started_at.is_none() && self.wait_of(request) > self.history.timing.longest_launch_wait()
     }
 
     /// How long Ray work waited, at most until the end of the recording.
-    pub(super) fn wait_of(&self, request: &Request) -> Millis {
-        between(request.arrived_at, request.started_at.unwrap_or(self.history.length))
+    pub(super) fn wait_of(&self, request: &RecordedWork) -> Millis {
+        time_between(request.arrived_at, request.started_at.unwrap_or(self.history.length))
     }
 
     /// The spans of the nodes that no autoscaler could have removed. Both sides pay for them.
-    pub(super) fn held_spans(&self) -> Vec<Lease> {
-        let held = self.members().filter(|member| member.node.hold.is_some());
+    pub(super) fn held_spans(&self) -> Vec<BilledSpan> {
+        let held = self.compared_nodes().filter(|member| member.node.hold.is_some());
         held.map(|member| self.billed_span(member)).collect()
     }
 
     /// The time for which a recorded node is billed. That begins with its launch, which is before the node appears.
-    pub(super) fn billed_span(&self, ComparedNode { node, offering, .. }: ComparedNode<'_>) -> Lease {
+    pub(super) fn billed_span(&self, ComparedNode { node, offering, .. }: ComparedNode<'_>) -> BilledSpan {
         let history = self.history;
-        let before_node = if node.is_launched { history.timing.launch() } else { Millis(0) };
-        let span = between(before_node, node.from)..node.to.unwrap_or(history.length);
+        let before_node = if node.is_launched { history.timing.launch_time() } else { Millis(0) };
+        let span = time_between(before_node, node.from)..node.to.unwrap_or(history.length);
 
-        Lease { is_launched: node.is_launched, ..Lease::new(offering, span) }
+        BilledSpan { is_launched: node.is_launched, ..BilledSpan::new(offering, span) }
     }
 
     /// The billed span of each compared node, with the time for which it was idle.
-    fn billed_spans(&self) -> Vec<Lease> {
+    fn billed_spans(&self) -> Vec<BilledSpan> {
         let mut busy_by_node = vec![Vec::new(); self.history.nodes.len()];
-        for run in self.history.pods.lives.iter().flat_map(|pod| self.compared_runs(pod)) {
+        for run in self.history.pods.entries.iter().flat_map(|pod| self.compared_runs(pod)) {
             busy_by_node[run.node].push(run.span);
         }
 
         let mut spans = Vec::new();
-        for member in self.members() {
+        for member in self.compared_nodes() {
             let mut billed = self.billed_span(member);
             if member.node.hold.is_none() {
                 let busy = &mut busy_by_node[member.index];
                 busy.extend(member.node.activity.busy_spans(billed.to));
-                billed.idle = between(union_length(busy), billed.length());
+                billed.idle = time_between(union_length(busy), billed.length());
             }
             spans.push(billed);
         }
@@ -128,12 +131,16 @@ impl<'h> Trial<'h> {
     }
 
     /// Ray's tasks and placement groups. `request_resources` is no work, and is left out.
-    fn tasks(&self) -> impl Iterator<Item = &'h Request> {
-        self.history.tasks.requests.iter().filter(|request| !matches!(request.kind, ray::Kind::Floor { .. }))
+    fn tasks(&self) -> impl Iterator<Item = &'h RecordedWork> {
+        self.history
+            .tasks
+            .requests
+            .iter()
+            .filter(|request| !matches!(request.kind, ray::WorkKind::RequestResources { .. }))
     }
 }
 
-fn resource_hours(request: &Request, time: Millis) -> Usage {
+fn resource_hours(request: &RecordedWork, time: Millis) -> Usage {
     request.kind.requests().times(request.count as f64 * hours(time))
 }
 
@@ -144,7 +151,7 @@ fn union_length(spans: &mut [Range<Millis>]) -> Millis {
     let mut total = 0;
     let mut covered_until = Millis(0);
     for span in spans {
-        total += between(span.start.max(covered_until), span.end).0;
+        total += time_between(span.start.max(covered_until), span.end).0;
         covered_until = covered_until.max(span.end);
     }
     Millis(total)

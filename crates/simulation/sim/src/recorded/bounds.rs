@@ -1,11 +1,11 @@
 //! The minimums and maximums of the offerings over the time of a replay. Without a configuration, they are inferred from
 //! the recorded nodes.
 
-use super::boots::between;
-use super::case::Trial;
+use super::case::ReplayCase;
 use super::history::History;
-use super::nodes::{Hold, NodeLife};
-use super::outcome::Lease;
+use super::nodes::{NodeHold, RecordedNode};
+use super::outcome::BilledSpan;
+use super::timing::time_between;
 use ostler_model::{Millis, Offering, PoolRef};
 use ostler_savings::{Fleet, SizeRange};
 use std::collections::{BTreeMap, BTreeSet};
@@ -49,7 +49,7 @@ pub(super) fn size_range(history: &History, fleet: &Fleet, name: &PoolRef) -> Si
 /// The longest uninterrupted time for which the size met the condition.
 fn longest_run(periods: &[SizePeriod], condition: impl Fn(u32) -> bool) -> Millis {
     let runs = periods.split(|period| !condition(period.size));
-    runs.filter_map(|run| Some(between(run.first()?.span.start, run.last()?.span.end)))
+    runs.filter_map(|run| Some(time_between(run.first()?.span.start, run.last()?.span.end)))
         .max()
         .unwrap_or_default()
 }
@@ -59,7 +59,7 @@ fn selected_nodes<'h>(
     history: &'h History,
     fleet: &Fleet,
     name: &PoolRef,
-) -> impl Iterator<Item = &'h NodeLife> {
+) -> impl Iterator<Item = &'h RecordedNode> {
     let is_selected = |&offering: &usize| name.selects(&fleet.offerings[offering]);
     history.nodes.iter().filter(move |node| fleet.members.get(&node.id).is_some_and(is_selected))
 }
@@ -69,11 +69,12 @@ fn selected_nodes<'h>(
 /// A group is taken to be deleted when its last node is removed after a cordon, and to be new if its first node appears
 /// around the time of a cordon. Both happen in an upgrade. Otherwise a group without nodes was only scaled to zero.
 fn lifetime(history: &History, fleet: &Fleet, name: &PoolRef) -> Range<Millis> {
-    let is_cordoned = |node: &&NodeLife| node.hold == Some(Hold::Cordoned);
-    let end_of = |node: &NodeLife| node.to.unwrap_or(Millis::NEVER);
+    let is_cordoned = |node: &&RecordedNode| node.hold == Some(NodeHold::Cordoned);
+    let end_of = |node: &RecordedNode| node.to.unwrap_or(Millis::NEVER);
     let is_near_a_cordon = |at: &Millis| {
         let mut cordoned = history.nodes.iter().filter(is_cordoned);
-        cordoned.any(|node| between(*at, node.from).max(between(end_of(node), *at)) <= REPLACEMENT_TIME)
+        cordoned
+            .any(|node| time_between(*at, node.from).max(time_between(end_of(node), *at)) <= REPLACEMENT_TIME)
     };
 
     let first_appearance = selected_nodes(history, fleet, name).map(|node| node.from).min();
@@ -89,7 +90,7 @@ pub(super) struct Bounds<'t> {
     /// The offerings with their original bounds.
     offerings: &'t [Offering],
     /// The nodes that no autoscaler could remove. They count toward the minimums, but are not in the simulation.
-    held: Vec<Lease>,
+    held: Vec<BilledSpan>,
     /// When each inferred pool and offering existed. Empty if there is a configuration.
     lifetimes: BTreeMap<PoolRef, Range<Millis>>,
     /// When the first node of each inferred offering was needed. Its instance type may not have been allowed before.
@@ -99,7 +100,7 @@ pub(super) struct Bounds<'t> {
 }
 
 impl<'t> Bounds<'t> {
-    pub(super) fn new(case: &'t Trial<'t>) -> Self {
+    pub(super) fn new(case: &'t ReplayCase<'t>) -> Self {
         let history = case.history;
         let fleet = &case.fleet;
         let held = case.held_spans();
@@ -160,13 +161,14 @@ impl<'t> Bounds<'t> {
 }
 
 /// For each offering, the earliest time at which one of its nodes was launched, or a pod was created that ran on one.
-fn first_needed_by_offering(case: &Trial<'_>) -> BTreeMap<usize, Millis> {
+fn first_needed_by_offering(case: &ReplayCase<'_>) -> BTreeMap<usize, Millis> {
     let history = case.history;
-    let nodes = case.members().filter(|member| member.node.kube().is_some());
-    let launches = nodes.map(|member| (member.offering, between(history.timing.start(), member.node.from)));
+    let nodes = case.compared_nodes().filter(|member| member.node.kube().is_some());
+    let launches =
+        nodes.map(|member| (member.offering, time_between(history.timing.startup_time(), member.node.from)));
     let pods = history
         .pods
-        .lives
+        .entries
         .iter()
         .filter_map(|pod| Some((case.offering_of(pod.first_node()?)?, pod.created_at)));
 

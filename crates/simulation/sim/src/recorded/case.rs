@@ -2,12 +2,12 @@
 
 use super::bounds;
 use super::history::History;
-use super::nodes::NodeLife;
+use super::nodes::RecordedNode;
 use ostler_catalogue::Catalogue;
 use ostler_config::scenario::{Scenario, load_scenario};
 use ostler_model::kube::{Cluster, INSTANCE_TYPE, KubeNode};
 use ostler_model::{Labels, Offering, OfferingId, Policy, Pool, PoolKind, Price, WorkloadPolicy};
-use ostler_savings::{Fleet, Question, Restriction};
+use ostler_savings::{Fleet, Restriction, SavingsInput};
 use ostler_wire::changes::{Kind, Worker};
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
@@ -45,7 +45,7 @@ impl fmt::Debug for PriceList<'_> {
 
 /// The input of a replay for one workload.
 #[derive(Debug, Clone)]
-pub struct Trial<'h> {
+pub struct ReplayCase<'h> {
     pub history: &'h History,
     pub fleet: Fleet,
     pub(super) policy: Policy,
@@ -60,12 +60,12 @@ pub struct Trial<'h> {
 pub(super) struct ComparedNode<'h> {
     /// The index of the node in the history.
     pub(super) index: usize,
-    pub(super) node: &'h NodeLife,
+    pub(super) node: &'h RecordedNode,
     /// The index of the node's offering in the fleet.
     pub(super) offering: usize,
 }
 
-impl<'h> Trial<'h> {
+impl<'h> ReplayCase<'h> {
     /// A case with this configuration. If `offerings` is empty, they are inferred from the recorded nodes.
     pub fn new(history: &'h History, policy: &Policy, offerings: &[Offering], prices: PriceList<'_>) -> Self {
         let mut policy = replay_policy(policy);
@@ -98,7 +98,7 @@ impl<'h> Trial<'h> {
     }
 
     /// A case with another configuration, but exactly the same nodes and pods, so that the two can be compared.
-    pub fn with(&self, policy: &Policy, offerings: &[Offering], prices: PriceList<'_>) -> Self {
+    pub fn with_configuration(&self, policy: &Policy, offerings: &[Offering], prices: PriceList<'_>) -> Self {
         // An offering that declares no resources gets those that this case has learned for it.
         let mut offerings = offerings.to_vec();
         for offering in offerings.iter_mut().filter(|offering| offering.resources.0.is_empty()) {
@@ -141,9 +141,9 @@ impl<'h> Trial<'h> {
 
     /// This case under the restrictions `kept`.
     #[must_use]
-    pub fn keeping(&self, kept: &[Restriction]) -> Self {
-        let policy = self.fleet.policy_keeping(&self.policy, kept);
-        Self { fleet: self.fleet.keeping(kept), policy, kept: kept.to_vec(), ..self.clone() }
+    pub fn restricted(&self, kept: &[Restriction]) -> Self {
+        let policy = self.fleet.restricted_policy(&self.policy, kept);
+        Self { fleet: self.fleet.restricted(kept), policy, kept: kept.to_vec(), ..self.clone() }
     }
 
     /// Whether work that waited for long in the recording waits in the replay too.
@@ -153,11 +153,11 @@ impl<'h> Trial<'h> {
 
     /// The Kubernetes nodes that take part in the comparison.
     pub fn kube_nodes(&self) -> Vec<KubeNode> {
-        self.members().filter_map(|member| member.node.kube()).cloned().collect()
+        self.compared_nodes().filter_map(|member| member.node.kube()).cloned().collect()
     }
 
     /// The recorded nodes that take part in the comparison.
-    pub(super) fn members(&self) -> impl Iterator<Item = ComparedNode<'h>> {
+    pub(super) fn compared_nodes(&self) -> impl Iterator<Item = ComparedNode<'h>> {
         let nodes = self.history.nodes.iter().enumerate();
         nodes.filter_map(|(index, node)| {
             Some(ComparedNode { index, node, offering: *self.fleet.members.get(&node.id)? })
@@ -171,11 +171,11 @@ impl<'h> Trial<'h> {
 
     /// Makes Ostler launch nodes for the pods of every scheduler that placed a recorded pod.
     fn add_recorded_schedulers(&mut self) {
-        let placed = self.pods().filter(|pod| pod.placed_at.is_some());
+        let placed = self.compared_pods().filter(|pod| pod.placed_at.is_some());
         let mut schedulers = BTreeSet::from_iter(placed.map(|pod| pod.spec.scheduler.clone()));
         let WorkloadPolicy::Kubernetes(kube) = &mut self.policy.workload else { return };
 
-        schedulers.retain(|name| !kube.follows_scheduler(name));
+        schedulers.retain(|name| !kube.serves_scheduler(name));
         kube.schedulers.extend(schedulers.iter().cloned());
         self.added_schedulers = schedulers;
     }
@@ -183,7 +183,7 @@ impl<'h> Trial<'h> {
     /// Limits each offering that the configuration does not have to the nodes that it has at the start.
     fn limit_former_offerings(&mut self) {
         let mut initial_nodes = vec![0; self.fleet.offerings.len()];
-        for member in self.members().filter(|member| member.node.is_initial) {
+        for member in self.compared_nodes().filter(|member| member.node.is_initial) {
             initial_nodes[member.offering] += 1;
         }
         for &index in &self.fleet.former {
@@ -236,7 +236,7 @@ fn add_former_offering(fleet: &mut Fleet, offering: &Offering) -> usize {
 /// Finds the offerings of all Kubernetes nodes that ever existed, as if they were one cluster.
 fn kube_fleet(history: &History, policy: &Policy, offerings: &[Offering], prices: PriceList<'_>) -> Fleet {
     // A node that never became ready was paid for all the same, so it must not be left out.
-    let as_ready_node = |node: &NodeLife| {
+    let as_ready_node = |node: &RecordedNode| {
         Some(KubeNode { id: node.id.clone(), ready: true, draining: false, ..node.kube()?.clone() })
     };
 
@@ -247,9 +247,9 @@ fn kube_fleet(history: &History, policy: &Policy, offerings: &[Offering], prices
         recorded
             .is_some_and(|old| offerings.iter().any(|new| new.id == *id && new.resources == old.resources))
     };
-    let members = history.nodes.iter().filter_map(|node| Some((node.id.clone(), node.pool.clone()?)));
+    let members = history.nodes.iter().filter_map(|node| Some((node.id.clone(), node.offering.clone()?)));
 
-    let input = Question {
+    let input = SavingsInput {
         now: history.start,
         cluster: Arc::new(Cluster {
             nodes: history.nodes.iter().filter_map(as_ready_node).collect(),
@@ -260,7 +260,7 @@ fn kube_fleet(history: &History, policy: &Policy, offerings: &[Offering], prices
         members: members.filter(|(_, offering)| is_unchanged(offering)).collect(),
         is_converted: false,
     };
-    Fleet::of(&input, prices.price, prices.catalogue)
+    Fleet::new(&input, prices.price, prices.catalogue)
 }
 
 /// Finds or infers an offering for each worker of Ray or Polars. Ray does not say which task ran on which node, so no
@@ -270,7 +270,7 @@ fn worker_fleet(history: &History, offerings: &[Offering], prices: PriceList<'_>
         Fleet { offerings: offerings.to_vec(), is_configured: !offerings.is_empty(), ..Fleet::default() };
     for node in history.nodes.iter().filter(|node| !node.is_head()) {
         let Some(worker) = node.worker() else { continue };
-        let claimed = node.pool.as_ref().or(worker.pool.as_ref());
+        let claimed = node.offering.as_ref().or(worker.pool.as_ref());
         let offering = find_offering(&fleet.offerings, offerings.len(), claimed, worker)
             .unwrap_or(fleet.offerings.len());
         if offering == fleet.offerings.len() {
@@ -359,7 +359,7 @@ fn add_head(history: &History, fleet: &mut Fleet, id: &OfferingId) {
 
     // An offering that also launches workers keeps its own size.
     let offering = &mut fleet.offerings[index];
-    if let Some(head) = history.nodes.iter().rfind(|node| node.is_head()).and_then(NodeLife::worker)
+    if let Some(head) = history.nodes.iter().rfind(|node| node.is_head()).and_then(RecordedNode::worker)
         && offering.max == 0
     {
         offering.resources = head.total.clone();
@@ -369,5 +369,5 @@ fn add_head(history: &History, fleet: &mut Fleet, id: &OfferingId) {
 
 /// An offering without resources or a price, which is the only one of its pool.
 fn empty_offering(history: &History, id: OfferingId) -> Offering {
-    Offering::only_one_of(Pool::new(id.as_str().into(), history.workload.clone(), "".into()))
+    Offering::from_plain_pool(Pool::new(id.as_str().into(), history.workload.clone(), "".into()))
 }

@@ -1,9 +1,9 @@
 //! Stands in for the controllers of a recorded Kubernetes cluster: follows a [`DemandScript`](super::demand_script::DemandScript),
 //! and creates, changes and deletes the pods in the simulated cluster.
 
-use super::boots::hours;
-use super::script::{Change, RecordedApp};
-use crate::kube::{App, VirtualKube};
+use super::demand_script::{DemandChange, RecordedApp};
+use super::timing::hours;
+use crate::kube::{App, SimKube};
 use ostler_model::kube::Eviction;
 use ostler_model::{Millis, NodeId, Timestamp};
 use ostler_savings::Usage;
@@ -15,7 +15,7 @@ use std::sync::Arc;
 pub(super) struct Controllers {
     pub(super) apps: Vec<RecordedApp>,
     /// The changes that are yet to be made, in order of time.
-    script: VecDeque<(Millis, Change)>,
+    script: VecDeque<(Millis, DemandChange)>,
     /// The simulated node for each node of the first frame, by the index of that node in the history.
     pub(super) initial_nodes: BTreeMap<usize, NodeId>,
     /// The apps whose pods run to completion.
@@ -38,7 +38,7 @@ struct Job {
 }
 
 impl Controllers {
-    pub(super) fn new(apps: Vec<RecordedApp>, changes: Vec<(Millis, Change)>) -> Self {
+    pub(super) fn new(apps: Vec<RecordedApp>, changes: Vec<(Millis, DemandChange)>) -> Self {
         Self {
             apps,
             script: changes.into(),
@@ -51,50 +51,50 @@ impl Controllers {
     }
 
     /// Completes the pods whose run time ends within `ahead` of `now`, and makes the changes up to the recorded time `due`.
-    pub(super) fn advance(&mut self, cluster: &mut VirtualKube, now: Timestamp, due: Millis, ahead: Millis) {
+    pub(super) fn advance(&mut self, cluster: &mut SimKube, now: Timestamp, due: Millis, ahead: Millis) {
         for (&app, job) in &mut self.jobs {
             let hours_early = job.complete_due_pods(cluster, &app_name(app), now, ahead);
-            self.rounding += Usage::of(&self.apps[app].spec.requests).times(hours_early);
+            self.rounding += Usage::from_resources(&self.apps[app].spec.requests).times(hours_early);
         }
         let finished = self.jobs.extract_if(.., |_, job| job.waiting.is_empty() && job.running.is_empty());
         self.ending.extend(finished.map(|(app, _)| app));
 
         while let Some((_, change)) = self.script.pop_front_if(|(at, _)| *at <= due) {
             self.apply(cluster, now, change);
-            cluster.touch();
+            cluster.mark_changed();
         }
-        self.ending.retain(|&app| !cluster.forget_if_ended(&app_name(app)));
+        self.ending.retain(|&app| !cluster.remove_app_if_empty(&app_name(app)));
     }
 
-    fn apply(&mut self, cluster: &mut VirtualKube, now: Timestamp, change: Change) {
+    fn apply(&mut self, cluster: &mut SimKube, now: Timestamp, change: DemandChange) {
         match change {
-            Change::Arrive { app, run_time, node } => self.add_pod(cluster, now, app, run_time, node),
+            DemandChange::AddPod { app, run_time, node } => self.add_pod(cluster, now, app, run_time, node),
             // The pods of a Job end when their run time is up, which depends on when they got a node.
-            Change::Leave { app, .. } if self.apps[app].completes => {}
-            Change::Leave { app, node } => {
+            DemandChange::RemovePod { app, .. } if self.apps[app].completes => {}
+            DemandChange::RemovePod { app, node } => {
                 if let Some(pod) = self.pod_on(cluster, app, node) {
-                    cluster.terminate(now, &pod);
+                    cluster.terminate_pod(now, &pod);
                 }
                 self.shrink(cluster, app);
             }
-            Change::Update { from, to, node } => self.update_pod(cluster, now, from, to, node),
-            Change::Daemons(daemons) => {
-                cluster.replace_daemons(daemons.into_iter().map(|(_, spec)| spec).collect())
+            DemandChange::UpdatePod { from, to, node } => self.update_pod(cluster, now, from, to, node),
+            DemandChange::DaemonSets(daemons) => {
+                cluster.replace_daemon_sets(daemons.into_iter().map(|(_, spec)| spec).collect())
             }
-            Change::Headroom(headroom) => cluster.headroom = headroom,
-            Change::Budget(name, Some(budget)) => _ = cluster.shared_budgets.insert(name, budget),
-            Change::Budget(name, None) => _ = cluster.shared_budgets.remove(&name),
+            DemandChange::Headroom(headroom) => cluster.headroom = headroom,
+            DemandChange::Budget(name, Some(budget)) => _ = cluster.shared_budgets.insert(name, budget),
+            DemandChange::Budget(name, None) => _ = cluster.shared_budgets.remove(&name),
         }
     }
 
     /// Raises the app's replicas by one, and creates the app in the cluster if it is new.
-    fn grow(&mut self, cluster: &mut VirtualKube, app: usize) {
+    fn grow(&mut self, cluster: &mut SimKube, app: usize) {
         cluster.apps.entry(app_name(app)).or_insert_with(|| simulated_app(&self.apps[app])).replicas += 1;
         self.ending.remove(&app);
     }
 
     /// Lowers the app's replicas by one.
-    fn shrink(&mut self, cluster: &mut VirtualKube, app: usize) {
+    fn shrink(&mut self, cluster: &mut SimKube, app: usize) {
         let Some(simulated) = cluster.apps.get_mut(&app_name(app)) else { return };
         simulated.replicas = simulated.replicas.saturating_sub(1);
         if simulated.replicas == 0 {
@@ -103,7 +103,7 @@ impl Controllers {
     }
 
     /// A pod of the app on the simulated counterpart of a recorded node. Only the nodes of the first frame have one.
-    fn pod_on(&self, cluster: &VirtualKube, app: usize, node: Option<usize>) -> Option<Arc<str>> {
+    fn pod_on(&self, cluster: &SimKube, app: usize, node: Option<usize>) -> Option<Arc<str>> {
         let node = self.initial_nodes.get(&node?)?;
         cluster
             .placed_pods(&app_name(app))
@@ -114,7 +114,7 @@ impl Controllers {
     /// Turns a pod of the app `from` into one of the app `to`, without moving it. Prefers a pod on the recorded `node`.
     fn update_pod(
         &mut self,
-        cluster: &mut VirtualKube,
+        cluster: &mut SimKube,
         now: Timestamp,
         from: usize,
         to: usize,
@@ -143,7 +143,7 @@ impl Controllers {
     /// Adds a replica. It starts on `node` if that is a node of the first frame, and is pending otherwise.
     fn add_pod(
         &mut self,
-        cluster: &mut VirtualKube,
+        cluster: &mut SimKube,
         now: Timestamp,
         app: usize,
         run_time: Millis,
@@ -183,13 +183,7 @@ impl Job {
 
     /// Completes the pods whose run time ends within `ahead` of `now`. Returns by how many hours they completed early,
     /// which is negative if they were late.
-    fn complete_due_pods(
-        &mut self,
-        cluster: &mut VirtualKube,
-        app: &str,
-        now: Timestamp,
-        ahead: Millis,
-    ) -> f64 {
+    fn complete_due_pods(&mut self, cluster: &mut SimKube, app: &str, now: Timestamp, ahead: Millis) -> f64 {
         let mut early = 0.0;
         let placed = cluster.placed_pods(app);
 
@@ -201,7 +195,7 @@ impl Job {
         for (pod, placed_at) in placed {
             let Some(run_time) = self.take_run_time(Some(&pod)) else { continue };
             if placed_at + run_time <= now + ahead {
-                cluster.complete(&pod);
+                cluster.complete_pod(&pod);
                 early += hours(run_time) - hours(now.since(placed_at));
             } else {
                 self.running.insert(pod, run_time);
@@ -226,7 +220,7 @@ fn simulated_app(recorded: &RecordedApp) -> App {
     };
     App {
         spec: (*recorded.spec).clone(),
-        owner: recorded.owner.as_ref().map(|owner| owner_kind(&owner.kind)),
+        owner_kind: recorded.owner.as_ref().map(|owner| owner_kind(&owner.kind)),
         controller: recorded.owner.clone(),
         eviction: Eviction { surge: None, ..recorded.eviction.clone() },
         surges: recorded.eviction.surge.is_some(),

@@ -1,7 +1,7 @@
 //! Derives scenario events from a recording: the queries of a Polars cluster, and faults such as refused launches and
 //! lost machines.
 
-use super::boots::between;
+use super::timing::time_between;
 use ostler_config::scenario::{
     Event, Kill, Operate, Operation, Query, Reclaim, Refuse, Rejoin, ReplaceHead, When,
 };
@@ -21,7 +21,7 @@ type Events = Vec<(Timestamp, Event)>;
 /// The scheduler asks for the sum of its queries. So a rise from 4 to 6 is a further query for 2 workers, and a fall ends
 /// the newest queries.
 #[derive(Debug, Default)]
-pub(super) struct Queries {
+pub(super) struct QueryTracker {
     /// The oldest first.
     running: Vec<RunningQuery>,
     /// The queries that have ended, each with the time at which it began.
@@ -34,7 +34,7 @@ struct RunningQuery {
     workers: u32,
 }
 
-impl Queries {
+impl QueryTracker {
     pub(super) fn read(&mut self, at: Millis, frame: &Frame) {
         if let Some(workers) = frame.target {
             self.set_target(at, workers);
@@ -61,7 +61,7 @@ impl Queries {
         {
             // A query that is larger than the surplus is split, and its rest runs on.
             let ending = workers.min(surplus);
-            let lasts = whole_seconds(between(since, at));
+            let lasts = whole_seconds(time_between(since, at));
             self.ended.push((since, Event::Query(Query { when: ONCE, workers: ending, lasts })));
             if ending < workers {
                 self.running.push(RunningQuery { since, workers: workers - ending });
@@ -73,7 +73,7 @@ impl Queries {
 
 /// The faults that recorded planning passes show: refused launches, caps by an operator, machines that were lost or got
 /// an interruption notice, and replaced Ray heads.
-pub(super) fn setbacks(passes: &[&Snapshot]) -> Events {
+pub(super) fn recorded_faults(passes: &[&Snapshot]) -> Events {
     let mut events = refusals(passes);
     events.extend(caps(passes));
     for pair in passes.windows(2) {
@@ -179,8 +179,8 @@ fn lost_machines(earlier: &Snapshot, later: &Snapshot) -> Events {
             }
             let listed_later = later_machines.iter().find(|other| other.id == machine.id);
             let record = later.instances.iter().find(|record| record.state().cloud() == Some(&machine.id));
-            let is_removed_by_ostler = record.is_none_or(|record| record.state().end_cause().is_some());
-            let pool = machine.pool.to_string();
+            let is_removed_by_ostler = record.is_none_or(|record| record.state().removal_cause().is_some());
+            let pool = machine.offering.to_string();
 
             if let Some(interruption_at) = listed_later.and_then(|other| other.notice.as_ref()?.at) {
                 let notice = whole_seconds(interruption_at.since(later.now));

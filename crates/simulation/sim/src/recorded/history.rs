@@ -2,13 +2,13 @@
 //!
 //! Gaps in the recording are cut out. Every `Millis` in a history is the recorded time since the first frame.
 
-use super::boots::Timing;
-use super::events::{self, Queries};
-use super::nodes::{NodeLife, Nodes};
-use super::pods::{PodHistory, PodReading};
-use super::tasks::{TaskHistory, TaskReading};
+use super::events::{self, QueryTracker};
+use super::nodes::{NodeTracker, RecordedNode};
+use super::pods::{PodHistory, PodTracker};
+use super::tasks::{TaskHistory, TaskTracker};
+use super::timing::NodeTiming;
 use ostler_config::scenario::Event;
-use ostler_engine::Setup;
+use ostler_engine::WorkloadSetup;
 use ostler_model::kube::{KubeNode, PodSpec};
 use ostler_model::{Millis, Offering, OfferingId, Policy, Timestamp, WorkloadId};
 use ostler_planner::Snapshot;
@@ -40,13 +40,13 @@ pub struct History {
     /// Whether the history was built from recorded planning passes, and so lacks whatever changed no plan.
     pub(super) is_sparse: bool,
     /// The last configuration of the Ostler that made the recording. `None` if `ostler record` made it.
-    pub setup: Option<Setup>,
+    pub setup: Option<WorkloadSetup>,
     /// The last converted configuration of the autoscaler that ran, if it was recorded.
     pub conversion: Option<Conversion>,
-    pub(super) nodes: Vec<NodeLife>,
+    pub(super) nodes: Vec<RecordedNode>,
     /// The number of nodes whose machine was ever stopped.
     pub(super) stopped_nodes: usize,
-    pub(super) timing: Timing,
+    pub(super) timing: NodeTiming,
     pub(super) pods: PodHistory,
     pub(super) tasks: TaskHistory,
     /// The queries of a Polars cluster and the recorded faults, as scenario events in order of time.
@@ -65,15 +65,15 @@ pub struct Gap {
 impl History {
     /// Builds a history from the recorded planning passes of one workload, which must be in order of time. `None` if
     /// none of them observed the workload.
-    pub fn of_passes(passes: &[&Snapshot]) -> Option<Self> {
+    pub fn from_passes(passes: &[&Snapshot]) -> Option<Self> {
         let first = passes.first()?;
-        let mut builder = Reading::new(first.workload.clone(), Kind::of(&first.policy));
+        let mut builder = HistoryBuilder::new(first.workload.clone(), Kind::from_policy(&first.policy));
         let mut differ = Differ::default();
-        for frame in passes.iter().filter_map(|pass| differ.planned(pass)) {
+        for frame in passes.iter().filter_map(|pass| differ.diff_snapshot(pass)) {
             builder.add(frame);
         }
         if builder.length == Millis(0) {
-            builder.add(Frame::at(builder.last_at()? + SINGLE_PASS_LENGTH));
+            builder.add(Frame::unchanged(builder.last_at()? + SINGLE_PASS_LENGTH));
         }
 
         let mut history = Self { is_sparse: true, ..builder.finish()? };
@@ -86,7 +86,7 @@ impl History {
         self.timing.learn_from(passes);
         let passes: Vec<&Snapshot> =
             passes.iter().copied().filter(|pass| (self.start..=self.end).contains(&pass.now)).collect();
-        for (at, event) in events::setbacks(&passes) {
+        for (at, event) in events::recorded_faults(&passes) {
             self.events.push((self.recorded_before(at), event));
         }
         self.events.sort_by_key(|(at, _)| *at);
@@ -94,12 +94,12 @@ impl History {
 
     /// Each Kubernetes node that ever existed.
     pub fn kube_nodes(&self) -> impl Iterator<Item = &KubeNode> {
-        self.nodes.iter().filter_map(NodeLife::kube)
+        self.nodes.iter().filter_map(RecordedNode::kube)
     }
 
     /// The spec of each pod that ever existed.
     pub fn pod_specs(&self) -> impl Iterator<Item = &PodSpec> + Clone {
-        self.pods.lives.iter().map(|pod| &*pod.spec)
+        self.pods.entries.iter().map(|pod| &*pod.spec)
     }
 
     /// Converts a wall-clock time to recorded time. The inverse of [`wall_clock_time`].
@@ -112,7 +112,7 @@ impl History {
 }
 
 /// The wall-clock time at which `recorded` time had been recorded since `start`.
-pub fn time_after(start: Timestamp, gaps: &[Gap], recorded: Millis) -> Timestamp {
+pub fn wall_clock_time(start: Timestamp, gaps: &[Gap], recorded: Millis) -> Timestamp {
     match gaps.iter().rfind(|gap| gap.after < recorded) {
         Some(gap) => gap.to + Millis(recorded.0 - gap.after.0),
         None => start + recorded,
@@ -121,7 +121,7 @@ pub fn time_after(start: Timestamp, gaps: &[Gap], recorded: Millis) -> Timestamp
 
 /// Builds a [`History`] frame by frame. It keeps no frames, so a long recording needs little memory.
 #[derive(Debug)]
-pub struct Reading {
+pub struct HistoryBuilder {
     workload: WorkloadId,
     kind: Kind,
     /// The times of the first frame and of the latest. `None` before the first.
@@ -131,21 +131,21 @@ pub struct Reading {
     is_shortened: bool,
     settings: RecordedSettings,
     conversion: Option<Conversion>,
-    nodes: Nodes,
-    pods: PodReading,
-    tasks: TaskReading,
-    queries: Queries,
+    nodes: NodeTracker,
+    pods: PodTracker,
+    tasks: TaskTracker,
+    queries: QueryTracker,
 }
 
 /// The time of a frame in its history.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Moment {
+pub(super) struct FrameTime {
     pub(super) at: Millis,
     /// Whether this is the first frame. Whatever that shows existed before the recording began.
     pub(super) is_first: bool,
 }
 
-impl Reading {
+impl HistoryBuilder {
     pub fn new(workload: WorkloadId, kind: Kind) -> Self {
         Self {
             workload,
@@ -156,10 +156,10 @@ impl Reading {
             is_shortened: false,
             settings: RecordedSettings::default(),
             conversion: None,
-            nodes: Nodes::default(),
-            pods: PodReading::default(),
-            tasks: TaskReading::default(),
-            queries: Queries::default(),
+            nodes: NodeTracker::default(),
+            pods: PodTracker::default(),
+            tasks: TaskTracker::default(),
+            queries: QueryTracker::default(),
         }
     }
 
@@ -188,14 +188,14 @@ impl Reading {
     }
 
     /// Moves the recorded time on to the frame. `None` if the history is full, and the frame must be ignored.
-    fn advance(&mut self, frame: &Frame) -> Option<Moment> {
+    fn advance(&mut self, frame: &Frame) -> Option<FrameTime> {
         let Some((first, last)) = self.span else {
             self.span = Some((frame.at, frame.at));
-            return Some(Moment { at: Millis(0), is_first: true });
+            return Some(FrameTime { at: Millis(0), is_first: true });
         };
 
         let passed = if frame.after_gap { Millis(0) } else { frame.at.since(last) };
-        let entries = self.nodes.lives.len() + self.pods.len() + self.tasks.len() + self.gaps.len();
+        let entries = self.nodes.entries.len() + self.pods.len() + self.tasks.len() + self.gaps.len();
         self.is_shortened |= self.length.0.saturating_add(passed.0) > LENGTH_MAX.0 || entries > ENTRIES_MAX;
         if self.is_shortened {
             return None;
@@ -206,7 +206,7 @@ impl Reading {
         }
         self.length.0 += passed.0;
         self.span = Some((first, frame.at));
-        Some(Moment { at: self.length, is_first: false })
+        Some(FrameTime { at: self.length, is_first: false })
     }
 
     /// The finished history. `None` if there was no frame.
@@ -214,7 +214,11 @@ impl Reading {
         let (start, end) = self.span?;
         let pods = self.pods.finish();
         let tasks = self.tasks.finish(self.length);
-        let leads = if self.kind == Kind::Ray { tasks.leads.clone() } else { pods.leads(&self.nodes.lives) };
+        let leads = if self.kind == Kind::Ray {
+            tasks.lead_times.clone()
+        } else {
+            pods.lead_times(&self.nodes.entries)
+        };
         Some(History {
             setup: self.settings.finish(&self.workload),
             conversion: self.conversion,
@@ -226,7 +230,7 @@ impl Reading {
             gaps: self.gaps,
             is_shortened: self.is_shortened,
             is_sparse: false,
-            timing: Timing::observed(self.kind, &self.nodes.lives, leads),
+            timing: NodeTiming::from_nodes(self.kind, &self.nodes.entries, leads),
             stopped_nodes: self.nodes.stopped.len(),
             nodes: self.nodes.finish(self.length),
             pods,
@@ -260,7 +264,7 @@ impl RecordedSettings {
             self.policy = Some(policy.clone());
         }
 
-        for id in frame.pools.gone_from(&self.current, frame.is_whole) {
+        for id in frame.pools.removed_keys(&self.current, frame.is_whole) {
             self.current.remove(&id);
         }
         for (id, offering) in &frame.pools.set {
@@ -290,12 +294,12 @@ impl RecordedSettings {
 
         if let Some(policy) = &self.policy {
             self.always_scheduled
-                .retain(|id| policy.scheduled(&self.offerings[self.indices[id]], frame.at).is_some());
+                .retain(|id| policy.scheduled_min(&self.offerings[self.indices[id]], frame.at).is_some());
         }
     }
 
     /// The last configuration. `None` if no frame had one.
-    fn finish(mut self, workload: &WorkloadId) -> Option<Setup> {
+    fn finish(mut self, workload: &WorkloadId) -> Option<WorkloadSetup> {
         // Where the configured minimum was never visible, assume the default.
         for id in &self.always_scheduled {
             let offering = &mut self.offerings[self.indices[id]];
@@ -312,7 +316,7 @@ impl RecordedSettings {
                 || (offering.is_from_catalogue() && current_pools.contains(offering.pool.name.as_str()))
         };
         let offerings = self.offerings.iter().filter(is_configured).cloned().collect();
-        Some(Setup { workload: workload.clone(), policy: self.policy?, offerings })
+        Some(WorkloadSetup { workload: workload.clone(), policy: self.policy?, offerings })
     }
 }
 
@@ -320,6 +324,6 @@ impl RecordedSettings {
 fn has_scheduled_min(policy: &Policy, offering: &Offering, at: Timestamp) -> bool {
     let min = offering.min.max(offering.pool.min);
     policy
-        .scheduled(offering, at)
+        .scheduled_min(offering, at)
         .is_some_and(|entry| min == entry.min.min(offering.pool.max.unwrap_or(offering.max)))
 }

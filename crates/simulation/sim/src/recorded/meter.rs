@@ -1,18 +1,18 @@
 //! The simulated side of a comparison: measures its nodes and its work at each step of a replay, and finds what kept
 //! Ostler from removing unused capacity.
 
-use super::boots::{between, hours};
-use super::case::Trial;
-use super::outcome::{Lease, Outcome, Service, rate};
+use super::case::ReplayCase;
+use super::outcome::{BilledSpan, Outcome, WorkStats, hourly_rate};
+use super::timing::{hours, time_between};
 use crate::cluster::{AnyCluster, Progress};
-use crate::kube::VirtualKube;
-use crate::world::Site;
+use crate::environment::WorkloadEnv;
+use crate::kube::SimKube;
 use ostler_model::kube::EvictionBlocker;
 use ostler_model::{CloudId, Millis, OfferingId, Timestamp};
 use ostler_planner::{DemandKey, InstanceReport, Reason, Report, Vocabulary};
 use ostler_savings::Usage;
-use ostler_scaling::kubernetes::problem::Keep;
-use ostler_scaling::ray::problem::Keep as RayKeep;
+use ostler_scaling::kubernetes::types::KeepReason;
+use ostler_scaling::ray::types::KeepReason as RayKeepReason;
 use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -23,7 +23,7 @@ pub(super) const MINIMUMS: &str = "minimum sizes";
 
 /// The cost of the unused part of the nodes that were kept for one reason.
 #[derive(Debug, Clone, PartialEq, Serialize)]
-pub struct TiedUp {
+pub struct UnusedCapacity {
     /// What kept the nodes.
     pub by: &'static str,
     /// What the user could change to let Ostler remove them.
@@ -48,16 +48,16 @@ impl Obstacle {
 /// Accumulates the measurements of one replayed workload.
 #[derive(Debug)]
 pub(super) struct Meter<'t> {
-    case: &'t Trial<'t>,
+    case: &'t ReplayCase<'t>,
     /// The simulated time at which the replay began.
     origin: Timestamp,
     /// The index of each offering in the fleet.
     offerings: BTreeMap<&'t OfferingId, usize>,
     /// The spans of the machines that exist. Their ends are not known yet.
-    pub(super) open: BTreeMap<CloudId, Lease>,
+    pub(super) open: BTreeMap<CloudId, BilledSpan>,
     /// The spans that have ended, and those that are copied from the recording.
-    pub(super) closed: Vec<Lease>,
-    pub(super) service: Service,
+    pub(super) closed: Vec<BilledSpan>,
+    pub(super) stats: WorkStats,
     /// The cost of the unused capacity that each obstacle has kept.
     tied_up: BTreeMap<Obstacle, f64>,
     /// Why the pods of each controller waited for long.
@@ -66,7 +66,7 @@ pub(super) struct Meter<'t> {
 
 impl<'t> Meter<'t> {
     /// `copied` has the work and the waits that are taken from the recording as they were.
-    pub(super) fn new(case: &'t Trial<'t>, origin: Timestamp, copied: Service) -> Self {
+    pub(super) fn new(case: &'t ReplayCase<'t>, origin: Timestamp, copied: WorkStats) -> Self {
         let offerings = case.fleet.offerings.iter().enumerate();
         Self {
             case,
@@ -74,17 +74,23 @@ impl<'t> Meter<'t> {
             offerings: offerings.map(|(index, offering)| (&offering.id, index)).collect(),
             open: BTreeMap::new(),
             closed: case.held_spans(),
-            service: copied,
+            stats: copied,
             tied_up: BTreeMap::new(),
             waiting: BTreeMap::new(),
         }
     }
 
     /// Measures the step from `since` to `now`. `report` is that of Ostler's latest plan.
-    pub(super) fn measure(&mut self, site: &Site, report: Option<&Report>, since: Timestamp, now: Timestamp) {
+    pub(super) fn measure(
+        &mut self,
+        site: &WorkloadEnv,
+        report: Option<&Report>,
+        since: Timestamp,
+        now: Timestamp,
+    ) {
         // A machine that has disappeared is assumed to have ended in the middle of the step.
         let step = now.since(since);
-        self.track_machines(site, between(Millis(step.0 / 2), now.since(self.origin)));
+        self.track_machines(site, time_between(Millis(step.0 / 2), now.since(self.origin)));
 
         let loads = self.measure_work(site, since, now);
         for (_, billed) in self.open.iter_mut().filter(|(machine, _)| !loads.contains_key(machine)) {
@@ -99,18 +105,18 @@ impl<'t> Meter<'t> {
     }
 
     /// Ends the measurement at `now`, and bills the simulated side.
-    pub(super) fn finish(mut self, site: &Site, now: Timestamp) -> Outcome {
+    pub(super) fn finish(mut self, site: &WorkloadEnv, now: Timestamp) -> Outcome {
         let end = now.since(self.origin);
-        self.closed.extend(self.open.into_values().map(|billed| Lease { to: end, ..billed }));
+        self.closed.extend(self.open.into_values().map(|billed| BilledSpan { to: end, ..billed }));
 
-        let mut service = self.service;
-        for request in site.cluster.served(now) {
+        let mut service = self.stats;
+        for request in site.cluster.request_stats(now) {
             service.add_wait(request.waited, request.progress != Progress::Waiting);
         }
         match &site.cluster {
             AnyCluster::Kube(cluster) => {
                 service.evictions += cluster.evictions;
-                service.in_vain.extend(&cluster.abandoned);
+                service.unserved_waits.extend(&cluster.abandoned_waits);
             }
             AnyCluster::Ray(cluster) => service.usage += cluster.usage(now),
             AnyCluster::Polars(_) => {}
@@ -121,25 +127,25 @@ impl<'t> Meter<'t> {
             .waiting
             .extend(self.waiting.iter().map(|(owner, why)| format!("{owner} would have waited: {why}")));
         for (Obstacle { cause, remedy }, amount) in self.tied_up {
-            outcome.tied_up.push(TiedUp { by: cause, remedy, amount });
+            outcome.tied_up.push(UnusedCapacity { by: cause, remedy, amount });
         }
         outcome.tied_up.sort_by(|a, b| b.amount.total_cmp(&a.amount));
         outcome
     }
 
     /// Opens a span for each new machine, and closes those of the machines that are gone at `ended_at`.
-    fn track_machines(&mut self, site: &Site, ended_at: Millis) {
+    fn track_machines(&mut self, site: &WorkloadEnv, ended_at: Millis) {
         let existing: BTreeSet<&CloudId> = site.machines.iter().map(|machine| &machine.id).collect();
         for (_, billed) in self.open.extract_if(.., |id, _| !existing.contains(id)) {
-            self.closed.push(Lease { to: ended_at, ..billed });
+            self.closed.push(BilledSpan { to: ended_at, ..billed });
         }
 
         for machine in site.machines.iter() {
-            let Some(&offering) = self.offerings.get(&machine.pool) else { continue };
+            let Some(&offering) = self.offerings.get(&machine.offering) else { continue };
             let from = machine.created_at.unwrap_or(self.origin).since(self.origin);
             self.open
                 .entry(machine.id.clone())
-                .or_insert(Lease { is_launched: true, ..Lease::new(offering, from..from) });
+                .or_insert(BilledSpan { is_launched: true, ..BilledSpan::new(offering, from..from) });
         }
     }
 
@@ -147,7 +153,7 @@ impl<'t> Meter<'t> {
     /// requests of its pods.
     fn measure_work<'s>(
         &mut self,
-        site: &'s Site,
+        site: &'s WorkloadEnv,
         since: Timestamp,
         now: Timestamp,
     ) -> BTreeMap<&'s CloudId, Usage> {
@@ -156,12 +162,12 @@ impl<'t> Meter<'t> {
             AnyCluster::Kube(cluster) => {
                 for (machine, requests, started_at) in cluster.running_pods() {
                     *loads.entry(machine).or_default() += requests;
-                    self.service.usage += requests.times(hours(now.since(since.max(started_at))));
+                    self.stats.usage += requests.times(hours(now.since(since.max(started_at))));
                 }
             }
             AnyCluster::Ray(cluster) => {
                 let busy = cluster.nodes().filter(|node| node.running > 0);
-                loads.extend(busy.filter_map(|node| Some((node.cloud.as_ref()?, Usage::default()))));
+                loads.extend(busy.filter_map(|node| Some((node.machine.as_ref()?, Usage::default()))));
             }
             AnyCluster::Polars(_) => {}
         }
@@ -176,24 +182,26 @@ impl<'t> Meter<'t> {
             let Some(machine) = &record.cloud else { continue };
             let Some(billed) = self.open.get(machine) else { continue };
 
-            let size = Usage::of(&fleet.offerings[billed.offering].resources);
+            let size = Usage::from_resources(&fleet.offerings[billed.offering].resources);
             let used = loads.get(machine).map_or(0.0, |load| load.share_of(size));
             // A node that is mostly in use would be kept anyway.
             if used < 0.5 {
                 *self.tied_up.entry(obstacle).or_default() +=
-                    (1.0 - used) * rate(fleet, billed.offering) * hours(step);
+                    (1.0 - used) * hourly_rate(fleet, billed.offering) * hours(step);
             }
         }
     }
 
     /// Notes the planner's reason for pods that have waited for longer than a launch takes, once for each controller.
-    fn explain_waits(&mut self, cluster: &VirtualKube, report: &Report, now: Timestamp) {
+    fn explain_waits(&mut self, cluster: &SimKube, report: &Report, now: Timestamp) {
         let ignored = report.pods.as_ref().map_or(&[][..], |pods| &pods.ignored);
         if report.unplaced.is_empty() && ignored.is_empty() {
             return;
         }
 
-        for (pod, owner, spec) in cluster.waiting_since(now - self.case.history.timing.patience()) {
+        for (pod, owner, spec) in
+            cluster.pods_pending_since(now - self.case.history.timing.longest_launch_wait())
+        {
             if self.waiting.len() >= WAITING_CONTROLLERS_MAX {
                 return;
             }
@@ -202,9 +210,9 @@ impl<'t> Meter<'t> {
             }
 
             if let Some(unplaced) =
-                report.unplaced.iter().find(|demand| demand.key == DemandKey::of_pods(spec))
+                report.unplaced.iter().find(|demand| demand.key == DemandKey::from_pod_spec(spec))
             {
-                self.waiting.insert(owner, Vocabulary::Kubernetes.unfits(&unplaced.why).join("; "));
+                self.waiting.insert(owner, Vocabulary::Kubernetes.describe_unfits(&unplaced.why).join("; "));
             } else if let Some((_, reason)) = ignored.iter().find(|(name, _)| name.ends_with(pod)) {
                 self.waiting.insert(owner, reason.clone());
             }
@@ -216,27 +224,27 @@ impl<'t> Meter<'t> {
 fn find_obstacle(record: &InstanceReport) -> Option<Obstacle> {
     let reason = match (record.kept, &record.reason) {
         (_, Some(Reason::NodeKept { why })) => why,
-        (Some(RayKeep::Min), _) => &Keep::Min,
-        (Some(RayKeep::Headroom), _) => &Keep::Headroom,
-        (Some(RayKeep::NotIdleLongEnough), _) => {
+        (Some(RayKeepReason::Min), _) => &KeepReason::AtMinimum,
+        (Some(RayKeepReason::Headroom), _) => &KeepReason::Headroom,
+        (Some(RayKeepReason::NotIdleLongEnough), _) => {
             return Some(Obstacle::new("the idle timeout", "lower `idle_timeout`"));
         }
-        (Some(RayKeep::NeededByFloor), _) => {
+        (Some(RayKeepReason::NeededByFloor), _) => {
             return Some(Obstacle::new("`request_resources`", "withdraw the request sooner"));
         }
         _ => return None,
     };
 
     Some(match reason {
-        Keep::Min => Obstacle::new(MINIMUMS, "lower the pool's `min`"),
-        Keep::Headroom => Obstacle::new("headroom", "lower `headroom`"),
-        Keep::Off => Obstacle::new("disabled scale-down", "set `scale_down.enabled`"),
-        Keep::NotLongEnough => {
+        KeepReason::AtMinimum => Obstacle::new(MINIMUMS, "lower the pool's `min`"),
+        KeepReason::Headroom => Obstacle::new("headroom", "lower `headroom`"),
+        KeepReason::ScaleDownDisabled => Obstacle::new("disabled scale-down", "set `scale_down.enabled`"),
+        KeepReason::NotLongEnough => {
             Obstacle::new("the wait before a removal", "lower `scale_down.unneeded` or `scale_down.empty`")
         }
-        Keep::DrainBudget => Obstacle::new("drain budgets", "raise `scale_down.budgets`"),
-        Keep::Spread { .. } => Obstacle::new("topology spread constraints", "raise their `maxSkew`"),
-        Keep::Blocked { by, .. } => eviction_obstacle(*by),
+        KeepReason::DrainBudget => Obstacle::new("drain budgets", "raise `scale_down.budgets`"),
+        KeepReason::Spread { .. } => Obstacle::new("topology spread constraints", "raise their `maxSkew`"),
+        KeepReason::Blocked { by, .. } => eviction_obstacle(*by),
         _ => return None,
     })
 }

@@ -1,8 +1,8 @@
 //! Tracks the nodes of a recording, each from the first frame that shows it to the first that does not.
 
 use super::activity::Activity;
-use super::boots::between;
-use super::history::Moment;
+use super::history::FrameTime;
+use super::timing::time_between;
 use ostler_model::kube::KubeNode;
 use ostler_model::{Millis, NodeId, OfferingId, Quantity, Resources};
 use ostler_wire::changes::{Frame, Worker};
@@ -20,7 +20,7 @@ const BOOT_MAX: Millis = Millis::secs(900);
 
 /// Why no autoscaler could remove a node. Both sides of the comparison pay for the node while it is held.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Hold {
+pub(super) enum NodeHold {
     Cordoned,
     NotReady,
     /// An annotation forbids the node's removal.
@@ -29,17 +29,17 @@ pub(super) enum Hold {
 
 /// A recorded node, for as long as its [`Hold`] stays the same. A change of the hold begins a new entry.
 #[derive(Debug, Clone)]
-pub(super) struct NodeLife {
+pub(super) struct RecordedNode {
     /// The node's name, with a suffix if an earlier entry had the same.
     pub(super) id: NodeId,
-    pub(super) body: Body,
+    pub(super) observed: ObservedNode,
     /// The offering of the node's instance record, if Ostler made the recording.
-    pub(super) pool: Option<OfferingId>,
+    pub(super) offering: Option<OfferingId>,
     /// Whether the node existed when the recording began.
     pub(super) is_initial: bool,
     /// Whether the node appeared during the recording. False for an entry that continues an earlier one.
     pub(super) is_launched: bool,
-    pub(super) hold: Option<Hold>,
+    pub(super) hold: Option<NodeHold>,
     /// The requests of the node's static pods, by their names.
     pub(super) static_pods: BTreeMap<Arc<str>, Resources>,
     pub(super) activity: Activity,
@@ -47,7 +47,7 @@ pub(super) struct NodeLife {
     /// `None` if the node never became ready.
     pub(super) ready_at: Option<Millis>,
     /// Since when an autoscaler has marked the node for removal.
-    pub(super) leaving_since: Option<Millis>,
+    pub(super) draining_since: Option<Millis>,
     /// When a pod last left the node.
     pub(super) emptied_at: Millis,
     /// `None` if the node outlives the recording.
@@ -56,20 +56,20 @@ pub(super) struct NodeLife {
 
 /// What the workload reported about a node.
 #[derive(Debug, Clone)]
-pub(super) enum Body {
+pub(super) enum ObservedNode {
     /// A Kubernetes node, as it last was while it accepted pods.
     Kube(KubeNode),
     /// A node of Ray or Polars.
     Worker(Worker),
 }
 
-impl NodeLife {
+impl RecordedNode {
     pub(super) const fn kube(&self) -> Option<&KubeNode> {
-        if let Body::Kube(node) = &self.body { Some(node) } else { None }
+        if let ObservedNode::Kube(node) = &self.observed { Some(node) } else { None }
     }
 
     pub(super) const fn worker(&self) -> Option<&Worker> {
-        if let Body::Worker(worker) = &self.body { Some(worker) } else { None }
+        if let ObservedNode::Worker(worker) = &self.observed { Some(worker) } else { None }
     }
 
     /// The allocatable resources of a Kubernetes node, less the requests of its static pods.
@@ -88,9 +88,9 @@ impl NodeLife {
 
 /// Follows the nodes from frame to frame.
 #[derive(Debug, Default)]
-pub(super) struct Nodes {
+pub(super) struct NodeTracker {
     /// Every node that has existed so far.
-    pub(super) lives: Vec<NodeLife>,
+    pub(super) entries: Vec<RecordedNode>,
     /// The nodes that exist now, each with its index among all entries.
     pub(super) present: BTreeMap<NodeId, usize>,
     /// The nodes that the latest frame has added, stopped, or given another hold.
@@ -101,18 +101,18 @@ pub(super) struct Nodes {
     names: BTreeSet<NodeId>,
 }
 
-impl Nodes {
+impl NodeTracker {
     /// Applies the changes of a frame.
-    pub(super) fn read(&mut self, now: Moment, frame: &Frame) {
+    pub(super) fn read(&mut self, now: FrameTime, frame: &Frame) {
         self.changed.clear();
         let removed = if frame.nodes.is_empty() {
-            frame.workers.gone_from(&self.present, frame.is_whole)
+            frame.workers.removed_keys(&self.present, frame.is_whole)
         } else {
-            frame.nodes.gone_from(&self.present, frame.is_whole)
+            frame.nodes.removed_keys(&self.present, frame.is_whole)
         };
         for id in &removed {
             if let Some(index) = self.present.remove(id) {
-                self.lives[index].to = Some(now.at);
+                self.entries[index].to = Some(now.at);
             }
         }
 
@@ -120,43 +120,43 @@ impl Nodes {
             self.update_kube_node(now, id, node);
         }
         for (id, worker) in &frame.workers.set {
-            let entry = self.get_or_insert(now, id, || Body::Worker(worker.clone()));
-            entry.body = Body::Worker(worker.clone());
+            let entry = self.get_or_insert(now, id, || ObservedNode::Worker(worker.clone()));
+            entry.observed = ObservedNode::Worker(worker.clone());
             entry.ready_at.get_or_insert(now.at);
         }
         for (id, offering) in &frame.members.set {
             if let Some(&index) = self.present.get(id) {
-                self.lives[index].pool = Some(offering.clone());
+                self.entries[index].offering = Some(offering.clone());
             }
         }
         self.read_activity(now.at, frame);
     }
 
     /// Returns all entries. A node that failed to boot counts as held for its whole life.
-    pub(super) fn finish(mut self, end: Millis) -> Vec<NodeLife> {
-        for entry in self.lives.iter_mut().filter(|entry| entry.ready_at.is_none()) {
-            if between(entry.from, entry.to.unwrap_or(end)) >= BOOT_MAX {
-                entry.hold = Some(Hold::NotReady);
+    pub(super) fn finish(mut self, end: Millis) -> Vec<RecordedNode> {
+        for entry in self.entries.iter_mut().filter(|entry| entry.ready_at.is_none()) {
+            if time_between(entry.from, entry.to.unwrap_or(end)) >= BOOT_MAX {
+                entry.hold = Some(NodeHold::NotReady);
             }
         }
-        self.lives
+        self.entries
     }
 
     /// Notes which Ray nodes have become busy or idle.
     fn read_activity(&mut self, at: Millis, frame: &Frame) {
         for (id, used) in &frame.used.set {
             if let Some(&index) = self.present.get(id) {
-                self.lives[index].activity.state_from(at).uses_resources = !used.0.is_empty();
+                self.entries[index].activity.state_from(at).uses_resources = !used.0.is_empty();
             }
         }
         for (id, is_busy) in &frame.busy.set {
             if let Some(&index) = self.present.get(id) {
-                self.lives[index].activity.state_from(at).is_reported_busy = *is_busy;
+                self.entries[index].activity.state_from(at).is_reported_busy = *is_busy;
             }
         }
     }
 
-    fn update_kube_node(&mut self, now: Moment, id: &NodeId, node: &KubeNode) {
+    fn update_kube_node(&mut self, now: FrameTime, id: &NodeId, node: &KubeNode) {
         // A stopped machine is on neither bill, so it counts as removed until it runs again.
         let has_taint = |key: &str| node.taints.iter().any(|taint| *taint.key == *key);
         if !node.ready && has_taint(SHUTDOWN_TAINT) {
@@ -167,65 +167,71 @@ impl Nodes {
 
         // A node is not ready while it boots, and may be cordoned while an autoscaler drains it. Neither is a hold.
         let is_draining = node.draining || REMOVAL_TAINTS.into_iter().any(has_taint);
-        let entry = self.get_or_insert(now, id, || Body::Kube(node.clone()));
+        let entry = self.get_or_insert(now, id, || ObservedNode::Kube(node.clone()));
         let has_booted = node.ready || node.is_lost() || entry.ready_at.is_some();
         if has_booted && !is_draining {
             self.set_hold(now.at, id, current_hold(node));
         }
 
         // `set_hold` may have begun a new entry.
-        let entry = &mut self.lives[self.present[id]];
+        let entry = &mut self.entries[self.present[id]];
         if entry.ready_at.is_none() || (node.ready && !is_draining) {
-            entry.body = Body::Kube(node.clone());
+            entry.observed = ObservedNode::Kube(node.clone());
         }
         if node.ready {
             entry.ready_at.get_or_insert(now.at);
         }
         if is_draining {
-            entry.leaving_since.get_or_insert(now.at);
+            entry.draining_since.get_or_insert(now.at);
         } else {
-            entry.leaving_since = None;
+            entry.draining_since = None;
         }
     }
 
     fn end_entry(&mut self, at: Millis, name: &NodeId) {
         if let Some(index) = self.present.remove(name) {
-            self.lives[index].to = Some(at);
+            self.entries[index].to = Some(at);
             self.changed.insert(name.clone());
         }
     }
 
     /// If the hold differs, ends the node's entry and continues with a new one. An entry that has only just begun is
     /// changed in place.
-    fn set_hold(&mut self, at: Millis, name: &NodeId, hold: Option<Hold>) {
-        let next_index = self.lives.len();
-        let entry = &mut self.lives[self.present[name]];
+    fn set_hold(&mut self, at: Millis, name: &NodeId, hold: Option<NodeHold>) {
+        let next_index = self.entries.len();
+        let entry = &mut self.entries[self.present[name]];
         if entry.hold == hold || entry.from == at {
             entry.hold = hold;
             return;
         }
 
         let id = NodeId::new(format!("{name}~{next_index}"));
-        let next = NodeLife { id, is_initial: false, is_launched: false, hold, from: at, ..entry.clone() };
+        let next =
+            RecordedNode { id, is_initial: false, is_launched: false, hold, from: at, ..entry.clone() };
         self.end_entry(at, name);
         self.present.insert(name.clone(), next_index);
-        self.lives.push(next);
+        self.entries.push(next);
     }
 
     /// The current entry of the named node, which is created if the node is new.
-    fn get_or_insert(&mut self, now: Moment, name: &NodeId, body: impl FnOnce() -> Body) -> &mut NodeLife {
+    fn get_or_insert(
+        &mut self,
+        now: FrameTime,
+        name: &NodeId,
+        body: impl FnOnce() -> ObservedNode,
+    ) -> &mut RecordedNode {
         if let Some(&index) = self.present.get(name) {
-            return &mut self.lives[index];
+            return &mut self.entries[index];
         }
 
-        let index = self.lives.len();
+        let index = self.entries.len();
         let is_new_name = self.names.insert(name.clone());
         self.changed.insert(name.clone());
         self.present.insert(name.clone(), index);
-        self.lives.push(NodeLife {
+        self.entries.push(RecordedNode {
             id: if is_new_name { name.clone() } else { NodeId::new(format!("{name}~{index}")) },
-            body: body(),
-            pool: None,
+            observed: body(),
+            offering: None,
             is_initial: now.is_first,
             is_launched: !now.is_first,
             hold: None,
@@ -233,21 +239,21 @@ impl Nodes {
             activity: Activity::default(),
             from: now.at,
             ready_at: None,
-            leaving_since: None,
+            draining_since: None,
             emptied_at: now.at,
             to: None,
         });
-        &mut self.lives[index]
+        &mut self.entries[index]
     }
 }
 
-fn current_hold(node: &KubeNode) -> Option<Hold> {
+fn current_hold(node: &KubeNode) -> Option<NodeHold> {
     if node.unschedulable {
-        Some(Hold::Cordoned)
+        Some(NodeHold::Cordoned)
     } else if !node.ready {
-        Some(Hold::NotReady)
+        Some(NodeHold::NotReady)
     } else if node.held.is_some() {
-        Some(Hold::Protected)
+        Some(NodeHold::Protected)
     } else {
         None
     }

@@ -1,12 +1,12 @@
 //! The [`Outcome`] of a recorded period: its bill, its work and its waits. The recorded and the simulated side are both
 //! billed here, so that they can be compared.
 
-use super::boots::{between, hours};
-use super::case::Trial;
+use super::case::ReplayCase;
 use super::history::History;
-use super::meter::{MINIMUMS, TiedUp};
+use super::meter::{MINIMUMS, UnusedCapacity};
 use super::prepaid::Charge;
-use super::sources::Spending;
+use super::savings_sources::Spending;
+use super::timing::{hours, time_between};
 use crate::score::percentile;
 use ostler_model::Millis;
 use ostler_savings::{Fleet, Usage};
@@ -48,7 +48,7 @@ pub struct Outcome {
     pub waiting: Vec<String>,
     /// What keeps Ostler from removing unused capacity, the most expensive first.
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub tied_up: Vec<TiedUp>,
+    pub tied_up: Vec<UnusedCapacity>,
     #[serde(skip)]
     pub(super) spending: Spending,
 }
@@ -63,7 +63,7 @@ pub struct PoolOutcome {
 
 /// The period for which one node is billed.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Lease {
+pub(super) struct BilledSpan {
     /// The index of the node's offering in the fleet.
     pub(super) offering: usize,
     /// Whether the node was launched after the start.
@@ -74,46 +74,47 @@ pub(super) struct Lease {
     pub(super) idle: Millis,
 }
 
-impl Lease {
+impl BilledSpan {
     pub(super) const fn new(offering: usize, span: Range<Millis>) -> Self {
         Self { offering, is_launched: false, from: span.start, to: span.end, idle: Millis(0) }
     }
 
     pub(super) const fn length(&self) -> Millis {
-        between(self.from, self.to)
+        time_between(self.from, self.to)
     }
 }
 
 /// How much work ran, how long it waited, and how often it was evicted.
 #[derive(Debug, Default)]
-pub(super) struct Service {
+pub(super) struct WorkStats {
     /// The waits of the pods or tasks that got a node.
     pub(super) waits: Vec<Millis>,
     /// The waits of the pods or tasks that never got a node.
-    pub(super) in_vain: Vec<Millis>,
+    pub(super) unserved_waits: Vec<Millis>,
     pub(super) evictions: usize,
     /// The requested resource-hours that ran.
     pub(super) usage: Usage,
 }
 
-impl Service {
+impl WorkStats {
     pub(super) fn add_wait(&mut self, wait: Millis, got_a_node: bool) {
-        if got_a_node { self.waits.push(wait) } else { self.in_vain.push(wait) }
+        if got_a_node { self.waits.push(wait) } else { self.unserved_waits.push(wait) }
     }
 }
 
 /// What an hour of the offering adds to [`Outcome::amount`]: its price, or its cores if no prices are known.
-pub(super) fn rate(fleet: &Fleet, offering: usize) -> f64 {
+pub(super) fn hourly_rate(fleet: &Fleet, offering: usize) -> f64 {
     let offering = &fleet.offerings[offering];
     if fleet.has_prices { offering.price.0 as f64 / 1e6 } else { offering.resources.cpus().to_f64() }
 }
 
 impl Outcome {
     /// Bills the spans and the unused prepaid machines, and summarizes the waits.
-    pub(super) fn new(case: &Trial<'_>, spans: &[Lease], stats: Service) -> Self {
-        let Trial { history, fleet, .. } = case;
-        let Service { mut waits, in_vain, evictions, usage } = stats;
-        let unserved = in_vain.iter().filter(|&&wait| wait > history.timing.patience()).count() as u64;
+    pub(super) fn new(case: &ReplayCase<'_>, spans: &[BilledSpan], stats: WorkStats) -> Self {
+        let ReplayCase { history, fleet, .. } = case;
+        let WorkStats { mut waits, unserved_waits: in_vain, evictions, usage } = stats;
+        let unserved =
+            in_vain.iter().filter(|&&wait| wait > history.timing.longest_launch_wait()).count() as u64;
         waits.extend(in_vain);
         waits.sort_unstable();
 
@@ -140,7 +141,7 @@ impl Outcome {
             outcome.bill(fleet, billed, length);
         }
         for charge in case.unused_commitments(spans) {
-            outcome.spending.idle += charge.rate * hours(between(charge.span.start, charge.span.end));
+            outcome.spending.idle += charge.rate * hours(time_between(charge.span.start, charge.span.end));
             outcome.charge(&charge, length);
         }
         outcome
@@ -157,7 +158,7 @@ impl Outcome {
         let shows_waits = history.kind != Kind::Polars;
         let has_grown =
             |wait: Millis, before: Millis, slack: Millis| shows_waits && wait.0 > 2 * before.0 + slack.0;
-        let patience = history.timing.patience();
+        let patience = history.timing.longest_launch_wait();
 
         if let Some(difference) = self.work.difference_from(actual.work) {
             return Some(difference);
@@ -173,7 +174,7 @@ impl Outcome {
 
     /// Limits the amount that is attributed to minimums to what a replay without them has `saved`. Other obstacles may
     /// keep the same nodes.
-    pub fn limit_tie_of_minimums(&mut self, saved: f64) {
+    pub fn limit_cost_of_minimums(&mut self, saved: f64) {
         for entry in self.tied_up.iter_mut().filter(|entry| entry.by == MINIMUMS) {
             entry.amount = entry.amount.min(saved.max(0.0));
         }
@@ -181,7 +182,7 @@ impl Outcome {
     }
 
     /// The entry of the named pool, which is inserted in order if it is new.
-    fn pool(&mut self, name: &str) -> &mut PoolOutcome {
+    fn pool_entry(&mut self, name: &str) -> &mut PoolOutcome {
         let index = self.pools.partition_point(|known| known.pool.as_str() < name);
         if self.pools.get(index).is_none_or(|known| known.pool != name) {
             self.pools.insert(index, PoolOutcome { pool: name.to_owned(), cost: None, node_hours: 0.0 });
@@ -190,16 +191,16 @@ impl Outcome {
     }
 
     /// Adds the hours and the cost of one node. `length` is that of the whole recording.
-    fn bill(&mut self, fleet: &Fleet, billed: &Lease, length: Millis) {
+    fn bill(&mut self, fleet: &Fleet, billed: &BilledSpan, length: Millis) {
         let offering = &fleet.offerings[billed.offering];
         let pool = offering.pool.name.as_str();
         let hours = hours(billed.length());
 
         self.node_hours += hours;
         self.core_hours += offering.resources.cpus().to_f64() * hours;
-        self.pool(pool).node_hours += hours;
+        self.pool_entry(pool).node_hours += hours;
         self.charge(
-            &Charge { pool, span: billed.from..billed.to, rate: rate(fleet, billed.offering) },
+            &Charge { pool, span: billed.from..billed.to, rate: hourly_rate(fleet, billed.offering) },
             length,
         );
     }
@@ -207,9 +208,9 @@ impl Outcome {
     /// Adds a charge to the total, to its pool, and to the points of `over_time` that it overlaps.
     fn charge(&mut self, Charge { pool, span, rate }: &Charge<'_>, length: Millis) {
         if let Some(cost) = &mut self.cost {
-            let amount = rate * hours(between(span.start, span.end));
+            let amount = rate * hours(time_between(span.start, span.end));
             *cost += amount;
-            *self.pool(pool).cost.get_or_insert_default() += amount;
+            *self.pool_entry(pool).cost.get_or_insert_default() += amount;
         }
 
         let width = length.0 as f64 / self.over_time.len() as f64;

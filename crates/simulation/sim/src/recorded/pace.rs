@@ -1,7 +1,7 @@
 //! Chooses the time step of a replay. Planning takes most of a replay's time, so the number of plans must depend on the
 //! length of the recording, and not on how many changes it has.
 
-use super::case::Trial;
+use super::case::ReplayCase;
 use ostler_model::Millis;
 use ostler_wire::changes::Kind;
 
@@ -33,7 +33,7 @@ pub(super) struct Pace {
 
 impl Pace {
     /// The pace for cases that are replayed side by side, the longest of which has this `length`.
-    pub(super) fn new(cases: &[Trial<'_>], length: Millis) -> Self {
+    pub(super) fn new(cases: &[ReplayCase<'_>], length: Millis) -> Self {
         let has_only_pods = cases.iter().all(|case| case.history.kind == Kind::Kubernetes);
         let step_max = if has_only_pods { POD_STEP_MAX } else { TASK_STEP_MAX };
         let step = Millis::secs(length.0 / STEPS / 1000).clamp(STEP_MIN, step_max);
@@ -47,9 +47,9 @@ impl Pace {
 }
 
 /// By which factor the step may be lengthened because the cluster has many pods.
-fn stretch_factor(case: &Trial<'_>, step: Millis) -> u64 {
+fn stretch_factor(case: &ReplayCase<'_>, step: Millis) -> u64 {
     let Some(policy) = case.policy.kubernetes() else { return 1 };
-    let pods = case.history.pods.lives.iter().filter(|pod| pod.was_running).count();
+    let pods = case.history.pods.entries.iter().filter(|pod| pod.was_running).count();
     let unneeded = policy.pools.values().filter_map(|rules| rules.unneeded).fold(policy.unneeded, Ord::min);
 
     let wanted = 1 + (pods / PODS_PER_STRETCH) as u64;

@@ -1,13 +1,13 @@
 //! Tracks the pods of a recording: where each ran, what it requested at each time, and which pod replaced it after an
 //! eviction.
 
-use super::boots::between;
-use super::daemons::DaemonReading;
-use super::history::Moment;
-use super::nodes::{Hold, NodeLife, Nodes};
-use super::script::Change;
+use super::daemon_sets::DaemonSetTracker;
+use super::demand_script::DemandChange;
+use super::history::FrameTime;
+use super::nodes::{NodeHold, NodeTracker, RecordedNode};
+use super::timing::time_between;
 use ostler_model::kube::moves::Surge;
-use ostler_model::kube::{Budget, Eviction, Owner, Pod, PodSpec};
+use ostler_model::kube::{DisruptionBudget, Eviction, Owner, Pod, PodSpec};
 use ostler_model::{Labels, Millis, NodeId, SpecIx};
 use ostler_wire::changes::Frame;
 use std::collections::BTreeMap;
@@ -24,13 +24,13 @@ const BUDGET_DIP_MAX: Millis = Millis::secs(300);
 
 /// A recorded pod, from its creation to its deletion. DaemonSet pods and static pods are tracked elsewhere.
 #[derive(Debug)]
-pub(super) struct PodLife {
+pub(super) struct RecordedPod {
     /// The pod's latest spec, which knows where its volumes are. Its requests over time are in the intervals.
     pub(super) spec: Arc<PodSpec>,
     pub(super) owner: Option<Arc<Owner>>,
     pub(super) runs_to_completion: bool,
     /// Never empty. The first interval begins when the pod gets its node, if it does.
-    stays: Vec<Stay>,
+    intervals: Vec<PodInterval>,
     /// Whether the pod had a node when the recording began.
     pub(super) was_running: bool,
     /// Whether the pod existed when the recording began.
@@ -54,7 +54,7 @@ pub(super) struct PodLife {
 
 /// A period in which neither a pod's requests and eviction rules change, nor the hold of its node.
 #[derive(Debug)]
-pub(super) struct Stay {
+pub(super) struct PodInterval {
     from: Millis,
     /// The index of the pod's node in the history. `None` while the pod is pending, or its node is stopped.
     pub(super) node: Option<usize>,
@@ -74,33 +74,33 @@ pub(super) enum Remover {
 #[derive(Debug)]
 pub(super) struct PodHistory {
     /// The pods, in the order of their creation.
-    pub(super) lives: Vec<PodLife>,
+    pub(super) entries: Vec<RecordedPod>,
     /// The labels of each namespace.
     pub(super) namespaces: BTreeMap<Arc<str>, Labels>,
     /// The changes of DaemonSets, CapacityBuffers and PodDisruptionBudgets.
-    pub(super) others: Vec<(Millis, Change)>,
+    pub(super) other_changes: Vec<(Millis, DemandChange)>,
 }
 
-impl PodLife {
+impl RecordedPod {
     /// Each interval with its period. If the pod outlives the recording, the last period lasts until `end`.
-    pub(super) fn stays(&self, end: Millis) -> impl Iterator<Item = (Range<Millis>, &Stay)> {
+    pub(super) fn intervals(&self, end: Millis) -> impl Iterator<Item = (Range<Millis>, &PodInterval)> {
         let ends =
-            self.stays.iter().skip(1).map(|interval| interval.from).chain([self.ended_at.unwrap_or(end)]);
-        self.stays.iter().zip(ends).map(|(interval, to)| (interval.from..to, interval))
+            self.intervals.iter().skip(1).map(|interval| interval.from).chain([self.ended_at.unwrap_or(end)]);
+        self.intervals.iter().zip(ends).map(|(interval, to)| (interval.from..to, interval))
     }
 
     /// The index of the node entry on which the pod started.
     pub(super) fn first_node(&self) -> Option<usize> {
-        self.stays.first()?.node
+        self.intervals.first()?.node
     }
 
     fn last_node(&self) -> Option<usize> {
-        self.stays.last()?.node
+        self.intervals.last()?.node
     }
 
     /// How long the pod was pending, at most until `end`.
     pub(super) fn wait(&self, end: Millis) -> Millis {
-        between(self.created_at, self.placed_at.or(self.ended_at).unwrap_or(end))
+        time_between(self.created_at, self.placed_at.or(self.ended_at).unwrap_or(end))
     }
 
     /// Who evicted the pod. A pod counts as evicted if it left a node that was being removed, and was replaced.
@@ -111,12 +111,12 @@ impl PodLife {
 
 impl PodHistory {
     /// For each launched node that pods were waiting for, how long the first of them had waited when the node appeared.
-    pub(super) fn leads(&self, nodes: &[NodeLife]) -> Vec<Millis> {
+    pub(super) fn lead_times(&self, nodes: &[RecordedNode]) -> Vec<Millis> {
         let mut lead_times: BTreeMap<usize, Millis> = BTreeMap::new();
-        for pod in self.lives.iter().filter(|pod| !pod.is_initial) {
+        for pod in self.entries.iter().filter(|pod| !pod.is_initial) {
             let Some(node) = pod.first_node().filter(|&node| nodes[node].is_launched) else { continue };
             if pod.created_at <= nodes[node].from {
-                lead_times.entry(node).or_insert(between(pod.created_at, nodes[node].from));
+                lead_times.entry(node).or_insert(time_between(pod.created_at, nodes[node].from));
             }
         }
         lead_times.into_values().collect()
@@ -125,49 +125,49 @@ impl PodHistory {
 
 /// Builds a [`PodHistory`] frame by frame.
 #[derive(Debug, Default)]
-pub(super) struct PodReading {
+pub(super) struct PodTracker {
     /// The specs that the frames since the last full frame have defined. Pods refer to them by index.
     specs: Vec<Arc<PodSpec>>,
     /// The pods, in the order of their creation.
-    lives: Vec<PodLife>,
+    entries: Vec<RecordedPod>,
     /// The index of each pod that exists now, by its UID.
     present: BTreeMap<Arc<str>, usize>,
     namespaces: BTreeMap<Arc<str>, Labels>,
     /// The number of intervals beyond the first of each pod.
     extra_intervals: usize,
-    daemons: DaemonReading,
+    daemons: DaemonSetTracker,
     /// The latest CapacityBuffers: a spec and a number of pods for each.
     headroom: Vec<(PodSpec, u32)>,
     /// Every version of each PodDisruptionBudget. `None` stands for its deletion.
-    budgets: BTreeMap<String, Vec<(Millis, Option<Budget>)>>,
-    others: Vec<(Millis, Change)>,
+    budgets: BTreeMap<String, Vec<(Millis, Option<DisruptionBudget>)>>,
+    other_changes: Vec<(Millis, DemandChange)>,
 }
 
-impl PodReading {
+impl PodTracker {
     /// The number of entries so far, which measures the memory in use.
     pub(super) const fn len(&self) -> usize {
-        self.lives.len() + self.extra_intervals
+        self.entries.len() + self.extra_intervals
     }
 
     /// Applies the changes of a frame. `nodes` must have read the same frame before.
-    pub(super) fn read(&mut self, now: Moment, mut frame: Frame, nodes: &mut Nodes) {
+    pub(super) fn read(&mut self, now: FrameTime, mut frame: Frame, nodes: &mut NodeTracker) {
         if frame.is_whole {
             self.specs.clear();
         }
         self.specs.extend(std::mem::take(&mut frame.specs).into_iter().map(Arc::new));
 
         if let Some(daemon_sets) = self.daemons.read(&frame, &self.specs) {
-            self.others.push((now.at, Change::Daemons(daemon_sets)));
+            self.other_changes.push((now.at, DemandChange::DaemonSets(daemon_sets)));
         }
         if !nodes.changed.is_empty() {
             for &index in self.present.values() {
-                self.lives[index].follow_node(now.at, nodes);
+                self.entries[index].follow_node(now.at, nodes);
             }
         }
 
-        for uid in frame.pods.gone_from(&self.present, frame.is_whole) {
+        for uid in frame.pods.removed_keys(&self.present, frame.is_whole) {
             let Some(index) = self.present.remove(&uid) else { continue };
-            self.lives[index].mark_gone(now.at, nodes);
+            self.entries[index].mark_gone(now.at, nodes);
         }
         for (uid, pod) in std::mem::take(&mut frame.pods.set) {
             self.read_pod(now, uid, pod, nodes);
@@ -176,23 +176,23 @@ impl PodReading {
     }
 
     /// Adds or updates a pod that the frame shows.
-    fn read_pod(&mut self, now: Moment, uid: Arc<str>, pod: Pod, nodes: &mut Nodes) {
+    fn read_pod(&mut self, now: FrameTime, uid: Arc<str>, pod: Pod, nodes: &mut NodeTracker) {
         let Some(spec) = self.specs.get(pod.spec.index()) else { return };
 
         // A pod that belongs to its node is no demand. A static pod only makes its node smaller.
-        if pod.is_of_node() {
+        if pod.is_daemon_or_mirror() {
             let is_static = pod.owner.is_some_and(|owner| &*owner.kind == "Node");
             if is_static && let Some(&node) = pod.node.and_then(|node| nodes.present.get(&node)) {
-                nodes.lives[node].static_pods.insert(pod.name, spec.requests.clone());
+                nodes.entries[node].static_pods.insert(pod.name, spec.requests.clone());
             }
             return;
         }
 
         if let Some(&index) = self.present.get(&uid) {
-            let recorded = &mut self.lives[index];
-            let intervals_before = recorded.stays.len();
+            let recorded = &mut self.entries[index];
+            let intervals_before = recorded.intervals.len();
             recorded.update(now.at, pod, spec, nodes);
-            self.extra_intervals += recorded.stays.len() - intervals_before;
+            self.extra_intervals += recorded.intervals.len() - intervals_before;
             return;
         }
 
@@ -200,10 +200,10 @@ impl PodReading {
         if pod.terminating || pod.ignored.is_some() {
             return;
         }
-        let mut recorded = PodLife::new(now, &pod, spec);
+        let mut recorded = RecordedPod::new(now, &pod, spec);
         recorded.update(now.at, pod, spec, nodes);
-        self.present.insert(uid, self.lives.len());
-        self.lives.push(recorded);
+        self.present.insert(uid, self.entries.len());
+        self.entries.push(recorded);
     }
 
     /// Reads the frame's CapacityBuffers, PodDisruptionBudgets and namespaces.
@@ -214,12 +214,12 @@ impl PodReading {
                 headroom.iter().filter_map(|buffer| Some((spec(buffer.spec)?, buffer.count))).collect();
             if headroom != self.headroom {
                 self.headroom.clone_from(&headroom);
-                self.others.push((at, Change::Headroom(headroom)));
+                self.other_changes.push((at, DemandChange::Headroom(headroom)));
             }
         }
 
         let deleted =
-            frame.budgets.gone_from(&self.budgets, frame.is_whole).into_iter().map(|name| (name, None));
+            frame.budgets.removed_keys(&self.budgets, frame.is_whole).into_iter().map(|name| (name, None));
         let updated = frame.budgets.set.into_iter().map(|(name, budget)| (name, Some(budget)));
         for (name, budget) in deleted.chain(updated) {
             let versions = self.budgets.entry(name).or_default();
@@ -232,22 +232,22 @@ impl PodReading {
     }
 
     pub(super) fn finish(mut self) -> PodHistory {
-        link_successors(&mut self.lives);
+        link_successors(&mut self.entries);
         for (name, versions) in &self.budgets {
             for (at, budget) in without_dips(versions) {
-                self.others.push((*at, Change::Budget(name.clone(), budget.clone())));
+                self.other_changes.push((*at, DemandChange::Budget(name.clone(), budget.clone())));
             }
         }
-        PodHistory { lives: self.lives, namespaces: self.namespaces, others: self.others }
+        PodHistory { entries: self.entries, namespaces: self.namespaces, other_changes: self.other_changes }
     }
 }
 
-impl PodLife {
-    fn new(now: Moment, pod: &Pod, spec: &Arc<PodSpec>) -> Self {
+impl RecordedPod {
+    fn new(now: FrameTime, pod: &Pod, spec: &Arc<PodSpec>) -> Self {
         Self {
             spec: spec.clone(),
             owner: pod.owner.clone(),
-            stays: Vec::with_capacity(1),
+            intervals: Vec::with_capacity(1),
             runs_to_completion: pod.runs_to_completion(),
             was_running: now.is_first && pod.node.is_some(),
             is_initial: now.is_first,
@@ -263,7 +263,7 @@ impl PodLife {
     }
 
     /// Applies a new version of the pod.
-    fn update(&mut self, at: Millis, pod: Pod, spec: &Arc<PodSpec>, nodes: &Nodes) {
+    fn update(&mut self, at: Millis, pod: Pod, spec: &Arc<PodSpec>, nodes: &NodeTracker) {
         if self.ended_at.is_some() {
             return;
         }
@@ -274,29 +274,30 @@ impl PodLife {
                 self.placed_at = Some(at);
             }
             self.host = pod.node;
-            self.stays.clear();
+            self.intervals.clear();
         }
 
         // Begin a new interval if the requests or the eviction rules have changed, unless the pod is terminating.
         let eviction = simulated_eviction(pod.eviction);
-        let is_unchanged = |last: &Stay| last.spec.requests == spec.requests && last.eviction == eviction;
-        if !self.stays.last().is_some_and(|last| pod.terminating || is_unchanged(last)) {
+        let is_unchanged =
+            |last: &PodInterval| last.spec.requests == spec.requests && last.eviction == eviction;
+        if !self.intervals.last().is_some_and(|last| pod.terminating || is_unchanged(last)) {
             let node = self.host.as_ref().and_then(|host| nodes.present.get(host)).copied();
-            self.stays.push(Stay { from: at, node, spec: spec.clone(), eviction });
+            self.intervals.push(PodInterval { from: at, node, spec: spec.clone(), eviction });
         }
 
         if pod.terminating { self.mark_ended(at, nodes) } else { self.merge_spec(spec) }
     }
 
     /// Begins a new interval if the latest frame has given the pod's node a new entry, or has stopped it.
-    fn follow_node(&mut self, at: Millis, nodes: &Nodes) {
+    fn follow_node(&mut self, at: Millis, nodes: &NodeTracker) {
         if self.ended_at.is_none()
             && let Some(host) = &self.host
             && nodes.changed.contains(host)
-            && let Some(last) = self.stays.last()
+            && let Some(last) = self.intervals.last()
         {
             let node = nodes.present.get(host).copied();
-            self.stays.push(Stay {
+            self.intervals.push(PodInterval {
                 from: at,
                 node,
                 spec: last.spec.clone(),
@@ -319,27 +320,27 @@ impl PodLife {
     }
 
     /// Notes the end of the pod's work, and whether its node was being removed at that time.
-    fn mark_ended(&mut self, at: Millis, nodes: &Nodes) {
+    fn mark_ended(&mut self, at: Millis, nodes: &NodeTracker) {
         if self.ended_at.is_some() {
             return;
         }
         self.ended_at = Some(at);
 
-        let Some(node) = self.last_node().map(|node| &nodes.lives[node]) else { return };
+        let Some(node) = self.last_node().map(|node| &nodes.entries[node]) else { return };
         self.displaced_by = match node.hold {
-            Some(Hold::Cordoned | Hold::NotReady) => Some(Remover::Other),
-            _ if node.leaving_since.is_some() => Some(Remover::Autoscaler),
+            Some(NodeHold::Cordoned | NodeHold::NotReady) => Some(Remover::Other),
+            _ if node.draining_since.is_some() => Some(Remover::Autoscaler),
             _ if node.to.is_some() => Some(Remover::Other),
             _ => None,
         };
     }
 
     /// Notes that the pod has disappeared from the recording.
-    fn mark_gone(&mut self, at: Millis, nodes: &mut Nodes) {
+    fn mark_gone(&mut self, at: Millis, nodes: &mut NodeTracker) {
         self.mark_ended(at, nodes);
         self.gone_at = Some(at);
         if let Some(node) = self.last_node() {
-            nodes.lives[node].emptied_at = at;
+            nodes.entries[node].emptied_at = at;
         }
     }
 
@@ -352,7 +353,7 @@ impl PodLife {
 }
 
 /// Links each pod that left a node during its removal to the pod that its controller created in its place.
-fn link_successors(pods: &mut [PodLife]) {
+fn link_successors(pods: &mut [RecordedPod]) {
     let mut by_owner: BTreeMap<Arc<str>, Vec<usize>> = BTreeMap::new();
     for (index, pod) in pods.iter().enumerate() {
         if let Some(owner) = &pod.owner {
@@ -373,9 +374,9 @@ fn link_successors(pods: &mut [PodLife]) {
 }
 
 /// The first of `siblings` that was created around the end of the pod at `index`, and could replace it.
-fn find_successor(pods: &[PodLife], siblings: &[usize], index: usize) -> Option<usize> {
+fn find_successor(pods: &[RecordedPod], siblings: &[usize], index: usize) -> Option<usize> {
     let pod = &pods[index];
-    let earliest = between(SUCCESSOR_EARLY, pod.ended_at?);
+    let earliest = time_between(SUCCESSOR_EARLY, pod.ended_at?);
     let latest = Millis(pod.gone_at.unwrap_or(Millis::NEVER).0 + SUCCESSOR_LATE.0);
 
     let first = siblings.partition_point(|&other| other <= index || pods[other].created_at < earliest);
@@ -397,14 +398,14 @@ fn simulated_eviction(eviction: Eviction) -> Eviction {
 }
 
 /// The versions of a PodDisruptionBudget, without the brief dips that the recorded evictions and rollouts caused.
-fn without_dips(versions: &[(Millis, Option<Budget>)]) -> Vec<&(Millis, Option<Budget>)> {
+fn without_dips(versions: &[(Millis, Option<DisruptionBudget>)]) -> Vec<&(Millis, Option<DisruptionBudget>)> {
     let ends = versions.iter().skip(1).map(|(at, _)| *at).chain([Millis::NEVER]);
-    let mut kept: Vec<&(Millis, Option<Budget>)> = Vec::new();
+    let mut kept: Vec<&(Millis, Option<DisruptionBudget>)> = Vec::new();
     for (version, until) in versions.iter().zip(ends) {
         if let (at, Some(new)) = version
             && let Some((_, Some(old))) = kept.last()
         {
-            let is_dip = between(*at, until) < BUDGET_DIP_MAX && new.allowed < old.allowed;
+            let is_dip = time_between(*at, until) < BUDGET_DIP_MAX && new.allowed < old.allowed;
             if is_dip || new == old {
                 continue;
             }

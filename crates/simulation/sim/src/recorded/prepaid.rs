@@ -1,8 +1,8 @@
 //! Bills the prepaid machines of a replay, which cost the same whether or not they run. A pool is assumed to have paid for
 //! the most prepaid machines that it had at once.
 
-use super::case::Trial;
-use super::outcome::{Lease, rate};
+use super::case::ReplayCase;
+use super::outcome::{BilledSpan, hourly_rate};
 use ostler_model::Millis;
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -15,11 +15,11 @@ pub(super) struct Charge<'t> {
     pub(super) rate: f64,
 }
 
-impl Trial<'_> {
+impl ReplayCase<'_> {
     /// The hourly price that each pool with prepaid machines pays at least.
     pub(super) fn commitments(&self) -> BTreeMap<&str, f64> {
-        let spans = self.members().map(|member| {
-            Lease::new(member.offering, member.node.from..member.node.to.unwrap_or(self.history.length))
+        let spans = self.compared_nodes().map(|member| {
+            BilledSpan::new(member.offering, member.node.from..member.node.to.unwrap_or(self.history.length))
         });
         let prepaid = Vec::from_iter(spans.filter(|billed| self.fleet.is_prepaid(billed.offering)));
 
@@ -34,7 +34,7 @@ impl Trial<'_> {
     }
 
     /// The charges for the prepaid capacity that the nodes with these spans leave unused.
-    pub(super) fn unused_commitments(&self, spans: &[Lease]) -> Vec<Charge<'_>> {
+    pub(super) fn unused_commitments(&self, spans: &[BilledSpan]) -> Vec<Charge<'_>> {
         let mut unused = Vec::new();
         for (pool, committed) in self.commitments() {
             let below = self.prepaid_in_use(pool, spans).into_iter().filter(|charge| charge.rate < committed);
@@ -44,14 +44,14 @@ impl Trial<'_> {
     }
 
     /// The hourly price of the pool's prepaid machines among these spans, for each period of the recording.
-    fn prepaid_in_use<'t>(&self, pool: &'t str, spans: &[Lease]) -> Vec<Charge<'t>> {
+    fn prepaid_in_use<'t>(&self, pool: &'t str, spans: &[BilledSpan]) -> Vec<Charge<'t>> {
         let mut changes = BTreeMap::from([(Millis(0), 0.0), (self.history.length, 0.0)]);
         for billed in spans
             .iter()
             .filter(|billed| self.fleet.is_prepaid(billed.offering) && self.pool_name(billed) == pool)
         {
-            *changes.entry(billed.from).or_default() += rate(&self.fleet, billed.offering);
-            *changes.entry(billed.to).or_default() -= rate(&self.fleet, billed.offering);
+            *changes.entry(billed.from).or_default() += hourly_rate(&self.fleet, billed.offering);
+            *changes.entry(billed.to).or_default() -= hourly_rate(&self.fleet, billed.offering);
         }
 
         let mut rate = 0.0;
@@ -63,7 +63,7 @@ impl Trial<'_> {
         charges
     }
 
-    fn pool_name(&self, billed: &Lease) -> &str {
+    fn pool_name(&self, billed: &BilledSpan) -> &str {
         self.fleet.offerings[billed.offering].pool.name.as_str()
     }
 }

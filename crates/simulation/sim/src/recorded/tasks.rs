@@ -5,10 +5,10 @@
 //! oldest of them have ended. Resources that no such task explains are split into tasks of known shapes, or else into
 //! tasks of one GPU or one CPU each.
 
-use super::boots::between;
-use super::history::Moment;
-use super::nodes::Nodes;
-use crate::ray::Kind;
+use super::history::FrameTime;
+use super::nodes::NodeTracker;
+use super::timing::time_between;
+use crate::ray::WorkKind;
 use ostler_model::{Demand, Floor, Gang, GangId, Millis, NodeId, Quantity, Resources, Shape};
 use ostler_wire::changes::Frame;
 use std::cmp::Reverse;
@@ -25,16 +25,16 @@ const ROUNDING_ERROR: Quantity = Quantity::ten_thousandths(50);
 
 /// Equal pieces of Ray work that arrived together: tasks, a placement group, or a call of `request_resources`.
 #[derive(Debug, Clone)]
-pub(super) struct Request {
-    pub(super) kind: Kind,
+pub(super) struct RecordedWork {
+    pub(super) kind: WorkKind,
     pub(super) count: u64,
     pub(super) arrived_at: Millis,
     /// `None` if the work was still pending at the end.
     pub(super) started_at: Option<Millis>,
     /// How long the work ran within the recording. `None` if it never started.
-    pub(super) ran: Option<Millis>,
+    pub(super) run_time: Option<Millis>,
     /// Whether the work outlived the recording.
-    pub(super) is_open: bool,
+    pub(super) outlives_recording: bool,
     /// Whether the shape is a guess, because the work was never observed as pending.
     pub(super) is_guessed: bool,
 }
@@ -43,9 +43,9 @@ pub(super) struct Request {
 #[derive(Debug, Default)]
 pub(super) struct TaskHistory {
     /// In order of arrival.
-    pub(super) requests: Vec<Request>,
+    pub(super) requests: Vec<RecordedWork>,
     /// For each time that work became pending, how long it took until the first new node appeared.
-    pub(super) leads: Vec<Millis>,
+    pub(super) lead_times: Vec<Millis>,
     /// Whether a placement group had bundles of different shapes, and so had to be split.
     pub(super) has_mixed_gangs: bool,
 }
@@ -53,9 +53,11 @@ pub(super) struct TaskHistory {
 impl TaskHistory {
     /// The share of all run time whose shape is a guess, in percent.
     pub(super) fn guessed_percent(&self) -> u64 {
-        let work = self.requests.iter().filter(|request| !matches!(request.kind, Kind::Floor { .. }));
-        let time =
-            |request: &Request| u128::from(request.count) * u128::from(request.ran.unwrap_or_default().0);
+        let work =
+            self.requests.iter().filter(|request| !matches!(request.kind, WorkKind::RequestResources { .. }));
+        let time = |request: &RecordedWork| {
+            u128::from(request.count) * u128::from(request.run_time.unwrap_or_default().0)
+        };
         let all: u128 = work.clone().map(time).sum();
         let guessed: u128 = work.filter(|request| request.is_guessed).map(time).sum();
         (guessed * 100).checked_div(all).unwrap_or(0) as u64
@@ -116,7 +118,7 @@ struct ShapeTasks {
 
 /// Builds a [`TaskHistory`] frame by frame.
 #[derive(Debug, Default)]
-pub(super) struct TaskReading {
+pub(super) struct TaskTracker {
     /// The resources in use on each node.
     used: BTreeMap<NodeId, Resources>,
     /// What Ray last reported as pending.
@@ -133,24 +135,24 @@ pub(super) struct TaskReading {
     history: TaskHistory,
 }
 
-impl TaskReading {
+impl TaskTracker {
     /// The number of entries so far, which measures the memory in use.
     pub(super) const fn len(&self) -> usize {
         self.history.requests.len()
     }
 
     /// Applies the changes of a frame. `nodes` must have read the same frame before.
-    pub(super) fn read(&mut self, now: Moment, frame: Frame, nodes: &Nodes) {
-        let has_new_node = self.known_nodes < nodes.lives.len();
-        self.known_nodes = nodes.lives.len();
+    pub(super) fn read(&mut self, now: FrameTime, frame: Frame, nodes: &NodeTracker) {
+        let has_new_node = self.known_nodes < nodes.entries.len();
+        self.known_nodes = nodes.entries.len();
         if has_new_node && let Some(since) = self.pending_since.take() {
-            self.history.leads.push(between(since, now.at));
+            self.history.lead_times.push(time_between(since, now.at));
         }
         if frame.used.is_empty() && frame.demand.is_none() {
             return;
         }
 
-        for node in frame.used.gone_from(&self.used, frame.is_whole) {
+        for node in frame.used.removed_keys(&self.used, frame.is_whole) {
             self.used.remove(&node);
         }
         self.used.extend(frame.used.set);
@@ -168,7 +170,7 @@ impl TaskReading {
     }
 
     /// Stores what is pending, and begins to track its shapes and placement groups.
-    fn set_demand(&mut self, now: Moment, demand: Demand) {
+    fn set_demand(&mut self, now: FrameTime, demand: Demand) {
         let has_pending_work = |demand: &Demand| !demand.tasks.is_empty() || !demand.gangs.is_empty();
         if !has_pending_work(&demand) {
             self.pending_since = None;
@@ -225,7 +227,7 @@ impl TaskReading {
                 // If tasks started and ended between two observations, the observed tasks already account for their time.
                 let is_covered = batch.started_at == Some(at) && (was_running || found > 0);
                 if !is_covered {
-                    self.history.add(Kind::Task(shape.clone()), batch, at, false);
+                    self.history.add(WorkKind::Task(shape.clone()), batch, at, false);
                 }
             }
         }
@@ -277,7 +279,7 @@ impl TaskReading {
         let mut history = self.history;
         for (shape, tasks) in self.tasks {
             for batch in tasks.running.0.into_iter().chain(tasks.waiting.0) {
-                history.add(Kind::Task(shape.clone()), batch, end, true);
+                history.add(WorkKind::Task(shape.clone()), batch, end, true);
             }
         }
         for (gang, batch) in self.gangs.into_values() {
@@ -295,10 +297,18 @@ impl TaskReading {
 
 impl TaskHistory {
     /// Adds work that ended at `end`, or that was still there at the end of the recording if `is_open`.
-    fn add(&mut self, kind: Kind, batch: Batch, end: Millis, is_open: bool) {
+    fn add(&mut self, kind: WorkKind, batch: Batch, end: Millis, is_open: bool) {
         let Batch { count, arrived_at, started_at, is_guessed } = batch;
-        let ran = started_at.map(|at| if at < end { between(at, end) } else { UNOBSERVED_RUN_TIME });
-        self.requests.push(Request { kind, count, arrived_at, started_at, ran, is_open, is_guessed });
+        let ran = started_at.map(|at| if at < end { time_between(at, end) } else { UNOBSERVED_RUN_TIME });
+        self.requests.push(RecordedWork {
+            kind,
+            count,
+            arrived_at,
+            started_at,
+            run_time: ran,
+            outlives_recording: is_open,
+            is_guessed,
+        });
     }
 
     /// Adds a placement group. A simulated group has equal bundles, so this adds one group for each shape.
@@ -312,7 +322,7 @@ impl TaskHistory {
         self.has_mixed_gangs |= parts.len() > 1;
         for (shape, count) in parts {
             self.add(
-                Kind::Gang { strategy: gang.strategy, shape: shape.clone(), count },
+                WorkKind::PlacementGroup { strategy: gang.strategy, shape: shape.clone(), count },
                 batch,
                 end,
                 is_open,
@@ -324,7 +334,12 @@ impl TaskHistory {
     fn add_floor(&mut self, floor: &Floor, since: Millis, end: Millis, is_open: bool) {
         let batch = Batch { count: 1, arrived_at: since, started_at: Some(since), is_guessed: false };
         for task in &floor.tasks {
-            self.add(Kind::Floor { shape: task.shape.clone(), count: task.count }, batch, end, is_open);
+            self.add(
+                WorkKind::RequestResources { shape: task.shape.clone(), count: task.count },
+                batch,
+                end,
+                is_open,
+            );
         }
     }
 }

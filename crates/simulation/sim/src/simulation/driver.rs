@@ -8,8 +8,8 @@ use crate::cluster::AnyCluster;
 use crate::crash::CrashPoint;
 use crate::polars;
 use crate::process::{Process, SimAction};
-use ostler_engine::{Declined, Input, Output, Source};
-use ostler_lifecycle::Act;
+use ostler_engine::{DeclineReason, Input, Output, Source};
+use ostler_lifecycle::EffectKind;
 use ostler_model::{Timestamp, WorkloadId};
 use ostler_planner::{Plan, Snapshot, Vocabulary};
 use ostler_polars_scheduler as scheduler;
@@ -20,33 +20,33 @@ impl Simulation {
     pub(super) fn boot(&mut self) {
         self.incarnation += 1;
         let seed = self.scenario.seed.wrapping_mul(1000) + u64::from(self.incarnation);
-        match Process::new(&self.world, self.clock(), self.scenario.speed.poll, seed) {
-            Ok(process) => self.shell = Some(process),
+        match Process::new(&self.env, self.clock(), self.scenario.speed.poll, seed) {
+            Ok(process) => self.process = Some(process),
             Err(message) => return self.report_violation("store", message),
         }
-        self.trace.say(self.world.now, || "a new life begins".to_owned());
+        self.trace.log(self.env.now, || "a new life begins".to_owned());
 
-        self.reconfigured();
+        self.reload_config();
         let clock = self.clock();
-        if let Some(process) = &mut self.shell {
-            let actions = process.observe_all(clock, &self.world);
+        if let Some(process) = &mut self.process {
+            let actions = process.observe_all(clock, &self.env);
             self.perform(actions);
         }
     }
 
     /// Makes Ostler reload its configuration. Does nothing while Ostler is down.
-    pub fn reconfigured(&mut self) {
-        if let Some(process) = &self.shell {
-            let setups = process.setups(&self.world);
-            self.trace.log_suspended_pools(self.world.now, &setups);
+    pub fn reload_config(&mut self) {
+        if let Some(process) = &self.process {
+            let setups = process.setups(&self.env);
+            self.trace.log_suspended_pools(self.env.now, &setups);
             self.feed_engine(Input::Configured(setups));
         }
     }
 
     /// Makes Ostler observe a source at once, as when a workload signals a change. The next poll is postponed.
-    pub(crate) fn look_at(&mut self, source: Source) {
+    pub(crate) fn observe_now(&mut self, source: Source) {
         let clock = self.clock();
-        let action = self.shell.as_mut().and_then(|process| process.observe(clock, source));
+        let action = self.process.as_mut().and_then(|process| process.observe(clock, source));
         self.perform(action);
     }
 
@@ -58,12 +58,12 @@ impl Simulation {
             self.record_check_result(index, result);
         }
 
-        let Some(process) = &mut self.shell else { return };
+        let Some(process) = &mut self.process else { return };
         let outputs = process.handle_input(clock, input);
 
         // Any input can change which drains may continue.
-        for (workload, workload_env) in &mut self.world.sites {
-            if !self.world.mistakes.uses_wrong_cluster(workload)
+        for (workload, workload_env) in &mut self.env.workloads {
+            if !self.env.mistakes.uses_wrong_cluster(workload)
                 && let Some(cluster) = workload_env.cluster.kube_mut()
             {
                 cluster.drainer.permits = process.permitted_drains(workload);
@@ -74,9 +74,9 @@ impl Simulation {
             self.outputs += 1;
             let output_number = self.outputs;
             let is_write = matches!(output, Output::Commit { .. } | Output::Run { .. });
-            self.trace.log_output(&self.world, output_number, &output);
-            let actions = match &mut self.shell {
-                Some(process) => process.handle_output(clock, output, &self.world),
+            self.trace.log_output(&self.env, output_number, &output);
+            let actions = match &mut self.process {
+                Some(process) => process.handle_output(clock, output, &self.env),
                 None => Vec::new(),
             };
 
@@ -94,7 +94,7 @@ impl Simulation {
 
     /// Carries out the actions that the Ostler process has requested, in order.
     pub(super) fn perform(&mut self, actions: impl IntoIterator<Item = SimAction>) {
-        let now = self.world.now;
+        let now = self.env.now;
         for action in actions {
             let incarnation = self.incarnation;
             match action {
@@ -114,13 +114,13 @@ impl Simulation {
                 SimAction::Poll { delay, source, generation } => {
                     self.schedule(now + delay, QueuedEvent::Poll { incarnation, source, generation });
                 }
-                SimAction::Reconfigure => self.reconfigured(),
+                SimAction::Reconfigure => self.reload_config(),
                 SimAction::Publish(workload, plan) => self.publish_plan(workload, plan),
                 SimAction::ReplyToScheduler(workload, result) => {
                     let response = match result {
-                        Ok(()) => scheduler::Answer::Accepted,
-                        Err(Declined::Refused(_)) => scheduler::Answer::Failed,
-                        Err(_) => scheduler::Answer::TryAgain,
+                        Ok(()) => scheduler::Response::Accepted,
+                        Err(DeclineReason::Refused(_)) => scheduler::Response::Failed,
+                        Err(_) => scheduler::Response::TryAgain,
                     };
                     if let Some(AnyCluster::Polars(polars)) = self.cluster_mut(&workload) {
                         polars.receive_response(now, response);
@@ -139,31 +139,31 @@ impl Simulation {
             self.report_violation("again", message);
         }
         if let Some(snapshots) = &mut self.snapshots
-            && (self.keeps_quiet_snapshots || !plan.is_empty())
+            && (self.keeps_empty_plan_snapshots || !plan.is_empty())
         {
             snapshots.push(snapshot.clone());
         }
 
         let input = Box::new(Input::Planned { workload: snapshot.workload.clone(), plan });
         self.schedule_with_latency(
-            self.world.now,
+            self.env.now,
             QueuedEvent::Deliver { incarnation: self.incarnation, input },
         );
     }
 
     /// Passes a published plan to the checks, the trace, the workload's cluster and the caller's collections.
     fn publish_plan(&mut self, workload: WorkloadId, plan: Arc<Plan>) {
-        let now = self.world.now;
+        let now = self.env.now;
         for index in 0..self.checks.len() {
             let result = self.checks[index].on_publish(&workload, &plan);
             self.record_check_result(index, result);
         }
-        if let Some(workload_env) = self.world.sites.get(&workload) {
-            self.trace.log_plan(now, &workload, &plan, Vocabulary::of(&workload_env.setup.policy));
+        if let Some(workload_env) = self.env.workloads.get(&workload) {
+            self.trace.log_plan(now, &workload, &plan, Vocabulary::from_policy(&workload_env.setup.policy));
         }
 
-        self.world.mistakes.record_former_head(&workload, &plan);
-        if !self.world.mistakes.uses_wrong_cluster(&workload)
+        self.env.mistakes.record_former_head(&workload, &plan);
+        if !self.env.mistakes.uses_wrong_cluster(&workload)
             && let Some(AnyCluster::Kube(cluster)) = self.cluster_mut(&workload)
         {
             cluster.apply_report(now, &plan.report);
@@ -181,32 +181,32 @@ impl Simulation {
     /// Converts the deadline of a drain from Ostler's clock to the cluster's clock, which has no skew.
     fn remove_skew_from_deadline(&self, call: &mut Call) {
         if let Call::RunEffect(_, effect, _) = call
-            && let Act::Drain { deadline: Some(deadline), .. } = &mut effect.act
+            && let EffectKind::Drain { deadline: Some(deadline), .. } = &mut effect.kind
         {
             *deadline = Timestamp(deadline.0.saturating_sub_signed(self.clock_skew_ms));
         }
     }
 
     fn cluster_mut(&mut self, workload: &WorkloadId) -> Option<&mut AnyCluster> {
-        self.world.sites.get_mut(workload).map(|workload_env| &mut workload_env.cluster)
+        self.env.workloads.get_mut(workload).map(|workload_env| &mut workload_env.cluster)
     }
 
     /// Serves the calls that the schedulers of Polars clusters make to Ostler.
     pub(super) fn serve_polars_schedulers(&mut self) {
-        let now = self.world.now;
+        let now = self.env.now;
         let clock = self.clock();
         let is_awake = self.paused_until <= now;
 
-        for workload in self.world.polars_workloads() {
+        for workload in self.env.polars_workloads() {
             while let Some(AnyCluster::Polars(polars)) = self.cluster_mut(&workload)
                 && let Some(call) = polars.next_call(now)
             {
-                let is_reachable = is_awake && !self.world.mistakes.uses_wrong_cluster(&workload);
-                let process = if is_reachable { self.shell.as_mut() } else { None };
+                let is_reachable = is_awake && !self.env.mistakes.uses_wrong_cluster(&workload);
+                let process = if is_reachable { self.process.as_mut() } else { None };
                 let response = match (call, process) {
                     (scheduler::Call::ScaleTo { amount, keep, delete }, Some(process)) => {
                         self.trace
-                            .say(now, || format!("scale_to {amount}, keep {keep:?}, delete {delete:?}"));
+                            .log(now, || format!("scale_to {amount}, keep {keep:?}, delete {delete:?}"));
                         let request = polars::scale_request(amount, &keep, &delete);
                         let input = process.scale_request(clock, &workload, request);
                         self.feed_engine(input);
@@ -215,17 +215,17 @@ impl Simulation {
                     }
                     (scheduler::Call::Config, Some(process)) => match process.scale(clock, &workload) {
                         Some(scale) => {
-                            scheduler::Answer::Config(scale.desired, scale.available, scale.min, scale.max)
+                            scheduler::Response::Config(scale.desired, scale.available, scale.min, scale.max)
                         }
-                        None => scheduler::Answer::TryAgain,
+                        None => scheduler::Response::TryAgain,
                     },
-                    (_, None) => scheduler::Answer::TryAgain,
+                    (_, None) => scheduler::Response::TryAgain,
                 };
 
                 if let Some(AnyCluster::Polars(polars)) = self.cluster_mut(&workload) {
                     polars.receive_response(now, response);
                 }
-                if response == scheduler::Answer::TryAgain {
+                if response == scheduler::Response::TryAgain {
                     // The scheduler retries at a later tick.
                     break;
                 }

@@ -9,11 +9,11 @@ use crate::call::{Call, Reply};
 use crate::check::{self, Check};
 use crate::cluster::AnyCluster;
 use crate::crash::CrashPoint;
+use crate::environment::{Environment, START, format_elapsed};
 use crate::process::Process;
 use crate::random::Random;
 use crate::trace::Trace;
-use crate::world::{START, World, format_elapsed};
-use ostler_config::scenario::{Clock, Event, Found, Pause, Restart, Scenario};
+use ostler_config::scenario::{Clock, Event, Pause, Restart, Scenario, SurvivingRecords};
 use ostler_engine::{Input, Source};
 use ostler_model::{Millis, Timestamp, WorkloadId};
 use ostler_planner::{Note, Plan, Snapshot};
@@ -30,14 +30,14 @@ const LARGE_FLEET_SIZE: usize = 100;
 #[derive(Debug)]
 pub struct Simulation {
     /// Everything outside the Ostler process.
-    pub world: World,
+    pub env: Environment,
     pub trace: Trace,
     /// The latest published plan of each workload.
     pub plans: BTreeMap<WorkloadId, Arc<Plan>>,
     /// Set to `Some` to collect the snapshot of each plan that changes something, as `ostler run --record` does.
     pub snapshots: Option<Vec<Arc<Snapshot>>>,
     /// Whether `snapshots` also collects the snapshots of empty plans.
-    pub keeps_quiet_snapshots: bool,
+    pub keeps_empty_plan_snapshots: bool,
     /// Set to `Some` to collect the notes of all published plans.
     pub notes: Option<Vec<Note>>,
     /// Set to `Some` to collect the published plans. The caller may empty the list at any time.
@@ -50,7 +50,7 @@ pub struct Simulation {
     /// The outputs at which Ostler is killed.
     pub(crate) crashes: Vec<CrashPoint>,
     /// The running Ostler process, or `None` while Ostler is down.
-    pub(crate) shell: Option<Process>,
+    pub(crate) process: Option<Process>,
     /// The number of the latest incarnation.
     pub(crate) incarnation: u32,
     /// Killed incarnations whose in-flight calls still reach their destination.
@@ -72,7 +72,7 @@ pub struct Simulation {
     pub(crate) checks_idempotence: bool,
     pub(crate) last_check: LastCheck,
     /// The first invariant violation, which ends the run.
-    pub(crate) violation: Option<Broken>,
+    pub(crate) violation: Option<Violation>,
     /// If `Some`, collects a crashed copy of the simulation for each crash point that the run passes.
     pub(crate) forks: Option<Vec<(CrashPoint, Simulation)>>,
 }
@@ -87,20 +87,20 @@ pub(crate) struct LastCheck {
 
 /// A violation of an invariant.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Broken {
+pub struct Violation {
     pub at: Timestamp,
     /// The name of the check that found the violation.
     pub check: &'static str,
-    pub what: String,
+    pub message: String,
 }
 
-impl fmt::Display for Broken {
+impl fmt::Display for Violation {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "at {}: {} [{}]", format_elapsed(self.at), self.what, self.check)
+        write!(f, "at {}: {} [{}]", format_elapsed(self.at), self.message, self.check)
     }
 }
 
-impl std::error::Error for Broken {}
+impl std::error::Error for Violation {}
 
 /// An entry of the event queue. Events that belong to an incarnation are dropped once that incarnation is killed,
 /// except for its late calls.
@@ -128,17 +128,17 @@ impl Simulation {
     /// Sets up a run of the scenario at [`START`], with all checks enabled.
     pub fn new(scenario: Scenario) -> Self {
         let mut simulation = Self {
-            world: World::new(&scenario),
+            env: Environment::new(&scenario),
             trace: Trace::default(),
             plans: BTreeMap::new(),
             snapshots: None,
-            keeps_quiet_snapshots: false,
+            keeps_empty_plan_snapshots: false,
             notes: None,
             published: None,
             changed_at: START,
             outputs: 0,
             crashes: Vec::new(),
-            shell: None,
+            process: None,
             incarnation: 0,
             incarnations_with_late_calls: BTreeSet::new(),
             first_incarnation_on_store: 0,
@@ -161,7 +161,7 @@ impl Simulation {
             let scheduled = &simulation.scenario.timeline[index];
             let at = START + scheduled.at;
             // A restart on an old store needs a backup that is taken `age` earlier.
-            if let Event::Restart(Restart { records: Found::Old, age, .. }) = &scheduled.event {
+            if let Event::Restart(Restart { records: SurvivingRecords::Old, age, .. }) = &scheduled.event {
                 let backup_at = (at - *age).max(START);
                 simulation.schedule(backup_at, QueuedEvent::BackUp(index));
             }
@@ -181,15 +181,15 @@ impl Simulation {
     }
 
     /// Disables the check whose [`Check::name`] is `name`.
-    pub fn turn_off_check(&mut self, name: &str) {
+    pub fn disable_check(&mut self, name: &str) {
         self.checks.retain(|check| check.name() != name);
     }
 
     /// Skips the availability, cost and utilization statistics of Kubernetes clusters, which are slow to compute.
-    pub fn without_books(mut self) -> Self {
-        for workload_env in self.world.sites.values_mut() {
+    pub fn without_statistics(mut self) -> Self {
+        for workload_env in self.env.workloads.values_mut() {
             if let AnyCluster::Kube(cluster) = &mut workload_env.cluster {
-                cluster.skips_books = true;
+                cluster.skips_statistics = true;
             }
         }
         self
@@ -200,7 +200,7 @@ impl Simulation {
         let offset = origin.since(START);
         self.queue =
             self.queue.into_iter().map(|((at, sequence), event)| ((at + offset, sequence), event)).collect();
-        self.world.advance(origin);
+        self.env.advance(origin);
         self
     }
 
@@ -208,7 +208,7 @@ impl Simulation {
     ///
     /// # Errors
     /// The first invariant violation.
-    pub fn run(&mut self) -> Result<(), Broken> {
+    pub fn run(&mut self) -> Result<(), Violation> {
         self.run_until(START + self.scenario.end)
     }
 
@@ -216,24 +216,24 @@ impl Simulation {
     ///
     /// # Errors
     /// The first invariant violation.
-    pub fn run_until(&mut self, end: Timestamp) -> Result<(), Broken> {
-        while self.next(end)? {}
+    pub fn run_until(&mut self, end: Timestamp) -> Result<(), Violation> {
+        while self.run_next_event(end)? {}
         Ok(())
     }
 
     /// Removes and returns the recorded violation, so that the run can continue and show its consequences.
-    pub fn forgive(&mut self) -> Option<Broken> {
+    pub fn take_violation(&mut self) -> Option<Violation> {
         self.violation.take()
     }
 
     /// Runs the next event. If none is due by `end`, advances the time to `end` and returns `false`.
-    pub(crate) fn next(&mut self, end: Timestamp) -> Result<bool, Broken> {
+    pub(crate) fn run_next_event(&mut self, end: Timestamp) -> Result<bool, Violation> {
         let Some(entry) = self.queue.first_entry().filter(|entry| entry.key().0 <= end) else {
-            self.world.advance(end);
+            self.env.advance(end);
             return Ok(false);
         };
         let ((at, _), event) = entry.remove_entry();
-        self.world.advance(at);
+        self.env.advance(at);
 
         let affects_environment =
             matches!(event, QueuedEvent::Tick | QueuedEvent::CallArrives { .. } | QueuedEvent::Timeline(_));
@@ -263,11 +263,11 @@ impl Simulation {
 
     /// The time on Ostler's clock, which includes the skew.
     pub(crate) fn clock(&self) -> Timestamp {
-        Timestamp(self.world.now.0.saturating_add_signed(self.clock_skew_ms))
+        Timestamp(self.env.now.0.saturating_add_signed(self.clock_skew_ms))
     }
 
     fn handle_event(&mut self, event: QueuedEvent) {
-        let now = self.world.now;
+        let now = self.env.now;
 
         // A frozen process handles its events when it resumes. Calls that it has already sent still arrive.
         let is_for_process = matches!(
@@ -281,7 +281,7 @@ impl Simulation {
 
         match event {
             QueuedEvent::Tick => {
-                self.world.turn();
+                self.env.step_clusters();
                 self.serve_polars_schedulers();
                 self.undo_operator_actions();
                 self.advance_mistake();
@@ -289,18 +289,18 @@ impl Simulation {
                 self.schedule(now + Millis(interval_ms.clamp(200, 6000)), QueuedEvent::Tick);
             }
             QueuedEvent::Timeline(index) => self.apply_timeline_event(index),
-            QueuedEvent::BackUp(index) => self.world.stores.back_up(index),
+            QueuedEvent::BackUp(index) => self.env.store.back_up(index),
             QueuedEvent::Boot => self.boot(),
             QueuedEvent::CallArrives { incarnation, call } if self.is_delivered(incarnation, &call) => {
                 self.trace.log_call(now, &call);
-                let (replied_at, reply) = self.world.serve(call);
+                let (replied_at, reply) = self.env.serve(call);
                 let reply = Box::new(reply);
                 self.schedule_with_latency(replied_at, QueuedEvent::ReplyArrives { incarnation, reply });
             }
             QueuedEvent::ReplyArrives { incarnation, reply } if self.is_alive(incarnation) => {
                 let clock = self.clock();
-                let Some(process) = &mut self.shell else { return };
-                let reaction = process.handle_reply(clock, *reply, &self.world);
+                let Some(process) = &mut self.process else { return };
+                let reaction = process.handle_reply(clock, *reply, &self.env);
                 self.perform(reaction.actions);
                 if let Some(input) = reaction.input {
                     self.feed_engine(input);
@@ -311,7 +311,8 @@ impl Simulation {
             }
             QueuedEvent::Poll { incarnation, source, generation } if self.is_alive(incarnation) => {
                 let clock = self.clock();
-                let action = self.shell.as_mut().and_then(|process| process.poll(clock, source, generation));
+                let action =
+                    self.process.as_mut().and_then(|process| process.poll(clock, source, generation));
                 self.perform(action);
             }
             // The event belongs to an incarnation that has been killed.
@@ -323,7 +324,7 @@ impl Simulation {
     }
 
     pub(crate) fn is_alive(&self, incarnation: u32) -> bool {
-        self.shell.is_some() && incarnation == self.incarnation
+        self.process.is_some() && incarnation == self.incarnation
     }
 
     /// Whether a call of this incarnation reaches its destination. A late commit to a replaced store does not.
@@ -340,14 +341,14 @@ impl Simulation {
     fn apply_timeline_event(&mut self, index: usize) {
         let scenario = self.scenario.clone();
         let Some(scheduled) = scenario.timeline.get(index) else { return };
-        self.trace.log_timeline_event(self.world.now, scheduled);
+        self.trace.log_timeline_event(self.env.now, scheduled);
 
         match &scheduled.event {
             Event::Restart(Restart { records, late_calls, .. }) => self.restart(index, *records, *late_calls),
             Event::Pause(Pause { lasts, .. }) => {
-                self.paused_until = self.paused_until.max(self.world.now + *lasts);
-                self.world.faults_until = self.world.faults_until.max(self.paused_until);
-                for cluster in self.world.kube_clusters() {
+                self.paused_until = self.paused_until.max(self.env.now + *lasts);
+                self.env.faults_until = self.env.faults_until.max(self.paused_until);
+                for cluster in self.env.kube_clusters() {
                     cluster.drainer.suspended_until = self.paused_until;
                 }
             }
@@ -360,17 +361,17 @@ impl Simulation {
             Event::Clock(Clock { forward, back, .. }) => {
                 self.clock_skew_ms =
                     self.clock_skew_ms.saturating_add_unsigned(forward.0).saturating_sub_unsigned(back.0);
-                let now = self.world.now;
-                for cluster in self.world.kube_clusters() {
+                let now = self.env.now;
+                for cluster in self.env.kube_clusters() {
                     cluster.record_clock_step(now, *forward);
                 }
-                self.world.faults_until = self.world.faults_until.max(self.world.now);
+                self.env.faults_until = self.env.faults_until.max(self.env.now);
             }
             event => {
-                let config_changed = self.world.apply_event(scheduled.workload.as_ref(), event);
+                let config_changed = self.env.apply_event(scheduled.workload.as_ref(), event);
                 if config_changed {
                     self.record_reconfiguration();
-                    self.reconfigured();
+                    self.reload_config();
                 }
             }
         }
@@ -379,10 +380,10 @@ impl Simulation {
     /// For each workload whose configuration has just changed, records what the `bounds` check needs to recognize
     /// launches that were decided earlier.
     fn record_reconfiguration(&mut self) {
-        let now = self.world.now;
+        let now = self.env.now;
         let clock = self.clock();
         for workload_env in
-            self.world.sites.values_mut().filter(|workload_env| workload_env.reconfigured_at == now)
+            self.env.workloads.values_mut().filter(|workload_env| workload_env.reconfigured_at == now)
         {
             // The check compares this with the times in instance records, which come from Ostler's clock.
             workload_env.reconfigured_at = clock;
@@ -393,17 +394,17 @@ impl Simulation {
     fn check_invariants(&mut self) {
         // With a large fleet the checks would dominate the run time, so run them only after a change of machines or
         // records, and otherwise once per poll interval.
-        let is_large = self.world.machines().count() > LARGE_FLEET_SIZE;
+        let is_large = self.env.machines().count() > LARGE_FLEET_SIZE;
         if is_large
-            && self.last_check.changes == self.world.changes
-            && self.world.now.since(self.last_check.at) < self.scenario.speed.poll
+            && self.last_check.changes == self.env.changes
+            && self.env.now.since(self.last_check.at) < self.scenario.speed.poll
         {
             return;
         }
 
-        self.last_check = LastCheck { at: self.world.now, changes: self.world.changes };
+        self.last_check = LastCheck { at: self.env.now, changes: self.env.changes };
         for index in 0..self.checks.len() {
-            let result = self.checks[index].after_event(&self.world);
+            let result = self.checks[index].after_event(&self.env);
             self.record_check_result(index, result);
         }
     }
@@ -417,8 +418,8 @@ impl Simulation {
 
     /// Logs a violation, and records it unless an earlier one is recorded.
     pub(crate) fn report_violation(&mut self, check: &'static str, message: String) {
-        self.trace.say(self.world.now, || format!("BROKEN {check}: {message}"));
-        let at = self.world.now;
-        self.violation.get_or_insert(Broken { at, check, what: message });
+        self.trace.log(self.env.now, || format!("BROKEN {check}: {message}"));
+        let at = self.env.now;
+        self.violation.get_or_insert(Violation { at, check, message });
     }
 }

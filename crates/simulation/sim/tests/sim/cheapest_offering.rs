@@ -63,7 +63,7 @@ fn a_thousand_pods_each_get_the_cheapest_offering() {
         world.run(Millis::secs(5));
 
         let site = world.site();
-        let bought: Vec<_> = site.records.values().filter_map(|one| site.pool(one.offering())).collect();
+        let bought: Vec<_> = site.records.values().filter_map(|one| site.offering(one.offering())).collect();
         assert_eq!(bought.len(), cheapest.iter().count(), "seed {seed}: {:?}", app.spec);
         if let Some(cheapest) = cheapest {
             let premium =

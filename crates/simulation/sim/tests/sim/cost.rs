@@ -30,7 +30,7 @@ timeline:
     simulation.run().unwrap_or_else(|broken| panic!("{broken}"));
     let report = &simulation.plans.values().next().expect("there is a plan").report;
     let mut pools: BTreeMap<&str, u32> = BTreeMap::new();
-    report.instances.iter().for_each(|one| *pools.entry(one.pool.as_str()).or_default() += 1);
+    report.instances.iter().for_each(|one| *pools.entry(one.offering.as_str()).or_default() += 1);
     let last = report.last_launch.expect("the launch is remembered");
     expected.assert_eq(&format!("{pools:?} {}", last.text(Vocabulary::Kubernetes)));
 }

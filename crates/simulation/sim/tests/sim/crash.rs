@@ -2,7 +2,7 @@
 //! without a crash.
 #![allow(clippy::print_stdout, reason = "whoever looks into one run wants to see it")]
 
-use ostler_sim::{Broken, CrashMode, CrashPoint, End, Simulation, load_scenario};
+use ostler_sim::{CrashMode, CrashPoint, FinalState, Simulation, Violation, load_scenario};
 use std::fmt::Write as _;
 use std::path::Path;
 
@@ -16,11 +16,18 @@ fn simulation(text: &str) -> Simulation {
 fn check(text: &str) {
     let mut undisturbed = simulation(text);
     undisturbed.run().unwrap_or_else(|broken| panic!("without a crash: {broken}"));
-    let undisturbed = End::of(&undisturbed.world);
-    assert_eq!((undisturbed.unowned, undisturbed.empty, undisturbed.failures_by_us), (0, 0, 0));
+    let undisturbed = FinalState::from_environment(&undisturbed.env);
+    assert_eq!(
+        (
+            undisturbed.machines_without_record,
+            undisturbed.records_without_machine,
+            undisturbed.failures_by_ostler
+        ),
+        (0, 0, 0)
+    );
     let mut wrong = String::new();
     let mut crashes = 0;
-    let visit = |point: CrashPoint, result: Result<End, Broken>| {
+    let visit = |point: CrashPoint, result: Result<FinalState, Violation>| {
         crashes += 1;
         let what = match result {
             Ok(end) if end == undisturbed => return,
@@ -30,7 +37,7 @@ fn check(text: &str) {
         writeln!(wrong, "CRASH={}:{:?}  {what}", point.output, point.mode).expect("a string takes all");
     };
     let scenario = load_scenario(text, Path::new("scenario")).expect("it was read before");
-    let end = Simulation::each_crash(scenario, visit);
+    let end = Simulation::run_with_each_crash(scenario, visit);
     assert_eq!(end.as_ref(), Ok(&undisturbed), "the same scenario ends in the same way");
     assert!(crashes >= 100, "only {crashes} crashes: the scenario is too short to say anything");
     assert!(wrong.is_empty(), "without a crash: {undisturbed}\nsee `one_crash` below:\n{wrong}");
@@ -64,7 +71,7 @@ worlds! {
 fn one_crash() {
     let file = std::env::var("FILE").expect("FILE names a scenario");
     let mut simulation = simulation(&std::fs::read_to_string(&file).expect("FILE can be read"));
-    simulation.trace.wanted = true;
+    simulation.trace.is_enabled = true;
     if let Some((output, mode)) = std::env::var("CRASH").ok().as_deref().and_then(|text| text.split_once(':'))
     {
         let mode =
@@ -72,6 +79,6 @@ fn one_crash() {
         simulation.crash_at(CrashPoint { output: output.parse().expect("a number"), mode });
     }
     let result = simulation.run();
-    println!("{}{}", simulation.trace, End::of(&simulation.world));
+    println!("{}{}", simulation.trace, FinalState::from_environment(&simulation.env));
     result.unwrap_or_else(|broken| panic!("{broken}"));
 }

@@ -19,7 +19,8 @@ fn check(days: &[(String, String)]) {
                 while let Some((name, day)) = days.get(next.fetch_add(1, Ordering::Relaxed)) {
                     let (result, simulation) = play(day, false);
                     let wrong = result.err().map(|broken| broken.to_string()).into_iter();
-                    let wrong = wrong.chain(simulation.unmet()).map(|what| format!("{name} {what}"));
+                    let wrong =
+                        wrong.chain(simulation.unmet_expectations()).map(|what| format!("{name} {what}"));
                     failed.lock().expect("no panic").extend(wrong);
                 }
             });
@@ -92,10 +93,10 @@ fn endless_renewals_keep_every_promise() {
         let scenario = load_scenario(&day, Path::new(&name)).unwrap_or_else(|problems| panic!("{problems}"));
         let mut simulation = Simulation::new(scenario);
         assert_eq!(simulation.run(), Ok(()), "{name}");
-        simulation.world.heal();
-        assert_eq!(simulation.run_until(simulation.world.now + Millis::secs(900)), Ok(()), "{name}");
-        assert_eq!(simulation.unmet(), [""; 0], "{name}");
-        simulation.world.sites.values_mut().for_each(|site| site.cluster.clear_demand());
+        simulation.env.clear_faults();
+        assert_eq!(simulation.run_until(simulation.env.now + Millis::secs(900)), Ok(()), "{name}");
+        assert_eq!(simulation.unmet_expectations(), [""; 0], "{name}");
+        simulation.env.workloads.values_mut().for_each(|site| site.cluster.clear_demand());
         assert_eq!(simulation.settle(Millis::secs(100), Millis::secs(3600)), Ok(()), "{name}");
     }
 }

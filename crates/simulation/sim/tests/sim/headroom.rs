@@ -47,7 +47,7 @@ timeline:
 /// Plays until this minute.
 fn play(simulation: &mut Simulation, minute: u64) -> Score {
     simulation.run_until(START + Millis::secs(60 * minute)).unwrap_or_else(|broken| panic!("{broken}"));
-    Score::of(&simulation.world)
+    Score::from_environment(&simulation.env)
 }
 
 fn headroom(simulation: &Simulation) -> Option<HeadroomReport> {
@@ -69,12 +69,12 @@ fn jobs_that_keep_coming_find_a_spare_node_which_goes_when_they_stop() {
         assert_eq!(score.machines, 11, "{kind}");
         let cpu = if kind == "ray" { "CPU" } else { "cpu" };
         assert_eq!(
-            headroom(&with).expect("it is reported").text(Vocabulary::of_kind(kind)),
+            headroom(&with).expect("it is reported").text(Vocabulary::from_kind(kind)),
             format!("Headroom: 1 × {{{cpu}: 4}}, with 1 spare node for 1 per hour")
         );
         play(&mut with, 70);
-        assert_eq!(with.world.machines().count(), 0, "{kind}");
-        assert_eq!(headroom(&with), Some(HeadroomReport { places: vec![], machines: 0, price: Price::ZERO }));
+        assert_eq!(with.env.machines().count(), 0, "{kind}");
+        assert_eq!(headroom(&with), Some(HeadroomReport { slots: vec![], machines: 0, price: Price::ZERO }));
     }
 }
 
@@ -91,7 +91,7 @@ fn jobs_that_take_over_the_room_of_others_are_no_growth() {
     for kind in KINDS {
         let mut simulation = simulation(kind, AUTO, &jobs);
         play(&mut simulation, 33);
-        assert_eq!(headroom(&simulation).expect("it is reported").places, [], "{kind}");
+        assert_eq!(headroom(&simulation).expect("it is reported").slots, [], "{kind}");
     }
 }
 
@@ -134,7 +134,7 @@ fn small_jobs_do_not_keep_a_large_node_that_is_their_only_headroom() {
     play(&mut simulation, 25);
     let report = &simulation.plans.values().next().expect("there is a plan").report;
     let running = report.instances.iter().filter(|one| one.state == StateName::Running);
-    assert_eq!(running.map(|one| one.pool.as_str()).collect::<BTreeSet<_>>(), ["small"].into());
+    assert_eq!(running.map(|one| one.offering.as_str()).collect::<BTreeSet<_>>(), ["small"].into());
 }
 
 #[test]
@@ -208,7 +208,7 @@ fn assert_launches_end(seeds: impl IntoIterator<Item = u64>) {
         let launched = [35, 45].map(|minute| {
             simulation
                 .run_until(START + Millis::secs(60 * minute))
-                .map(|()| Score::of(&simulation.world).machines)
+                .map(|()| Score::from_environment(&simulation.env).machines)
         });
         if !matches!(launched, [Ok(early), Ok(late)] if early == late) {
             failed.push(format!("# Seed {seed}: {launched:?}\n{text}"));

@@ -3,7 +3,7 @@
 
 use crate::kube_harness::KubeWorld;
 use expect_test::expect;
-use ostler_config::scenario::Habits;
+use ostler_config::scenario::MachineBehaviour;
 use ostler_lifecycle::StateName;
 use ostler_model::kube::{Taint, TaintEffect};
 use ostler_model::{FailureClass, Millis, Quantity};
@@ -12,7 +12,7 @@ use ostler_sim::kube::App;
 
 /// Every pod that is wanted is there and placed.
 fn settled(world: &KubeWorld) -> bool {
-    world.cluster().apps.iter().all(|(name, app)| world.cluster().placed(name) == app.replicas)
+    world.cluster().apps.iter().all(|(name, app)| world.cluster().scheduled_count(name) == app.replicas)
 }
 
 fn minutes(n: u64) -> Millis {
@@ -30,10 +30,10 @@ fn small(max: u32) -> KubeWorld {
 fn pods_bring_nodes_and_nodes_go_with_them() {
     let mut world = small(10);
     world.app("web", App::new("web", 4, 1000, 512));
-    world.until("four pods run", minutes(5), |w| w.cluster().placed("web") == 4);
+    world.until("four pods run", minutes(5), |w| w.cluster().scheduled_count("web") == 4);
     assert_eq!(world.made(), 1, "four pods of one core on one node");
     world.scale("web", 8);
-    world.until("eight pods run", minutes(5), |w| w.cluster().placed("web") == 8);
+    world.until("eight pods run", minutes(5), |w| w.cluster().scheduled_count("web") == 8);
     assert_eq!(world.made(), 2);
     world.scale("web", 0);
     world.until("no node is left", minutes(5), |w| w.machines() == 0);
@@ -56,12 +56,12 @@ fn a_pod_too_large_for_every_pool_brings_nothing() {
 #[test]
 fn nodes_on_their_way_count() {
     let mut world = small(10);
-    world.habits("general", Habits { boot: minutes(2), ..KubeWorld::usual() });
+    world.habits("general", MachineBehaviour { boot: minutes(2), ..KubeWorld::usual() });
     for replicas in 1..=8 {
         world.app("web", App::new("web", replicas, 1000, 512));
         world.run(Millis::secs(5));
     }
-    world.until("eight pods run", minutes(5), |w| w.cluster().placed("web") == 8);
+    world.until("eight pods run", minutes(5), |w| w.cluster().scheduled_count("web") == 8);
     world.run(minutes(10));
     assert_eq!(world.made(), 2, "{}", world.picture());
 }
@@ -72,12 +72,12 @@ fn a_refusal_is_answered_elsewhere_at_once() {
     let mut world = KubeWorld::new();
     world.pool("spot", 4, 16, 30, 10);
     world.pool("on-demand", 4, 16, 100, 10);
-    let sold_out = Habits { refuse: Some(FailureClass::OutOfCapacity), ..KubeWorld::usual() };
+    let sold_out = MachineBehaviour { refuse: Some(FailureClass::OutOfCapacity), ..KubeWorld::usual() };
     world.habits("spot", sold_out);
     world.app("web", App::new("web", 10, 1000, 512));
     world.run(Millis::secs(15));
     assert_eq!(world.count("on-demand"), 3, "{}", world.picture());
-    world.until("ten pods run", minutes(5), |w| w.cluster().placed("web") == 10);
+    world.until("ten pods run", minutes(5), |w| w.cluster().scheduled_count("web") == 10);
     world.run(minutes(60));
     assert!(world.asked("spot") <= 60, "{}", world.picture());
     assert_eq!(world.count("on-demand"), 3);
@@ -90,9 +90,9 @@ fn partial_success_falls_back() {
     world.kube().expander = ostler_model::kube::Expander::Priority;
     world.pool("spot", 4, 16, 30, 100).pool_mut().priority = 100;
     world.pool("on-demand", 4, 16, 100, 100).pool_mut().priority = 10;
-    world.habits("spot", Habits { stock: Some(5), ..KubeWorld::usual() });
+    world.habits("spot", MachineBehaviour { stock: Some(5), ..KubeWorld::usual() });
     world.app("web", App::new("web", 40, 1000, 512));
-    world.until("all pods run", minutes(5), |w| w.cluster().placed("web") == 40);
+    world.until("all pods run", minutes(5), |w| w.cluster().scheduled_count("web") == 40);
     assert_eq!((world.count("spot"), world.count("on-demand")), (5, 5), "{}", world.picture());
 }
 
@@ -102,11 +102,11 @@ fn a_node_that_never_becomes_ready_is_replaced_elsewhere() {
     let mut world = KubeWorld::new();
     world.pool("broken", 4, 16, 50, 10);
     world.pool("good", 4, 16, 100, 10);
-    world.habits("broken", Habits { never_ready: true, ..KubeWorld::usual() });
+    world.habits("broken", MachineBehaviour { never_ready: true, ..KubeWorld::usual() });
     world.app("web", App::new("web", 4, 1000, 512));
     world.run(minutes(4));
     assert_eq!(world.made(), 1, "until it is overdue it counts");
-    world.until("the pods run", minutes(5), |w| w.cluster().placed("web") == 4);
+    world.until("the pods run", minutes(5), |w| w.cluster().scheduled_count("web") == 4);
     world.run(minutes(2));
     assert_eq!((world.count("broken"), world.count("good")), (0, 1), "{}", world.picture());
 }
@@ -118,11 +118,11 @@ fn machines_that_are_gone_before_they_are_listed_are_not_waited_for() {
     let mut world = KubeWorld::new();
     world.pool("spot", 4, 16, 30, 10);
     world.pool("on-demand", 4, 16, 100, 10);
-    world.habits("spot", Habits { fleeting: u32::MAX, ..KubeWorld::usual() });
+    world.habits("spot", MachineBehaviour { vanishing_count: u32::MAX, ..KubeWorld::usual() });
     world.app("web", App::new("web", 10, 1000, 512));
     world.run(minutes(1));
     assert_eq!(world.count("on-demand"), 3, "{}", world.picture());
-    world.until("ten pods run", minutes(2), |w| w.cluster().placed("web") == 10);
+    world.until("ten pods run", minutes(2), |w| w.cluster().scheduled_count("web") == 10);
     world.run(minutes(60));
     // Rests of 30 s, 1, 2, 4, 8 and 10 minutes: 10 tries in an hour, with 3 machines, each asked for 4 times.
     assert!(world.asked("spot") <= 120, "{}", world.picture());
@@ -132,9 +132,9 @@ fn machines_that_are_gone_before_they_are_listed_are_not_waited_for() {
 #[test]
 fn a_machine_that_is_gone_before_it_is_listed_is_asked_for_again() {
     let mut world = small(10);
-    world.habits("general", Habits { fleeting: 1, ..KubeWorld::usual() });
+    world.habits("general", MachineBehaviour { vanishing_count: 1, ..KubeWorld::usual() });
     world.app("web", App::new("web", 4, 1000, 512));
-    world.until("four pods run", minutes(2), |w| w.cluster().placed("web") == 4);
+    world.until("four pods run", minutes(2), |w| w.cluster().scheduled_count("web") == 4);
     assert_eq!(world.made(), 2, "{}", world.picture());
 }
 
@@ -143,14 +143,14 @@ fn taints_of_the_start_are_waited_for() {
     let mut world = KubeWorld::new();
     let taint = Taint { key: "net/agent".into(), value: "".into(), effect: TaintEffect::NoSchedule };
     world.pool("general", 4, 16, 100, 10).node.as_mut().expect("a node").startup_taints.push(taint);
-    world.habits("general", Habits { startup: minutes(3), ..KubeWorld::usual() });
+    world.habits("general", MachineBehaviour { startup: minutes(3), ..KubeWorld::usual() });
     world.app("web", App::new("web", 8, 1000, 512));
     world.run(minutes(3));
-    assert_eq!((world.made(), world.cluster().placed("web")), (2, 0), "{}", world.picture());
+    assert_eq!((world.made(), world.cluster().scheduled_count("web")), (2, 0), "{}", world.picture());
     world.until("eight pods run", minutes(3), settled);
     assert_eq!(world.made(), 2, "{}", world.picture());
     // One that never loses it is given up.
-    world.habits("general", Habits { startup: minutes(60), ..KubeWorld::usual() });
+    world.habits("general", MachineBehaviour { startup: minutes(60), ..KubeWorld::usual() });
     world.app("web", App::new("web", 12, 1000, 512));
     world.run(minutes(30));
     assert!(world.made() > 3 && world.machines() == 3, "{}", world.picture());
@@ -163,7 +163,7 @@ fn a_node_that_lacks_something_is_not_ended_under_its_pods() {
     let pool = world.pool("gpu", 4, 16, 100, 10);
     pool.resources.0.insert("example.com/gpu".into(), Quantity::units(1));
     let lacks = [("example.com/gpu", Quantity::ZERO)].into_iter().collect();
-    world.habits("gpu", Habits { allocatable: lacks, ..KubeWorld::usual() });
+    world.habits("gpu", MachineBehaviour { allocatable: lacks, ..KubeWorld::usual() });
     world.app("web", App::new("web", 4, 1000, 512));
     world.until("they run", minutes(5), settled);
     world.run(minutes(60));
@@ -177,7 +177,7 @@ fn fragmentation_keeps_a_node() {
     let mut world = small(3);
     // Three nodes with one pod of 3 cores and one small pod each: a third of a node is free on each, no whole place.
     world.app("big", App::new("big", 3, 3000, 512));
-    world.until("they run", minutes(5), |w| w.cluster().placed("big") == 3);
+    world.until("they run", minutes(5), |w| w.cluster().scheduled_count("big") == 3);
     world.run(minutes(20));
     assert_eq!(world.machines(), 3);
     assert_eq!(world.cluster().evictions, 0, "{}", world.picture());
@@ -187,7 +187,7 @@ fn fragmentation_keeps_a_node() {
 fn underused_nodes_are_emptied_onto_others() {
     let mut world = small(10);
     world.app("web", App::new("web", 12, 1000, 512));
-    world.until("they run", minutes(5), |w| w.cluster().placed("web") == 12);
+    world.until("they run", minutes(5), |w| w.cluster().scheduled_count("web") == 12);
     assert_eq!(world.machines(), 3);
     world.scale("web", 4);
     world.until("one node is left", minutes(20), |w| w.machines() == 1 && settled(w));
@@ -206,10 +206,10 @@ fn budgets_hold_and_let_go() {
     assert_eq!(world.machines(), 2);
     world.scale("filler", 0);
     world.run(minutes(20));
-    assert!(world.cluster().fewest["web"] >= 2, "never below the budget");
+    assert!(world.cluster().lowest_available["web"] >= 2, "never below the budget");
     world.cluster_mut().apps.get_mut("web").expect("an app").min_available = Some(1);
     world.until("one node is left", minutes(20), |w| w.machines() == 1 && settled(w));
-    assert!(world.cluster().fewest["web"] >= 1);
+    assert!(world.cluster().lowest_available["web"] >= 1);
 }
 
 /// What goes says why, as long as it is there.
@@ -241,7 +241,7 @@ fn a_node_waits_for_the_next_job() {
     let mut world = small(10);
     for n in 0..8 {
         let name = format!("job-{n}");
-        world.app(&name, App { owner: Some("Job"), ..App::new(&name, 1, 3500, 512) });
+        world.app(&name, App { owner_kind: Some("Job"), ..App::new(&name, 1, 3500, 512) });
         world.until("it runs", minutes(5), settled);
         world.run(minutes(5));
         world.scale(&name, 0);
@@ -321,7 +321,7 @@ fn crashes_double_nothing() {
         world.run(Millis::secs(25));
         world.crash();
     }
-    assert_eq!(world.cluster().placed("web"), 16);
+    assert_eq!(world.cluster().scheduled_count("web"), 16);
     assert_eq!(world.made(), 4);
     world.scale("web", 2);
     for _ in 0..60 {
@@ -353,7 +353,7 @@ fn a_lost_store_ends_no_machine_whose_node_lost_touch() {
     world.run(minutes(5));
     let lost = ostler_model::NodeId::new("node-cloud-fake-1");
     let now = world.now();
-    world.cluster_mut().lost.insert(lost, now);
+    world.cluster_mut().unreachable_nodes.insert(lost, now);
     world.run(Millis::secs(100));
     world.lose_store();
     world.run(Millis::secs(110));
@@ -371,7 +371,7 @@ fn many_nodes_that_are_not_ready_stay() {
     world.run(minutes(2));
     let now = world.now();
     for n in 1..=6 {
-        world.cluster_mut().lost.insert(format!("node-cloud-fake-{n}").as_str().into(), now);
+        world.cluster_mut().unreachable_nodes.insert(format!("node-cloud-fake-{n}").as_str().into(), now);
     }
     world.run(minutes(30));
     assert_eq!((world.machines(), world.made()), (10, 10), "{}", world.picture());
@@ -381,9 +381,9 @@ fn many_nodes_that_are_not_ready_stay() {
     assert_eq!(warnings.iter().map(text).collect::<Vec<_>>(), [said]);
     assert!(world.said().iter().any(|text| text == said), "{:?}", world.said());
     // The network is back, and one node is broken indeed.
-    world.cluster_mut().lost.retain(|node, _| node.as_str() == "node-cloud-fake-1");
+    world.cluster_mut().unreachable_nodes.retain(|node, _| node.as_str() == "node-cloud-fake-1");
     world.run(minutes(1));
-    assert_eq!(world.cluster().lost.len(), 1, "its wait begins anew");
+    assert_eq!(world.cluster().unreachable_nodes.len(), 1, "its wait begins anew");
     world.scale("web", 35);
     world.until("it goes", minutes(5), |w| w.machines() == 9 && settled(w));
     assert_eq!(world.last().report.warnings, []);
@@ -396,7 +396,7 @@ fn marks_of_drains_that_nobody_wants_are_removed() {
     world.app("web", App::new("web", 4, 1000, 512));
     world.until("they run", minutes(5), settled);
     let node = ostler_model::NodeId::new("node-cloud-fake-1");
-    world.cluster_mut().mark(node);
+    world.cluster_mut().add_drain_taint(node);
     world.until("the mark is gone", minutes(2), |w| !w.cluster().is_draining());
     assert_eq!(world.cluster().evictions, 0);
 }
@@ -438,7 +438,7 @@ fn what_nodes_are_really_like_is_learnt() {
     };
     // Less than promised: pods that would fit on what was promised bring one trial at once, and one after 10 minutes.
     let mut world = small(10);
-    world.habits("general", Habits { allocatable: cores(3), ..KubeWorld::usual() });
+    world.habits("general", MachineBehaviour { allocatable: cores(3), ..KubeWorld::usual() });
     world.app("web", App::new("web", 6, 1000, 512));
     world.until("six pods run", minutes(10), settled);
     assert_eq!(world.machines(), 2, "{}", world.picture());
@@ -448,7 +448,7 @@ fn what_nodes_are_really_like_is_learnt() {
     assert_eq!(world.made(), made + 2, "{}", world.picture());
     // More than promised: the second plan counts with it.
     let mut world = small(10);
-    world.habits("general", Habits { allocatable: cores(6), ..KubeWorld::usual() });
+    world.habits("general", MachineBehaviour { allocatable: cores(6), ..KubeWorld::usual() });
     world.app("web", App::new("web", 4, 1000, 512));
     world.until("four pods run", minutes(10), settled);
     world.scale("web", 12);
@@ -460,7 +460,7 @@ fn what_nodes_are_really_like_is_learnt() {
 #[test]
 fn what_is_not_wanted_any_more_does_not_stay() {
     let mut world = small(10);
-    world.habits("general", Habits { boot: minutes(4), ..KubeWorld::usual() });
+    world.habits("general", MachineBehaviour { boot: minutes(4), ..KubeWorld::usual() });
     world.app("web", App::new("web", 20, 1000, 512));
     world.run(Millis::secs(30));
     assert_eq!(world.made(), 5);
@@ -502,7 +502,7 @@ fn cheap_and_dear() -> KubeWorld {
 fn an_undeclared_taint_is_learnt_from_one_node() {
     let mut world = cheap_and_dear();
     let taint = Taint { key: "dedicated".into(), value: "".into(), effect: TaintEffect::NoSchedule };
-    world.habits("cheap", Habits { taints: Some(vec![taint]), ..KubeWorld::usual() });
+    world.habits("cheap", MachineBehaviour { taints: Some(vec![taint]), ..KubeWorld::usual() });
     world.until("it runs elsewhere", minutes(15), settled);
     world.run(minutes(180));
     // The cheap pool may be tried again after 10, 20, 40 and 80 minutes. The pod is not disturbed for that.
@@ -516,7 +516,7 @@ fn an_undeclared_taint_is_learnt_from_one_node() {
 #[test]
 fn nodes_that_do_not_take_a_pod_are_not_launched_for_it_again() {
     let mut world = cheap_and_dear();
-    world.cluster_mut().refuses.insert("web".into(), "cheap".into());
+    world.cluster_mut().avoided_node_kinds.insert("web".into(), "cheap".into());
     world.until("it runs elsewhere", minutes(25), settled);
     world.run(minutes(180));
     assert_eq!((world.made(), world.machines()), (2, 1), "{}", world.picture());

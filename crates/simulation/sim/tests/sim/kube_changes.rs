@@ -1,7 +1,7 @@
 //! Pools that change while they have machines: other resources, a lower maximum, and pools that are taken out.
 
 use crate::kube_harness::KubeWorld;
-use ostler_config::scenario::Habits;
+use ostler_config::scenario::MachineBehaviour;
 use ostler_model::kube::PODS;
 use ostler_model::{FailureClass, Millis, Quantity};
 use ostler_sim::kube::App;
@@ -11,7 +11,7 @@ fn minutes(n: u64) -> Millis {
 }
 
 fn settled(world: &KubeWorld) -> bool {
-    world.cluster().apps.iter().all(|(name, app)| world.cluster().placed(name) == app.replicas)
+    world.cluster().apps.iter().all(|(name, app)| world.cluster().scheduled_count(name) == app.replicas)
 }
 
 /// Two pools of the same nodes; the second costs more.
@@ -48,7 +48,7 @@ fn changed_resources_of_a_pool_take_effect() {
             world.offerings[0].launch_hash = "eight".into();
         }
         world.app("wide", App::new("wide", 1, 6000, 512));
-        world.until("it runs on a larger node", minutes(5), |w| w.cluster().placed("wide") == 1);
+        world.until("it runs on a larger node", minutes(5), |w| w.cluster().scheduled_count("wide") == 1);
     }
 }
 
@@ -75,7 +75,7 @@ fn machines_of_a_pool_that_is_taken_out_go_gently() {
     world.run(minutes(2));
     world.offerings.remove(0);
     world.until("p is gone", minutes(60), |w| w.count("p") == 0 && settled(w));
-    assert!(world.cluster().fewest["web"] >= 1, "{}", world.picture());
+    assert!(world.cluster().lowest_available["web"] >= 1, "{}", world.picture());
     world.run(minutes(30));
     assert_eq!((world.made(), world.cluster().evictions), (4, 2), "{}", world.picture());
     world.scale("web", 0);
@@ -100,7 +100,7 @@ fn machines_of_a_provider_that_is_taken_out_are_left_alone() {
     world.app("web", App::new("web", 1, 1000, 512));
     world.until("it runs", minutes(5), settled);
     world.offerings.remove(0);
-    world.simulation.world.hidden.insert("p".into());
+    world.simulation.env.hidden_offerings.insert("p".into());
     world.run(minutes(20));
     assert_eq!((world.made(), world.cluster().evictions), (1, 0), "{}", world.picture());
     assert!(why(&world, "p").contains("its provider cannot be reached"), "{}", world.picture());
@@ -134,7 +134,7 @@ fn pods_do_not_bring_new_nodes_while_those_of_a_pool_that_is_taken_out_come_up()
     let mut world = two_pools();
     world.app("web", App::new("web", 2, 3000, 512));
     world.run(Millis::secs(30));
-    assert_eq!((world.count("p"), world.cluster().placed("web")), (2, 0), "{}", world.picture());
+    assert_eq!((world.count("p"), world.cluster().scheduled_count("web")), (2, 0), "{}", world.picture());
     world.offerings.remove(0);
     world.until("both run", minutes(5), settled);
     assert_eq!(world.count("q"), 0, "{}", world.picture());
@@ -174,7 +174,7 @@ fn nodes_that_show_less_than_is_declared_of_them_are_learnt_anew() {
     let mut world = KubeWorld::new();
     world.policy.replace_outdated = true;
     world.pool("p", 4, 16, 100, 10).launch_hash = "1".into();
-    world.habits("p", Habits { allocatable: cores(3), ..KubeWorld::usual() });
+    world.habits("p", MachineBehaviour { allocatable: cores(3), ..KubeWorld::usual() });
     world.app("web", App::new("web", 3, 1000, 512));
     world.until("they run", minutes(5), settled);
     world.offerings[0].launch_hash = "2".into();
@@ -192,10 +192,13 @@ fn a_replacement_that_was_sold_out_is_tried_again() {
     let mut world = KubeWorld::new();
     world.pool("large", 16, 64, 800, 5);
     world.pool("small", 2, 8, 100, 5);
-    world.habits("small", Habits { refuse: Some(FailureClass::OutOfCapacity), ..KubeWorld::usual() });
+    world.habits(
+        "small",
+        MachineBehaviour { refuse: Some(FailureClass::OutOfCapacity), ..KubeWorld::usual() },
+    );
     world.app("import", App::new("import", 1, 14_000, 512));
     world.app("web", App::new("web", 1, 1000, 512));
-    world.until("both run", minutes(10), |world| world.cluster().placed("web") == 1);
+    world.until("both run", minutes(10), |world| world.cluster().scheduled_count("web") == 1);
     world.scale("import", 0);
     world.until("the small node is refused", minutes(10), |world| world.asked("small") > 0);
     world.habits("small", KubeWorld::usual());

@@ -1,6 +1,6 @@
 //! A test harness with a single simulated Kubernetes cluster, which a test can inspect and change at any time.
 
-use ostler_config::scenario::{Found, Habits, load_scenario};
+use ostler_config::scenario::{MachineBehaviour, SurvivingRecords, load_scenario};
 use ostler_lifecycle::StateName;
 use ostler_model::kube::{KubePolicy, PODS};
 use ostler_model::{
@@ -9,8 +9,8 @@ use ostler_model::{
 };
 use ostler_planner::{Plan, Vocabulary};
 use ostler_sim::cluster::AnyCluster;
-use ostler_sim::kube::{App, VirtualKube};
-use ostler_sim::{Simulation, Site};
+use ostler_sim::kube::{App, SimKube};
+use ostler_sim::{Simulation, WorkloadEnv};
 use std::path::Path;
 use std::sync::Arc;
 
@@ -61,13 +61,13 @@ impl KubeWorld {
         let mut simulation = Simulation::new(scenario);
         simulation.notes = Some(Vec::new());
         // Many tests are about pods that have to wait.
-        simulation.turn_off_check("neglected");
+        simulation.disable_check("neglected");
         Self { policy, offerings: Vec::new(), simulation }
     }
 
     /// How a machine behaves unless something else is said.
-    pub(crate) fn usual() -> Habits {
-        Habits { boot: Millis::secs(60), ..Habits::default() }
+    pub(crate) fn usual() -> MachineBehaviour {
+        MachineBehaviour { boot: Millis::secs(60), ..MachineBehaviour::default() }
     }
 
     /// The knobs about Kubernetes.
@@ -93,14 +93,14 @@ impl KubeWorld {
             max,
             price: Price(price * 1000),
             node: Some(Box::default()),
-            ..Offering::only_one_of(Pool::new(PoolName::new(id), workload(), ProviderId::new("cloud")))
+            ..Offering::from_plain_pool(Pool::new(PoolName::new(id), workload(), ProviderId::new("cloud")))
         });
         self.offerings.last_mut().expect("it was just added")
     }
 
     /// Machines of a pool behave so from now on.
-    pub(crate) fn habits(&mut self, pool: &str, habits: Habits) {
-        self.site_mut().habits.insert(pool.into(), habits);
+    pub(crate) fn habits(&mut self, pool: &str, habits: MachineBehaviour) {
+        self.site_mut().behaviours.insert(pool.into(), habits);
     }
 
     /// Adds an app, or changes it.
@@ -119,7 +119,7 @@ impl KubeWorld {
     /// If a promise does not hold.
     pub(crate) fn run(&mut self, span: Millis) {
         self.configure();
-        let end = self.simulation.world.now + span;
+        let end = self.simulation.env.now + span;
         if let Err(broken) = self.simulation.run_until(end) {
             panic!("{broken}\n{}", self.picture());
         }
@@ -143,38 +143,38 @@ impl KubeWorld {
         let site = self.site_mut();
         let changed = site.setup.policy != policy || site.setup.offerings != offerings;
         (site.setup.policy, site.setup.offerings) = (policy, offerings);
-        site.configured();
+        site.apply_config();
         if changed {
-            self.simulation.reconfigured();
+            self.simulation.reload_config();
         }
     }
 
     /// Ostler is killed and started again.
     pub(crate) fn crash(&mut self) {
-        self.simulation.kill(Found::All);
+        self.simulation.kill(SurvivingRecords::All);
     }
 
     /// The same, and its store is lost.
     pub(crate) fn lose_store(&mut self) {
-        self.simulation.kill(Found::Nothing);
+        self.simulation.kill(SurvivingRecords::Nothing);
     }
 
     /// The moment.
     pub(crate) fn now(&self) -> Timestamp {
-        self.simulation.world.now
+        self.simulation.env.now
     }
 
     /// The workload, its machines and its records.
-    pub(crate) fn site(&self) -> &Site {
-        &self.simulation.world.sites[&workload()]
+    pub(crate) fn site(&self) -> &WorkloadEnv {
+        &self.simulation.env.workloads[&workload()]
     }
 
-    fn site_mut(&mut self) -> &mut Site {
-        self.simulation.world.sites.get_mut(&workload()).expect("the workload is there")
+    fn site_mut(&mut self) -> &mut WorkloadEnv {
+        self.simulation.env.workloads.get_mut(&workload()).expect("the workload is there")
     }
 
     /// Pods, controllers, scheduler.
-    pub(crate) fn cluster(&self) -> &VirtualKube {
+    pub(crate) fn cluster(&self) -> &SimKube {
         match &self.site().cluster {
             AnyCluster::Kube(cluster) => cluster,
             other => panic!("{other:?}"),
@@ -182,10 +182,10 @@ impl KubeWorld {
     }
 
     /// The same, to change it.
-    pub(crate) fn cluster_mut(&mut self) -> &mut VirtualKube {
+    pub(crate) fn cluster_mut(&mut self) -> &mut SimKube {
         match &mut self.site_mut().cluster {
             AnyCluster::Kube(cluster) => {
-                cluster.touch();
+                cluster.mark_changed();
                 cluster
             }
             other => panic!("{other:?}"),
@@ -194,7 +194,7 @@ impl KubeWorld {
 
     /// Machines that were ever made.
     pub(crate) fn made(&self) -> u64 {
-        self.simulation.world.tally.machines
+        self.simulation.env.totals.machines
     }
 
     /// Machines that exist.
@@ -204,12 +204,12 @@ impl KubeWorld {
 
     /// Machines of a pool.
     pub(crate) fn count(&self, pool: &str) -> usize {
-        self.site().machines.iter().filter(|machine| machine.pool.as_str() == pool).count()
+        self.site().machines.iter().filter(|machine| machine.offering.as_str() == pool).count()
     }
 
     /// Launches that were asked for, refused ones too, of pools whose names begin so.
     pub(crate) fn asked(&self, pool: &str) -> u32 {
-        let asked = self.site().asked.iter().filter(|(id, _)| id.as_str().starts_with(pool));
+        let asked = self.site().launch_calls.iter().filter(|(id, _)| id.as_str().starts_with(pool));
         asked.map(|(_, count)| count).sum()
     }
 
@@ -231,7 +231,7 @@ impl KubeWorld {
 
     /// Everything, for the message of a failed test.
     pub(crate) fn picture(&self) -> String {
-        let mut text = format!("pods waiting: {}\n", self.cluster().waiting());
+        let mut text = format!("pods waiting: {}\n", self.cluster().pending_count());
         let plan = self.simulation.plans.get(&workload());
         for record in self.site().records.values().filter(|record| !record.state().name().is_final()) {
             let node = record.state().node().map(NodeId::as_str).unwrap_or_default();

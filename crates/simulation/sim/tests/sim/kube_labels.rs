@@ -1,6 +1,6 @@
 //! Tests for the labels that Ostler assumes for the nodes of a pool that has never had a node.
 
-use ostler_model::kube::{Daemon, PodSpec};
+use ostler_model::kube::{DaemonSetTemplate, PodSpec};
 use ostler_model::{Quantity, SpecIx};
 use ostler_planner::plan;
 use ostler_sim::{Simulation, load_scenario};
@@ -42,7 +42,7 @@ fn pods_that_select_them_get_a_node_from_an_empty_pool() {
     ] {
         let mut simulation = simulation(selector, pool);
         simulation.run().expect("no promise is broken");
-        assert_eq!(simulation.unmet(), [""; 0], "{selector}");
+        assert_eq!(simulation.unmet_expectations(), [""; 0], "{selector}");
     }
 }
 
@@ -59,7 +59,9 @@ fn a_daemon_set_that_selects_them_takes_room_on_the_first_node() {
     let cluster = Arc::make_mut(state.cluster.as_mut().expect("Kubernetes"));
     let node_selector = [("kubernetes.io/os".into(), "linux".into())].into();
     let requests = [("cpu", Quantity::units(2))].into_iter().collect();
-    cluster.daemons.push(Daemon { name: "agent".into(), spec: SpecIx::from(cluster.specs.len()) });
+    cluster
+        .daemon_sets
+        .push(DaemonSetTemplate { name: "agent".into(), spec: SpecIx::from(cluster.specs.len()) });
     cluster.specs.push(PodSpec { node_selector, requests, ..cluster.specs[0].clone() });
     assert_eq!(plan(&snapshot).report.unplaced.len(), 1, "the pod does not fit beside the DaemonSet");
 }

@@ -1,15 +1,15 @@
 //! Reproduces problems that users of other autoscalers have reported, on a simulated Kubernetes cluster.
 
 use crate::kube_harness::KubeWorld;
-use ostler_config::scenario::Habits;
+use ostler_config::scenario::MachineBehaviour;
 use ostler_lifecycle::StateName;
-use ostler_model::kube::{Expander, LabelSelector, Spread};
+use ostler_model::kube::{Expander, LabelSelector, TopologySpread};
 use ostler_model::{FailureClass, Millis, NodeId, Quantity, Resources};
 use ostler_sim::kube::App;
 use std::collections::BTreeSet;
 
 fn settled(world: &KubeWorld) -> bool {
-    world.cluster().apps.iter().all(|(name, app)| world.cluster().placed(name) == app.replicas)
+    world.cluster().apps.iter().all(|(name, app)| world.cluster().scheduled_count(name) == app.replicas)
 }
 
 fn minutes(n: u64) -> Millis {
@@ -25,7 +25,7 @@ fn small(max: u32) -> KubeWorld {
 /// Pods of this app lie evenly over the places of a label.
 fn even(mut app: App, topology: &str) -> App {
     let selector = LabelSelector { labels: app.spec.labels.clone(), ..LabelSelector::default() };
-    app.spec.spread = vec![Spread {
+    app.spec.spread = vec![TopologySpread {
         topology: topology.into(),
         max_skew: 1,
         min_domains: 0,
@@ -63,7 +63,7 @@ fn never_are_all_replicas_away() {
     world.until("both run", minutes(5), settled);
     world.offerings[0].launch_hash = "new".into();
     world.until("both are made anew", minutes(120), |w| w.made() == 4 && w.machines() == 2 && settled(w));
-    assert!(world.cluster().fewest["web"] >= 1);
+    assert!(world.cluster().lowest_available["web"] >= 1);
     world.run(minutes(30));
     assert_eq!(world.made(), 4, "{}", world.picture());
 }
@@ -78,7 +78,7 @@ fn sold_out_offers_are_not_tried_one_by_one() {
         let pool = world.pool(&id, 4, 16, 30 + n, 10);
         pool.pool_mut().name = "spot".into();
         pool.pool_mut().kind = ostler_model::PoolKind::Listed;
-        let sold_out = Habits { refuse: Some(FailureClass::OutOfCapacity), ..KubeWorld::usual() };
+        let sold_out = MachineBehaviour { refuse: Some(FailureClass::OutOfCapacity), ..KubeWorld::usual() };
         world.habits(&id, sold_out);
     }
     world.pool("on-demand", 4, 16, 100, 10);
@@ -106,7 +106,9 @@ fn each_node_has_its_turn() {
         let before = world.site().memory.clone();
         world.run(Millis::secs(5));
         assert!(world.last().is_quiet(&before), "{}", world.picture());
-        turns.extend(world.site().memory.kube.turn.as_ref().and_then(|turn| turn.next.replace.clone()));
+        turns.extend(
+            world.site().memory.kube.last_scan.as_ref().and_then(|turn| turn.next.replacement.clone()),
+        );
     }
     assert_eq!(turns.len(), 3, "{turns:?}");
 }
@@ -130,7 +132,7 @@ fn short_jobs_do_not_keep_every_node() {
         .insert("cpu".into(), Quantity::ten_thousandths(8000));
     for n in 0..12 {
         let name = format!("job-{n}");
-        let job = App { owner: Some("Job"), ..App::new(&name, 1, 500, 128) };
+        let job = App { owner_kind: Some("Job"), ..App::new(&name, 1, 500, 128) };
         world.app(&name, job);
         world.run(minutes(2));
         world.scale(&name, 0);
@@ -150,7 +152,7 @@ fn nodes_that_are_larger_than_thought_are_merged() {
     ]
     .into_iter()
     .collect();
-    world.habits("general", Habits { allocatable: real, ..KubeWorld::usual() });
+    world.habits("general", MachineBehaviour { allocatable: real, ..KubeWorld::usual() });
     world.app("web", App::new("web", 4, 2000, 512));
     world.until("they run", minutes(5), settled);
     assert_eq!(world.made(), 2, "as many as were thought to be needed");
@@ -165,7 +167,7 @@ fn nodes_that_are_larger_than_thought_are_merged() {
 fn the_minimum_is_of_nodes_that_work() {
     let mut world = small(10);
     world.offerings[0].min = 3;
-    world.habits("general", Habits { never_ready: true, ..KubeWorld::usual() });
+    world.habits("general", MachineBehaviour { never_ready: true, ..KubeWorld::usual() });
     world.run(Millis::secs(10));
     world.habits("general", KubeWorld::usual());
     world.until("three nodes", minutes(15), |w| w.in_state(StateName::Running) == 3);
@@ -173,7 +175,7 @@ fn the_minimum_is_of_nodes_that_work() {
     let lost =
         world.site().records.values().find_map(|record| record.state().node().cloned()).expect("a node");
     let now = world.now();
-    world.cluster_mut().lost.insert(lost.clone(), now);
+    world.cluster_mut().unreachable_nodes.insert(lost.clone(), now);
     let there = |w: &KubeWorld, node: &NodeId| {
         w.site().records.values().any(|record| record.state().node() == Some(node))
     };
@@ -220,7 +222,7 @@ fn weights_fall_back_at_once() {
     world.kube().expander = Expander::Priority;
     world.pool("spot", 4, 16, 30, 10).pool_mut().priority = 100;
     world.pool("on-demand", 4, 16, 100, 10).pool_mut().priority = 10;
-    let habits = Habits { refuse: Some(FailureClass::OutOfCapacity), ..KubeWorld::usual() };
+    let habits = MachineBehaviour { refuse: Some(FailureClass::OutOfCapacity), ..KubeWorld::usual() };
     world.habits("spot", habits);
     world.app("web", App::new("web", 10, 1000, 512));
     world.run(Millis::secs(15));
@@ -258,7 +260,7 @@ fn a_node_waits_for_its_pod() {
     world.kube().unneeded = Millis(0);
     world.kube().delay_after_add = Millis(0);
     let until = world.now() + Millis::secs(300);
-    world.cluster_mut().scheduler_rests_until = Some(until);
+    world.cluster_mut().scheduler_paused_until = Some(until);
     world.app("web", App::new("web", 1, 1000, 512));
     world.run(Millis::secs(295));
     assert_eq!((world.made(), world.machines()), (1, 1), "{}", world.picture());
@@ -281,7 +283,7 @@ fn each_pod_has_one_node_that_comes_for_it() {
         // The uid of a pod is its name, that of its app and a number.
         let app = |pod: &str| pod.rsplit_once('-').map(|(app, _)| app.to_owned()).expect("a number");
         let mut all: Vec<String> =
-            pods.bring_nodes.iter().map(|(pod, pool)| format!("{} {pool}", app(pod))).collect();
+            pods.triggering_scale_up.iter().map(|(pod, pool)| format!("{} {pool}", app(pod))).collect();
         all.sort();
         all
     };
@@ -291,7 +293,7 @@ fn each_pod_has_one_node_that_comes_for_it() {
         assert_eq!(comes_for(&world), expected, "{}", world.picture());
     }
     world.until("four pods run", minutes(5), |w| {
-        w.cluster().placed("web") == 2 && w.cluster().placed("big") == 2
+        w.cluster().scheduled_count("web") == 2 && w.cluster().scheduled_count("big") == 2
     });
     world.run(Millis::secs(10));
     assert_eq!(comes_for(&world), [""; 0]);

@@ -141,12 +141,12 @@ timeline:
             simulation
                 .run_until(START + Millis::secs(BEGINS + minutes * 60))
                 .map_err(|broken| broken.to_string())?;
-            if Score::of(&simulation.world).waiting == 0 && self.cause != Cause::Crash {
+            if Score::from_environment(&simulation.env).waiting == 0 && self.cause != Cause::Crash {
                 break;
             }
         }
 
-        let score = Score::of(&simulation.world);
+        let score = Score::from_environment(&simulation.env);
         let wasted = score.machines - self.older_nodes - u64::from(score.waiting == 0);
         if wasted > 10 {
             return Err(format!("{wasted} machines were wasted"));
@@ -167,11 +167,14 @@ timeline:
         let suitable =
             offerings.iter().filter(|one| one.resources.cpus() >= Quantity::units(self.cpus as i64));
         let cheapest = suitable.map(|one| one.price).min().expect("an offering");
-        let machines = simulation.world.sites.values().flat_map(|site| &site.machines);
+        let machines = simulation.env.workloads.values().flat_map(|site| &site.machines);
         let newest = machines.max_by_key(|machine| machine.created_at).expect("a machine");
-        let price = offerings.iter().find(|one| one.id == newest.pool).expect("its offering").price;
+        let price = offerings.iter().find(|one| one.id == newest.offering).expect("its offering").price;
         if self.has_no_alternative() && price.0 > 2 * cheapest.0 {
-            return Err(format!("it got {} for {price}, where the cheapest costs {cheapest}", newest.pool));
+            return Err(format!(
+                "it got {} for {price}, where the cheapest costs {cheapest}",
+                newest.offering
+            ));
         }
         Ok(())
     }

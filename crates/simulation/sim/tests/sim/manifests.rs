@@ -50,14 +50,14 @@ fn play(timeline: &str) -> Simulation {
     let scenario = load_scenario(&format!("{WORLD}{timeline}"), Path::new("s.yaml"));
     let mut simulation = Simulation::new(scenario.unwrap_or_else(|problems| panic!("{problems}")));
     simulation.run().expect("no promise is broken");
-    assert_eq!(simulation.unmet(), [""; 0]);
+    assert_eq!(simulation.unmet_expectations(), [""; 0]);
     simulation
 }
 
 #[test]
 fn a_chart_gets_its_requests_claims_and_budget() {
     let played = play(&(apply("0s", CHART) + "expect: {machines: {small: 3}, available: {shop/db: 3}}"));
-    let cluster = played.world.sites.values().find_map(|site| site.cluster.kube()).expect("a cluster");
+    let cluster = played.env.workloads.values().find_map(|site| site.cluster.kube()).expect("a cluster");
     assert_eq!(cluster.apps["shop/db"].min_available, Some(2));
 }
 
@@ -65,7 +65,7 @@ fn a_chart_gets_its_requests_claims_and_budget() {
 fn applying_it_again_changes_only_what_differs() {
     let fewer = CHART.replace("replicas: 3", "replicas: 1");
     let played = play(&(apply("0s", CHART) + &apply("5min", &fewer) + "expect: {machines: {small: 1}}"));
-    assert_eq!(Score::of(&played.world).served, 3);
+    assert_eq!(Score::from_environment(&played.env).served, 3);
 }
 
 #[test]

@@ -1,7 +1,7 @@
 //! No single mistake of an operator ends running work, and nothing is left over once it is corrected.
 
 use ostler_generators::bad_days::{self, play};
-use ostler_sim::{Careless, Simulation, load_scenario};
+use ostler_sim::{ProviderFault, Simulation, load_scenario};
 use std::path::Path;
 
 /// Two machines are at work during the whole mistake, which outlasts every timeout.
@@ -31,7 +31,7 @@ fn mistake(kind: &str) -> String {
 fn survives(day: &str, reason: &str) {
     let day = format!("{day}expect: {{failed: 0, reasons: [{reason}]}}\n");
     let (result, simulation) = play(&day, false);
-    assert_eq!((result, simulation.unmet()), (Ok(()), vec![]), "{day}");
+    assert_eq!((result, simulation.unmet_expectations()), (Ok(()), vec![]), "{day}");
 }
 
 #[test]
@@ -83,29 +83,32 @@ fn a_provider_that_cannot_shrink() {
         + "\n  - {at: 3min, event: pods, app: web, replicas: 1}\n  - {at: 5min, event: pods, app: web, replicas: 2}";
     let day = day("kubernetes", "", &fewer);
     survives(&day, "cannot_remove");
-    assert_eq!(play(&day, false).1.world.tally.machines, 2);
+    assert_eq!(play(&day, false).1.env.totals.machines, 2);
 }
 
 #[test]
 fn workers_are_set_up_for_a_head_that_has_restarted() {
     let day = day("ray", "sets_up: true", "  - {at: 1min, event: replace_head, nodes: never}");
     survives(&day, "set_up_again");
-    assert_eq!(play(&day, false).1.world.tally.machines, 2);
+    assert_eq!(play(&day, false).1.env.totals.machines, 2);
 }
 
 /// The rule is only as good as what the providers tell it, so the random days must notice a provider that tells less.
 #[test]
 fn the_random_days_find_a_careless_provider() {
     let cases = [
-        (Careless::ClaimsByName, ["groups: true", "second_site", "kind: "]),
-        (Careless::HidesNodes, ["knows_nodes: true", "kubernetes, kind: wrong_cluster", "records: nothing"]),
-        (Careless::HidesRefusals, ["groups: ", "cannot_shrink", "kind: "]),
+        (ProviderFault::ClaimsByName, ["groups: true", "second_site", "kind: "]),
+        (
+            ProviderFault::HidesNodes,
+            ["knows_nodes: true", "kubernetes, kind: wrong_cluster", "records: nothing"],
+        ),
+        (ProviderFault::HidesRefusals, ["groups: ", "cannot_shrink", "kind: "]),
     ];
     for (careless, words) in cases {
         let fails = |day: String| {
             let mut simulation =
                 Simulation::new(load_scenario(&day, Path::new("day")).expect("it is in order"));
-            simulation.world.make_providers_careless(careless);
+            simulation.env.set_provider_fault(careless);
             simulation.run().is_err_and(|broken| matches!(broken.check, "harmless" | "busy"))
         };
         let mut days =

@@ -4,7 +4,7 @@
 use crate::kube_harness::KubeWorld;
 use ostler_lifecycle::StateName;
 use ostler_model::kube::PoolRules;
-use ostler_model::kube::moves::Worker;
+use ostler_model::kube::moves::RayWorker;
 use ostler_model::{Millis, NodeId};
 use ostler_sim::kube::App;
 
@@ -15,7 +15,7 @@ fn on_a_dear_node(app: App) -> KubeWorld {
     let mut world = KubeWorld::new();
     world.pool("large", 16, 64, 800, 2);
     world.app("web", app);
-    world.until("it runs", HOUR, |world| world.cluster().fewest.get("web") == Some(&1));
+    world.until("it runs", HOUR, |world| world.cluster().lowest_available.get("web") == Some(&1));
     world.pool("small", 4, 16, 200, 5);
     world
 }
@@ -35,7 +35,7 @@ fn a_lone_replica_has_a_gap_only_without_a_surge() {
         let mut world = on_a_dear_node(app);
         world.until("it moves", HOUR, |world| world.count("large") == 0);
         let cluster = world.cluster();
-        assert_eq!((cluster.fewest["web"], cluster.evictions, pods(&world).len()), (fewest, 1, 1));
+        assert_eq!((cluster.lowest_available["web"], cluster.evictions, pods(&world).len()), (fewest, 1, 1));
         assert_eq!(world.made(), 2, "the old pod and its successor do not need a place each");
     }
 }
@@ -47,12 +47,12 @@ fn a_successor_that_never_becomes_ready_is_taken_back() {
     world.app("web", App { startup: Millis::secs(100_000), ..web() });
     world.until("a successor starts", HOUR, |world| pods(world).len() == 2);
     world.until("it is deleted", HOUR, |world| pods(world).len() == 1);
-    assert_eq!((pods(&world), world.cluster().fewest["web"]), (before, 1));
+    assert_eq!((pods(&world), world.cluster().lowest_available["web"]), (before, 1));
 }
 
 fn worker(is_busy: bool, is_leaving: bool) -> App {
     let mut app = App::new("web", 1, 3000, 512);
-    app.eviction.worker = Some(Worker { is_busy, is_leaving, is_stateful: false });
+    app.eviction.worker = Some(RayWorker { is_busy, is_draining: is_leaving, is_stateful: false });
     app
 }
 
@@ -86,7 +86,7 @@ fn with_deletion_costs_a_shrinking_app_leaves_the_closed_node_first() {
         world.kube().repair.conditions.insert("KernelDeadlock=True".into());
         for replicas in [2, 4] {
             world.app("web", App::new("web", replicas, 1500, 512));
-            world.until("they run", HOUR, |world| world.cluster().placed("web") == replicas);
+            world.until("they run", HOUR, |world| world.cluster().scheduled_count("web") == replicas);
         }
         let old = pods(&world)[0].1.clone();
         world.cluster_mut().conditions.extend(old.clone().map(|node| (node, "KernelDeadlock=True".into())));

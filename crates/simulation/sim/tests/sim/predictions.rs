@@ -3,7 +3,7 @@
 use crate::savings::{report, seeds};
 use ostler_kube_sim::random::Random;
 use ostler_model::Labels;
-use ostler_sim::recorded::{Detail, History, PriceList, Reading, Trial, play};
+use ostler_sim::recorded::{Detail, History, HistoryBuilder, PriceList, ReplayCase, replay};
 use ostler_sim::{Score, Simulation, load_scenario};
 use ostler_wire::changes::{Differ, Header, Kind, Reader, Writer};
 use std::fmt::Write as _;
@@ -13,29 +13,29 @@ use std::path::Path;
 fn record(text: &str) -> (History, Score) {
     let scenario = load_scenario(text, Path::new("day.yaml")).unwrap_or_else(|all| panic!("{all}\n{text}"));
     let workload = &scenario.workloads[0];
-    let header = Header::new(workload.id.clone(), Kind::of(&workload.policy), None);
-    let mut simulation = Simulation::unchecked(scenario).without_books();
+    let header = Header::new(workload.id.clone(), Kind::from_policy(&workload.policy), None);
+    let mut simulation = Simulation::unchecked(scenario).without_statistics();
     simulation.snapshots = Some(Vec::new());
-    simulation.keeps_quiet_snapshots = true;
+    simulation.keeps_empty_plan_snapshots = true;
     simulation.run().expect("no plan fails");
 
     let mut differ = Differ::default();
     let mut writer = Writer::new(Vec::new(), &header).expect("in memory");
-    for frame in simulation.snapshots.iter().flatten().filter_map(|snapshot| differ.planned(snapshot)) {
+    for frame in simulation.snapshots.iter().flatten().filter_map(|snapshot| differ.diff_snapshot(snapshot)) {
         writer.write(&frame).expect("in memory");
     }
     let bytes = writer.finish().expect("in memory");
 
-    let mut reading = Reading::new(header.workload, header.kind);
+    let mut reading = HistoryBuilder::new(header.workload, header.kind);
     Reader::new(&bytes[..]).expect("a header").for_each(|frame| reading.add(frame));
-    (reading.finish().expect("it has frames"), Score::of(&simulation.world))
+    (reading.finish().expect("it has frames"), Score::from_environment(&simulation.env))
 }
 
 fn predicts_its_bill(text: &str) {
     let (history, score) = record(text);
-    let trial = Trial::as_recorded(&history, PriceList::NONE);
-    let played = play(std::slice::from_ref(&trial), Detail::Bill, &|_| {});
-    let actual = trial.actual();
+    let trial = ReplayCase::as_recorded(&history, PriceList::NONE);
+    let played = replay(std::slice::from_ref(&trial), Detail::Bill, &|_| {});
+    let actual = trial.actual_outcome();
     let predicted = &played.outcomes[0];
 
     let error = |cost: Option<f64>| cost.expect("there are prices") * 1e6 / score.cost.0 as f64 - 1.0;
@@ -199,9 +199,10 @@ fn ostler_does_not_beat_itself() {
 
         // On every other day the pools are unknown, as in a recording of `ostler record`.
         let pools = if seed.is_multiple_of(2) { &setup.offerings[..] } else { &[] };
-        let trial = Trial::new(&history, &setup.policy, pools, PriceList { price: &price, catalogue: None });
-        let played = play(&[trial.keeping(&trial.restrictions())], Detail::Bill, &|_| {});
-        let (actual, predicted) = (trial.actual(), &played.outcomes[0]);
+        let trial =
+            ReplayCase::new(&history, &setup.policy, pools, PriceList { price: &price, catalogue: None });
+        let played = replay(&[trial.restricted(&trial.restrictions())], Detail::Bill, &|_| {});
+        let (actual, predicted) = (trial.actual_outcome(), &played.outcomes[0]);
 
         let error = predicted.amount() / actual.amount() - 1.0;
         report(&format!(

@@ -17,11 +17,11 @@ timeline: [{timeline}]
     );
     let scenario = load_scenario(&text, Path::new("waste.yaml")).unwrap_or_else(|wrong| panic!("{wrong}"));
     let mut simulation = Simulation::new(scenario);
-    for site in simulation.world.sites.values_mut() {
-        site.habits.entry("a".into()).or_default().stock = stock;
+    for site in simulation.env.workloads.values_mut() {
+        site.behaviours.entry("a".into()).or_default().stock = stock;
     }
     simulation.run().unwrap_or_else(|broken| panic!("{broken}"));
-    Score::of(&simulation.world)
+    Score::from_environment(&simulation.env)
 }
 
 const GROUP: &str =

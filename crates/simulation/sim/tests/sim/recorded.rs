@@ -3,15 +3,15 @@
 use expect_test::{Expect, expect};
 use ostler_model::Millis;
 use ostler_planner::Snapshot;
-use ostler_sim::recorded::{History, scenario};
+use ostler_sim::recorded::{History, export_scenario};
 use ostler_sim::{Score, Simulation, load_scenario};
 use std::path::Path;
 
 /// Plays a scenario, and again what its recordings say.
 fn check(text: &str, expected: Expect) {
     let (snapshots, first) = play(text);
-    let history = History::of_passes(&snapshots.iter().collect::<Vec<_>>()).expect("the workload was seen");
-    let again = scenario(&[history]);
+    let history = History::from_passes(&snapshots.iter().collect::<Vec<_>>()).expect("the workload was seen");
+    let again = export_scenario(&[history]);
     let (_, second) = play(&again);
     let score = |score: Score| format!("{} served, {} launched", score.served, score.machines);
     expected.assert_eq(&format!("{again}# first: {}\n# again: {}\n", score(first), score(second)));
@@ -24,7 +24,10 @@ fn play(text: &str) -> (Vec<Snapshot>, Score) {
     simulation.snapshots = Some(Vec::new());
     simulation.run().unwrap_or_else(|broken| panic!("{broken}\n{text}"));
     let snapshots = simulation.snapshots.take().unwrap_or_default();
-    (snapshots.iter().map(|snapshot| (**snapshot).clone()).collect(), Score::of(&simulation.world))
+    (
+        snapshots.iter().map(|snapshot| (**snapshot).clone()).collect(),
+        Score::from_environment(&simulation.env),
+    )
 }
 
 #[test]
@@ -74,9 +77,9 @@ timeline:
 fn written_later(text: &str, later: Millis) -> String {
     let (snapshots, _) = play(text);
     let mut history =
-        History::of_passes(&snapshots.iter().collect::<Vec<_>>()).expect("the workload was seen");
+        History::from_passes(&snapshots.iter().collect::<Vec<_>>()).expect("the workload was seen");
     history.start = history.start + later;
-    scenario(&[history])
+    export_scenario(&[history])
 }
 
 #[test]

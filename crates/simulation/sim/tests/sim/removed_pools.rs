@@ -45,10 +45,10 @@ fn spending_rate(snapshot: &Snapshot) -> Option<Price> {
 #[test]
 fn the_bill_and_the_month_go_on_counting() {
     for workload in [RAY, POLARS, KUBERNETES] {
-        let world = renamed(workload).world;
-        assert!(world.tally.machine_ms > Millis::secs(1000).0, "{}", workload.0);
-        assert_eq!(world.tally.cost_ms, u128::from(world.tally.machine_ms) * 1_000_000, "{}", workload.0);
-        let spending = world.sites.values().next().and_then(|site| site.memory.spending);
+        let world = renamed(workload).env;
+        assert!(world.totals.machine_ms > Millis::secs(1000).0, "{}", workload.0);
+        assert_eq!(world.totals.cost_ms, u128::from(world.totals.machine_ms) * 1_000_000, "{}", workload.0);
+        let spending = world.workloads.values().next().and_then(|site| site.memory.spending);
         assert_eq!(spending.map(|spending| spending.rate), Some(Price(2_000_000)), "{}", workload.0);
     }
 }
@@ -65,7 +65,7 @@ fn a_pool_that_the_store_does_not_know_counts_like_its_successor() {
         offering.min = 1;
         assert_eq!(spending_rate(&snapshot), Some(Price(2_000_000)), "{}", workload.0);
         let launches =
-            |snapshot: &Snapshot| plan(snapshot).steps.iter().any(|step| step.pool.as_str() == "new");
+            |snapshot: &Snapshot| plan(snapshot).steps.iter().any(|step| step.offering.as_str() == "new");
         assert!(!launches(&snapshot), "{}", workload.0);
         snapshot.policy.limits.as_mut().expect("limits").per_hour = Some(Price(3_000_000));
         assert!(launches(&snapshot) || workload == POLARS, "{}", workload.0);

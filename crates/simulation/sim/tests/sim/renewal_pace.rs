@@ -27,7 +27,7 @@ fn forty_nodes_with_mixed_pods_are_renewed_in_25_minutes() {
         Simulation::new(load_scenario(MIXED, Path::new("scenario")).expect("it is in order"));
     simulation.run().expect("every invariant holds");
 
-    let site = simulation.world.sites.values().next().expect("a workload");
+    let site = simulation.env.workloads.values().next().expect("a workload");
     let machines = site.records.values().filter(|record| record.state().cloud().is_some());
     let (new, old): (Vec<_>, Vec<_>) =
         machines.partition(|record| record.launch_hash() == site.setup.offerings[0].launch_hash);

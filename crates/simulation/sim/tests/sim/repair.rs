@@ -1,8 +1,8 @@
 //! Nodes that are Ready but broken.
 
 use crate::kube_harness::KubeWorld;
-use ostler_config::scenario::Habits;
-use ostler_model::kube::{DrainBudget, DrainReason, Share};
+use ostler_config::scenario::MachineBehaviour;
+use ostler_model::kube::{DrainBudget, DrainReason, NodeAllowance};
 use ostler_model::{Labels, Millis, NodeId, Quantity};
 use ostler_sim::kube::App;
 
@@ -14,11 +14,11 @@ fn with_nodes(count: usize, has: i64) -> (KubeWorld, Vec<NodeId>) {
     let mut world = KubeWorld::new();
     world.pool("gpu", 4, 16, 1000, 20).resources.0.insert(GPU.into(), Quantity::units(8));
     let allocatable = [(GPU, Quantity::units(has))].into_iter().collect();
-    world.habits("gpu", Habits { allocatable, ..KubeWorld::usual() });
+    world.habits("gpu", MachineBehaviour { allocatable, ..KubeWorld::usual() });
     let mut app = App::new("model", count, 3000, 512);
     app.spec.requests.0.insert(GPU.into(), Quantity::ONE);
     world.app("model", app);
-    world.until("all run", HOUR, |world| world.cluster().placed("model") == count);
+    world.until("all run", HOUR, |world| world.cluster().scheduled_count("model") == count);
     world.run(Millis::secs(60));
     let nodes = hosts(&world);
     (world, nodes)
@@ -36,13 +36,13 @@ fn says(world: &KubeWorld, text: &str) -> bool {
 fn a_node_that_loses_a_gpu_is_closed_and_then_replaced() {
     for left in [7, 0] {
         let (mut world, nodes) = with_nodes(1, 8);
-        world.cluster_mut().offer(&nodes[0], GPU, Quantity::units(left));
+        world.cluster_mut().set_allocatable(&nodes[0], GPU, Quantity::units(left));
         world.run(Millis::secs(540));
         assert!(says(&world, &format!("offers {left} of its 8 {GPU}")), "{:?}", world.said());
         assert!(world.cluster().closed.contains_key(&nodes[0]) && world.made() == 1);
         world.crash();
         world.until("the pod has moved", HOUR, |world| hosts(world) != nodes && world.machines() == 1);
-        assert_eq!((world.made(), world.cluster().placed("model")), (2, 1));
+        assert_eq!((world.made(), world.cluster().scheduled_count("model")), (2, 1));
     }
 }
 
@@ -50,7 +50,7 @@ fn a_node_that_loses_a_gpu_is_closed_and_then_replaced() {
 fn a_node_that_recovers_in_time_stays() {
     let (mut world, nodes) = with_nodes(1, 8);
     for gpus in [0, 8, 0, 8] {
-        world.cluster_mut().offer(&nodes[0], GPU, Quantity::units(gpus));
+        world.cluster_mut().set_allocatable(&nodes[0], GPU, Quantity::units(gpus));
         world.run(Millis::secs(400));
     }
     assert!(world.made() == 1 && world.cluster().closed.is_empty());
@@ -69,7 +69,7 @@ fn only_named_conditions_count_and_budgets_apply() {
     world.kube().repair.conditions.insert("KernelDeadlock=True".into());
     let reasons = [DrainReason::Unready].into();
     world.kube().budgets = vec![DrainBudget {
-        nodes: Share::Count(0),
+        nodes: NodeAllowance::Count(0),
         per: None,
         labels: Labels::new(),
         reasons,
@@ -92,9 +92,9 @@ fn none_is_replaced_while_many_of_a_pool_are_broken() {
     world.pool("general", 4, 16, 100, 20).min = 20;
     world.until("the others are up", HOUR, |world| world.count("general") == 20);
     world.run(Millis::secs(120));
-    nodes[..2].iter().for_each(|node| world.cluster_mut().offer(node, GPU, Quantity::ZERO));
+    nodes[..2].iter().for_each(|node| world.cluster_mut().set_allocatable(node, GPU, Quantity::ZERO));
     world.run(HOUR);
     assert!(world.made() == 23 && says(&world, "2 of 3 nodes are broken"), "{:?}", world.said());
-    world.cluster_mut().offer(&nodes[0], GPU, Quantity::units(8));
+    world.cluster_mut().set_allocatable(&nodes[0], GPU, Quantity::units(8));
     world.until("the other one goes", HOUR, |world| !hosts(world).contains(&nodes[1]));
 }

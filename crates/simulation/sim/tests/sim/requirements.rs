@@ -13,12 +13,12 @@ fn play(text: &str) -> (String, Score) {
     let scenario = load_scenario(text, Path::new("day.yaml")).unwrap_or_else(|problems| panic!("{problems}"));
     let mut simulation = Simulation::new(scenario);
     simulation.run().unwrap_or_else(|broken| panic!("{broken}"));
-    assert_eq!(simulation.unmet(), [""; 0]);
+    assert_eq!(simulation.unmet_expectations(), [""; 0]);
     let mut machines: BTreeMap<&str, u32> = BTreeMap::new();
-    for machine in simulation.world.sites.values().flat_map(|site| &site.machines) {
-        *machines.entry(machine.pool.as_str()).or_default() += 1;
+    for machine in simulation.env.workloads.values().flat_map(|site| &site.machines) {
+        *machines.entry(machine.offering.as_str()).or_default() += 1;
     }
-    (format!("{machines:?}"), Score::of(&simulation.world))
+    (format!("{machines:?}"), Score::from_environment(&simulation.env))
 }
 
 /// One pod runs on m6i, then m7i gets this price, and a second pod comes.

@@ -1,7 +1,7 @@
 //! Tests that Ostler retries failed operations with a growing backoff.
 
 use crate::kube_harness::KubeWorld;
-use ostler_config::scenario::Habits;
+use ostler_config::scenario::MachineBehaviour;
 use ostler_model::kube::PoolRules;
 use ostler_model::{Millis, Quantity};
 use ostler_sim::kube::App;
@@ -27,7 +27,7 @@ fn a_pool_that_really_has_less_is_tried_one_machine_at_a_time() {
     let mut world = KubeWorld::new();
     world.pool("p", 4, 16, 100, 10).min = 1;
     let allocatable = [("cpu", Quantity::units(3))].into_iter().collect();
-    world.habits("p", Habits { allocatable, ..KubeWorld::usual() });
+    world.habits("p", MachineBehaviour { allocatable, ..KubeWorld::usual() });
     world.run(Millis::secs(300));
 
     world.app("wide", App::new("wide", 5, 3500, 512));
@@ -35,7 +35,7 @@ fn a_pool_that_really_has_less_is_tried_one_machine_at_a_time() {
     assert_eq!(minutes_between_launches(&mut world, 4), [11, 21, 41]);
 
     world.habits("p", KubeWorld::usual());
-    world.until("the mended pool runs all pods", DAY, |world| world.cluster().placed("wide") == 5);
+    world.until("the mended pool runs all pods", DAY, |world| world.cluster().scheduled_count("wide") == 5);
 }
 
 #[test]
@@ -43,7 +43,7 @@ fn a_pod_that_would_not_fit_as_declared_causes_no_trial() {
     let mut world = KubeWorld::new();
     world.pool("p", 4, 16, 100, 10).min = 1;
     let allocatable = [("cpu", Quantity::units(3))].into_iter().collect();
-    world.habits("p", Habits { allocatable, ..KubeWorld::usual() });
+    world.habits("p", MachineBehaviour { allocatable, ..KubeWorld::usual() });
     world.app("huge", App::new("huge", 1, 5000, 512));
     world.run(HOUR);
     assert_eq!(world.made(), 1);
@@ -55,7 +55,7 @@ fn after_failed_drains() -> KubeWorld {
     world.pool("p", 4, 16, 100, 10);
     let web = App { surges: true, ..App::new("web", 1, 3000, 512) };
     world.app("web", web.clone());
-    world.until("it runs", HOUR, |world| world.cluster().placed("web") == 1);
+    world.until("it runs", HOUR, |world| world.cluster().scheduled_count("web") == 1);
     world.app("web", App { startup: Millis::secs(180), ..web });
     world.kube().pools.insert("p".into(), PoolRules { max_age: Some(HOUR), ..PoolRules::default() });
 
@@ -75,7 +75,7 @@ fn a_longer_timeout_ends_the_wait_after_failed_drains() {
     assert!(world.said().iter().any(|text| text.contains("`drain.timeout`")), "{:?}", world.said());
     world.policy.drain_grace = Millis::secs(300);
     world.until("the pod has moved", Millis::secs(600), is_renewed);
-    assert_eq!(world.cluster().fewest["web"], 1);
+    assert_eq!(world.cluster().lowest_available["web"], 1);
 }
 
 #[test]
@@ -88,7 +88,7 @@ fn a_node_that_empties_or_dies_does_not_wait_for_its_next_drain() {
     world.kube().pools.clear();
     let node = world.cluster().pods.values().find_map(|pod| pod.node.clone()).expect("the pod runs");
     let now = world.now();
-    world.cluster_mut().lost.insert(node, now);
+    world.cluster_mut().unreachable_nodes.insert(node, now);
     assert!(world.picture().contains("its last drain failed"), "{}", world.picture());
     world.until("its wait is over", MINUTE, |world| !world.picture().contains("its last drain failed"));
 

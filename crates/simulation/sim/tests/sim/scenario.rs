@@ -9,7 +9,7 @@ fn check(text: &str, expect: Expect) {
         let mut simulation = Simulation::new(scenario);
         simulation
             .run()
-            .map(|()| Score::of(&simulation.world).to_string())
+            .map(|()| Score::from_environment(&simulation.env).to_string())
             .unwrap_or_else(|broken| broken.to_string())
     });
     expect.assert_eq(&played.unwrap_or_else(|problems| problems.to_string()));

@@ -33,7 +33,7 @@ fn play(path: &Path) -> Vec<String> {
     };
     let mut simulation = Simulation::new(scenario);
     let broken = simulation.run().err().map(|broken| broken.to_string());
-    broken.into_iter().chain(simulation.unmet()).collect()
+    broken.into_iter().chain(simulation.unmet_expectations()).collect()
 }
 
 #[test]

@@ -21,7 +21,7 @@ fn simulation(text: &str) -> Simulation {
 fn unmet(text: &str) -> Vec<String> {
     let mut simulation = simulation(text);
     let broken = simulation.run().err().map(|broken| broken.to_string());
-    broken.into_iter().chain(simulation.unmet()).collect()
+    broken.into_iter().chain(simulation.unmet_expectations()).collect()
 }
 
 /// The first snapshot whose plan gives this reason.

@@ -1,7 +1,7 @@
 //! Tests for the alternative instance types that a spot launch may name.
 
 use ostler_model::Offering;
-use ostler_planner::OpenClaims;
+use ostler_planner::SpotAlternatives;
 use ostler_sim::{Simulation, load_scenario};
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -34,16 +34,16 @@ workloads:
     let scenario =
         load_scenario(&text, Path::new("day.yaml")).unwrap_or_else(|problems| panic!("{problems}"));
     let mut simulation = Simulation::new(scenario);
-    (simulation.snapshots, simulation.keeps_quiet_snapshots) = (Some(Vec::new()), true);
+    (simulation.snapshots, simulation.keeps_empty_plan_snapshots) = (Some(Vec::new()), true);
     simulation.run().unwrap_or_else(|broken| panic!("{broken}"));
-    let site = simulation.world.sites.values().next().expect("a workload");
+    let site = simulation.env.workloads.values().next().expect("a workload");
 
-    let mut open = OpenClaims::default();
+    let mut open = SpotAlternatives::default();
     for snapshot in simulation.snapshots.iter().flatten() {
         open.update(&site.setup.offerings, snapshot);
         let records = snapshot.instances.iter();
         let claims: Vec<_> = records
-            .filter_map(|one| Some((site.pool(one.offering())?.clone(), open.of(one.id())?.to_vec())))
+            .filter_map(|one| Some((site.offering(one.offering())?.clone(), open.get(one.id())?.to_vec())))
             .collect();
         if !claims.is_empty() {
             return claims;

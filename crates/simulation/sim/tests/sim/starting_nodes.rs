@@ -37,7 +37,7 @@ fn no_job_is_ended(seconds: Range<u32>, day: impl Fn(u32) -> String) {
     for second in seconds {
         let (result, simulation) = play(&day(second), false);
         assert_eq!(result, Ok(()), "second {second}");
-        launched.push(Score::of(&simulation.world).machines);
+        launched.push(Score::from_environment(&simulation.env).machines);
     }
     assert!(launched.first() < launched.last(), "{launched:?}");
 }

@@ -2,7 +2,7 @@
 
 use super::{OfferingKey, Quote, SelectedPrices, Size, parse_number};
 use crate::ec2;
-use crate::prices::Capacity;
+use crate::prices::CapacityType;
 use crate::table::split;
 use ostler_model::kube::ARCH;
 use std::collections::BTreeMap;
@@ -34,10 +34,10 @@ pub(super) fn read_aws_price_list(source: &mut dyn BufRead) -> Result<SelectedPr
         let name = row.cell("Instance Type");
         let mut quote = Quote { price: parse_number(row.cell("PricePerUnit"))?, ..Quote::default() };
         // The built-in data is more precise, so the size is taken only for types that are not built in.
-        if ec2::facts(name).is_none() {
+        if ec2::spec(name).is_none() {
             quote.size = parse_size(row.cell("vCPU"), row.cell("Memory").trim_end_matches(" GiB"));
         }
-        selected.add(OfferingKey::in_region(name, Capacity::OnDemand, row.cell("Region Code")), quote)
+        selected.add(OfferingKey::in_region(name, CapacityType::OnDemand, row.cell("Region Code")), quote)
     })?;
     Ok(selected)
 }
@@ -49,7 +49,7 @@ pub(super) fn read_skypilot_catalogue(source: &mut dyn BufRead) -> Result<Select
     for_each_row(source, "InstanceType", &[], |row| {
         let name = row.cell("InstanceType");
         let mut quote = Quote::default();
-        if ec2::facts(name).is_none() {
+        if ec2::spec(name).is_none() {
             quote.size = parse_size(row.cell("vCPUs"), row.cell("MemoryGiB"));
             if let Some(gpus) =
                 gpu_resource(row.cell("AcceleratorName"), parse_number(row.cell("AcceleratorCount"))?)
@@ -61,7 +61,7 @@ pub(super) fn read_skypilot_catalogue(source: &mut dyn BufRead) -> Result<Select
             }
         }
 
-        for (title, capacity) in [("Price", Capacity::OnDemand), ("SpotPrice", Capacity::Spot)] {
+        for (title, capacity) in [("Price", CapacityType::OnDemand), ("SpotPrice", CapacityType::Spot)] {
             let key = OfferingKey::in_region(name, capacity, row.cell("Region"));
             selected.add(key, Quote { price: parse_number(row.cell(title))?, ..quote.clone() })?;
         }

@@ -1,7 +1,7 @@
 //! Streams the JSON formats of downloaded price lists: EC2's spot price history, and Azure's Retail Prices.
 
 use super::{OfferingKey, Quote, SelectedPrices, parse_number};
-use crate::prices::Capacity;
+use crate::prices::CapacityType;
 use serde::de::{Error, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer};
 use std::fmt;
@@ -49,7 +49,7 @@ fn spot_prices<'de, D: Deserializer<'de>>(list: D) -> Result<SelectedPrices, D::
         selected.add(
             OfferingKey {
                 instance_type: row.instance_type,
-                capacity: Capacity::Spot,
+                capacity: CapacityType::Spot,
                 location: row.availability_zone,
             },
             quote,
@@ -90,7 +90,8 @@ fn retail_prices<'de, D: Deserializer<'de>>(list: D) -> Result<SelectedPrices, D
         if !row.is_plain_linux_vm() {
             return Ok(());
         }
-        let capacity = if row.sku_name.ends_with("Spot") { Capacity::Spot } else { Capacity::OnDemand };
+        let capacity =
+            if row.sku_name.ends_with("Spot") { CapacityType::Spot } else { CapacityType::OnDemand };
         let quote = Quote { since: row.effective_start_date, price: row.retail_price, ..Quote::default() };
         selected.add(OfferingKey::in_region(&row.arm_sku_name, capacity, &row.arm_region_name), quote)
     }))

@@ -5,7 +5,7 @@
 mod csv;
 mod json;
 
-use crate::prices::{Capacity, LINES_MAX};
+use crate::prices::{CapacityType, LINES_MAX};
 use std::collections::BTreeMap;
 use std::fmt::Write;
 use std::io::{BufRead, Read};
@@ -21,7 +21,7 @@ const JSON_BYTES_MAX: u64 = 1 << 30;
 ///
 /// # Errors
 /// The list is malformed, or has no price of a plain Linux machine.
-pub fn as_table(source: &mut dyn BufRead) -> Option<Result<String, String>> {
+pub fn convert_to_table(source: &mut dyn BufRead) -> Option<Result<String, String>> {
     Some(Format::detect(source.fill_buf().ok()?)?.to_table(source))
 }
 
@@ -89,13 +89,13 @@ impl Format {
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 struct OfferingKey {
     instance_type: String,
-    capacity: Capacity,
+    capacity: CapacityType,
     /// A zone, or a region in the form `eu-central-1*`.
     location: String,
 }
 
 impl OfferingKey {
-    fn in_region(instance_type: &str, capacity: Capacity, region: &str) -> Self {
+    fn in_region(instance_type: &str, capacity: CapacityType, region: &str) -> Self {
         Self { instance_type: instance_type.to_owned(), capacity, location: format!("{region}*") }
     }
 }

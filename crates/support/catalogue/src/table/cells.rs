@@ -2,9 +2,9 @@
 //! commas as spreadsheets write them, and rejects values that are ambiguous.
 
 use crate::machine::MIB;
-use crate::prices::{PRICE_MAX, price_of};
+use crate::prices::{PRICE_MAX, price_from_amount};
 use ostler_model::Price;
-use ostler_model::kube::quantity::{NANO, suffix};
+use ostler_model::kube::quantity::{NANO, suffix_factor};
 use std::collections::BTreeSet;
 
 const CURRENCIES: [&str; 8] = ["usd", "eur", "gbp", "jpy", "cny", "chf", "inr", "cad"];
@@ -72,7 +72,7 @@ fn parse_number(text: &str, separator: u8) -> Result<Option<f64>, String> {
 pub(super) fn parse_price(text: &str, separator: u8) -> Result<Price, String> {
     let amount =
         parse_number(&without_unit(text), separator).map_err(|reason| format!("the price {reason}"))?;
-    let price = amount.filter(|amount| *amount < PRICE_MAX).map(price_of);
+    let price = amount.filter(|amount| *amount < PRICE_MAX).map(price_from_amount);
     price.ok_or_else(|| format!("the price is `{text}`, which is not a number such as `0.192`"))
 }
 
@@ -101,7 +101,7 @@ pub(super) fn parse_amount(
     let unit = if digits.len() < text.len() { &text[digits.len()..] } else { column_unit };
     let digits = digits.trim();
 
-    let factor = suffix(&to_quantity_suffix(resource, unit)).map(|nanos| nanos as f64 / NANO as f64);
+    let factor = suffix_factor(&to_quantity_suffix(resource, unit)).map(|nanos| nanos as f64 / NANO as f64);
     let number = parse_number(digits, separator).map_err(|reason| format!("{resource} {reason}"))?;
     let amount = number.zip(factor).map(|(number, factor)| number * factor);
 

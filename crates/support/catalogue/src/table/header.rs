@@ -3,7 +3,7 @@
 
 use super::cells;
 use super::row::{Row, is_resource};
-use crate::prices::Capacity;
+use crate::prices::CapacityType;
 
 /// The titles of the column with the instance type's name, in order of preference.
 const NAME_TITLES: [&str; 12] = [
@@ -47,7 +47,7 @@ pub(super) struct Header {
 struct PriceColumn {
     index: usize,
     /// The capacity type that the title names, if any.
-    capacity: Option<Capacity>,
+    capacity: Option<CapacityType>,
 }
 
 struct MemoryColumn {
@@ -104,14 +104,14 @@ impl Header {
         // Use an on-demand column, or else one that names no capacity type. A spot column may come in addition.
         let mut prices = Vec::new();
         if let Some(index) = find_column(|title| is_hourly_linux_price(title) && title.contains("ondemand")) {
-            prices.push(PriceColumn { index, capacity: Some(Capacity::OnDemand) });
+            prices.push(PriceColumn { index, capacity: Some(CapacityType::OnDemand) });
         } else if let Some(index) =
             find_column(|title| is_hourly_linux_price(title) && !contains_any(title, &["spot", "reserved"]))
         {
             prices.push(PriceColumn { index, capacity: None });
         }
         if let Some(index) = find_column(|title| is_hourly_linux_price(title) && title.contains("spot")) {
-            prices.push(PriceColumn { index, capacity: Some(Capacity::Spot) });
+            prices.push(PriceColumn { index, capacity: Some(CapacityType::Spot) });
         }
         if prices.is_empty() {
             return Some(Err(format!(

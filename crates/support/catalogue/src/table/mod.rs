@@ -211,7 +211,7 @@ impl TableBuilder {
     fn add(&mut self, number: usize, row: Row) {
         let Row { machine, market, price } = row;
         let entry = self.prices.entry_mut(&machine.name);
-        entry.machine.correct(&machine);
+        entry.machine.override_with(&machine);
         let previous_quote = entry.quotes.insert(market.clone(), Quote::new(Some(price)));
         let previous_line = self.line_numbers.insert((machine.name.to_ascii_lowercase(), market), number);
 

@@ -2,7 +2,7 @@
 
 use super::cells;
 use crate::machine::MachineType;
-use crate::prices::{Capacity, Market};
+use crate::prices::{CapacityType, Market};
 use crate::region;
 use ostler_model::{Price, Quantity};
 
@@ -61,7 +61,7 @@ impl Row {
 
         // One zone and one capacity type may follow, in either order.
         for word in rest {
-            match Capacity::read(word) {
+            match CapacityType::parse(word) {
                 Some(capacity) if row.market.capacity.is_none() => row.market.capacity = Some(capacity),
                 None if row.market.zone.is_empty() => row.set_zone(word)?,
                 _ => {
@@ -105,7 +105,7 @@ impl Row {
     pub(super) fn set_capacity(&mut self, text: &str) -> Result<(), String> {
         let invalid =
             || format!("the capacity type is `{text}`, but must be `on-demand`, `spot` or `reserved`");
-        self.market.capacity = Some(Capacity::read(text).ok_or_else(invalid)?);
+        self.market.capacity = Some(CapacityType::parse(text).ok_or_else(invalid)?);
         Ok(())
     }
 

@@ -1,7 +1,7 @@
 //! Price lists in the layouts in which they are downloaded. The rows of the samples are made up.
 
-use ostler_catalogue::Capacity::{OnDemand, Spot};
-use ostler_catalogue::{Capacity, Catalogue, Excluded, Prices, Source, Wish};
+use ostler_catalogue::CapacityType::{OnDemand, Spot};
+use ostler_catalogue::{CapacityType, Catalogue, Excluded, Prices, Source, Wish};
 use ostler_model::Quantity;
 
 fn sample(name: &str) -> String {
@@ -9,14 +9,14 @@ fn sample(name: &str) -> String {
 }
 
 fn catalogue(text: &str) -> Catalogue {
-    let own = Prices::read(text).expect("prices");
+    let own = Prices::parse(text).expect("prices");
     assert!(own.warnings.is_empty(), "{:?}", own.warnings);
     Catalogue { own: own.into(), ..Catalogue::default() }
 }
 
 /// In thousandths.
-fn price(catalogue: &Catalogue, name: &str, capacity: Capacity, zone: &str) -> Option<u64> {
-    let priced = catalogue.price(&catalogue.machine(name), capacity, zone);
+fn price(catalogue: &Catalogue, name: &str, capacity: CapacityType, zone: &str) -> Option<u64> {
+    let priced = catalogue.price(&catalogue.instance_type(name), capacity, zone);
     (priced.source == Source::Own).then_some(priced.price.0 / 1000)
 }
 
@@ -38,7 +38,7 @@ fn the_ordinary_linux_price_of_the_zone_counts() {
         assert_eq!(price(&catalogue(&sample(file)), name, capacity, zone), right, "{file} in {zone}");
     }
 
-    let machine = catalogue(&sample("skypilot-gpu.csv")).machine("Standard_NC4as_T4_v3");
+    let machine = catalogue(&sample("skypilot-gpu.csv")).instance_type("Standard_NC4as_T4_v3");
     assert_eq!(machine.capacity().get("nvidia.com/gpu"), Quantity::ONE);
 }
 
@@ -64,7 +64,7 @@ fn other_rows_do_not_count_toward_the_limit_and_pages_add_up() {
 fn a_download_that_is_cut_off_is_refused_with_its_line() {
     for file in ["azure-retail.json", "skypilot-aws.csv"] {
         let text = sample(file);
-        let why = Prices::read(&text[..text.len() - 30]).expect_err("it is damaged");
+        let why = Prices::parse(&text[..text.len() - 30]).expect_err("it is damaged");
         assert!(why.contains("line "), "{why}");
     }
 }

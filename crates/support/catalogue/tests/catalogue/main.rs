@@ -5,15 +5,15 @@ mod live;
 mod offerings;
 mod tables;
 
-use ostler_catalogue::{Capacity, Catalogue, Prices};
+use ostler_catalogue::{CapacityType, Catalogue, Prices};
 
 fn with_table(table: &str) -> Catalogue {
-    Catalogue { is_ec2: true, own: Prices::read(table).expect("a table").into(), ..Catalogue::default() }
+    Catalogue { is_ec2: true, own: Prices::parse(table).expect("a table").into(), ..Catalogue::default() }
 }
 
 /// `0.1008 built-in`
-fn price(catalogue: &Catalogue, name: &str, capacity: Capacity, zone: &str) -> String {
-    let priced = catalogue.price(&catalogue.machine(name), capacity, zone);
+fn price(catalogue: &Catalogue, name: &str, capacity: CapacityType, zone: &str) -> String {
+    let priced = catalogue.price(&catalogue.instance_type(name), capacity, zone);
     format!("{} {}", priced.price, priced.source.name())
 }
 

@@ -1,9 +1,11 @@
 //! Expanding the requirements of a pool into offerings.
 
 use crate::{metrics, price, with_table};
-use ostler_catalogue::Capacity::{OnDemand, Spot};
+use ostler_catalogue::CapacityType::{OnDemand, Spot};
 use ostler_catalogue::Operator::{self, Gt, In};
-use ostler_catalogue::{CAPACITY_TYPE, Catalogue, Discount, Identity, Requirement, Shape, Wish, ec2_type};
+use ostler_catalogue::{
+    CAPACITY_TYPE, Catalogue, Discount, Identity, Requirement, ResourceModel, Wish, ec2_type,
+};
 use ostler_model::Quantity;
 use ostler_model::kube::{INSTANCE_TYPE, ZONE};
 use std::collections::BTreeSet;
@@ -16,8 +18,8 @@ fn aws(key: &str, operator: Operator, values: &[&str]) -> Requirement {
     Requirement::new(&format!("karpenter.k8s.aws/instance-{key}"), operator, values.iter().copied())
 }
 
-fn node() -> Shape {
-    Shape::usual_node()
+fn node() -> ResourceModel {
+    ResourceModel::default_node()
 }
 
 fn wish(requirements: &[Requirement]) -> Wish {
@@ -32,12 +34,14 @@ fn names(catalogue: &Catalogue, wish: &Wish, keep: &[&str]) -> Vec<String> {
 
 #[test]
 fn a_node_offers_what_the_kubelet_leaves() {
-    let offers = |name: &str, shape: &Shape| ec2_type(name).expect("a type").offers(shape).to_string();
+    let offers = |name: &str, shape: &ResourceModel| {
+        ec2_type(name).expect("a type").usable_resources(shape).to_string()
+    };
     assert_eq!(
         offers("m7i.large", &node()),
         "cpu 1.93, ephemeral-storage 18253611008, memory 7238320128, pods 29, vpc.amazonaws.com/pod-eni 9"
     );
-    let own = Shape::Node {
+    let own = ResourceModel::Node {
         fixed: [("pods", Quantity::units(110))].into_iter().collect(),
         local_disks: true,
         kubelet: Default::default(),
@@ -47,7 +51,7 @@ fn a_node_offers_what_the_kubelet_leaves() {
         "cpu 3.92, ephemeral-storage 223925501952, memory 14250147840, nvidia.com/gpu 1, pods 110, vpc.amazonaws.com/pod-eni 18"
     );
     assert_eq!(
-        offers("g6.xlarge", &Shape::Worker),
+        offers("g6.xlarge", &ResourceModel::Worker),
         "CPU 4, GPU 1, accelerator_type:L4 1, memory 12025908426"
     );
 }

@@ -1,7 +1,7 @@
 //! Parsing price tables that were written by hand or saved from spreadsheets.
 
 use crate::{price, with_table};
-use ostler_catalogue::Capacity::{OnDemand, Spot};
+use ostler_catalogue::CapacityType::{OnDemand, Spot};
 use ostler_catalogue::Prices;
 
 #[test]
@@ -77,7 +77,7 @@ fn what_cannot_be_read_is_refused_with_its_line() {
         ("<html>\n<body>Sign in</body>", "line 2"),
         ("# HELP go_threads Threads.\n# TYPE go_threads gauge\ngo_threads 9", "these metrics have no prices"),
     ] {
-        let error = Prices::read(table).expect_err(table);
+        let error = Prices::parse(table).expect_err(table);
         assert!(error.contains(why), "{table}: {error}");
     }
 }

@@ -84,9 +84,9 @@ pub(crate) fn merge(root: &Rc<Node>, file: &SourceFile<'_>, node_pools: NodePool
     let following = Following {
         workload: workload.key.into(),
         provider: provider.as_str().into(),
-        takes_any_scheduler: !workload.key("schedulers").is_set(),
+        accepts_any_scheduler: !workload.key("schedulers").is_set(),
         node_classes: Default::default(),
-        with_karpenter: Default::default(),
+        scaled_by_karpenter: Default::default(),
         source: Default::default(),
     };
     Some(Merged { root, following, warnings })
@@ -231,7 +231,7 @@ fn merge_workload(
         }
 
         let mut pool = editor.overlay(addition, &editor.node(&settings));
-        if matches!(node_pools, NodePools::Read(settings) if settings.closed.contains(&name)) {
+        if matches!(node_pools, NodePools::Read(settings) if settings.closed_pools.contains(&name)) {
             pool = close_pool(editor, &pool);
         }
         workload = editor.set(Some(&workload), &["pools", &name], Some(pool));

@@ -27,11 +27,11 @@ pub struct Following {
     pub provider: ProviderId,
     /// Whether the file leaves `schedulers` unset. Like Karpenter, Ostler then launches nodes for the pods of any
     /// scheduler.
-    pub takes_any_scheduler: bool,
+    pub accepts_any_scheduler: bool,
     /// The node classes, keyed by the JSON text of `template.node_class` in a pool.
     pub node_classes: BTreeMap<String, NodeClass>,
     /// The pools whose NodePools Karpenter still scales, because they have not been handed over to Ostler.
-    pub with_karpenter: BTreeSet<String>,
+    pub scaled_by_karpenter: BTreeSet<String>,
     source: Arc<Source>,
 }
 
@@ -41,9 +41,9 @@ pub struct NodePoolSettings {
     /// A workload section as in `ostler.yaml`, with a pool for each NodePool. Settings in the file take precedence.
     pub workload: Json,
     /// The pools that must not launch or replace nodes, whatever the file says. Only their empty nodes are removed.
-    pub closed: BTreeSet<String>,
+    pub closed_pools: BTreeSet<String>,
     /// The NodePools that Karpenter still scales, because they have not been handed over to Ostler.
-    pub with_karpenter: BTreeSet<String>,
+    pub scaled_by_karpenter: BTreeSet<String>,
     /// The URL of Karpenter's metrics, which contain its prices.
     pub prices_url: Option<String>,
     /// See [`Following::node_classes`].
@@ -84,7 +84,7 @@ impl Following {
     ///
     /// # Errors
     /// The converted settings are invalid, or contradict the file.
-    pub fn with(&self, settings: &NodePoolSettings) -> Result<Loaded, Diagnostics> {
+    pub fn load_with(&self, settings: &NodePoolSettings) -> Result<Loaded, Diagnostics> {
         let Source { text, path, overrides, variables, files } = &*self.source;
         let env = |name: &str| variables.get(name).cloned();
         let read = |path: &Path| files.get(path).cloned().ok_or_else(|| "it could not be read".to_owned());
@@ -103,18 +103,21 @@ impl Following {
             .map(|config| config.offering.pool.name.as_str())
             .collect();
         let with_karpenter = settings
-            .with_karpenter
+            .scaled_by_karpenter
             .iter()
             .filter(|name| followed_pools.contains(name.as_str()))
             .cloned()
             .collect();
-        configuration.following =
-            Some(Self { node_classes: settings.node_classes.clone(), with_karpenter, ..self.clone() });
+        configuration.following = Some(Self {
+            node_classes: settings.node_classes.clone(),
+            scaled_by_karpenter: with_karpenter,
+            ..self.clone()
+        });
         Ok(loaded)
     }
 
     /// The text of the provider's price table, from `prices` or `prices_file`. `None` if it has neither.
-    pub fn prices<'a>(&'a self, configuration: &'a Configuration) -> Option<&'a str> {
+    pub fn price_table<'a>(&'a self, configuration: &'a Configuration) -> Option<&'a str> {
         let config = configuration.providers.get(&self.provider)?.prices()?;
         if let Some(table) = &config.prices {
             return Some(table);
@@ -170,6 +173,6 @@ pub(crate) fn load(
         ..recorded.take()
     };
     let following = Following { source: Arc::new(source), ..following };
-    let without_node_pools = following.with(&NodePoolSettings::default())?.configuration;
+    let without_node_pools = following.load_with(&NodePoolSettings::default())?.configuration;
     Ok(Loaded { configuration: Configuration { warnings: Vec::new(), ..without_node_pools }, ..validated })
 }

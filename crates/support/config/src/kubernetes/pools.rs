@@ -11,7 +11,9 @@ use crate::reader::diagnostic::Code;
 use crate::reader::value::Named;
 use crate::reader::yaml::MAX_VALUES;
 use crate::requirements::architectures;
-use ostler_model::kube::{NODE_POOL, NodeTemplate, OWN_POOL, PODS, Taint, Terms, label_value};
+use ostler_model::kube::{
+    NODE_POOL, NodeTemplate, OSTLER_POOL_LABEL, PODS, PricingTerms, Taint, label_value,
+};
 use ostler_model::{Labels, Offering, OfferingId, Pool, PoolKind, Quantity, WorkloadId};
 use serde_json::{Value as Json, json};
 use std::collections::{BTreeMap, BTreeSet};
@@ -186,7 +188,7 @@ impl OfferingBuilder {
             taints: settings.taints,
             startup_taints: settings.startup_taints,
             attach_limits: settings.attach_limits,
-            terms: Terms {
+            terms: PricingTerms {
                 prepaid: settings.prepaid,
                 interruption_rate: settings.interruption_rate,
                 boot_time: settings.boot_time,
@@ -222,7 +224,8 @@ impl OfferingBuilder {
 fn provider_labels(offering: &OfferingId, template: &Json) -> Labels {
     match template["node_class"]["group"].as_str() {
         Some("karpenter.k8s.aws" | "karpenter.azure.com") => {
-            [(NODE_POOL.into(), "".into()), (OWN_POOL.into(), label_value(offering.as_str()).into())].into()
+            [(NODE_POOL.into(), "".into()), (OSTLER_POOL_LABEL.into(), label_value(offering.as_str()).into())]
+                .into()
         }
         Some("eks.amazonaws.com") => [("eks.amazonaws.com/compute-type".into(), "auto".into())].into(),
         _ => Labels::new(),

@@ -11,9 +11,9 @@ use crate::reader::value::{Named, NodeResources, Text, choices, text_values};
 use crate::requirements::{KubeletSettings, RequirementsSetting};
 use crate::schedule::{Day, ScheduleEntry, TimeOfDay};
 use crate::service::{DAY, SECOND};
-use ostler_model::kube::{DrainReason, Expander, Filter, Share, Taint, TaintEffect, WhilePending};
+use ostler_model::kube::{DrainReason, Expander, Filter, NodeAllowance, Taint, TaintEffect, WhilePending};
 use ostler_model::time_zone::TimeZone;
-use ostler_model::{FailureClass, Labels, Millis, Price, Totals};
+use ostler_model::{FailureClass, Labels, Millis, Price, WorkloadLimits};
 use serde_json::{Value as Json, json};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
@@ -140,7 +140,7 @@ settings! {
         /// of an offering, because only the server knows the rest.
         replace_outdated: bool = false;
         /// Limits on the resources and the cost of all machines together.
-        limits: Option<Totals> = ("no limits"), common;
+        limits: Option<WorkloadLimits> = ("no limits"), common;
         /// The largest percentage of a pool's cores that one instance type in one zone gets as spot machines. With
         /// `100`, only prices decide.
         max_spot_share: Option<u32> [5..=100] = ("a third");
@@ -212,7 +212,7 @@ settings! {
     /// Limits how many nodes are removed at the same time, or within some time.
     struct Budget("workloads.NAME.scale_down.budgets.BUDGET") {
         /// A number of nodes, or a percentage of all nodes, rounded up.
-        nodes: Share = required;
+        nodes: NodeAllowance = required;
         /// Count all drains that began within this time. Use it if pods need time to warm up after they were moved.
         within: Option<Millis> [SECOND..=7 * DAY] = ("count the drains in progress");
         /// Apply the limit separately for each value of this node label, such as `topology.kubernetes.io/zone`.
@@ -359,7 +359,7 @@ choices! {
     ];
 }
 
-text_values! { Taint Share }
+text_values! { Taint NodeAllowance }
 
 impl Text for Taint {
     const NAME: &'static str = "taint";
@@ -375,7 +375,7 @@ impl Text for Taint {
     }
 }
 
-impl Text for Share {
+impl Text for NodeAllowance {
     const NAME: &'static str = "number of nodes";
     const EXAMPLE: &'static str = "10%";
     const SCHEMA: fn() -> Json = || json!({ "type": ["string", "integer"] });

@@ -30,7 +30,7 @@ pub use kwok::{KwokConfig, KwokTemplate};
 pub use nodeclaims::{NodeClaimsConfig, NodeClaimsTemplate, NodeClass, NodePoolOrigin};
 pub use pods::{PodsConfig, PodsTemplate};
 pub use process::{ProcessConfig, ProcessTemplate};
-pub use ray::{Hidden, RayNodesConfig};
+pub use ray::{RayNodesConfig, RedactedJson};
 pub use slurm::{SlurmConfig, SlurmTemplate};
 pub use ssh::SshConfig;
 pub use webhook::WebhookConfig;
@@ -95,7 +95,7 @@ impl ProviderConfig {
     }
 
     /// How far Ostler can trust the provider's list of machines.
-    pub fn machines(&self) -> MachineTraits {
+    pub fn machine_traits(&self) -> MachineTraits {
         self.settings().machine_traits()
     }
 
@@ -107,7 +107,7 @@ impl ProviderConfig {
     /// A copy of the provider for a trial launch by `ostler check`, whose machines a running Ostler does not see.
     /// `None` if this type cannot be isolated. `scratch` is a temporary directory, and `is_restarted` selects the
     /// second half of the trial, which simulates a restart.
-    pub fn apart(&self, scratch: &Path, is_restarted: bool) -> Option<Self> {
+    pub fn isolated_for_trial(&self, scratch: &Path, is_restarted: bool) -> Option<Self> {
         let mut provider = self.clone();
         let is_isolated = provider.settings_mut().isolate(&Trial { scratch, is_restarted });
         is_isolated.then_some(provider)

@@ -16,7 +16,7 @@ settings! {
     /// See `docs/guides/ray.md`.
     struct RayNodesConfig("providers.NAME (type: ray)") {
         /// The `provider` section of a Ray cluster file, such as `{type: aws, region: us-west-2}`.
-        provider: Hidden = required;
+        provider: RedactedJson = required;
         /// The cluster's name, by which the node provider tags its machines.
         cluster_name: String = ("the provider's name");
         /// How to log in.
@@ -81,15 +81,15 @@ impl ProviderSettings for RayNodesConfig {
 
 /// A section that is passed on as JSON. It may contain secrets, so `Debug` does not show it.
 #[derive(Clone, PartialEq, Eq, Default)]
-pub struct Hidden(pub Json);
+pub struct RedactedJson(pub Json);
 
-impl fmt::Debug for Hidden {
+impl fmt::Debug for RedactedJson {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("…")
     }
 }
 
-impl Value for Hidden {
+impl Value for RedactedJson {
     fn description() -> String {
         "a section".to_owned()
     }

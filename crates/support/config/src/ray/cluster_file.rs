@@ -9,7 +9,7 @@ use crate::pools::{check_bounds, check_tag, check_total};
 use crate::providers::interface::{PoolTemplate, ProviderSettings};
 use crate::ray;
 use crate::ray::options::RayOptions;
-use crate::ray::prices::{Prices, requests_spot};
+use crate::ray::prices::{NodeTypePrices, requests_spot};
 use crate::ray::provider::{RayLogin, RayProcess, RayProvider};
 use crate::ray::up;
 use crate::ray::variables::RayVariables;
@@ -171,7 +171,7 @@ pub(crate) fn read(root: &Cursor<'_>) -> Option<Configuration> {
         workloads: vec![workload],
         providers: provider.into_iter().collect(),
         call_limits: BTreeMap::new(),
-        chosen_sites: [].into(),
+        providers_with_custom_site: [].into(),
         store,
         api: service::resolve_api(Settings::read(&defaults), &defaults),
         deadlines: Settings::read(&defaults),
@@ -209,7 +209,7 @@ pub(crate) fn build_cluster(
     let provider_config = provider.config(&provider_name, &settings, &provider_cursor, store);
 
     let node_types = root.key("available_node_types");
-    let mut prices = Prices::default();
+    let mut prices = NodeTypePrices::default();
     let mut offerings = Vec::new();
     for (name, node_type) in &settings.available_node_types.0 {
         let cursor = node_types.key(name);
@@ -240,7 +240,7 @@ pub(crate) fn build_cluster(
             max,
             launch_hash: node_type_hash(&settings, node_type, is_head),
             instance_type: instance_type(up::provider_type(root), &node_type.node_config),
-            ..Offering::only_one_of(pool)
+            ..Offering::from_plain_pool(pool)
         };
         if let RayProvider::Process(process) = &provider
             && let Some(&price) = process.prices.get(name.as_str())
@@ -271,7 +271,7 @@ pub(crate) fn build_cluster(
             kind: WorkloadKind::Ray(connection),
             policy,
             offerings,
-            expansion: Expansion::of_ray(prices),
+            expansion: Expansion::with_ray_prices(prices),
         },
         provider: provider_config.map(|config| (provider_name.as_str().into(), config)),
     }
@@ -280,7 +280,7 @@ pub(crate) fn build_cluster(
 /// For commands that only observe the cluster, warns about a worker type whose `resources` `ray up` has not filled in
 /// yet.
 fn warn_of_missing_resources(settings: &RayCluster, node_type: &ClusterNodeType, cursor: &Cursor<'_>) {
-    if cursor.file.overrides.look_only && !settings.is_prepared() && node_type.resources.0.is_empty() {
+    if cursor.file.overrides.observe_only && !settings.is_prepared() && node_type.resources.0.is_empty() {
         let message = format!("{cursor} has no `resources`, so no work fits on it");
         let hint = "use `~/ray_bootstrap_config.yaml` on the head, where `ray up` has filled them in";
         cursor.warning_at_key(Code::NotPrepared, message, hint);
@@ -448,7 +448,7 @@ pub(crate) fn policy_from_variables(
             head_pool,
             idle_timeout: Some(idle_timeout),
             pending_idle_timeout,
-            gives_up_unneeded: file.env_var("RAY_AUTOSCALER_PENDING_NODE_IDLE_TIMEOUT_S").is_none(),
+            removes_unneeded_on_join: file.env_var("RAY_AUTOSCALER_PENDING_NODE_IDLE_TIMEOUT_S").is_none(),
             conserve_gpu: variables.AUTOSCALER_CONSERVE_GPU_NODES.0 != 0,
             ..RayPolicy::default()
         }),

@@ -30,10 +30,10 @@ use crate::service::{DAY, SECOND};
 use idle_stop::IdleStopConfig;
 use options::{PoolOptions, RayOptions};
 use ostler_model::{
-    Labels, Millis, Offering, OfferingId, Policy, Pool, RayPolicy, Resources, Scoring, Timeouts, Totals,
-    WorkloadId, WorkloadPolicy,
+    Labels, Millis, Offering, OfferingId, Policy, Pool, RayPolicy, Resources, Scoring, Timeouts, WorkloadId,
+    WorkloadLimits, WorkloadPolicy,
 };
-use prices::Prices;
+use prices::NodeTypePrices;
 use serde_json::Value as Json;
 use std::path::PathBuf;
 
@@ -57,7 +57,7 @@ settings! {
         /// Stop the whole cluster when it is idle. Use it for clusters that people forget, whose head would run on.
         idle_stop: Option<IdleStopConfig> = ("never");
         /// Limits on the resources and the cost of all machines together.
-        limits: Option<Totals> = ("no limits"), common;
+        limits: Option<WorkloadLimits> = ("no limits"), common;
         /// The largest percentage of a pool's cores that one instance type in one zone gets as spot machines. With
         /// `100`, only prices decide.
         max_spot_share: Option<u32> [5..=100] = ("a third");
@@ -221,7 +221,7 @@ pub(crate) fn build_workload(
             min: pool.min,
             max: pool.max,
             launch_hash,
-            ..Offering::only_one_of(Pool::new(name.into(), id.clone(), provider))
+            ..Offering::from_plain_pool(Pool::new(name.into(), id.clone(), provider))
         };
         offerings.push(OfferingConfig { offering, template: pool.template, tags: settings.tags.0.clone() });
     }
@@ -235,7 +235,7 @@ pub(crate) fn build_workload(
     // Apply the settings that cluster files and RayClusters have too.
     let pools = Named(settings.pools.0.into_iter().map(|(name, pool)| (name, pool.options)).collect());
     let options = RayOptions { headroom: settings.headroom, consolidate: settings.consolidate, pools };
-    let mut prices = Prices::default();
+    let mut prices = NodeTypePrices::default();
     options.apply(cursor, &mut policy, &mut offerings, &mut prices);
     limits::check(&policy, cursor, &offerings);
 
@@ -247,14 +247,14 @@ pub(crate) fn build_workload(
 
     idle_stop::apply(settings.idle_stop.as_ref(), cursor, &mut policy);
     if settings.shadow {
-        policy.make_shadow();
+        policy.enable_shadow_mode();
     }
     WorkloadConfig {
         id,
         kind: WorkloadKind::Ray(connection),
         policy,
         offerings,
-        expansion: Expansion::of_ray(prices),
+        expansion: Expansion::with_ray_prices(prices),
     }
 }
 
@@ -297,7 +297,7 @@ fn build_policy(settings: PolicySettings, cursor: &Cursor<'_>, offerings: &[Offe
             head_pool: settings.head_pool.map(OfferingId::from),
             idle_timeout: settings.idle_timeout.0,
             pending_idle_timeout: settings.pending_idle_timeout.and_then(|timeout| timeout.0),
-            gives_up_unneeded: settings.pending_idle_timeout.is_none(),
+            removes_unneeded_on_join: settings.pending_idle_timeout.is_none(),
             conserve_gpu: settings.conserve_gpu,
             not_taken_after: settings.not_taken_after,
             ..RayPolicy::default()

@@ -4,7 +4,7 @@
 use crate::configuration::OfferingConfig;
 use crate::headroom::{self, AutoSetting, RayHeadroom};
 use crate::pools::{Tags, start_timeouts};
-use crate::ray::prices::Prices;
+use crate::ray::prices::NodeTypePrices;
 use crate::reader::cursor::Cursor;
 use crate::reader::diagnostic::{Code, suggest};
 use crate::reader::file::SourceFile;
@@ -12,7 +12,7 @@ use crate::reader::settings::settings;
 use crate::reader::value::{Named, OrNever};
 use crate::reader::yaml::{self, Dialect};
 use crate::schedule::{self, ScheduleEntry};
-use ostler_model::demand::is_special;
+use ostler_model::demand::is_reservable;
 use ostler_model::{Millis, Offering, Policy, Price, Scoring, WorkloadPolicy};
 use std::path::Path;
 
@@ -66,7 +66,7 @@ impl RayOptions {
         cursor: &Cursor<'_>,
         policy: &mut Policy,
         offerings: &mut [OfferingConfig],
-        prices: &mut Prices,
+        prices: &mut NodeTypePrices,
     ) {
         if let Some(auto) = self.headroom {
             headroom::apply_auto(auto, &cursor.key("headroom"), policy);
@@ -141,7 +141,8 @@ fn reserve_pool(offering: &Offering, cursor: &Cursor<'_>, policy: &mut Policy) {
     // More resources may be added later: from `requirements`, or by `ray up`, which adds the GPUs of the instance type.
     let are_resources_final =
         !resources.0.is_empty() && !cursor.has_sibling("requirements") && !cursor.file.is_for_ray_up.get();
-    let has_special_resource = resources.iter().any(|(name, amount)| is_special(name) && !amount.is_zero());
+    let has_special_resource =
+        resources.iter().any(|(name, amount)| is_reservable(name) && !amount.is_zero());
 
     if ray.scoring == Scoring::RayExact {
         let message = format!("{cursor} is set, but `ray-exact` knows no reservations");
@@ -160,7 +161,7 @@ pub(crate) fn apply_annotation(
     file: &SourceFile<'_>,
     policy: &mut Policy,
     offerings: &mut Vec<OfferingConfig>,
-    prices: &mut Prices,
+    prices: &mut NodeTypePrices,
 ) {
     let annotation_file = file.nested_file(Path::new(ANNOTATION), text);
     let original_policy = policy.clone();

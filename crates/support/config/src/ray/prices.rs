@@ -18,7 +18,7 @@ const DEFAULT_RATE: f64 = 32_000.0;
 
 /// What is known about the prices of a Ray workload's node types. The prices themselves are in the offerings.
 #[derive(Debug, Default, Clone, PartialEq, Eq)]
-pub(crate) struct Prices {
+pub(crate) struct NodeTypePrices {
     /// The offerings whose price is not an estimate.
     known: BTreeSet<OfferingId>,
     /// The offerings that launch spot machines.
@@ -28,7 +28,7 @@ pub(crate) struct Prices {
 impl WorkloadConfig {
     /// Applies the non-zero prices from `provider_price` to the offerings that have no price or only an estimate. In a
     /// Ray workload, the remaining estimates are then computed again.
-    pub fn learn_prices(&mut self, provider_price: impl Fn(&OfferingId) -> Option<Price>) {
+    pub fn apply_provider_prices(&mut self, provider_price: impl Fn(&OfferingId) -> Option<Price>) {
         let is_ray = self.policy.ray().is_some();
         let prices = &mut self.expansion.ray_prices;
         for OfferingConfig { offering, .. } in &mut self.offerings {
@@ -47,7 +47,7 @@ impl WorkloadConfig {
     }
 }
 
-impl Prices {
+impl NodeTypePrices {
     /// Sets the price of an offering, and records that it is not an estimate.
     pub(crate) fn set(&mut self, offering: &mut Offering, price: Price) {
         offering.price = price;

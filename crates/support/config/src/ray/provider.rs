@@ -3,7 +3,7 @@
 
 use crate::configuration::{ProcessConfig, ProviderConfig, StoreConfig};
 use crate::providers::interface::ProviderSection;
-use crate::providers::{Hidden, LoginConfig, RayNodesConfig, SshConfig};
+use crate::providers::{LoginConfig, RayNodesConfig, RedactedJson, SshConfig};
 use crate::ray::cluster_file::{ClusterNodeType, RayCluster};
 use crate::ray::options::RayOptions;
 use crate::ray::up;
@@ -75,7 +75,7 @@ pub(crate) enum RayProvider {
     /// `type: local` without a coordinator: a fixed list of hosts, which Ostler reaches over SSH.
     Hosts(RayHosts),
     /// One of Ray's Python node providers, with its `type` and its whole section.
-    NodeProvider(&'static str, Hidden),
+    NodeProvider(&'static str, RedactedJson),
     /// The cluster is only observed, or the section is invalid.
     None,
 }
@@ -95,7 +95,7 @@ impl Value for RayProvider {
             ["ostler-process", "aws", "azure", "gcp", "aliyun", "vsphere", "local", "external"];
         const UNSUPPORTED_TYPES: [&str; 5] =
             ["fake_multinode", "fake_multinode_docker", "kuberay", "readonly", "spark"];
-        if cursor.file.overrides.look_only {
+        if cursor.file.overrides.observe_only {
             return Some(Self::None);
         }
 
@@ -106,7 +106,7 @@ impl Value for RayProvider {
                 cursor.section(Some("type")).map_or(Self::None, Self::Hosts)
             }
             Some(name) => {
-                let Some(mut settings) = Hidden::read(cursor) else { return Some(Self::None) };
+                let Some(mut settings) = RedactedJson::read(cursor) else { return Some(Self::None) };
                 // Ostler's own options are not for the node provider, and changing them must not make machines
                 // outdated.
                 if let Some(section) = settings.0.as_object_mut() {
@@ -136,7 +136,7 @@ impl RayProvider {
     pub(crate) fn replaces_outdated(&self) -> bool {
         match self {
             Self::Process(process) => !process.disable_launch_config_check,
-            Self::NodeProvider(_, Hidden(settings)) => {
+            Self::NodeProvider(_, RedactedJson(settings)) => {
                 settings["disable_launch_config_check"] == json!(false)
             }
             Self::Hosts(_) | Self::None => false,
@@ -256,7 +256,7 @@ impl RayProvider {
     pub(crate) fn hashed_settings(&self) -> Json {
         match self {
             Self::Process(process) => process.config().hashed_settings(),
-            Self::NodeProvider(_, Hidden(settings)) => {
+            Self::NodeProvider(_, RedactedJson(settings)) => {
                 let mut settings = settings.clone();
                 if let Some(settings) = settings.as_object_mut() {
                     settings.remove("_config_cache_path");

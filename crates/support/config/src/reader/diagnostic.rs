@@ -1,7 +1,7 @@
 //! Errors and warnings about a configuration. Each has a location, a stable code and a hint, and is printed in the
 //! style of a compiler error.
 
-use ostler_model::counted;
+use ostler_model::pluralize;
 use std::borrow::Cow;
 use std::fmt;
 
@@ -95,7 +95,7 @@ pub struct Diagnostic {
     /// The path of the file as the caller gave it, or another source such as `environment` or `command line`.
     pub file: String,
     /// `None` if the problem is not at a particular location in a file.
-    pub place: Option<Location>,
+    pub location: Option<Location>,
     /// The source line at that location, with secrets redacted.
     pub snippet: String,
     pub message: String,
@@ -123,7 +123,7 @@ impl fmt::Display for Diagnostic {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let severity = if self.severity == Severity::Error { "error" } else { "warning" };
         write!(f, "{severity}: {} [{}]", self.message, self.code)?;
-        match self.place {
+        match self.location {
             Some(place) => {
                 let number = place.line.to_string();
                 let indent = " ".repeat(number.len());
@@ -152,7 +152,7 @@ pub struct Diagnostics {
     /// The first 100 diagnostics that were found, sorted by file and location.
     pub all: Vec<Diagnostic>,
     /// The number of further diagnostics that were only counted.
-    pub left_off: usize,
+    pub omitted: usize,
 }
 
 impl fmt::Display for Diagnostics {
@@ -162,12 +162,12 @@ impl fmt::Display for Diagnostics {
         }
         let errors = self.all.iter().filter(|diagnostic| diagnostic.severity == Severity::Error).count();
         let warnings = self.all.len() - errors;
-        write!(f, "{}", counted(errors, "error"))?;
+        write!(f, "{}", pluralize(errors, "error"))?;
         if warnings > 0 {
-            write!(f, ", {}", counted(warnings, "warning"))?;
+            write!(f, ", {}", pluralize(warnings, "warning"))?;
         }
-        if self.left_off > 0 {
-            write!(f, ", and {} more that are not shown", self.left_off)?;
+        if self.omitted > 0 {
+            write!(f, ", and {} more that are not shown", self.omitted)?;
         }
         Ok(())
     }

@@ -109,7 +109,7 @@ impl<'a> SourceFile<'a> {
             severity: Severity::Error,
             code,
             file: source.to_owned(),
-            place: None,
+            location: None,
             snippet: String::new(),
             message,
             hint: hint.into(),
@@ -122,7 +122,7 @@ impl<'a> SourceFile<'a> {
             severity: Severity::Warning,
             code,
             file: self.path.display().to_string(),
-            place: None,
+            location: None,
             snippet: String::new(),
             message,
             hint: hint.to_owned(),
@@ -158,7 +158,15 @@ impl<'a> SourceFile<'a> {
 
         let file = self.path.display().to_string();
         let (location, snippet) = snippet(line, location);
-        self.push_unique(Diagnostic { severity, code, file, place: Some(location), snippet, message, hint });
+        self.push_unique(Diagnostic {
+            severity,
+            code,
+            file,
+            location: Some(location),
+            snippet,
+            message,
+            hint,
+        });
     }
 
     /// Adds a diagnostic unless it is a duplicate. With YAML aliases, the same value may be read several times.
@@ -201,11 +209,13 @@ impl<'a> SourceFile<'a> {
         }
 
         // Sort each file from top to bottom. Diagnostics without a location come last.
-        all.sort_by_key(|diagnostic| (diagnostic.place.is_none(), diagnostic.file.clone(), diagnostic.place));
-        if has_errors { Err(Diagnostics { all, left_off: self.omitted.get() }) } else { Ok(all) }
+        all.sort_by_key(|diagnostic| {
+            (diagnostic.location.is_none(), diagnostic.file.clone(), diagnostic.location)
+        });
+        if has_errors { Err(Diagnostics { all, omitted: self.omitted.get() }) } else { Ok(all) }
     }
 }
 
 fn file_and_line(diagnostic: &Diagnostic) -> Option<(String, usize)> {
-    Some((diagnostic.file.clone(), diagnostic.place?.line))
+    Some((diagnostic.file.clone(), diagnostic.location?.line))
 }

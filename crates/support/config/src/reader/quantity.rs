@@ -6,7 +6,7 @@ use crate::reader::diagnostic::{Code, suggest};
 use crate::reader::hints::number_hint;
 use crate::reader::yaml::Value;
 use ostler_model::Quantity;
-use ostler_model::kube::quantity::{NANO, nanos};
+use ostler_model::kube::quantity::{NANO, parse_nanos};
 
 /// Reads one entry of a Kubernetes resource list, such as `memory: 8Gi`. Returns `None` if Kubernetes would reject its
 /// name or its quantity, which is reported.
@@ -196,7 +196,7 @@ pub(crate) fn parse_with_unit(text: &str) -> Option<Quantity> {
         _ => unit,
     };
 
-    let amount = nanos(&format!("{number}{unit}")).ok()?;
+    let amount = parse_nanos(&format!("{number}{unit}")).ok()?;
     (amount % NANOS_PER_TEN_THOUSANDTH == 0)
         .then(|| Quantity::ten_thousandths(amount / NANOS_PER_TEN_THOUSANDTH))
 }

@@ -35,7 +35,7 @@ pub fn write_settings(text: &mut String, object: &Json, indent: usize) {
 }
 
 /// Formats a value for a scenario file, on one line in YAML's flow style.
-pub fn flow(value: &Json) -> String {
+pub fn to_flow_yaml(value: &Json) -> String {
     format_inline(value, quote_if_needed)
 }
 
@@ -89,6 +89,6 @@ mod tests {
         let value =
             json!({ "cpu": "500m", "gpu": 1, "zones": ["a", "b: c", "yes", "010", ""], "price": 0.5 });
         let text = r#"{cpu: 500m, gpu: 1, price: 0.5, zones: [a, "b: c", "yes", "010", ""]}"#;
-        assert_eq!(flow(&value), text);
+        assert_eq!(to_flow_yaml(&value), text);
     }
 }

@@ -1,9 +1,9 @@
 //! Matches a node that Karpenter launched to an offering, so that Ostler can adopt the node during a handover.
 
 use super::open_labels;
-use super::wanted::Wanted;
+use super::pool_requirements::PoolRequirements;
 use crate::WorkloadConfig;
-use ostler_catalogue::{Capacity, Identity};
+use ostler_catalogue::{CapacityType, Identity};
 use ostler_model::kube::{
     CAPACITY_TYPE, CONVERTED_FROM, EFA, INSTANCE_TYPE, KubeNode, NODE_POOL, ZONE, label_value,
 };
@@ -18,7 +18,7 @@ impl WorkloadConfig {
 
         // Pools with `requirements`. A followed pool also accepts nodes from before its labels changed, so that it can
         // replace them.
-        for (pool, requirements) in self.expansion.wanted() {
+        for (pool, requirements) in self.expansion.pool_requirements() {
             if source_node_pool(pool) == node_pool
                 && (requirements.is_followed || has_labels(node, &pool.labels))
             {
@@ -49,14 +49,15 @@ fn source_node_pool(offering: &Offering) -> &str {
 }
 
 /// The ids that expanding a pool's `requirements` could give to the offering of `node`, with the most specific first.
-fn expanded_ids(pool: &Offering, requirements: &Wanted, node: &KubeNode) -> Vec<OfferingId> {
+fn expanded_ids(pool: &Offering, requirements: &PoolRequirements, node: &KubeNode) -> Vec<OfferingId> {
     let variant = match requirements.variants.iter().find(|(_, labels)| has_labels(node, labels)) {
         Some((suffix, _)) => suffix.as_str(),
         None if requirements.is_followed => "",
         None => return Vec::new(),
     };
-    let capacity = Capacity::ALL.into_iter().find(|capacity| capacity.name() == label(node, CAPACITY_TYPE));
-    let open_suffix = open_labels::id_suffix(&requirements.open.values_on_node(&node.labels));
+    let capacity =
+        CapacityType::ALL.into_iter().find(|capacity| capacity.name() == label(node, CAPACITY_TYPE));
+    let open_suffix = open_labels::id_suffix(&requirements.open_labels.values_on_node(&node.labels));
     let efa_suffixes: &[&str] = if node.allocatable.get(EFA).is_zero() { &[""] } else { &["+efa", ""] };
 
     // An offering may leave the zone to the provider, so try an empty zone too.
@@ -64,7 +65,7 @@ fn expanded_ids(pool: &Offering, requirements: &Wanted, node: &KubeNode) -> Vec<
     for zone in [label(node, ZONE), ""] {
         let identity = Identity {
             instance_type: label(node, INSTANCE_TYPE).to_owned(),
-            capacity: capacity.unwrap_or(Capacity::OnDemand),
+            capacity: capacity.unwrap_or(CapacityType::OnDemand),
             zone: zone.to_owned(),
         };
         for efa_suffix in efa_suffixes {

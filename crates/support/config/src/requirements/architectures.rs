@@ -4,7 +4,7 @@
 use crate::configuration::OfferingConfig;
 use crate::reader::cursor::Cursor;
 use crate::reader::diagnostic::Code;
-use ostler_catalogue::{Label, PricedType, Requirement, listed};
+use ostler_catalogue::{Label, PricedType, Requirement, listed_values};
 use ostler_model::kube::ARCH;
 
 /// A label whose key ends with one of these is assumed to determine the architecture.
@@ -17,7 +17,7 @@ pub(crate) fn check_requirements(
     offerings: &[PricedType],
     cursor: &Cursor<'_>,
 ) {
-    if listed(requirements, ARCH).is_some() {
+    if listed_values(requirements, ARCH).is_some() {
         return;
     }
     let Some(amd) = first_type(offerings, "amd64") else { return };

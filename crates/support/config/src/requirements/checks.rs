@@ -1,15 +1,15 @@
 //! Validates the `requirements` of a pool against its other settings and against the catalogue of instance types.
 
 use super::architectures;
-use super::wanted::Wanted;
+use super::pool_requirements::PoolRequirements;
 use crate::configuration::WorkloadConfig;
 use crate::providers::ProviderConfig;
 use crate::reader::cursor::Cursor;
 use crate::reader::diagnostic::{Code, suggest};
 use crate::reader::value::Value;
 use ostler_catalogue::{
-    AWS, CAPACITY_TYPE, Capacity, Excluded, GOOGLE, Label, Operator, PricedType, Requirement, describes_type,
-    ec2_type,
+    AWS_LABEL_DOMAINS, CAPACITY_TYPE, CapacityType, Excluded, GOOGLE_LABEL_DOMAIN, Label, Operator,
+    PricedType, Requirement, ec2_type, is_instance_type_label,
 };
 use ostler_model::kube::{ARCH, INSTANCE_TYPE, ZONE};
 use std::collections::BTreeSet;
@@ -59,7 +59,7 @@ pub(super) fn check_conflicts(workload: &WorkloadConfig, pool: &Cursor<'_>) {
 
 /// Reports requirements that cannot be evaluated, have no effect, or match no instance type. The cursor points at the
 /// list.
-pub(super) fn check_requirements(pool: &Wanted, cursor: &Cursor<'_>, provider: &ProviderConfig) {
+pub(super) fn check_requirements(pool: &PoolRequirements, cursor: &Cursor<'_>, provider: &ProviderConfig) {
     // The catalogue knows few labels of other clouds than AWS, but Karpenter can still evaluate them at launch.
     let has_karpenter = matches!(provider, ProviderConfig::NodeClaims(_));
     for requirement in &pool.undecided {
@@ -76,7 +76,9 @@ pub(super) fn check_requirements(pool: &Wanted, cursor: &Cursor<'_>, provider: &
 
     // Without Karpenter, nothing evaluates the requirements that would be passed on to it.
     if !has_karpenter {
-        for requirement in pool.passed_on.iter().filter(|requirement| !pool.open.0.contains(requirement)) {
+        for requirement in
+            pool.passed_on.iter().filter(|requirement| !pool.open_labels.0.contains(requirement))
+        {
             let message =
                 format!("{cursor}: {requirement} has no effect, because it says nothing about the machines");
             find_item(cursor, requirement).warning(Code::NoEffect, message, suggest_label(&requirement.key));
@@ -84,10 +86,10 @@ pub(super) fn check_requirements(pool: &Wanted, cursor: &Cursor<'_>, provider: &
     }
 
     let has_prices_url = provider.prices().is_some_and(|prices| prices.prices_url.is_some());
-    match pool.catalogue.offerings(&pool.wish, &BTreeSet::new()) {
+    match pool.catalogue.offerings(&pool.query, &BTreeSet::new()) {
         Ok(offerings) => {
             warn_of_single_spot_market(&offerings, has_prices_url, cursor);
-            architectures::check_requirements(&pool.wish.requirements, &offerings, cursor);
+            architectures::check_requirements(&pool.query.requirements, &offerings, cursor);
             warn_of_unknown_values(pool, cursor);
         }
         Err(excluded) => report_no_instance_type(&excluded, has_prices_url, cursor),
@@ -120,7 +122,7 @@ fn report_no_instance_type(excluded: &Excluded, has_prices_url: bool, list: &Cur
         }
         // Only a warning, for compatibility: earlier releases could not evaluate this label, and accepted the pool.
         Excluded::By(requirement, _)
-            if requirement.key.split_once('/') == Some((GOOGLE, "instance-family")) =>
+            if requirement.key.split_once('/') == Some((GOOGLE_LABEL_DOMAIN, "instance-family")) =>
         {
             cursor.warning(Code::NoMachine, message, "add types of that family to the provider's `prices`");
         }
@@ -137,7 +139,7 @@ fn warn_of_single_spot_market(offerings: &[PricedType], has_prices_url: bool, cu
     let markets: Vec<_> = offerings
         .iter()
         .map(|offering| &offering.identity)
-        .filter(|identity| identity.capacity == Capacity::Spot)
+        .filter(|identity| identity.capacity == CapacityType::Spot)
         .collect();
     let [only] = markets[..] else { return };
 
@@ -155,8 +157,8 @@ fn warn_of_single_spot_market(offerings: &[PricedType], has_prices_url: bool, cu
 
 /// Warns about values of `In` and `NotIn` that no known machine has. A typo would silently allow too few or too many
 /// types.
-fn warn_of_unknown_values(pool: &Wanted, cursor: &Cursor<'_>) {
-    for requirement in &pool.wish.requirements {
+fn warn_of_unknown_values(pool: &PoolRequirements, cursor: &Cursor<'_>) {
+    for requirement in &pool.query.requirements {
         if !matches!(requirement.operator, Operator::In | Operator::NotIn) {
             continue;
         }
@@ -178,7 +180,7 @@ fn find_item<'a>(list: &'a Cursor<'a>, requirement: &Requirement) -> Cursor<'a> 
 
 /// The hint for an unknown label key.
 fn suggest_label(key: &str) -> String {
-    let ec2_labels = SUGGESTED_LABELS.map(|name| format!("{}/instance-{name}", AWS[0]));
+    let ec2_labels = SUGGESTED_LABELS.map(|name| format!("{}/instance-{name}", AWS_LABEL_DOMAINS[0]));
     suggest(key, ec2_labels.iter().map(String::as_str).chain([ARCH, INSTANCE_TYPE, ZONE, CAPACITY_TYPE]))
 }
 
@@ -199,9 +201,9 @@ pub(super) fn check_discount(cursor: &Cursor<'_>, requirements: &[Requirement]) 
 /// Whether `key` is the zone, the capacity type, or a label of instance types.
 fn is_machine_label(key: &str) -> bool {
     // Any EC2 type can tell whether an AWS label exists.
-    let is_aws_label = AWS.iter().any(|domain| key.starts_with(domain));
+    let is_aws_label = AWS_LABEL_DOMAINS.iter().any(|domain| key.starts_with(domain));
     if is_aws_label && ec2_type("m7i.large").is_some_and(|machine| machine.label(key) == Label::Unknown) {
         return false;
     }
-    describes_type(key) || [ZONE, CAPACITY_TYPE].contains(&key)
+    is_instance_type_label(key) || [ZONE, CAPACITY_TYPE].contains(&key)
 }

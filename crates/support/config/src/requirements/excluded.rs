@@ -5,7 +5,7 @@
 //! pool is zero. A limit prevents launches, but never removes a node.
 
 use crate::configuration::OfferingConfig;
-use ostler_catalogue::{Capacity, Identity};
+use ostler_catalogue::{CapacityType, Identity};
 use ostler_model::Quantity;
 use std::sync::Arc;
 
@@ -14,12 +14,12 @@ const EXCLUDED_RESOURCE: &str = "excluded-by-nodepool";
 
 /// The identity for an offering whose id does not name an instance type, because the pool once listed its offerings
 /// under names of the user's choice.
-pub(super) fn unknown_type() -> Identity {
-    Identity { instance_type: "unknown".to_owned(), capacity: Capacity::OnDemand, zone: String::new() }
+pub(super) fn unknown_identity() -> Identity {
+    Identity { instance_type: "unknown".to_owned(), capacity: CapacityType::OnDemand, zone: String::new() }
 }
 
 /// Marks an offering as excluded and sold out.
-pub(super) fn marked(mut config: OfferingConfig) -> OfferingConfig {
+pub(super) fn mark_excluded(mut config: OfferingConfig) -> OfferingConfig {
     config.offering.capacity.0.insert(EXCLUDED_RESOURCE.into(), Quantity::ONE);
     config.offering.is_sold_out = true;
     config

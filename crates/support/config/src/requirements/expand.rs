@@ -1,11 +1,11 @@
 //! Puts the offerings of pools with `requirements` in their place.
 
-use super::wanted::Wanted;
-use super::wanted::with_labels;
+use super::pool_requirements::PoolRequirements;
+use super::pool_requirements::with_open_labels;
 use crate::configuration::{OfferingConfig, WorkloadConfig};
-use crate::ray::prices::Prices;
+use crate::ray::prices::NodeTypePrices;
 use ostler_catalogue::VARIANTS_MAX;
-use ostler_catalogue::{Catalogue, Identity, Live, PricedType};
+use ostler_catalogue::{Catalogue, Identity, LiveSource, PricedType};
 use ostler_model::kube::{DeviceClasses, PodSpec};
 use ostler_model::{Labels, Offering, OfferingId, Pool, PoolKind, ProviderId};
 use std::collections::{BTreeMap, BTreeSet};
@@ -21,7 +21,7 @@ pub struct Expansion {
     /// [`WorkloadConfig::expanded`] takes this into account.
     pub selected: Selected,
     /// Which prices of Ray's node types are not estimates.
-    pub(crate) ray_prices: Prices,
+    pub(crate) ray_prices: NodeTypePrices,
     catalogue: Option<Catalogue>,
     written: Option<Arc<Written>>,
 }
@@ -40,23 +40,26 @@ pub struct Selected {
 #[derive(Debug, PartialEq, Eq)]
 struct Written {
     pools: Vec<OfferingConfig>,
-    wanted: BTreeMap<OfferingId, Wanted>,
+    wanted: BTreeMap<OfferingId, PoolRequirements>,
 }
 
-pub(super) fn first(mut workload: WorkloadConfig, wanted: BTreeMap<OfferingId, Wanted>) -> WorkloadConfig {
+pub(super) fn expand_initially(
+    mut workload: WorkloadConfig,
+    wanted: BTreeMap<OfferingId, PoolRequirements>,
+) -> WorkloadConfig {
     let written = Written { pools: workload.offerings.clone(), wanted };
     workload.expansion.written = Some(Arc::new(written));
     workload.expanded(&BTreeMap::new(), &BTreeSet::new())
 }
 
 impl Expansion {
-    pub(crate) fn of_ray(ray_prices: Prices) -> Self {
+    pub(crate) fn with_ray_prices(ray_prices: NodeTypePrices) -> Self {
         Self { ray_prices, ..Self::default() }
     }
 
     /// The pools that have `requirements`, as they were read.
     pub fn pools(&self) -> impl Iterator<Item = &Offering> {
-        self.wanted().map(|(offering, _)| offering)
+        self.pool_requirements().map(|(offering, _)| offering)
     }
 
     /// Only the first few combinations of labels count in each pool, so pending pods should come first.
@@ -67,9 +70,12 @@ impl Expansion {
     ) -> Selected {
         let mut selected = Selected { device_classes: device_classes.clone(), ..Selected::default() };
 
-        for (pool, wanted) in self.wanted().filter(|(_, wanted)| !wanted.open.0.is_empty()) {
-            for labels in
-                specs.clone().map(|spec| wanted.open.selected_by(spec)).filter(|labels| !labels.is_empty())
+        for (pool, wanted) in self.pool_requirements().filter(|(_, wanted)| !wanted.open_labels.0.is_empty())
+        {
+            for labels in specs
+                .clone()
+                .map(|spec| wanted.open_labels.selected_by(spec))
+                .filter(|labels| !labels.is_empty())
             {
                 let known = selected.labels.entry(pool.id.clone()).or_default();
                 known.insert(labels);
@@ -81,7 +87,7 @@ impl Expansion {
         selected
     }
 
-    pub(super) fn wanted(&self) -> impl Iterator<Item = (&Offering, &Wanted)> {
+    pub(super) fn pool_requirements(&self) -> impl Iterator<Item = (&Offering, &PoolRequirements)> {
         self.written.iter().flat_map(|written| {
             written.pools.iter().filter_map(|OfferingConfig { offering, .. }| {
                 Some((offering, written.wanted.get(&offering.id)?))
@@ -91,7 +97,7 @@ impl Expansion {
 
     /// The subnets of a provider's pools.
     pub fn subnets<'e>(&'e self, provider: &'e ProviderId) -> impl Iterator<Item = &'e String> {
-        self.wanted()
+        self.pool_requirements()
             .filter(move |(pool, _)| pool.pool.provider == *provider)
             .flat_map(|(_, wanted)| wanted.subnets())
     }
@@ -129,7 +135,7 @@ impl WorkloadConfig {
     /// The workload at these prices. Offerings in `keep` stay as long as they meet the requirements, because the machines of a pool
     /// that disappears are removed.
     #[must_use]
-    pub fn expanded(&self, live: &BTreeMap<ProviderId, Live>, keep: &BTreeSet<OfferingId>) -> Self {
+    pub fn expanded(&self, live: &BTreeMap<ProviderId, LiveSource>, keep: &BTreeSet<OfferingId>) -> Self {
         let Some(written) = &self.expansion.written else { return self.clone() };
         let mut workload = Self {
             id: self.id.clone(),
@@ -155,22 +161,22 @@ impl WorkloadConfig {
             }
         }
 
-        workload.learn_prices(|_| None);
+        workload.apply_provider_prices(|_| None);
         workload
     }
 
     fn add_offerings(
         &mut self,
         written: &OfferingConfig,
-        wanted: &Wanted,
-        live: Option<&Live>,
+        wanted: &PoolRequirements,
+        live: Option<&LiveSource>,
         keep: &BTreeSet<OfferingId>,
     ) {
         let name = &written.offering.id;
         let class = live.and_then(|live| live.node_classes.get(&written.template["node_class"].to_string()));
         let class = class.cloned().unwrap_or_default();
         let live = live.map(|live| live.prices.clone()).unwrap_or_default();
-        let mut wish = wanted.wish_within(&live, &class);
+        let mut wish = wanted.narrowed_query(&live, &class);
         wish.default_zones = wanted.default_zones(&written.template, &class, &self.expansion.selected.zones);
 
         let identity = |id: &OfferingId| {
@@ -195,12 +201,13 @@ impl WorkloadConfig {
         // A type has an offering for each zone and capacity type, and these share the text of its labels.
         let mut types: BTreeMap<&str, OfferingConfig> = BTreeMap::new();
         for priced_type in offerings.iter().flatten() {
-            let of_type = types
-                .entry(&priced_type.machine.name)
-                .or_insert_with(|| wanted.of_type(&pool, written, priced_type, &selected.device_classes));
+            let of_type = types.entry(&priced_type.machine.name).or_insert_with(|| {
+                wanted.base_offering(&pool, written, priced_type, &selected.device_classes)
+            });
             for (variant, labels) in &wanted.variants {
                 let id = OfferingId::new(format!("{name}/{}{variant}", priced_type.identity));
-                let mut plain = wanted.offering(of_type, id, priced_type, labels, &catalogue.live, &class);
+                let mut plain =
+                    wanted.build_offering(of_type, id, priced_type, labels, &catalogue.live, &class);
 
                 // The pool may not reach a zone of the cluster. At a millionth more, only pods that need it try it.
                 let Identity { instance_type, zone, .. } = &priced_type.identity;
@@ -214,7 +221,7 @@ impl WorkloadConfig {
                     for labels in demanded.union(&kept) {
                         let is_chosen = priced_type.is_chosen && demanded.contains(labels);
                         self.add(
-                            with_labels(&config, labels),
+                            with_open_labels(&config, labels),
                             PricedType { is_chosen, ..priced_type.clone() },
                         );
                     }
@@ -227,10 +234,10 @@ impl WorkloadConfig {
             let in_use = keep.iter().filter(|id| !self.expansion.offerings.contains_key(*id));
             let own: Vec<_> = in_use.filter(|id| id.presumed_pool() == name.as_str()).collect();
             for id in own {
-                let priced_type =
-                    catalogue.of_machines(&wish, &identity(id).unwrap_or_else(super::excluded::unknown_type));
-                let of_type = wanted.of_type(&pool, written, &priced_type, &selected.device_classes);
-                let config = wanted.offering(
+                let priced_type = catalogue
+                    .of_machines(&wish, &identity(id).unwrap_or_else(super::excluded::unknown_identity));
+                let of_type = wanted.base_offering(&pool, written, &priced_type, &selected.device_classes);
+                let config = wanted.build_offering(
                     &of_type,
                     id.clone(),
                     &priced_type,
@@ -238,7 +245,7 @@ impl WorkloadConfig {
                     &catalogue.live,
                     &class,
                 );
-                self.add(super::excluded::marked(config), priced_type);
+                self.add(super::excluded::mark_excluded(config), priced_type);
             }
             super::excluded::forbid_launches(&mut self.offerings[first..]);
         }
@@ -270,7 +277,11 @@ fn types_in_any_zone(offerings: &[PricedType]) -> BTreeSet<&String> {
 }
 
 /// The values of open labels with which this offering must stay.
-fn kept_labels(wanted: &Wanted, plain: &OfferingId, keep: &BTreeSet<OfferingId>) -> BTreeSet<Labels> {
+fn kept_labels(
+    wanted: &PoolRequirements,
+    plain: &OfferingId,
+    keep: &BTreeSet<OfferingId>,
+) -> BTreeSet<Labels> {
     let longer = keep.range(plain.clone()..).map_while(|id| id.as_str().strip_prefix(plain.as_str()));
-    longer.map(|suffix| wanted.open.of_id(suffix)).filter(|labels| !labels.is_empty()).collect()
+    longer.map(|suffix| wanted.open_labels.values_in_id(suffix)).filter(|labels| !labels.is_empty()).collect()
 }

@@ -31,7 +31,7 @@ impl Text for Threshold {
     const EXAMPLE: &'static str = "5%";
     const SCHEMA: fn() -> Json = || json!({ "type": ["string", "integer"] });
     fn parse(text: &str) -> Option<Self> {
-        Self::read(text)
+        Self::parse(text)
     }
 }
 

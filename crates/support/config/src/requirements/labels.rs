@@ -1,7 +1,9 @@
 //! Predicts the labels that a node gets because of its instance type, such as `karpenter.k8s.aws/instance-family`, so
 //! that pods which select them can be planned before the node exists.
 
-use ostler_catalogue::{AZURE, GOOGLE, Label, MachineType, Requirement, describes_type};
+use ostler_catalogue::{
+    AZURE_LABEL_DOMAIN, GOOGLE_LABEL_DOMAIN, Label, MachineType, Requirement, is_instance_type_label,
+};
 use ostler_model::Labels;
 use ostler_model::kube::{ARCH, INSTANCE_TYPE};
 use std::collections::BTreeSet;
@@ -39,11 +41,11 @@ const EXPECTED_ON_AWS: [&str; 10] = [
 /// The expected labels on other clouds, each with its domain. They follow from the name and the size of an instance
 /// type.
 const EXPECTED_ON_OTHER_CLOUDS: [(&str, &str); 5] = [
-    (AZURE, "sku-name"),
-    (AZURE, "sku-family"),
-    (AZURE, "sku-version"),
-    (AZURE, "sku-cpu"),
-    (GOOGLE, "instance-family"),
+    (AZURE_LABEL_DOMAIN, "sku-name"),
+    (AZURE_LABEL_DOMAIN, "sku-family"),
+    (AZURE_LABEL_DOMAIN, "sku-version"),
+    (AZURE_LABEL_DOMAIN, "sku-cpu"),
+    (GOOGLE_LABEL_DOMAIN, "instance-family"),
 ];
 
 /// Determines the instance type labels of the nodes in one pool.
@@ -69,7 +71,7 @@ impl TypeLabels {
         let mut labels = Self::for_kubelet();
         for Requirement { key, .. } in requirements {
             let is_speed = key.ends_with("-bandwidth") || key.ends_with("-mhz");
-            if describes_type(key) && key != INSTANCE_TYPE && !is_speed {
+            if is_instance_type_label(key) && key != INSTANCE_TYPE && !is_speed {
                 labels.required.insert(key.clone());
             }
         }
@@ -80,8 +82,11 @@ impl TypeLabels {
         labels.expected.extend(EXPECTED_ON_AWS.map(full_key));
 
         let tenancy = full_key("tenancy");
-        let value =
-            if ostler_catalogue::allow(requirements, &tenancy, "default") { "default" } else { "dedicated" };
+        let value = if ostler_catalogue::requirements_allow(requirements, &tenancy, "default") {
+            "default"
+        } else {
+            "dedicated"
+        };
         labels.fixed.insert(tenancy.into(), value.into());
         labels
     }

@@ -12,9 +12,9 @@ mod expand;
 mod kubelet;
 mod labels;
 mod open_labels;
+mod pool_requirements;
 mod prices;
 mod value;
-mod wanted;
 
 pub use expand::{Expansion, Selected};
 pub(crate) use kubelet::KubeletSettings;
@@ -30,8 +30,8 @@ use crate::reader::diagnostic::Code;
 use crate::reader::settings::{Settings, settings};
 use ostler_catalogue::Requirement;
 use ostler_model::kube::ZONE;
+use pool_requirements::PoolRequirements;
 use std::collections::BTreeMap;
-use wanted::Wanted;
 
 /// The maximum number of pools with `requirements` in a workload. Each may expand to thousands of offerings.
 const MAX_POOLS: usize = 200;
@@ -88,7 +88,7 @@ pub(crate) fn expand(
         let Some(mut catalogue) = catalogue.clone() else { continue };
 
         // A price table may cover several regions, so make sure that it has prices for this pool.
-        let mut zones_and_regions = ostler_catalogue::listed(&requirements, ZONE).unwrap_or_default();
+        let mut zones_and_regions = ostler_catalogue::listed_values(&requirements, ZONE).unwrap_or_default();
         if let ProviderConfig::Aws(aws) = provider {
             catalogue.own = catalogue.own.in_region(&aws.region).into();
             zones_and_regions.push(&aws.region);
@@ -96,7 +96,8 @@ pub(crate) fn expand(
         prices::warn_if_for_other_region(&catalogue.own, &zones_and_regions, &requirements_cursor);
 
         // The requirements of a followed NodePool were already validated when it was converted.
-        let pool = Wanted::new(requirements, placeholder, &pool_cursor, &workload, provider, catalogue);
+        let pool =
+            PoolRequirements::new(requirements, placeholder, &pool_cursor, &workload, provider, catalogue);
         if !pool.is_followed {
             checks::check_requirements(&pool, &requirements_cursor, provider);
         }
@@ -107,7 +108,7 @@ pub(crate) fn expand(
     }
 
     // Only now are the sizes and prices known that the workload's limits count.
-    let workload = expand::first(workload, by_pool);
+    let workload = expand::expand_initially(workload, by_pool);
     if workload.expansion.problems.is_empty() {
         limits::check(&workload.policy, cursor, &workload.offerings);
     }

@@ -1,7 +1,7 @@
 //! Open labels: custom node labels for which a pool allows too many values to create an offering for each, as with
 //! `{key: team, operator: Exists}`. Offerings for a value, such as `team=red`, are created while pods select it.
 
-use ostler_catalogue::{Operator, Requirement, allow};
+use ostler_catalogue::{Operator, Requirement, requirements_allow};
 use ostler_model::Labels;
 use ostler_model::kube::{Field, NodeOperator, PodSpec, label_value};
 use std::collections::BTreeSet;
@@ -61,7 +61,7 @@ impl OpenLabels {
     }
 
     /// The allowed values that [`id_suffix`] has encoded in the id of an offering.
-    pub(super) fn of_id(&self, id: &str) -> Labels {
+    pub(super) fn values_in_id(&self, id: &str) -> Labels {
         self.collect_allowed(|key| {
             id.split('+').find_map(|part| part.strip_prefix(&encode_key(key))).map(Arc::from)
         })
@@ -82,7 +82,7 @@ impl OpenLabels {
 
     /// Whether `value` satisfies the requirements on `key`, and is a valid label value.
     fn allows(&self, key: &str, value: &str) -> bool {
-        allow(&self.0, key, value) && label_value(value) == value
+        requirements_allow(&self.0, key, value) && label_value(value) == value
     }
 }
 

@@ -44,7 +44,7 @@ impl PriceConfig {
     pub fn catalogue(&self) -> Catalogue {
         let discount =
             |rule: &DiscountRule| Discount { percent: rule.percent, requirements: rule.requirements.clone() };
-        let own = self.prices.as_deref().and_then(|text| Prices::read(text).ok()).unwrap_or_default();
+        let own = self.prices.as_deref().and_then(|text| Prices::parse(text).ok()).unwrap_or_default();
         Catalogue {
             own: Arc::new(own),
             discounts: self.discounts.iter().map(discount).collect(),
@@ -105,7 +105,7 @@ pub(super) fn warn_if_for_other_region(table: &Prices, zones_and_regions: &[&str
 /// Parses a price table, and reports its problems at the cursor. `source` names the table in the messages.
 fn parse_table(text: &str, cursor: &Cursor<'_>, source: &str) -> Option<Prices> {
     let message = |problem: &str| format!("{source}: {}", problem.replace(char::is_control, " "));
-    match Prices::read(text) {
+    match Prices::parse(text) {
         Ok(prices) => {
             for warning in &prices.warnings {
                 cursor.warning(Code::BadPrices, message(warning), "");

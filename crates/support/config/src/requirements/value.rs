@@ -62,7 +62,7 @@ impl Value for Requirement {
         }
 
         let requirement = Self::new(&key, operator, values.into_iter().map(|value| value.0));
-        if let Some(expected) = requirement.lacks() {
+        if let Some(expected) = requirement.expected_values() {
             let message = format!("{cursor}: `{}` needs {expected} in `values`", operator.name());
             cursor.error(Code::BadForm, message, "write a list, such as `values: [\"4\"]`");
             return None;

@@ -102,7 +102,7 @@ pub enum StoreFault {
 
 /// The records that are in the store when Ostler starts again after a `restart` event.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Found {
+pub enum SurvivingRecords {
     /// All records that were committed.
     All,
     /// No records, as if the store was lost.
@@ -154,5 +154,5 @@ choices! {
     ];
     Rejoin: [("same", Rejoin::Same), ("new", Rejoin::New), ("never", Rejoin::Never)];
     StoreFault: [("full", StoreFault::Full), ("locked", StoreFault::Locked), ("unsure", StoreFault::Unsure)];
-    Found: [("all", Found::All), ("nothing", Found::Nothing), ("old", Found::Old)];
+    SurvivingRecords: [("all", SurvivingRecords::All), ("nothing", SurvivingRecords::Nothing), ("old", SurvivingRecords::Old)];
 }

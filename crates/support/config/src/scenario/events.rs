@@ -2,8 +2,10 @@
 //! The doc comments in these declarations are published in `docs/reference/scenarios.md` and in the JSON schema.
 
 use super::apply::Apply;
-use super::choices::{CallFault, Found, MistakeKind, Operation, ProviderCall, Rejoin, Scoring, StoreFault};
-use super::price_change::Quotes;
+use super::choices::{
+    CallFault, MistakeKind, Operation, ProviderCall, Rejoin, Scoring, StoreFault, SurvivingRecords,
+};
+use super::price_change::PriceChange;
 use super::timeline::Timeline;
 use crate::ostler::Workload;
 use crate::reader::settings::{one_of, settings};
@@ -452,7 +454,7 @@ settings! {
     }
 
     /// Ostler's store has trouble.
-    struct StoreTrouble("event: store") {
+    struct StoreFailure("event: store") {
         /// The time of the event, and how often it repeats.
         when: When = flat;
         /// What goes wrong.
@@ -466,7 +468,7 @@ settings! {
         /// The time of the event, and how often it repeats.
         when: When = flat;
         /// What the next Ostler finds in its store.
-        records: Found = "all";
+        records: SurvivingRecords = "all";
         /// For `old`: how old the records are.
         age: Millis = "1min";
         /// Calls that were under way still arrive, as they do when a leader loses touch.
@@ -554,8 +556,8 @@ one_of! {
         Bounds(Bounds) = "bounds";
         RemovePool(RemovePool) = "remove_pool";
         Outdate(Outdate) = "outdate";
-        Prices(Quotes) = "prices";
-        Store(StoreTrouble) = "store";
+        Prices(PriceChange) = "prices";
+        Store(StoreFailure) = "store";
         Restart(Restart) = "restart";
         Pause(Pause) = "pause";
         Clock(Clock) = "clock";

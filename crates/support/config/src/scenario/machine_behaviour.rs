@@ -11,7 +11,7 @@ use std::sync::Arc;
 
 /// The behaviour of the simulated machines of one offering.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Habits {
+pub struct MachineBehaviour {
     /// The time from when a machine is running until it joins the cluster as a node.
     pub boot: Millis,
     /// The time from when the node joins until its startup taints are removed.
@@ -27,10 +27,10 @@ pub struct Habits {
     /// Launches fail once this many machines exist. `None` means no limit.
     pub stock: Option<usize>,
     /// This many of the next machines are deleted by a third party before any listing shows them.
-    pub fleeting: u32,
+    pub vanishing_count: u32,
 }
 
-impl Default for Habits {
+impl Default for MachineBehaviour {
     fn default() -> Self {
         Self {
             boot: Millis::secs(1),
@@ -40,12 +40,12 @@ impl Default for Habits {
             taints: None,
             refuse: None,
             stock: None,
-            fleeting: 0,
+            vanishing_count: 0,
         }
     }
 }
 
-impl Habits {
+impl MachineBehaviour {
     /// Reads the behaviour from the template of an offering. The template has already been validated, so errors are
     /// ignored.
     pub(super) fn from_offering(offering: &OfferingConfig) -> Self {

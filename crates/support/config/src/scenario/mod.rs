@@ -12,19 +12,21 @@ mod targets;
 mod timeline;
 mod write;
 
-pub use crate::reader::write::flow;
+pub use crate::reader::write::to_flow_yaml;
 pub use apply::{Apply, Objects, app_name};
 pub use change::Change;
-pub use choices::{CallFault, Found, MistakeKind, Operation, ProviderCall, Rejoin, Scoring, StoreFault};
+pub use choices::{
+    CallFault, MistakeKind, Operation, ProviderCall, Rejoin, Scoring, StoreFault, SurvivingRecords,
+};
 pub use events::{
     BadRecords, Bounds, Calls, Clock, Cloud, DaemonSet, DeleteNodes, DenyWrites, Event, Expect, Hang, Kill,
     Mistake, NeverJoin, NotReady, OddNodes, Operate, Outage, Outdate, Pause, PlacementGroup, Pods, Query,
     Reclaim, Refuse, RejectDrains, RemovePool, ReplaceHead, RequestResources, Restart, Silence, Speed,
-    StoreTrouble, Strays, Suspend, Tasks, When,
+    StoreFailure, Strays, Suspend, Tasks, When,
 };
-pub use machine_behaviour::Habits;
-pub use price_change::Quotes;
-pub use write::{WrittenWorkload, write_resources, write_span, write_workload};
+pub use machine_behaviour::MachineBehaviour;
+pub use price_change::PriceChange;
+pub use write::{WrittenWorkload, format_duration, resources_to_json, write_workload};
 
 use crate::configuration::{Overrides, ProviderConfig, WorkloadConfig};
 use crate::kubernetes::{self, KubeConnection};
@@ -63,7 +65,7 @@ pub struct Scenario {
     pub end: Millis,
     pub workloads: Vec<WorkloadConfig>,
     /// How the machines of each offering behave.
-    pub habits: BTreeMap<(WorkloadId, OfferingId), Habits>,
+    pub machine_behaviours: BTreeMap<(WorkloadId, OfferingId), MachineBehaviour>,
     /// The settings of the simulated providers.
     pub providers: BTreeMap<ProviderId, Cloud>,
     /// How many machines of each offering run at the start.
@@ -73,21 +75,21 @@ pub struct Scenario {
     /// How kube-scheduler chooses between nodes.
     pub scoring: Scoring,
     /// The events, sorted by time.
-    pub timeline: Vec<Happening>,
+    pub timeline: Vec<ScheduledEvent>,
     /// The assertions on the result.
     pub expect: Expect,
 }
 
 /// One occurrence of an event. An event with `every` has several.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Happening {
+pub struct ScheduledEvent {
     /// The time since the start of the scenario.
     pub at: Millis,
     /// The workload that the event applies to. `None` if it affects a provider or Ostler itself.
     pub workload: Option<WorkloadId>,
     pub event: Event,
     /// A summary for the simulator's output, such as `tasks: count 10, shape {CPU: 1}`.
-    pub words: Arc<str>,
+    pub description: Arc<str>,
 }
 
 /// Reads a scenario file.
@@ -145,8 +147,10 @@ fn read_scenario(root: &Cursor<'_>, check_objects: CheckObjects) -> Option<Scena
     let mut behaviours = BTreeMap::new();
     for workload in &workloads {
         for config in &workload.offerings {
-            behaviours
-                .insert((workload.id.clone(), config.offering.id.clone()), Habits::from_offering(config));
+            behaviours.insert(
+                (workload.id.clone(), config.offering.id.clone()),
+                MachineBehaviour::from_offering(config),
+            );
         }
     }
     check_machines(&root.key("machines"), &machines, &workloads);
@@ -163,7 +167,7 @@ fn read_scenario(root: &Cursor<'_>, check_objects: CheckObjects) -> Option<Scena
         seed: seed.into(),
         end,
         workloads,
-        habits: behaviours,
+        machine_behaviours: behaviours,
         providers: providers.0.into_iter().map(|(name, provider)| (name.into(), provider)).collect(),
         machines,
         speed,

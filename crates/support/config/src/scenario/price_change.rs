@@ -5,7 +5,7 @@ use crate::reader::settings::settings;
 
 settings! {
     /// A provider is asked for its prices. They apply to pools with `requirements`.
-    struct Quotes("event: prices") {
+    struct PriceChange("event: prices") {
         /// The time of the event, and how often it repeats.
         when: When = flat;
         /// Whose prices change.

@@ -3,7 +3,7 @@
 
 use super::choices::{MistakeKind, Operation};
 use super::events::{Bounds, Event, Mistake, Operate};
-use super::price_change::Quotes;
+use super::price_change::PriceChange;
 use crate::configuration::{WorkloadConfig, WorkloadKind};
 use crate::pools::check_bounds;
 use crate::providers::Providers;
@@ -42,8 +42,8 @@ impl Targets<'_> {
         if let Event::Bounds(Bounds { min, max, .. }) = event {
             check_bounds(item, "min", *min, "`max`", *max);
         }
-        if let Event::Prices(Quotes { table: Some(table), .. }) = event
-            && let Err(reason) = ostler_catalogue::Prices::read(table)
+        if let Event::Prices(PriceChange { table: Some(table), .. }) = event
+            && let Err(reason) = ostler_catalogue::Prices::parse(table)
         {
             item.key("table").error(Code::BadPrices, format!("{}: {reason}", item.key("table")), "");
         }

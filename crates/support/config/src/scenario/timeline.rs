@@ -2,7 +2,7 @@
 
 use super::events::{Event, Pods, When};
 use super::targets::Targets;
-use super::{CheckObjects, Happening, flow};
+use super::{CheckObjects, ScheduledEvent, to_flow_yaml};
 use crate::reader::cursor::Cursor;
 use crate::reader::diagnostic::{Code, suggest};
 use crate::reader::settings::{Range, Settings};
@@ -48,7 +48,7 @@ impl Timeline {
         end: Millis,
         targets: &Targets<'_>,
         check_objects: CheckObjects,
-    ) -> Option<Vec<Happening>> {
+    ) -> Option<Vec<ScheduledEvent>> {
         let mut scheduled = Vec::new();
         for (item, event) in timeline.items().into_iter().flatten().zip(self.0) {
             let when = <When as Settings>::read(&item);
@@ -65,11 +65,11 @@ impl Timeline {
             let workload = targets.find_workload(&item, &event);
             let description = describe_event(&item, &event);
             for time in occurrences(&when, end).take(MAX_EVENTS + 1) {
-                scheduled.push(Happening {
+                scheduled.push(ScheduledEvent {
                     at: time,
                     workload: workload.clone(),
                     event: event.clone(),
-                    words: description.clone(),
+                    description: description.clone(),
                 });
             }
             if scheduled.len() > MAX_EVENTS {
@@ -183,7 +183,7 @@ fn describe_event(item: &Cursor<'_>, event: &Event) -> Arc<str> {
         .into_iter()
         .flatten()
         .filter(|entry| !["at", "event", "every", "until"].contains(&entry.key))
-        .filter_map(|entry| Some(format!("{} {}", entry.key, flow(&entry.node?.to_json()))))
+        .filter_map(|entry| Some(format!("{} {}", entry.key, to_flow_yaml(&entry.node?.to_json()))))
         .collect();
     let event = item.key("event").scalar().unwrap_or_default();
     if settings.is_empty() { event.into() } else { format!("{event}: {}", settings.join(", ")).into() }

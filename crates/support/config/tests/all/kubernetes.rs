@@ -3,7 +3,7 @@
 use crate::common::{check, general};
 use expect_test::expect;
 use ostler_config::{ProviderConfig, WorkloadKind};
-use ostler_model::kube::{DrainReason, Expander, Filter, Share};
+use ostler_model::kube::{DrainReason, Expander, Filter, NodeAllowance};
 use ostler_model::{Millis, Price};
 
 const WHOLE: &str = "
@@ -59,7 +59,10 @@ fn everything_is_understood() {
     assert!(kube.filters_off.contains(&Filter::PodTopologySpread));
     let budget = &kube.budgets[0];
     assert_eq!(budget.reasons, [DrainReason::Underused].into());
-    assert_eq!((budget.nodes, budget.windows[0].from), (Share::Percent(10), Millis::secs(22 * 3600 + 1800)));
+    assert_eq!(
+        (budget.nodes, budget.windows[0].from),
+        (NodeAllowance::Percent(10), Millis::secs(22 * 3600 + 1800))
+    );
     assert_eq!(kube.headroom[0].pool.as_str(), "general");
     let mut text = String::new();
     for configured in &workload.offerings {

@@ -181,6 +181,6 @@ fn bombs_are_refused_before_they_unfold() {
 fn at_most_a_hundred_errors_are_shown() {
     let text: String = (0..250).map(|n| format!("unknown{n}: 1\n")).collect();
     let errors = ray_in(&text, &[]).expect_err("refused");
-    assert_eq!(errors.all.len() + errors.left_off, 250 + 2, "two are missing");
+    assert_eq!(errors.all.len() + errors.omitted, 250 + 2, "two are missing");
     assert!(errors.to_string().ends_with("100 errors, and 152 more that are not shown"), "{errors}");
 }

@@ -347,7 +347,7 @@ fn a_cluster_that_is_only_looked_at_may_have_any_provider() {
                 resources: {CPU: 2}\n    max_workers: 4\n    node_config: {InstanceType: m5.large, TagSpecifications: \
                 [{ResourceType: instance, Tags: [{Key: team, Value: blue}]}, {ResourceType: volume, Tags: [{Key: a, Value: b}]}]}\n";
     let load = |look_only| {
-        let overrides = Overrides { look_only, ..Overrides::default() };
+        let overrides = Overrides { observe_only: look_only, ..Overrides::default() };
         ostler_config::load_ray(text, std::path::Path::new("c.yaml"), &|_| None, &overrides)
     };
     assert!(load(false).expect_err("it is not complete").to_string().contains("needs what `ray up` adds"));

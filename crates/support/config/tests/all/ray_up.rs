@@ -153,7 +153,7 @@ fn any_cluster_name_reaches_the_provider_but_not_the_path_of_the_store() {
 
 #[test]
 fn a_dry_run_warns_of_resources_that_only_ray_up_fills_in() {
-    let overrides = Overrides { look_only: true, ..Overrides::default() };
+    let overrides = Overrides { observe_only: true, ..Overrides::default() };
     let loaded = load_ray(&AWS.replace("{CPU: 4}", "{}"), Path::new("cluster.yaml"), &|_| None, &overrides);
     let codes: Vec<Code> = loaded.expect("it is valid").warnings.iter().map(|one| one.code).collect();
     assert_eq!(codes, [Code::NotPrepared]);

@@ -2,7 +2,7 @@
 
 use crate::common::{check, general};
 use expect_test::expect;
-use ostler_catalogue::{Capacity, Live, NodeClass, Prices};
+use ostler_catalogue::{CapacityType, LiveSource, NodeClass, Prices};
 use ostler_config::WorkloadConfig;
 use ostler_model::kube::node_labels;
 use ostler_model::{Offering, Timestamp};
@@ -32,7 +32,7 @@ fn pools(workload: &WorkloadConfig) -> impl Iterator<Item = &Offering> {
 }
 
 fn at_prices(workload: &WorkloadConfig, prices: Prices, keep: &[&str]) -> WorkloadConfig {
-    let mut live = Live::default();
+    let mut live = LiveSource::default();
     live.update(Ok(prices), Timestamp(1));
     workload.expanded(&[("c".into(), live)].into(), &keep.iter().map(|&id| id.into()).collect())
 }
@@ -93,7 +93,7 @@ fn a_misspelled_value_gets_a_warning() {
 fn a_new_price_changes_neither_the_hash_nor_the_minimum() {
     let both = "{key: karpenter.sh/capacity-type, operator: In, values: [spot, on-demand]}";
     let before = workload("kubernetes", &format!("min: 1, requirements: [{M7I}, {both}]"), "type: kwok");
-    let after = at_prices(&before, Prices::read("m7i.xlarge 4 15Gi 0.02 spot").expect("a table"), &[]);
+    let after = at_prices(&before, Prices::parse("m7i.xlarge 4 15Gi 0.02 spot").expect("a table"), &[]);
     assert_eq!(after.offerings[0].offering.id.as_str(), "p/m7i.xlarge-spot");
     let identities = |workload: &WorkloadConfig| -> BTreeMap<_, _> {
         pools(workload).map(|pool| (pool.id.clone(), (pool.launch_hash.clone(), pool.pool.min))).collect()
@@ -105,7 +105,7 @@ fn a_new_price_changes_neither_the_hash_nor_the_minimum() {
 fn on_ec2_each_zone_gets_its_own_subnets() {
     let mut prices = Prices::default();
     for zone in ["a", "b", "c"] {
-        prices.sell("m7i.large", Capacity::OnDemand, zone, None);
+        prices.add_offering("m7i.large", CapacityType::OnDemand, zone, None);
     }
     prices.is_complete = true;
     prices.subnets = [("s-a", "a"), ("s-b", "b")].map(|(subnet, zone)| (subnet.into(), zone.into())).into();
@@ -222,7 +222,7 @@ fn the_zones_of_the_node_class_come_before_those_of_the_cluster() {
         ..NodeClass::default()
     };
     let node_classes = [(written.offerings[0].template["node_class"].to_string(), class)].into();
-    let live = [("c".into(), Live { node_classes, ..Live::default() })].into();
+    let live = [("c".into(), LiveSource { node_classes, ..LiveSource::default() })].into();
     assert_eq!(ids(&written.expanded(&live, &BTreeSet::new())), ["p/m7i.large-on-demand-a"]);
 
     let with_older_node = written.expanded(&live, &["p/m7i.large-on-demand".into()].into());

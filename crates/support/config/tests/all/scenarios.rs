@@ -218,5 +218,5 @@ fn a_written_workload_reads_the_same() {
         assert_eq!(old.policy, new.policy, "{text}");
         assert_eq!(offerings(old), offerings(new), "{text}");
     }
-    assert!(again.habits.values().all(|habits| habits.boot == ostler_model::Millis::secs(9)));
+    assert!(again.machine_behaviours.values().all(|habits| habits.boot == ostler_model::Millis::secs(9)));
 }

@@ -36,7 +36,7 @@ fn problems(part: &str, variants: &[&str]) -> String {
             format!(
                 "  {:?} in line {}: {message}; {}\n",
                 one.severity,
-                one.place.expect("a place").line,
+                one.location.expect("a place").line,
                 one.hint
             )
         };

@@ -13,7 +13,9 @@ pub(crate) fn store_error(path: &Path, error: Error) -> StoreError {
     let path = path.to_owned();
     let detail = error.to_string();
     match error.sqlite_error_code() {
-        Some(ErrorCode::NotADatabase) => StoreError::NotOurs { path, found: "not an SQLite file".to_owned() },
+        Some(ErrorCode::NotADatabase) => {
+            StoreError::NotAStore { path, found: "not an SQLite file".to_owned() }
+        }
         Some(ErrorCode::DatabaseCorrupt) => StoreError::Corrupt { path, detail },
         Some(ErrorCode::ReadOnly | ErrorCode::PermissionDenied) => StoreError::ReadOnly { path },
         Some(ErrorCode::DiskFull) => StoreError::Full { path },

@@ -41,7 +41,7 @@ impl SqliteStore {
     }
 
     /// Opens the store for reading. Another process may be writing to it.
-    pub fn open_to_read(path: &Path) -> Result<Self, StoreError> {
+    pub fn open_read_only(path: &Path) -> Result<Self, StoreError> {
         Self::from_connection(path, open::read_only(path)?, DEFAULT_JOURNAL_ENTRIES)
     }
 
@@ -82,7 +82,7 @@ impl SqliteStore {
         // The process with the lock may not have written its name yet, or may just have cleared it.
         let holder =
             leader.holder.unwrap_or_else(|| "a process that starts or ends at this moment".to_owned());
-        Ok(LeaderError::HeldBy { holder, until: leader.until, elsewhere: false })
+        Ok(LeaderError::HeldBy { holder, until: leader.until, is_remote: false })
     }
 }
 
@@ -127,9 +127,9 @@ impl Store for SqliteStore {
             if leader.host != host
                 && let Some(holder) = leader.holder.clone()
             {
-                let until = foreign_lease.ends(leader.until, leader.ttl, now);
+                let until = foreign_lease.observe_expiry(leader.until, leader.ttl, now);
                 if until > now {
-                    return Ok(Err(LeaderError::HeldBy { holder, until, elsewhere: true }));
+                    return Ok(Err(LeaderError::HeldBy { holder, until, is_remote: true }));
                 }
             }
             let term = Term(leader.term.0 + 1);

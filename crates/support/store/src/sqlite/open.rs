@@ -56,7 +56,7 @@ pub(super) fn read_only(path: &Path) -> Result<Connection, StoreError> {
     reject_newer_format(path, found)?;
     if found < FORMAT {
         let found = format!("its format {found} is older: let `ostler run` open it once");
-        return Err(StoreError::NotOurs { path: path.to_owned(), found });
+        return Err(StoreError::NotAStore { path: path.to_owned(), found });
     }
     Ok(connection)
 }
@@ -68,7 +68,7 @@ pub(super) fn read_only(path: &Path) -> Result<Connection, StoreError> {
 fn check_header(path: &Path) -> Result<bool, StoreError> {
     let io_error = |error| open_error(path, &error);
     let not_a_store =
-        |found: &str| Err(StoreError::NotOurs { path: path.to_owned(), found: found.to_owned() });
+        |found: &str| Err(StoreError::NotAStore { path: path.to_owned(), found: found.to_owned() });
 
     let mut header = Vec::new();
     match File::open(path) {
@@ -100,7 +100,7 @@ fn reject_newer_format(path: &Path, found: u32) -> Result<(), StoreError> {
     if found > FORMAT {
         return Err(match written_by(path, found) {
             Some(version) => StoreError::NewerVersion { path: path.to_owned(), version },
-            None => StoreError::Newer { path: path.to_owned(), found, known: FORMAT },
+            None => StoreError::NewerFormat { path: path.to_owned(), found, known: FORMAT },
         });
     }
     Ok(())

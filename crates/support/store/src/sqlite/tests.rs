@@ -93,7 +93,7 @@ fn a_path_that_cannot_be_made_is_refused() {
     let file = tempfile::NamedTempFile::new().expect("a file");
     for open in [
         SqliteStore::open(&file.path().join("ostler.db"), 10),
-        SqliteStore::open_to_read("/no/such".as_ref()),
+        SqliteStore::open_read_only("/no/such".as_ref()),
     ] {
         assert_eq!(open.expect_err("refused").code(), "OSTLER-S001");
     }
@@ -136,12 +136,12 @@ fn a_store_opened_to_read_reads_and_does_not_write() {
     let mut writer = ours(&path);
     let term = writer.acquire("h", Timestamp(0), Millis::secs(1)).expect("free");
     writer.commit(&commit_of(10, term, 0)).expect("commits");
-    let mut reader = SqliteStore::open_to_read(&path).expect("opens beside the writer");
+    let mut reader = SqliteStore::open_read_only(&path).expect("opens beside the writer");
     assert_eq!(reader.load(&"w".into()).expect("loads").version, 1);
     let error = reader.commit(&commit_of(10, term, 1)).expect_err("refused");
     assert_eq!(error.code(), "OSTLER-S005", "{error}");
     drop((writer, reader));
-    let reader = SqliteStore::open_to_read(&path).expect("opens with no writer");
+    let reader = SqliteStore::open_read_only(&path).expect("opens with no writer");
     assert_eq!(reader.load(&"w".into()).expect("loads").version, 1);
 }
 
@@ -188,7 +188,7 @@ fn a_lease_by_a_wrong_clock_ends_when_it_is_not_renewed() {
     elsewhere.lock.release(); // as if this host did not see their lock
     let mut here = ours(&path);
     let until = |tried: Result<Term, LeaderError>| match tried {
-        Err(LeaderError::HeldBy { until, elsewhere: true, .. }) => until,
+        Err(LeaderError::HeldBy { until, is_remote: true, .. }) => until,
         other => panic!("{other:?}"),
     };
     assert_eq!(until(here.acquire("mine", Timestamp(1000), Millis::secs(15))), Timestamp(16_000));

@@ -114,7 +114,7 @@ fn pass(term: Term, from: u64) -> Commit {
 
 /// Checks that everything in the store belongs to one version, and returns that version.
 fn inspect(path: &Path) -> u64 {
-    let store = SqliteStore::open_to_read(path).expect("opens");
+    let store = SqliteStore::open_read_only(path).expect("opens");
     let records = store.load(&"w".into()).expect("loads");
     let version = records.version;
     assert_eq!(records.memory, Some(version.to_string()));

@@ -1,7 +1,7 @@
 //! Computes the frames of a recording, by comparing each observation of a workload with the previous one.
 
 use super::{Conversion, Delta, Frame, Worker};
-use ostler_model::kube::{Budget, Cluster, Daemon, Headroom, KubeNode, Pod, PodSpec};
+use ostler_model::kube::{Cluster, DaemonSetTemplate, DisruptionBudget, Headroom, KubeNode, Pod, PodSpec};
 use ostler_model::{
     Demand, Labels, Node, NodeId, NodeStatus, Offering, OfferingId, Policy, Quantity, Resources, SpecIx,
     Timestamp, WorkloadState,
@@ -25,9 +25,9 @@ pub struct Differ {
     specs: BTreeMap<PodSpec, SpecIx>,
     nodes: BTreeMap<NodeId, KubeNode>,
     pods: BTreeMap<Arc<str>, Pod>,
-    daemons: Option<Vec<Daemon>>,
+    daemons: Option<Vec<DaemonSetTemplate>>,
     headroom: Option<Vec<Headroom>>,
-    budgets: BTreeMap<String, Budget>,
+    budgets: BTreeMap<String, DisruptionBudget>,
     namespaces: BTreeMap<Arc<str>, Labels>,
     workers: BTreeMap<NodeId, Worker>,
     used: BTreeMap<NodeId, Resources>,
@@ -38,8 +38,8 @@ pub struct Differ {
 
 impl Differ {
     /// The frame with the changes since the previous observation.
-    pub fn observed(&mut self, at: Timestamp, state: &WorkloadState) -> Frame {
-        let mut frame = Frame { is_whole: self.version.is_none(), ..Frame::at(at) };
+    pub fn diff_state(&mut self, at: Timestamp, state: &WorkloadState) -> Frame {
+        let mut frame = Frame { is_whole: self.version.is_none(), ..Frame::unchanged(at) };
         let is_new = update_if_changed(&mut self.version, (state.session.clone(), state.version)).is_some();
         // Skip the comparison if the version is unchanged. Version 0 means that the workload has no version counter.
         if !is_new && state.version != 0 {
@@ -54,7 +54,7 @@ impl Differ {
     }
 
     /// Like [`Self::diff_state`], but also records the converted settings of the cluster's current autoscaler.
-    pub fn observed_with(
+    pub fn diff_with_conversion(
         &mut self,
         at: Timestamp,
         state: &WorkloadState,
@@ -62,14 +62,14 @@ impl Differ {
     ) -> Frame {
         let conversion =
             conversion.and_then(|conversion| update_if_changed(&mut self.conversion, conversion));
-        Frame { conversion, ..self.observed(at, state) }
+        Frame { conversion, ..self.diff_state(at, state) }
     }
 
     /// Like [`Self::diff_state`], but for a planning pass, so it also records Ostler's policy, its offerings, and the
     /// offering of each node. Returns `None` if the snapshot has no successful observation.
-    pub fn planned(&mut self, snapshot: &Snapshot) -> Option<Frame> {
+    pub fn diff_snapshot(&mut self, snapshot: &Snapshot) -> Option<Frame> {
         let state = snapshot.state.as_ref()?.result.as_ref().ok()?;
-        let mut frame = self.observed(snapshot.now, state);
+        let mut frame = self.diff_state(snapshot.now, state);
         frame.policy = update_if_changed(&mut self.policy, snapshot.policy.clone());
 
         let offerings: Vec<_> = snapshot
@@ -98,7 +98,7 @@ impl Differ {
         // The snapshot's bounds include an operator's cap and a scheduled minimum. A replay must not mistake either
         // for the configuration, so keep the previously recorded offering while one is in effect.
         let is_capped = snapshot.memory.overrides.caps.keys().any(|name| name.selects(offering));
-        let is_scheduled = snapshot.policy.scheduled(offering, snapshot.now).is_some();
+        let is_scheduled = snapshot.policy.scheduled_min(offering, snapshot.now).is_some();
         if (is_capped || is_scheduled)
             && let Some(recorded) = self.pools.get(&offering.id)
         {
@@ -138,8 +138,8 @@ impl Differ {
         let nodes = cluster.nodes.iter().map(|node| (node.id.clone(), node.clone()));
         frame.nodes = Delta::update(&mut self.nodes, nodes);
 
-        let daemon_sets = cluster.daemons.iter().filter_map(|daemon_set| {
-            Some(Daemon { spec: recorded_index(daemon_set.spec)?, ..daemon_set.clone() })
+        let daemon_sets = cluster.daemon_sets.iter().filter_map(|daemon_set| {
+            Some(DaemonSetTemplate { spec: recorded_index(daemon_set.spec)?, ..daemon_set.clone() })
         });
         frame.daemons = update_if_changed(&mut self.daemons, daemon_sets.collect());
 
@@ -199,7 +199,7 @@ fn to_worker(node: &Node) -> Worker {
     let is_stable = |key: &str| !key.starts_with("_PG_") && key != "ray.io/node-id";
     let labels = node.labels.iter().filter(|(key, _)| is_stable(key));
     Worker {
-        pool: node.pool.clone(),
+        pool: node.offering.clone(),
         is_head: node.head,
         total: declared_resources(node).map(|(name, total)| (name.clone(), total)).collect(),
         labels: labels.map(|(key, value)| (key.clone(), value.clone())).collect(),

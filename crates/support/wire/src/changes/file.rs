@@ -41,19 +41,19 @@ pub struct Header {
     pub follows: Option<Timestamp>,
     /// The recorded cluster, so that files from different clusters are not combined into one cost estimate.
     #[serde(default)]
-    pub cluster: Identity,
+    pub cluster: ClusterIdentity,
 }
 
 /// Identifies a recorded cluster. A field is empty if its value is not known.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
-pub struct Identity {
+pub struct ClusterIdentity {
     /// The UID of the namespace `kube-system`, or Ray's session name.
     pub id: String,
     /// The kubeconfig context, or the address of Ray's head node.
     pub name: String,
 }
 
-impl Identity {
+impl ClusterIdentity {
     /// Whether `self` and `other` are known to be different clusters.
     pub fn differs_from(&self, other: &Self, kind: Kind) -> bool {
         let differ = |left: &str, right: &str| !left.is_empty() && !right.is_empty() && left != right;
@@ -62,7 +62,7 @@ impl Identity {
     }
 }
 
-impl fmt::Display for Identity {
+impl fmt::Display for ClusterIdentity {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let id = self.id.escape_debug();
         let name = self.name.escape_debug();
@@ -73,11 +73,11 @@ impl fmt::Display for Identity {
 impl Header {
     /// A header of the current format, with an unknown cluster.
     pub fn new(workload: WorkloadId, kind: Kind, follows: Option<Timestamp>) -> Self {
-        Self { format: FORMAT, workload, kind, follows, cluster: Identity::default() }
+        Self { format: FORMAT, workload, kind, follows, cluster: ClusterIdentity::default() }
     }
 
     /// The information that is missing from a file of an old format, as a phrase for a warning.
-    pub const fn lacks(&self) -> Option<&'static str> {
+    pub const fn missing_information(&self) -> Option<&'static str> {
         match (self.format, self.kind) {
             (OLDEST_FORMAT, Kind::Kubernetes) => Some("which cluster they are of"),
             (OLDEST_FORMAT, Kind::Ray) => {
@@ -121,7 +121,7 @@ impl<W: Write> Writer<W> {
         }
 
         // Frames without changes are deferred, so that a quiet period takes at most one line per flush.
-        if *frame == Frame::at(frame.at) {
+        if *frame == Frame::unchanged(frame.at) {
             self.unchanged_at = Some(frame.at);
         } else {
             self.unchanged_at = None;
@@ -141,7 +141,7 @@ impl<W: Write> Writer<W> {
     /// If writing to the file fails.
     pub fn flush(&mut self) -> io::Result<()> {
         if let Some(at) = self.unchanged_at.take() {
-            self.write_line(&Frame::at(at))?;
+            self.write_line(&Frame::unchanged(at))?;
         }
         self.encoder.flush()
     }
@@ -168,7 +168,7 @@ pub struct Reader<R: Read> {
     /// The first line of the file.
     pub header: Header,
     lines: BufReader<GzDecoder<BufReader<BufReader<R>>>>,
-    is_cut_off: bool,
+    is_truncated: bool,
 }
 
 impl<R: Read> Reader<R> {
@@ -193,12 +193,12 @@ impl<R: Read> Reader<R> {
         }
 
         let header = serde_json::from_slice(&line).map_err(unreadable)?;
-        Ok(Self { header, lines, is_cut_off: false })
+        Ok(Self { header, lines, is_truncated: false })
     }
 
     /// Whether iteration stopped before the end of a complete file. The file may be damaged, or still being written.
-    pub const fn is_cut_off(&self) -> bool {
-        self.is_cut_off
+    pub const fn is_truncated(&self) -> bool {
+        self.is_truncated
     }
 }
 
@@ -206,7 +206,7 @@ impl<R: Read> Iterator for Reader<R> {
     type Item = Frame;
 
     fn next(&mut self) -> Option<Frame> {
-        if self.is_cut_off {
+        if self.is_truncated {
             return None;
         }
 
@@ -215,7 +215,7 @@ impl<R: Read> Iterator for Reader<R> {
             Ok(line) => serde_json::from_slice(&line).ok(),
             Err(_) => None,
         };
-        self.is_cut_off = frame.is_none();
+        self.is_truncated = frame.is_none();
         frame
     }
 }

@@ -7,9 +7,9 @@ mod differ;
 mod file;
 
 pub use differ::Differ;
-pub use file::{EXTENSION, Header, Identity, Reader, Writer};
+pub use file::{ClusterIdentity, EXTENSION, Header, Reader, Writer};
 
-use ostler_model::kube::{Budget, Daemon, Headroom, KubeNode, Pod, PodSpec};
+use ostler_model::kube::{DaemonSetTemplate, DisruptionBudget, Headroom, KubeNode, Pod, PodSpec};
 use ostler_model::{
     Demand, Labels, NodeId, Offering, OfferingId, Policy, Resources, Timestamp, WorkloadPolicy,
 };
@@ -31,7 +31,7 @@ pub enum Kind {
 
 impl Kind {
     /// The kind of workload that a policy is for.
-    pub const fn of(policy: &Policy) -> Self {
+    pub const fn from_policy(policy: &Policy) -> Self {
         match policy.workload {
             WorkloadPolicy::Kubernetes(_) => Self::Kubernetes,
             WorkloadPolicy::Ray(_) => Self::Ray,
@@ -105,13 +105,13 @@ pub struct Frame {
     pub pods: Delta<Arc<str>, Pod>,
     /// The complete list of DaemonSets, if any of them changed.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub daemons: Option<Vec<Daemon>>,
+    pub daemons: Option<Vec<DaemonSetTemplate>>,
     /// The complete list of CapacityBuffers, if any of them changed.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub headroom: Option<Vec<Headroom>>,
     /// The PodDisruptionBudgets, by `NAMESPACE/NAME`.
     #[serde(skip_serializing_if = "Delta::is_empty")]
-    pub budgets: Delta<String, Budget>,
+    pub budgets: Delta<String, DisruptionBudget>,
     /// The labels of each namespace.
     #[serde(skip_serializing_if = "Delta::is_empty")]
     pub namespaces: Delta<Arc<str>, Labels>,
@@ -135,7 +135,7 @@ pub struct Frame {
 
 impl Frame {
     /// A frame without changes.
-    pub fn at(at: Timestamp) -> Self {
+    pub fn unchanged(at: Timestamp) -> Self {
         Self { at, ..Self::default() }
     }
 
@@ -236,7 +236,7 @@ impl<K: Ord + Clone, V> Delta<K, V> {
 
     /// The keys to remove from `known` when applying this delta. `is_whole` is [`Frame::is_whole`]: a full frame
     /// removes every key that it does not list.
-    pub fn gone_from<T>(&self, known: &BTreeMap<K, T>, is_whole: bool) -> Vec<K> {
+    pub fn removed_keys<T>(&self, known: &BTreeMap<K, T>, is_whole: bool) -> Vec<K> {
         if !is_whole {
             return self.gone.clone();
         }

@@ -1,8 +1,8 @@
 //! Tests that the archive of disruptions stays within its size limit, and reports how far back it is complete.
 
-use ostler_model::{EndCause, Millis, Timestamp};
+use ostler_model::{Millis, RemovalCause, Timestamp};
 use ostler_store::{FilePages, Pages};
-use ostler_wire::archive::{Archive, KEPT, PAGE_BYTES_MAX, PAGES};
+use ostler_wire::archive::{Archive, PAGE_BYTES_MAX, PAGES, RETENTION};
 use ostler_wire::{DisruptedNode, DisruptedPod, Disruption, NodeOutcome};
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::io::Write;
@@ -28,7 +28,7 @@ fn disruption(n: u64, pods: u64) -> Disruption {
         drained_at: Some(at),
         pods: (0..pods).map(pod).collect(),
     };
-    let (workload, reason) = ("prod".into(), EndCause::Underused);
+    let (workload, reason) = ("prod".into(), RemovalCause::Underused);
     Disruption { workload, began_at: at, reason, nodes: vec![node], replacements: Vec::new(), saving: None }
 }
 
@@ -50,10 +50,10 @@ fn a_full_archive_drops_the_oldest_and_has_all_since_the_time_that_it_names() {
 
     let now = START + Millis::secs(60 * 400);
     let read = Archive::from_pages(pages, now).expect("it opens");
-    let first = read.reach(now).since(START).0 / 60_000 + 1;
+    let first = read.complete_since(now).since(START).0 / 60_000 + 1;
     assert!((2..250).contains(&first), "{first}");
-    assert!(read.containing("", now).eq((first..400).rev().map(|n| disruption(n, 100))));
-    assert_eq!(read.containing("node-399.", now + KEPT).count(), 0);
+    assert!(read.search("", now).eq((first..400).rev().map(|n| disruption(n, 100))));
+    assert_eq!(read.search("node-399.", now + RETENTION).count(), 0);
 }
 
 #[test]
@@ -64,7 +64,7 @@ fn a_crash_between_two_writes_neither_loses_nor_doubles_a_disruption() {
     store(&mut archive, &mut pages, true);
 
     let read = Archive::from_pages(pages, START).expect("it opens");
-    assert_eq!(Vec::from_iter(read.containing("shop/", START)), [disruption(1, 3)]);
+    assert_eq!(Vec::from_iter(read.search("shop/", START)), [disruption(1, 3)]);
 }
 
 #[test]
@@ -74,7 +74,7 @@ fn a_disruption_that_is_larger_than_a_page_keeps_its_nodes() {
     store(&mut archive, &mut pages, false);
 
     assert!(pages.iter().all(|page| page.len() <= PAGE_BYTES_MAX));
-    assert_eq!(archive.containing("node-1.", START).count(), 1);
+    assert_eq!(archive.search("node-1.", START).count(), 1);
 }
 
 #[test]
@@ -105,7 +105,7 @@ fn sample_opens(name: &str, old_pool: &str, new_offering: &str) {
     let pages = std::array::from_fn(|number| file.read(number).expect("a page"));
     let archive = Archive::from_pages(pages, START).expect("it opens");
 
-    let found = Vec::from_iter(archive.containing("web-", archive.head.since));
+    let found = Vec::from_iter(archive.search("web-", archive.head.since));
     let [Disruption { nodes, replacements, saving: Some(saving), .. }] = &found[..] else {
         panic!("{found:?}")
     };

@@ -34,7 +34,7 @@ fn frames(count: u64) -> Vec<Frame> {
             ..Cluster::default()
         };
         let state = WorkloadState { cluster: Some(Arc::new(cluster)), ..WorkloadState::default() };
-        differ.observed(Timestamp(0) + Millis::secs(10 * n), &state)
+        differ.diff_state(Timestamp(0) + Millis::secs(10 * n), &state)
     };
     (0..count).map(frame).collect()
 }
@@ -46,7 +46,7 @@ fn header() -> Header {
 /// The frames, and whether the file is cut off.
 fn read(bytes: &[u8]) -> (Vec<Frame>, bool) {
     let mut reader = Reader::new(bytes).expect("a header");
-    (reader.by_ref().collect(), reader.is_cut_off())
+    (reader.by_ref().collect(), reader.is_truncated())
 }
 
 #[test]
@@ -119,7 +119,7 @@ fn format_2_opens_whole() {
         let has_work = |frame: &Frame| {
             !frame.pods.set.is_empty() || frame.used.set.iter().any(|(_, used)| !used.0.is_empty())
         };
-        assert!(reader.header.kind == kind && !reader.is_cut_off(), "{name}");
+        assert!(reader.header.kind == kind && !reader.is_truncated(), "{name}");
         assert!(frames[0].is_whole && frames[1..].iter().any(has_work), "{name}");
     }
 }
@@ -131,7 +131,7 @@ fn format_3_opens_whole() {
     let mut reader = Reader::new(file.expect("it is there")).expect("a header");
     let frames: Vec<Frame> = reader.by_ref().collect();
 
-    assert!(reader.header.cluster.id.starts_with("session_") && !reader.is_cut_off());
+    assert!(reader.header.cluster.id.starts_with("session_") && !reader.is_truncated());
     assert!(frames.iter().flat_map(|frame| &frame.busy.set).any(|&(_, is_busy)| is_busy));
 }
 
@@ -143,7 +143,7 @@ fn recordings_of_a_running_autoscaler_open_whole() {
         let bytes = std::fs::read(format!("tests/format_3/40a5c944/{name}.changes")).expect("a sample");
         let (frames, is_cut_off) = read(&bytes);
         assert!(frames[0].is_whole && !is_cut_off, "{name}");
-        assert_eq!(frames[0].policy.as_ref().map(Kind::of), Some(kind));
+        assert_eq!(frames[0].policy.as_ref().map(Kind::from_policy), Some(kind));
 
         let mut offerings = BTreeSet::new();
         let mut nodes = BTreeSet::new();
@@ -169,7 +169,7 @@ fn a_recorded_conversion_opens() {
     let mut reader = Reader::new(file.expect("it is there")).expect("a header");
     let conversions: Vec<_> = reader.by_ref().filter_map(|frame| frame.conversion).collect();
 
-    assert!(!reader.is_cut_off() && conversions.len() == 1);
+    assert!(!reader.is_truncated() && conversions.len() == 1);
     assert_eq!(conversions[0].from, Autoscaler::Karpenter);
     assert!(conversions[0].configuration.contains("node_pool: {name: default}"));
 }

@@ -4,7 +4,7 @@
 use ostler_lifecycle::Instance;
 use ostler_model::{InstanceId, Millis, OfferingId, Price, WorkloadId};
 use ostler_planner::{Memory, Report, Snapshot, plan};
-use ostler_store::{HISTORY_KEPT, History, SqliteStore, Store};
+use ostler_store::{HISTORY_RETENTION, History, SqliteStore, Store};
 use ostler_wire::{Recording, memory_from_text, memory_to_text, record_from_text};
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -39,7 +39,7 @@ fn recordings_open_with_what_is_particular_to_each_kind_of_workload() {
     let target = snapshot.memory.polars.target.expect("a target").request;
     assert_eq!((target.amount, target.keep.len(), target.delete.len()), (5, 1, 1));
     assert!(snapshot.memory.polars.refused.is_some());
-    assert!(snapshot.policy.polars().is_some_and(|polars| polars.blind_pools.len() == 1));
+    assert!(snapshot.policy.polars().is_some_and(|polars| polars.untargetable_offerings.len() == 1));
 
     let snapshot = recording("ray").snapshot;
     assert_eq!(snapshot.policy.head_pool(), Some(&OfferingId::from("head")));
@@ -62,7 +62,7 @@ fn timers_back_offs_and_overrides_keep_their_effect() {
     let effects = |report: &Report| {
         let pools =
             report.pools.iter().map(|pool| (pool.max, pool.backing_off_until, pool.last_refusal.clone()));
-        let machines = report.instances.iter().map(|one| (one.instance.clone(), one.state, one.goes_at));
+        let machines = report.instances.iter().map(|one| (one.instance.clone(), one.state, one.removal_at));
         (
             pools.collect::<Vec<_>>(),
             machines.collect::<Vec<_>>(),
@@ -76,7 +76,7 @@ fn timers_back_offs_and_overrides_keep_their_effect() {
         // That release added 18 s to the 15 minutes of this node, because replacing it saves little.
         if name == "3c758af8/kubernetes" {
             let node = &mut expected.instances[1];
-            node.goes_at = node.goes_at.map(|at| at - Millis::secs(18));
+            node.removal_at = node.removal_at.map(|at| at - Millis::secs(18));
         }
 
         assert_eq!(effects(&plan(&snapshot).report), effects(&expected), "{name}");
@@ -142,10 +142,10 @@ fn the_history_opens_with_its_numbers_and_pictures() {
 fn history_opens(release: &str, ready: &str, price: &str) {
     let (_directory, path) = copy(&format!("{release}/store.history"));
     let history = History::open(Some(&path)).expect("it opens");
-    let moments = history.numbers(HISTORY_KEPT, Millis(1)).expect("it can be read");
+    let moments = history.metrics(HISTORY_RETENTION, Millis(1)).expect("it can be read");
     let [(at, numbers)] = &moments[..] else { panic!("one moment: {moments:?}") };
     assert!(numbers.contains(ready) && numbers.contains(price), "{numbers}");
-    let picture = history.picture(*at).expect("it can be read").expect("a picture");
+    let picture = history.snapshot_at(*at).expect("it can be read").expect("a picture");
     assert!(picture.starts_with(b"\x1f\x8b"), "the page expects gzip");
 }
 
@@ -269,7 +269,7 @@ fn the_back_off_of_a_pool_goes_on() {
     snapshot.memory.attempts = memory.attempts;
     snapshot.now = ostler_model::Timestamp(1_798_719_459_630);
 
-    let until = snapshot.now + snapshot.policy.launch_retries().after(2);
+    let until = snapshot.now + snapshot.policy.launch_retry_backoff().delay_after(2);
     let waits: Vec<_> = plan(&snapshot).report.pools.iter().map(|row| row.backing_off_until).collect();
     assert_eq!(waits.first(), Some(&Some(until)), "{waits:?}");
 }

@@ -11,7 +11,7 @@ use k8s_openapi::api::core::v1 as core;
 use ostler_model::Labels;
 use ostler_model::kube::{
     AffinityTerm, Compare, HostPort, LabelOperator, LabelRequirement, LabelSelector, PodSpec, Preference,
-    Protocol, Spread, TaintEffect, Toleration,
+    Protocol, TaintEffect, Toleration, TopologySpread,
 };
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
@@ -148,7 +148,7 @@ pub(super) fn set_affinity(
     // Some schedulers widen namespace selectors, but only those of the pod that is being scheduled. So a widened
     // anti-affinity applies in one direction only.
     if release.widens_namespace_selectors() {
-        spec.avoids = spec.anti_affinity.iter().filter_map(widen_to_all_namespaces).collect();
+        spec.one_way_anti_affinity = spec.anti_affinity.iter().filter_map(widen_to_all_namespaces).collect();
         for term in &mut spec.affinity {
             if let Some(widened) = widen_to_all_namespaces(term) {
                 *term = widened;
@@ -224,20 +224,23 @@ pub(super) fn spread_constraints(
     constraints: Vec<core::TopologySpreadConstraint>,
     labels: &Labels,
     unsupported: &mut Option<String>,
-) -> Vec<Spread> {
+) -> Vec<TopologySpread> {
     collect_supported(
         constraints.into_iter().map(|constraint| spread_constraint(constraint, labels)),
         unsupported,
     )
 }
 
-fn spread_constraint(constraint: core::TopologySpreadConstraint, labels: &Labels) -> Result<Spread, String> {
+fn spread_constraint(
+    constraint: core::TopologySpreadConstraint,
+    labels: &Labels,
+) -> Result<TopologySpread, String> {
     let mut selector = constraint.label_selector.map(label_selector).transpose()?;
     if let Some(selector) = &mut selector {
         merge_label_keys(selector, constraint.match_label_keys.as_deref(), LabelOperator::In, labels);
     }
     let honors = |policy: Option<String>, default: bool| policy.map_or(default, |policy| policy == "Honor");
-    Ok(Spread {
+    Ok(TopologySpread {
         topology: constraint.topology_key.into(),
         max_skew: u32::try_from(constraint.max_skew)
             .map_err(|_| format!("a spread with the skew {}", constraint.max_skew))?,

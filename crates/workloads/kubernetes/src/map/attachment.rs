@@ -18,7 +18,7 @@ pub struct AttachmentFacts {
 }
 
 /// Parses a VolumeAttachment.
-pub fn attachment(object: Value) -> Result<AttachmentFacts, String> {
+pub fn parse_attachment(object: Value) -> Result<AttachmentFacts, String> {
     let VolumeAttachment { spec, .. } = deserialize(object)?;
     let volume = spec.source.persistent_volume_name.map(Arc::from);
     Ok(AttachmentFacts { node: NodeId::new(spec.node_name), volume })

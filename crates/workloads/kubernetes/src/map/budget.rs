@@ -3,11 +3,11 @@
 use super::selector::label_selector;
 use super::{deserialize, name_of, namespace_of};
 use k8s_openapi::api::policy::v1::PodDisruptionBudget;
-use ostler_model::kube::Budget;
+use ostler_model::kube::DisruptionBudget;
 use serde_json::Value;
 
 /// Parses a PodDisruptionBudget.
-pub fn budget(object: Value) -> Result<Budget, String> {
+pub fn parse_budget(object: Value) -> Result<DisruptionBudget, String> {
     let PodDisruptionBudget { metadata, spec, status } = deserialize(object)?;
     let namespace = namespace_of(&metadata);
     let name = name_of(&metadata)?;
@@ -22,5 +22,5 @@ pub fn budget(object: Value) -> Result<Budget, String> {
         }
         _ => 0,
     };
-    Ok(Budget { namespace, name, selector, allowed, always_allows_unhealthy })
+    Ok(DisruptionBudget { namespace, name, selector, allowed, always_allows_unhealthy })
 }

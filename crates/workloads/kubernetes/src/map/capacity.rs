@@ -6,7 +6,7 @@
 use super::deserialize;
 use super::facts::Facts;
 use super::node::NodeFacts;
-use super::quantity::nanos;
+use super::quantity::parse_nanos;
 use super::selector::label_selector;
 use super::volume::{ClaimFacts, label_requirement};
 use k8s_openapi::api::storage::v1 as storage;
@@ -29,7 +29,7 @@ pub struct CapacityFacts {
 }
 
 /// Parses a CSIStorageCapacity. Returns `None` if no node has access to its storage.
-pub fn capacity(object: Value) -> Result<Option<CapacityFacts>, String> {
+pub fn parse_capacity(object: Value) -> Result<Option<CapacityFacts>, String> {
     let capacity: storage::CSIStorageCapacity = deserialize(object)?;
     let Some(nodes) = capacity.node_topology else { return Ok(None) };
     Ok(Some(CapacityFacts {
@@ -38,12 +38,12 @@ pub fn capacity(object: Value) -> Result<Option<CapacityFacts>, String> {
         max_volume_size: capacity
             .maximum_volume_size
             .or(capacity.capacity)
-            .map_or(Ok(0), |size| nanos(&size.0))?,
+            .map_or(Ok(0), |size| parse_nanos(&size.0))?,
     }))
 }
 
 /// Parses a CSIDriver. Returns `None` unless the scheduler checks the driver's storage capacity.
-pub fn csi_driver(object: Value) -> Result<Option<()>, String> {
+pub fn parse_csi_driver(object: Value) -> Result<Option<()>, String> {
     let driver: storage::CSIDriver = deserialize(object)?;
     Ok((driver.spec.storage_capacity == Some(true)).then_some(()))
 }
@@ -73,7 +73,10 @@ impl Capacities {
         let unbound = facts.claims.iter().filter(|(_, claim)| claim.volume.is_none());
         let mut classes: BTreeSet<&Arc<str>> = unbound.map(|(_, claim)| &claim.class).collect();
         classes.retain(|name| {
-            facts.classes.get("", name).is_some_and(|class| facts.drivers.get("", &class.driver).is_some())
+            facts
+                .storage_classes
+                .get("", name)
+                .is_some_and(|class| facts.drivers.get("", &class.driver).is_some())
         });
         Self(
             classes
@@ -138,7 +141,7 @@ impl ClassCapacity {
         let used_nodes: BTreeSet<&str> =
             claims.filter_map(|(_, claim)| claim.selected_node.as_deref()).collect();
 
-        let mut nodes = Vec::with_capacity(facts.nodes.good.len());
+        let mut nodes = Vec::with_capacity(facts.nodes.parsed.len());
         for (_, NodeFacts { node, .. }) in facts.nodes.iter() {
             // The key `None` holds the objects whose selector has no `matchLabels`.
             let keys = node.labels.iter().map(Some).chain([None]);

@@ -21,7 +21,7 @@ pub struct DeviceClassFacts {
 }
 
 /// Parses a DeviceClass. Returns `None` if a selector uses CEL that is not supported.
-pub fn device_class(object: Value) -> Result<Option<DeviceClassFacts>, String> {
+pub fn parse_device_class(object: Value) -> Result<Option<DeviceClassFacts>, String> {
     let class: resource::DeviceClass = deserialize(object)?;
     let spec = class.spec.unwrap_or_default();
     let selectors = spec.selectors.unwrap_or_default();

@@ -7,7 +7,7 @@
 use super::devices::{
     Device, DeviceClaim, DeviceClaimFacts, DeviceFacts, DevicePool, DeviceRequest, SliceFacts,
 };
-use super::facts::{Facts, Key, Named};
+use super::facts::{Facts, Key, ObjectStore};
 use ostler_model::kube::{
     AffinityTerm, DEVICE_CLASS, DeviceClasses, Field, HOSTNAME, KubeNode, LabelOperator, LabelRequirement,
     LabelSelector, NodeOperator, NodeRequirement, NodeSelector, NodeSelectorTerm, PodSpec,
@@ -155,7 +155,7 @@ impl DeviceInventory {
     pub(super) fn add_claims(&self, claims: &[DeviceClaim], spec: &mut PodSpec) {
         for claim in claims {
             if let Err(reason) = self.add_claim(claim, spec) {
-                spec.unjudged
+                spec.unsupported
                     .get_or_insert_with(|| format!("its device claim {} {reason}", claim.name).into());
             }
         }
@@ -282,7 +282,7 @@ fn same_node_term(selector: LabelSelector) -> AffinityTerm {
 }
 
 /// The devices of the newest generation of each device pool.
-fn current_devices(slices: &Named<SliceFacts>) -> impl Iterator<Item = (&DevicePool, &Device)> {
+fn current_devices(slices: &ObjectStore<SliceFacts>) -> impl Iterator<Item = (&DevicePool, &Device)> {
     let mut newest = BTreeMap::new();
     for (_, slice) in slices.iter() {
         let generation = newest.entry(&slice.pool).or_insert(slice.generation);

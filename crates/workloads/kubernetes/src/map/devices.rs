@@ -2,7 +2,7 @@
 //! `device_use` turns them into the resources of pods and nodes.
 
 use super::device_class::{DRIVER, DeviceClassFacts};
-use super::facts::Named;
+use super::facts::ObjectStore;
 use super::{annotation, deserialize};
 use k8s_openapi::api::{core::v1 as core, resource::v1 as resource};
 use serde_json::Value;
@@ -29,10 +29,10 @@ pub struct DeviceRequest {
 /// The parsed objects of the API group `resource.k8s.io`.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct DeviceFacts {
-    pub classes: Named<DeviceClassFacts>,
-    pub slices: Named<SliceFacts>,
-    pub claims: Named<DeviceClaimFacts>,
-    pub templates: Named<DeviceRequests>,
+    pub classes: ObjectStore<DeviceClassFacts>,
+    pub slices: ObjectStore<SliceFacts>,
+    pub claims: ObjectStore<DeviceClaimFacts>,
+    pub templates: ObjectStore<DeviceRequests>,
 }
 
 /// An entry of a pod's `resourceClaims`.
@@ -104,13 +104,13 @@ pub(super) fn device_claims(spec: &core::PodSpec, status: Option<&core::PodStatu
 }
 
 /// Parses a ResourceClaimTemplate.
-pub fn claim_template(object: Value) -> Result<Option<DeviceRequests>, String> {
+pub fn parse_claim_template(object: Value) -> Result<Option<DeviceRequests>, String> {
     let template: resource::ResourceClaimTemplate = deserialize(object)?;
     Ok(Some(device_requests(template.spec.and_then(|spec| spec.spec))))
 }
 
 /// Parses a ResourceClaim.
-pub fn device_claim(object: Value) -> Result<Option<DeviceClaimFacts>, String> {
+pub fn parse_resource_claim(object: Value) -> Result<Option<DeviceClaimFacts>, String> {
     let resource::ResourceClaim { metadata, spec, status } = deserialize(object)?;
     let requests = device_requests(spec);
     let is_from_template = annotation(&metadata, &[POD_CLAIM_ANNOTATION]).is_some();
@@ -176,7 +176,7 @@ fn has_any<T>(list: &Option<Vec<T>>) -> bool {
 }
 
 /// Parses a ResourceSlice. Tainted devices are left out.
-pub fn slice(object: Value) -> Result<Option<SliceFacts>, String> {
+pub fn parse_resource_slice(object: Value) -> Result<Option<SliceFacts>, String> {
     let resource::ResourceSlice { spec, .. } = deserialize(object)?;
     let devices = spec
         .devices

@@ -4,8 +4,8 @@ use super::facts::Facts;
 use super::join::build_pod;
 use super::load;
 use super::pod::PodFacts;
-use ostler_drain::{App, Cluster, Drain, DrainPod, Replica};
-use ostler_model::kube::Budget;
+use ostler_drain::{App, ClusterView, Drain, DrainPod, Replica};
+use ostler_model::kube::DisruptionBudget;
 use ostler_model::kube::moves::Surge;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -18,15 +18,15 @@ impl Facts {
     pub(crate) fn drains<'p>(&self, pods: impl Iterator<Item = &'p Arc<PodFacts>>) -> Vec<Drain> {
         let mut unreadable = load::unreadable_pods(self);
         let mut drains = BTreeMap::new();
-        for facts in self.nodes.good.values() {
+        for facts in self.nodes.parsed.values() {
             let Some(annotations) = facts.drain.clone() else { continue };
             let drain = Drain {
                 node: facts.node.id.clone(),
-                marks: annotations,
-                is_silent: facts.silent,
+                annotations,
+                is_unreachable: facts.is_unreachable,
                 is_held: facts.node.held.is_some(),
                 pods: Vec::new(),
-                unreadable: unreadable.remove(&facts.node.id),
+                unreadable_pod: unreadable.remove(&facts.node.id),
             };
             drains.insert(&facts.node.id, drain);
         }
@@ -38,7 +38,7 @@ impl Facts {
             if let Some(drain) = pod.node.as_ref().and_then(|node| drains.get_mut(node)) {
                 // After a restart, a surge may already have begun. Assuming that one is possible keeps the pod from
                 // being evicted until its Deployment has been read.
-                drain.pods.push(pod.for_a_drain(self.surge_state(pod, Surge::Possible)));
+                drain.pods.push(pod.to_drain_pod(self.surge_state(pod, Surge::Possible)));
             }
         }
         drains.into_values().collect()
@@ -47,7 +47,7 @@ impl Facts {
 
 impl PodFacts {
     /// Converts the pod for the drain logic. `surge` is `None` unless the pod moves by starting its replacement first.
-    pub fn for_a_drain(&self, surge: Option<Surge>) -> DrainPod {
+    pub fn to_drain_pod(&self, surge: Option<Surge>) -> DrainPod {
         let mut pod = build_pod(self, self.created_at);
         pod.eviction.surge = surge;
         DrainPod {
@@ -55,18 +55,18 @@ impl PodFacts {
             spec: self.spec.clone(),
             app: app_name(self).map(|name| (self.spec.namespace.clone(), name.into())),
             is_ready: self.is_ready,
-            gone_by: self.gone_by,
-            evict_daemon: self.evict_daemon,
+            deletion_timestamp: self.deletion_timestamp,
+            wants_daemon_eviction: self.wants_daemon_eviction,
         }
     }
 }
 
-impl Cluster for Facts {
+impl ClusterView for Facts {
     fn replicas(&self, apps: &BTreeSet<&App>) -> BTreeMap<App, Vec<Replica>> {
         let mut members: BTreeMap<(&str, &str), Vec<Replica>> =
             apps.iter().map(|(namespace, name)| ((&**namespace, &**name), Vec::new())).collect();
 
-        for pod in self.pods.good.values().filter(|pod| pod.gone_by.is_none()) {
+        for pod in self.pods.parsed.values().filter(|pod| pod.deletion_timestamp.is_none()) {
             if let Some(app) = app_name(pod).and_then(|name| members.get_mut(&(&*pod.spec.namespace, name))) {
                 app.push(Replica {
                     uid: pod.uid.clone(),
@@ -79,7 +79,7 @@ impl Cluster for Facts {
         members.into_iter().map(|((namespace, name), pods)| ((namespace.into(), name.into()), pods)).collect()
     }
 
-    fn budgets(&self) -> Vec<Budget> {
+    fn budgets(&self) -> Vec<DisruptionBudget> {
         self.budgets.iter().map(|(_, budget)| budget.clone()).collect()
     }
 }

@@ -7,10 +7,10 @@ use super::devices::DeviceFacts;
 use super::node::NodeFacts;
 use super::pod::PodFacts;
 use super::provisioning::RequestFacts;
-use super::templates::{BufferFacts, DaemonFacts, ScalableFacts, ScalableRef, TemplateFacts};
+use super::templates::{BufferFacts, DaemonSetFacts, ScalableFacts, ScalableRef, TemplateFacts};
 use super::volume::{ClaimFacts, ClassFacts, CsiFacts, VolumeFacts};
 use ostler_model::kube::moves::Surge;
-use ostler_model::kube::{Budget, PodGroup};
+use ostler_model::kube::{DisruptionBudget, PodGroup};
 use ostler_model::{Labels, NodeId};
 use std::collections::BTreeMap;
 use std::ops::{Deref, DerefMut};
@@ -23,15 +23,15 @@ const SKIPPED_MAX: usize = 100;
 pub type Key = (Arc<str>, Arc<str>);
 
 /// Why an object could not be parsed, and the node that it is bound to, if any.
-pub type Odd = (Arc<str>, Option<NodeId>);
+pub type InvalidObject = (Arc<str>, Option<NodeId>);
 
 /// All objects of one kind.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Named<T> {
+pub struct ObjectStore<T> {
     /// The objects that were parsed successfully.
-    pub good: Objects<T>,
+    pub parsed: Objects<T>,
     /// The objects that could not be parsed.
-    pub bad: BTreeMap<Key, Odd>,
+    pub invalid: BTreeMap<Key, InvalidObject>,
 }
 
 /// A copy-on-write map of objects. [`Facts`] is cloned whenever a watch event arrives during an observation, and a
@@ -53,76 +53,76 @@ impl<T> DerefMut for Objects<T> {
     }
 }
 
-impl<T> Default for Named<T> {
+impl<T> Default for ObjectStore<T> {
     fn default() -> Self {
-        Self { good: Objects(Arc::default()), bad: BTreeMap::new() }
+        Self { parsed: Objects(Arc::default()), invalid: BTreeMap::new() }
     }
 }
 
-impl<T: PartialEq> Named<T> {
+impl<T: PartialEq> ObjectStore<T> {
     /// Stores the result of parsing an object. `Ok(None)` removes the object. Returns whether anything has changed.
     ///
     /// An unchanged object keeps its allocation, so that callers can detect changes by comparing addresses.
-    pub fn set(&mut self, key: Key, result: Result<Option<T>, Odd>) -> bool {
+    pub fn set(&mut self, key: Key, result: Result<Option<T>, InvalidObject>) -> bool {
         match result {
             Ok(Some(facts)) => {
-                let was_invalid = self.bad.remove(&key).is_some();
-                if self.good.get(&key).is_some_and(|stored| **stored == facts) {
+                let was_invalid = self.invalid.remove(&key).is_some();
+                if self.parsed.get(&key).is_some_and(|stored| **stored == facts) {
                     return was_invalid;
                 }
-                self.good.insert(key, Arc::new(facts));
+                self.parsed.insert(key, Arc::new(facts));
                 true
             }
             Ok(None) => {
-                let was_parsed = self.good.remove(&key).is_some();
-                let was_invalid = self.bad.remove(&key).is_some();
+                let was_parsed = self.parsed.remove(&key).is_some();
+                let was_invalid = self.invalid.remove(&key).is_some();
                 was_parsed || was_invalid
             }
             Err(error) => {
-                let was_parsed = self.good.remove(&key).is_some();
-                let previous_error = self.bad.insert(key, error.clone());
+                let was_parsed = self.parsed.remove(&key).is_some();
+                let previous_error = self.invalid.insert(key, error.clone());
                 was_parsed || previous_error != Some(error)
             }
         }
     }
 }
 
-impl<T> Named<T> {
+impl<T> ObjectStore<T> {
     /// Looks up a parsed object. Pass an empty namespace for a cluster-scoped kind.
     pub(crate) fn get(&self, namespace: &str, name: &str) -> Option<&Arc<T>> {
-        self.good.get(&(namespace.into(), name.into()))
+        self.parsed.get(&(namespace.into(), name.into()))
     }
 
     pub(super) fn iter(&self) -> impl Iterator<Item = (&Key, &T)> {
-        self.good.iter().map(|(key, facts)| (key, &**facts))
+        self.parsed.iter().map(|(key, facts)| (key, &**facts))
     }
 
     /// One message for each object that could not be parsed.
     fn error_messages<'a>(&'a self, kind: &'a str) -> impl Iterator<Item = String> + 'a {
-        self.bad.iter().map(move |(key, (error, _))| format!("{kind} {}: {error}", display_key(key)))
+        self.invalid.iter().map(move |(key, (error, _))| format!("{kind} {}: {error}", display_key(key)))
     }
 }
 
 /// The parsed objects of all kinds that Ostler reads.
 #[derive(Debug, Clone, Default)]
 pub struct Facts {
-    pub pods: Named<PodFacts>,
-    pub nodes: Named<NodeFacts>,
-    pub csi_nodes: Named<CsiFacts>,
-    pub budgets: Named<Budget>,
-    pub claims: Named<ClaimFacts>,
-    pub volumes: Named<VolumeFacts>,
-    pub classes: Named<ClassFacts>,
-    pub attachments: Named<AttachmentFacts>,
-    pub daemons: Named<DaemonFacts>,
-    pub namespaces: Named<Labels>,
-    pub buffers: Named<BufferFacts>,
-    pub templates: Named<TemplateFacts>,
-    pub requests: Named<RequestFacts>,
-    pub groups: Named<PodGroup>,
+    pub pods: ObjectStore<PodFacts>,
+    pub nodes: ObjectStore<NodeFacts>,
+    pub csi_nodes: ObjectStore<CsiFacts>,
+    pub budgets: ObjectStore<DisruptionBudget>,
+    pub claims: ObjectStore<ClaimFacts>,
+    pub volumes: ObjectStore<VolumeFacts>,
+    pub storage_classes: ObjectStore<ClassFacts>,
+    pub attachments: ObjectStore<AttachmentFacts>,
+    pub daemon_sets: ObjectStore<DaemonSetFacts>,
+    pub namespaces: ObjectStore<Labels>,
+    pub buffers: ObjectStore<BufferFacts>,
+    pub templates: ObjectStore<TemplateFacts>,
+    pub provisioning_requests: ObjectStore<RequestFacts>,
+    pub pod_groups: ObjectStore<PodGroup>,
     /// The CSIDrivers that publish their storage capacity.
-    pub drivers: Named<()>,
-    pub capacities: Named<CapacityFacts>,
+    pub drivers: ObjectStore<()>,
+    pub capacities: ObjectStore<CapacityFacts>,
     pub devices: DeviceFacts,
     /// The workloads that CapacityBuffers name in their `scalableRef`.
     pub scalables: BTreeMap<ScalableRef, Arc<ScalableFacts>>,
@@ -138,10 +138,10 @@ impl Facts {
         errors.extend(self.nodes.error_messages("node"));
         errors.extend(self.csi_nodes.error_messages("CSINode"));
         errors.extend(self.budgets.error_messages("PodDisruptionBudget"));
-        errors.extend(self.daemons.error_messages("DaemonSet"));
+        errors.extend(self.daemon_sets.error_messages("DaemonSet"));
         errors.extend(self.claims.error_messages("PersistentVolumeClaim"));
         errors.extend(self.volumes.error_messages("PersistentVolume"));
-        errors.extend(self.classes.error_messages("StorageClass"));
+        errors.extend(self.storage_classes.error_messages("StorageClass"));
         errors.extend(self.namespaces.error_messages("namespace"));
         errors.extend(self.attachments.error_messages("VolumeAttachment"));
         errors.extend(self.drivers.error_messages("CSIDriver"));
@@ -150,8 +150,8 @@ impl Facts {
         errors.extend(self.devices.slices.error_messages("ResourceSlice"));
         errors.extend(self.devices.claims.error_messages("ResourceClaim"));
         errors.extend(self.devices.templates.error_messages("ResourceClaimTemplate"));
-        errors.extend(self.requests.error_messages("ProvisioningRequest"));
-        errors.extend(self.groups.error_messages("PodGroup"));
+        errors.extend(self.provisioning_requests.error_messages("ProvisioningRequest"));
+        errors.extend(self.pod_groups.error_messages("PodGroup"));
         errors.extend(self.buffers.error_messages("CapacityBuffer"));
         errors.extend(self.templates.error_messages("PodTemplate"));
         errors
@@ -185,12 +185,12 @@ mod tests {
     #[test]
     fn a_copy_shares_its_objects_until_one_changes() {
         let key: Key = ("shop".into(), "web".into());
-        let mut first = Named::default();
+        let mut first = ObjectStore::default();
         first.set(key.clone(), Ok(Some(1)));
         let mut copy = first.clone();
         assert!(!copy.set(key.clone(), Ok(Some(1))));
-        assert!(Arc::ptr_eq(&first.good.0, &copy.good.0));
+        assert!(Arc::ptr_eq(&first.parsed.0, &copy.parsed.0));
         assert!(copy.set(key.clone(), Ok(Some(2))));
-        assert_eq!((*first.good[&key], *copy.good[&key]), (1, 2));
+        assert_eq!((*first.parsed[&key], *copy.parsed[&key]), (1, 2));
     }
 }

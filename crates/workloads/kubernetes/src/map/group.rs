@@ -5,7 +5,7 @@ use serde_json::Value;
 
 /// Parses a PodGroup. Returns `None` for a part of a CompositePodGroup, whose own policy does not say when it can
 /// start.
-pub fn pod_group(object: Value) -> Result<Option<PodGroup>, String> {
+pub fn parse_pod_group(object: Value) -> Result<Option<PodGroup>, String> {
     let metadata = &object["metadata"];
     let spec = &object["spec"];
     if spec["parentCompositePodGroupName"].is_string() {

@@ -12,7 +12,7 @@ const SWEEP_MIN: usize = 1024;
 
 /// Deduplicates the specs, owners and node names of pods.
 #[derive(Debug, Default)]
-pub struct Shared {
+pub struct Interner {
     specs: InternSet<PodSpec>,
     owners: InternSet<Owner>,
     node_names: InternSet<str>,
@@ -47,9 +47,9 @@ impl<T: Ord + ?Sized> InternSet<T> {
     }
 }
 
-impl Shared {
+impl Interner {
     /// Returns an equal pod that shares its spec, owner and node name with earlier pods.
-    pub fn pod(&mut self, pod: PodFacts) -> PodFacts {
+    pub fn intern_pod(&mut self, pod: PodFacts) -> PodFacts {
         PodFacts {
             spec: self.specs.intern(pod.spec),
             owner: pod.owner.map(|owner| self.owners.intern(owner)),

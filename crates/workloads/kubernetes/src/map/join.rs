@@ -10,10 +10,10 @@ use super::node::NodeFacts;
 use super::pod::PodFacts;
 use super::provisioning;
 use super::specs::{SpecId, SpecTable};
-use super::templates::{BufferFacts, DaemonFacts, TemplateFacts};
-use ostler_drain::{Settings, Survey, survey};
+use super::templates::{BufferFacts, DaemonSetFacts, TemplateFacts};
+use ostler_drain::{DrainStatus, Settings, drain_statuses};
 use ostler_model::kube::moves::Surge;
-use ostler_model::kube::{Cluster, Daemon, Eviction, Headroom, KubeNode, Pod, PodSpec};
+use ostler_model::kube::{Cluster, DaemonSetTemplate, Eviction, Headroom, KubeNode, Pod, PodSpec};
 use ostler_model::{Millis, Node, NodeId, NodeStatus, Resources, SpecIx, Timestamp, WorkloadState};
 use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
 use std::sync::Arc;
@@ -31,12 +31,12 @@ pub fn workload_state(
     idle_since: &BTreeMap<NodeId, Timestamp>,
     now: Timestamp,
 ) -> WorkloadState {
-    Joiner::default().join(facts, idle_since, now)
+    StateBuilder::default().build(facts, idle_since, now)
 }
 
 /// Builds successive states of one cluster incrementally.
 #[derive(Debug, Default)]
-pub struct Joiner {
+pub struct StateBuilder {
     drain: Settings,
     specs: SpecTable,
     node_usage: HashMap<NodeId, NodeUsage>,
@@ -96,7 +96,7 @@ struct Templates {
     errors: Vec<String>,
 }
 
-impl Joiner {
+impl StateBuilder {
     /// The drain settings determine when a draining node counts as drained.
     pub fn new(drain: Settings) -> Self {
         Self { drain, ..Self::default() }
@@ -108,7 +108,7 @@ impl Joiner {
 
     /// Builds the current state. `idle_since` says since when nodes have been idle, as far as that is known. The caller
     /// must set the state's version and session.
-    pub fn join(
+    pub fn build(
         &mut self,
         facts: &Facts,
         idle_since: &BTreeMap<NodeId, Timestamp>,
@@ -140,7 +140,7 @@ impl Joiner {
         let daemon_sets = templates
             .daemon_sets
             .into_iter()
-            .map(|entry| Daemon { name: entry.name, spec: spec_index(entry.spec_id) })
+            .map(|entry| DaemonSetTemplate { name: entry.name, spec: spec_index(entry.spec_id) })
             .collect();
         let headroom = templates
             .headroom
@@ -155,10 +155,9 @@ impl Joiner {
             .nodes
             .iter()
             .filter_map(|(_, node)| Some((node.node.id.clone(), node.conditions.first()?.clone())));
-        let handover_requests = facts
-            .nodes
-            .iter()
-            .filter_map(|(_, node)| node.question.clone().map(|request| (node.node.id.clone(), request)));
+        let handover_requests = facts.nodes.iter().filter_map(|(_, node)| {
+            node.handover_request.clone().map(|request| (node.node.id.clone(), request))
+        });
 
         let cluster = Arc::new(Cluster {
             nodes: kube_nodes,
@@ -169,15 +168,15 @@ impl Joiner {
                 .iter()
                 .map(|((_, name), labels)| (name.clone(), labels.clone()))
                 .collect(),
-            daemons: daemon_sets,
+            daemon_sets,
             budgets: facts.budgets.iter().map(|(_, budget)| budget.clone()).collect(),
             headroom,
             requests,
-            groups: facts.groups.iter().map(|(_, group)| group.clone()).collect(),
+            groups: facts.pod_groups.iter().map(|(_, group)| group.clone()).collect(),
             conditions: broken_conditions.collect(),
             device_classes: self.specs.devices.extended_resources(),
             withheld_devices: self.specs.devices.withheld(facts),
-            questions: handover_requests.collect(),
+            handover_requests: handover_requests.collect(),
         });
         self.retained.push_back(RetainedResult {
             cluster: cluster.clone(),
@@ -194,7 +193,7 @@ impl Joiner {
 
     /// When the last state becomes outdated even if no object changes, for example because a scale-up delay ends.
     /// `None` if it never does.
-    pub fn next(&self) -> Option<Timestamp> {
+    pub fn next_change_at(&self) -> Option<Timestamp> {
         self.next_change_at
     }
 
@@ -213,9 +212,9 @@ impl Joiner {
         let old_pods = Arc::try_unwrap(oldest.cluster).map(|cluster| cluster.pods).unwrap_or_default();
         let mut old = oldest.sources.into_iter().zip(old_pods).peekable();
 
-        let mut sources = Vec::with_capacity(facts.pods.good.len());
-        let mut pods = Vec::with_capacity(facts.pods.good.len());
-        for pod_facts in facts.pods.good.values() {
+        let mut sources = Vec::with_capacity(facts.pods.parsed.len());
+        let mut pods = Vec::with_capacity(facts.pods.parsed.len());
+        for pod_facts in facts.pods.parsed.values() {
             // Both lists are sorted, so skip the old pods that have been deleted or changed up to this one.
             let is_unchanged = |source: &PodSource| Arc::ptr_eq(&source.facts, pod_facts);
             let is_outdated =
@@ -237,7 +236,7 @@ impl Joiner {
                         spec_id: self.specs.id_for_pod(pod_facts),
                     });
                     pods.push(build_pod(pod_facts, now));
-                    if let Some(delay_end) = pod_facts.not_before
+                    if let Some(delay_end) = pod_facts.scale_up_delay_end
                         && now < delay_end
                     {
                         self.schedule_change(delay_end);
@@ -257,11 +256,11 @@ impl Joiner {
         now: Timestamp,
     ) {
         for (pod, source) in pods.iter_mut().zip(sources) {
-            if pod.waits() && pod.ignored.is_none() {
+            if pod.is_pending() && pod.ignored.is_none() {
                 pod.ignored = provisioning::hold_reason(facts, &source.facts);
             }
         }
-        for (_, request) in facts.requests.iter() {
+        for (_, request) in facts.provisioning_requests.iter() {
             if let Some(expiry) = request.booked_until
                 && now < expiry
             {
@@ -302,8 +301,8 @@ impl Joiner {
     /// Recomputes the usage of each node that has changed or whose pods have changed.
     fn update_node_usage(&mut self, facts: &Facts, pods: &[Pod], sources: &[PodSource]) {
         // Group the indices of the pods by node. A node usually has as many pods as last time.
-        let mut pods_by_node: HashMap<&str, Vec<usize>> = HashMap::with_capacity(facts.nodes.good.len());
-        for node in facts.nodes.good.values() {
+        let mut pods_by_node: HashMap<&str, Vec<usize>> = HashMap::with_capacity(facts.nodes.parsed.len());
+        for node in facts.nodes.parsed.values() {
             let last_count = self.node_usage.get(&node.node.id).map_or(0, |usage| usage.pods.len());
             pods_by_node.insert(node.node.id.as_str(), Vec::with_capacity(last_count));
         }
@@ -314,7 +313,7 @@ impl Joiner {
         }
 
         self.node_usage.retain(|node, _| pods_by_node.contains_key(node.as_str()));
-        for node in facts.nodes.good.values() {
+        for node in facts.nodes.parsed.values() {
             let node_pods = pods_by_node[node.node.id.as_str()].iter().map(|&index| &sources[index].facts);
             let is_current = self.node_usage.get(&node.node.id).is_some_and(|usage| {
                 Arc::ptr_eq(&usage.node, node)
@@ -351,17 +350,17 @@ impl Joiner {
         // Find the draining nodes that have no pods left to wait for.
         let draining = self.node_usage.values().filter(|usage| usage.node.drain.is_some());
         let drains = facts.drains(draining.flat_map(|usage| &usage.pods));
-        let statuses = survey(&drains, facts, &self.drain, now);
+        let statuses = drain_statuses(&drains, facts, &self.drain, now);
         let emptied: BTreeMap<_, _> = statuses
             .iter()
             .filter(|status| status.is_empty())
             .map(|status| (&status.drain.node, status))
             .collect();
-        let mut deadlines: Vec<Timestamp> = statuses.iter().filter_map(Survey::next_deadline).collect();
+        let mut deadlines: Vec<Timestamp> = statuses.iter().filter_map(DrainStatus::next_deadline).collect();
 
         let mut workload_nodes = Vec::new();
         let mut kube_nodes = Vec::new();
-        for node in facts.nodes.good.values() {
+        for node in facts.nodes.parsed.values() {
             let usage = &self.node_usage[&node.node.id];
             let unreadable_pod = unreadable_pods.get(&node.node.id);
             let mut workload_node = load::workload_node(node, &usage.load, unreadable_pod, idle_since, now);
@@ -370,7 +369,7 @@ impl Joiner {
             if let Some(status) = emptied.get(&workload_node.id) {
                 let empty_since = idle_since.get(&workload_node.id).copied().unwrap_or(now);
                 let has_volumes = has_detaching_volumes(facts, node, &usage.pods);
-                let drained_at = self.drain.farewell.ends_at(status, has_volumes, empty_since);
+                let drained_at = self.drain.termination_delays.terminate_at(status, has_volumes, empty_since);
                 workload_node.activity.clear();
                 if now < drained_at {
                     deadlines.push(drained_at);
@@ -395,7 +394,7 @@ impl Joiner {
 
     fn daemon_sets(&mut self, facts: &Facts) -> Vec<DaemonSetEntry> {
         let mut entries = Vec::new();
-        for (key, daemon_set) in facts.daemons.iter() {
+        for (key, daemon_set) in facts.daemon_sets.iter() {
             let spec = spec_with_live_priority(key, daemon_set, facts);
             let spec_id = self.specs.id_for_template(&spec, &daemon_set.claims, &daemon_set.devices);
             entries.push(DaemonSetEntry { name: display_key(key).into(), spec_id });
@@ -436,7 +435,7 @@ pub(super) fn build_pod(pod: &PodFacts, now: Timestamp) -> Pod {
         node: pod.node.clone(),
         nominated: pod.nominated.clone(),
         created_at: pod.created_at,
-        terminating: pod.gone_by.is_some(),
+        terminating: pod.deletion_timestamp.is_some(),
         ignored: reason_to_ignore(pod, now),
         owner: pod.owner.clone(),
         eviction: Eviction { surge, ..pod.eviction.clone() },
@@ -448,16 +447,20 @@ fn reason_to_ignore(pod: &PodFacts, now: Timestamp) -> Option<Arc<str>> {
     if pod.node.is_some() {
         return None;
     }
-    if pod.waits.is_some() {
-        return pod.waits.clone();
+    if pod.hold_reason.is_some() {
+        return pod.hold_reason.clone();
     }
-    let delay_end = pod.not_before?;
+    let delay_end = pod.scale_up_delay_end?;
     (now < delay_end).then(|| format!("its scale-up delay ends in {}", delay_end.since(now)).into())
 }
 
 /// A DaemonSet's pod spec, with the priority of one of its existing pods. Ostler does not watch PriorityClasses, but
 /// the API server has resolved the class in each pod.
-fn spec_with_live_priority((namespace, name): &Key, daemon_set: &DaemonFacts, facts: &Facts) -> Arc<PodSpec> {
+fn spec_with_live_priority(
+    (namespace, name): &Key,
+    daemon_set: &DaemonSetFacts,
+    facts: &Facts,
+) -> Arc<PodSpec> {
     if daemon_set.has_priority {
         return daemon_set.spec.clone();
     }
@@ -466,7 +469,7 @@ fn spec_with_live_priority((namespace, name): &Key, daemon_set: &DaemonFacts, fa
     let prefix: Arc<str> = format!("{name}-").chars().take(POD_NAME_PREFIX_CHARS).collect::<String>().into();
     let live_pod = facts
         .pods
-        .good
+        .parsed
         .range((namespace.clone(), prefix.clone())..)
         .take_while(|((pod_namespace, pod_name), _)| {
             pod_namespace == namespace && pod_name.starts_with(&*prefix)

@@ -14,7 +14,7 @@ const NAMED_PODS_MAX: usize = 3;
 /// For each node with pods that could not be parsed, the name of the first such pod.
 pub(super) fn unreadable_pods(facts: &Facts) -> BTreeMap<NodeId, String> {
     let mut by_node = BTreeMap::new();
-    for (key, (_, node)) in &facts.pods.bad {
+    for (key, (_, node)) in &facts.pods.invalid {
         if let Some(node) = node {
             by_node.entry(node.clone()).or_insert_with(|| display_key(key));
         }
@@ -100,8 +100,8 @@ pub(super) fn workload_node(
     Node {
         id: id.clone(),
         cloud: facts.cloud.clone(),
-        pool: facts.pool.clone(),
-        head: facts.head,
+        offering: facts.offering.clone(),
+        head: facts.is_control_plane,
         status,
         idle,
         total: facts.node.allocatable.clone(),
@@ -118,7 +118,7 @@ pub(super) fn workload_node(
 fn node_status(facts: &NodeFacts, load: &Load, has_unreadable_pod: bool) -> NodeStatus {
     if facts.drain.is_some() {
         NodeStatus::Draining
-    } else if !facts.node.ready || facts.starting {
+    } else if !facts.node.ready || facts.has_startup_taint {
         NodeStatus::NotReady
     } else if load.workload_pods > 0 || has_unreadable_pod {
         NodeStatus::Running

@@ -4,7 +4,7 @@
 use super::device_use::SharerCounts;
 use super::specs::SpecTable;
 use super::{Facts, Key, PodFacts, Release};
-use ostler_model::kube::{Budget, PodSpec};
+use ostler_model::kube::{DisruptionBudget, PodSpec};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -22,7 +22,7 @@ pub struct Manifests(BTreeMap<(String, Key), Value>);
 #[derive(Debug, Default)]
 pub struct Demand {
     pub workloads: Vec<Workload>,
-    pub daemons: Vec<(Key, PodSpec)>,
+    pub daemon_sets: Vec<(Key, PodSpec)>,
     pub device_classes: ostler_model::kube::DeviceClasses,
 }
 
@@ -90,9 +90,9 @@ impl Manifests {
         specs.devices.update(&facts.devices, self.count_sharers());
 
         let mut demand = Demand { device_classes: specs.devices.extended_resources(), ..Demand::default() };
-        for (key, daemon_set) in facts.daemons.iter() {
+        for (key, daemon_set) in facts.daemon_sets.iter() {
             let spec = specs.resolve_claims(&daemon_set.spec, &daemon_set.claims, &daemon_set.devices);
-            demand.daemons.push((key.clone(), Arc::unwrap_or_clone(spec)));
+            demand.daemon_sets.push((key.clone(), Arc::unwrap_or_clone(spec)));
         }
         for ((kind, key), object) in &self.0 {
             let workload =
@@ -106,7 +106,7 @@ impl Manifests {
     fn count_sharers(&self) -> SharerCounts {
         let mut sharers = SharerCounts::new();
         for ((_, (namespace, _)), object) in &self.0 {
-            let pod = pod_of(object, 0).unwrap_or_default();
+            let pod = pod_manifest(object, 0).unwrap_or_default();
             let claims = pod["spec"]["resourceClaims"].as_array().into_iter().flatten();
             for name in claims.filter_map(|claim| claim["resourceClaimName"].as_str()) {
                 *sharers.entry((namespace.clone(), name.into())).or_default() +=
@@ -123,17 +123,21 @@ impl Manifests {
     /// Parses an object that pods may depend on into `facts`. Fails for a kind that the simulator does not support.
     fn add_to_facts(&self, facts: &mut Facts, kind: &str, key: Key, object: Value) -> Result<(), String> {
         match kind {
-            "DaemonSet" => _ = facts.daemons.set(key, Ok(super::daemon(object, Release::NEWEST)?)),
-            "DeviceClass" => _ = facts.devices.classes.set(key, Ok(super::device_class(object)?)),
-            "PersistentVolume" => _ = facts.volumes.set(key, Ok(Some(super::persistent_volume(object)?))),
+            "DaemonSet" => {
+                _ = facts.daemon_sets.set(key, Ok(super::parse_daemon_set(object, Release::NEWEST)?))
+            }
+            "DeviceClass" => _ = facts.devices.classes.set(key, Ok(super::parse_device_class(object)?)),
+            "PersistentVolume" => _ = facts.volumes.set(key, Ok(Some(super::parse_volume(object)?))),
             "PersistentVolumeClaim" => self.add_volume_claim(facts, key, object)?,
-            "PodDisruptionBudget" => _ = facts.budgets.set(key, Ok(Some(super::budget(object)?))),
-            "ResourceClaim" => _ = facts.devices.claims.set(key, Ok(super::device_claim(object)?)),
+            "PodDisruptionBudget" => _ = facts.budgets.set(key, Ok(Some(super::parse_budget(object)?))),
+            "ResourceClaim" => _ = facts.devices.claims.set(key, Ok(super::parse_resource_claim(object)?)),
             "ResourceClaimTemplate" => {
-                _ = facts.devices.templates.set(key, Ok(super::claim_template(object)?))
+                _ = facts.devices.templates.set(key, Ok(super::parse_claim_template(object)?))
             }
             "StatefulSet" => self.add_stateful_set_claims(facts, &key, &object)?,
-            "StorageClass" => _ = facts.classes.set(key, Ok(Some(super::class(object)?))),
+            "StorageClass" => {
+                _ = facts.storage_classes.set(key, Ok(Some(super::parse_storage_class(object)?)))
+            }
             "CronJob" => {
                 return Err("it cannot be simulated; use the event `pods` with `job` and `every`".to_owned());
             }
@@ -157,7 +161,7 @@ impl Manifests {
                 let name = format!("{}-{name}-{ordinal}", name_of(template));
                 let claim = json!({ "metadata": { "name": name, "namespace": **namespace }, "spec": template["spec"] });
                 let key = (namespace.clone(), name.into());
-                if !facts.claims.good.contains_key(&key) {
+                if !facts.claims.parsed.contains_key(&key) {
                     self.add_volume_claim(facts, key, claim)?;
                 }
             }
@@ -179,7 +183,7 @@ impl Manifests {
             claim["status"] = json!({ "phase": "Bound" });
         }
 
-        facts.claims.set(key, Ok(Some(super::volume_claim(claim)?)));
+        facts.claims.set(key, Ok(Some(super::parse_volume_claim(claim)?)));
         Ok(())
     }
 
@@ -201,7 +205,7 @@ impl Manifests {
 
         let replicas = replicas(object)?;
         let distinct_specs = if claim_templates(object).is_empty() { 1 } else { replicas.max(1) };
-        let pods = (0..distinct_specs).map(|ordinal| self.read_pod(pod_of(object, ordinal)?, owner));
+        let pods = (0..distinct_specs).map(|ordinal| self.read_pod(pod_manifest(object, ordinal)?, owner));
         let mut pods = pods.collect::<Result<Vec<_>, _>>()?;
         let specs: Vec<_> =
             pods.iter().map(|pod| spec_table.resolve_claims(&pod.spec, &pod.claims, &pod.devices)).collect();
@@ -232,14 +236,16 @@ impl Manifests {
 
         // Take the spec from the template parser, because only that adds the API server's defaults, such as requests
         // from limits.
-        let template =
-            super::template(json!({ "metadata": pod["metadata"], "template": pod }), Release::NEWEST)?;
-        let pod = super::pod(pod, Release::NEWEST)?.ok_or("it has ended")?;
+        let template = super::parse_pod_template(
+            json!({ "metadata": pod["metadata"], "template": pod }),
+            Release::NEWEST,
+        )?;
+        let pod = super::parse_pod(pod, Release::NEWEST)?.ok_or("it has ended")?;
         Ok(PodFacts { spec: template.spec, ..pod })
     }
 
     /// Resolves a budget's `minAvailable` or `maxUnavailable` to the number of replicas that must stay available.
-    fn min_available(&self, budget: &Budget, replicas: usize) -> Option<usize> {
+    fn min_available(&self, budget: &DisruptionBudget, replicas: usize) -> Option<usize> {
         let spec = &self.get("PodDisruptionBudget", (budget.namespace.clone(), budget.name.clone()))?["spec"];
         if let Some(min_available) = resolve_count(&spec["minAvailable"], replicas) {
             return Some(min_available);
@@ -259,7 +265,7 @@ fn resolve_count(value: &Value, replicas: usize) -> Option<usize> {
 ///
 /// # Errors
 /// The object has no pod spec.
-pub fn pod_of(object: &Value, ordinal: usize) -> Result<Value, String> {
+pub fn pod_manifest(object: &Value, ordinal: usize) -> Result<Value, String> {
     let template = if object["kind"] == "Pod" { object } else { &object["spec"]["template"] };
     let mut spec = template["spec"].as_object().ok_or("it has no spec for its pods")?.clone();
     let name = format!("{}-{ordinal}", name_of(object));

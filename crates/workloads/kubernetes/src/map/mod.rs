@@ -34,33 +34,35 @@ mod templates;
 mod unstarted;
 mod volume;
 
-pub use attachment::{AttachmentFacts, attachment};
-pub use budget::budget;
-pub use capacity::{CapacityFacts, capacity, csi_driver};
-pub use device_class::{DeviceClassFacts, device_class};
+pub use attachment::{AttachmentFacts, parse_attachment};
+pub use budget::parse_budget;
+pub use capacity::{CapacityFacts, parse_capacity, parse_csi_driver};
+pub use device_class::{DeviceClassFacts, parse_device_class};
 pub use devices::{
-    DeviceClaim, DeviceClaimFacts, DeviceFacts, DeviceRequest, SliceFacts, claim_template, device_claim,
-    slice,
+    DeviceClaim, DeviceClaimFacts, DeviceFacts, DeviceRequest, SliceFacts, parse_claim_template,
+    parse_resource_claim, parse_resource_slice,
 };
-pub use facts::{Facts, Key, Named, Objects, Odd};
-pub use group::pod_group;
-pub use interner::Shared;
-pub use join::{Joiner, workload_state};
+pub use facts::{Facts, InvalidObject, Key, ObjectStore, Objects};
+pub use group::parse_pod_group;
+pub use interner::Interner;
+pub use join::{StateBuilder, workload_state};
 pub use moves::SurgeFacts;
 pub use names::*;
-pub use namespace::namespace;
+pub use namespace::parse_namespace;
 pub(crate) use node::is_closing_taint;
 pub(crate) use node::parse_time;
-pub use node::{NodeFacts, node};
-pub use pod::{Claim, PodFacts, pod};
-pub use provisioning::{RequestFacts, request};
+pub use node::{NodeFacts, parse_node};
+pub use pod::{PodFacts, VolumeClaim, parse_pod};
+pub use provisioning::{RequestFacts, parse_provisioning_request};
 pub use release::Release;
 pub use selector::node_selector;
 pub use templates::{
-    BufferFacts, DaemonFacts, ScalableFacts, ScalableRef, TemplateFacts, buffer, daemon, scalable, template,
+    BufferFacts, DaemonSetFacts, ScalableFacts, ScalableRef, TemplateFacts, parse_buffer, parse_daemon_set,
+    parse_pod_template, parse_scalable,
 };
 pub use volume::{
-    ClaimFacts, ClassFacts, CsiFacts, VolumeFacts, class, csi_node, persistent_volume, volume_claim,
+    ClaimFacts, ClassFacts, CsiFacts, VolumeFacts, parse_csi_node, parse_storage_class, parse_volume,
+    parse_volume_claim,
 };
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, Time};

@@ -8,10 +8,11 @@ use super::names::{DELETION_COST, MOVED_FROM, OWN_DELETION_COST, SURGE};
 use super::pod::PodFacts;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use ostler_model::kube::moves::{
-    BUSY, LEAVE, NO_NODE, NODE_COMING, OWN_MARKS, STATEFUL, Surge, WORKER, Worker, is_own_mark,
+    BUSY, LEAVE, MANAGED_ANNOTATIONS, NO_NODE, NODE_STARTING, RayWorker, STATEFUL, Surge, WORKER,
+    is_managed_annotation,
 };
 use ostler_model::kube::{AffinityTerm, HOSTNAME, Owner};
-use ostler_workload::PodNews;
+use ostler_workload::PodNoticeReason;
 use std::sync::Arc;
 
 /// Identifies the Deployment of a pod that has opted in to surges.
@@ -23,27 +24,28 @@ pub struct SurgeFacts {
 }
 
 /// The pod's state as a Ray worker. `None` if it does not have the annotation [`WORKER`].
-pub(super) fn ray_worker(meta: &ObjectMeta) -> Option<Worker> {
+pub(super) fn ray_worker(meta: &ObjectMeta) -> Option<RayWorker> {
     let is_busy = annotation(meta, &[WORKER])? == BUSY;
     let is_stateful = is_busy && annotation(meta, &[STATEFUL]) == Some("true");
-    Some(Worker { is_busy, is_leaving: annotation(meta, &[LEAVE]).is_some(), is_stateful })
+    Some(RayWorker { is_busy, is_draining: annotation(meta, &[LEAVE]).is_some(), is_stateful })
 }
 
 /// Like [`annotation`], but ignores the annotations that a Ray worker's autoscaler has added. That autoscaler removes
 /// them when the worker is requested to leave, so they do not block a drain.
 pub(super) fn user_annotation<'a>(meta: &'a ObjectMeta, names: &[&str]) -> Option<&'a str> {
-    let managed_keys = annotation(meta, &[WORKER]).and(annotation(meta, &[OWN_MARKS])).unwrap_or_default();
-    names
-        .iter()
-        .find_map(|name| annotation(meta, &[name]).filter(|value| !is_own_mark(managed_keys, name, value)))
+    let managed_keys =
+        annotation(meta, &[WORKER]).and(annotation(meta, &[MANAGED_ANNOTATIONS])).unwrap_or_default();
+    names.iter().find_map(|name| {
+        annotation(meta, &[name]).filter(|value| !is_managed_annotation(managed_keys, name, value))
+    })
 }
 
 /// The scale-up outcome that Ostler has written on a pending Ray worker, if any.
-pub(super) fn scale_up_notice(meta: &ObjectMeta) -> Option<PodNews> {
+pub(super) fn scale_up_notice(meta: &ObjectMeta) -> Option<PodNoticeReason> {
     if annotation(meta, &[NO_NODE]).is_some() {
-        Some(PodNews::NotTriggerScaleUp)
-    } else if annotation(meta, &[NODE_COMING]).is_some() {
-        Some(PodNews::TriggeredScaleUp)
+        Some(PodNoticeReason::NotTriggerScaleUp)
+    } else if annotation(meta, &[NODE_STARTING]).is_some() {
+        Some(PodNoticeReason::TriggeredScaleUp)
     } else {
         None
     }
@@ -87,7 +89,7 @@ impl Facts {
         let spec = &pod.spec;
 
         // A second pod gets its own ephemeral volumes, but must share all others.
-        for claim in pod.claims.iter().filter(|claim| claim.made_with_pod.is_none()) {
+        for claim in pod.claims.iter().filter(|claim| claim.ephemeral_class.is_none()) {
             if !self.claims.get(&spec.namespace, &claim.name).is_some_and(|claim| claim.allows_many_nodes()) {
                 return Some(format!("its volume {} can be used from only one node", claim.name));
             }
@@ -102,7 +104,7 @@ impl Facts {
             "its anti-affinity keeps a second pod out of more than its node"
         } else if spec.affinity.iter().any(|term| selects_itself(term) && &*term.topology == HOSTNAME) {
             "its affinity ties a second pod to its node"
-        } else if spec.tolerates_a_drain() {
+        } else if spec.tolerates_drain_taint() {
             "it tolerates the taint of a drain, so a second pod could start on the same node"
         } else {
             return None;

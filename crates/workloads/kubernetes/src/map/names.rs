@@ -18,7 +18,7 @@ pub const DRAIN_SAVING: &str = "ostler.dev/drain-saving";
 /// [`DRAIN_SAVING`]. The value is `true` or [`DRAIN_FIRST`].
 pub const DRAIN_RENEWAL: &str = "ostler.dev/drain-renewal";
 /// The value of [`DRAIN_RENEWAL`] if the node's pool has the setting `drain_first`.
-pub const GOES_FIRST: &str = "first";
+pub const DRAIN_FIRST: &str = "first";
 /// Node annotation: when Ostler excluded the node from load balancers (RFC 3339).
 pub const EXCLUDED_AT: &str = "ostler.dev/excluded-at";
 /// Node annotation: when the drain's evictions were allowed to begin (RFC 3339).
@@ -27,7 +27,7 @@ pub const DRAIN_BEGAN: &str = "ostler.dev/drain-began";
 pub const NO_LOAD_BALANCERS: &str = "node.kubernetes.io/exclude-from-external-load-balancers";
 /// The value of [`NO_LOAD_BALANCERS`] if Ostler has set the label, and must therefore remove it when a drain is
 /// cancelled.
-pub const OURS: &str = "ostler";
+pub const SET_BY_OSTLER: &str = "ostler";
 /// Node annotation: a human-readable reason for the drain.
 pub const DRAIN_REASON: &str = "ostler.dev/drain-reason";
 /// Node label: the offering from which the node's machine was launched.

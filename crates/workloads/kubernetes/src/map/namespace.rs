@@ -6,7 +6,7 @@ use ostler_model::Labels;
 use serde_json::Value;
 
 /// Returns the labels of a Namespace.
-pub fn namespace(object: Value) -> Result<Labels, String> {
+pub fn parse_namespace(object: Value) -> Result<Labels, String> {
     let Namespace { metadata, .. } = deserialize(object)?;
     Ok(to_labels(metadata.labels))
 }

@@ -2,8 +2,8 @@
 //! and annotations.
 
 use super::names::{
-    DO_NOT_DISRUPT, DRAIN_BEGAN, DRAIN_PODS, DRAIN_REASON, DRAIN_RENEWAL, DRAIN_SAVING, DRAIN_TAINT,
-    EVICT_UNTIL, EXCLUDED_AT, GOES_FIRST, NO_LOAD_BALANCERS, POOL_LABEL, REMOVED_BY_OTHERS,
+    DO_NOT_DISRUPT, DRAIN_BEGAN, DRAIN_FIRST, DRAIN_PODS, DRAIN_REASON, DRAIN_RENEWAL, DRAIN_SAVING,
+    DRAIN_TAINT, EVICT_UNTIL, EXCLUDED_AT, NO_LOAD_BALANCERS, POOL_LABEL, REMOVED_BY_OTHERS,
     SCALE_DOWN_DISABLED, STARTUP_PREFIXES, STARTUP_TAINTS,
 };
 use super::quantity::{parse_amounts, to_resources};
@@ -11,13 +11,13 @@ use super::{annotation, creation_time, deserialize, name_of, to_labels, to_times
 use k8s_openapi::api::core::v1 as core;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use k8s_openapi::jiff;
-use ostler_drain::{Marks, Roster};
-use ostler_kube_client::MACHINE;
+use ostler_drain::{DrainAnnotations, Roster};
+use ostler_kube_client::MACHINE_ANNOTATION;
 use ostler_model::kube::{
-    CLOSED_TAINTS, CORDON_TAINT, HANDOVER_ANSWER, HANDOVER_QUESTION, HandoverAnswer, HandoverQuestion,
+    CLOSED_TAINTS, CORDON_TAINT, HANDOVER_REQUEST, HANDOVER_RESPONSE, HandoverRequest, HandoverResponse,
     INSTANCE_TYPE, KubeNode, Taint, TaintEffect,
 };
-use ostler_model::{CloudId, Motive, NodeId, OfferingId, Timestamp};
+use ostler_model::{CloudId, DrainMotive, NodeId, OfferingId, Timestamp};
 use ostler_workload::DrainCause;
 use serde_json::Value;
 use std::collections::BTreeMap;
@@ -34,29 +34,29 @@ pub struct NodeFacts {
     /// The provider's id of the node's machine: the value of `ostler.dev/machine`, or else `spec.providerID`.
     pub cloud: Option<CloudId>,
     /// The offering that the label `ostler.dev/pool` names.
-    pub pool: Option<OfferingId>,
+    pub offering: Option<OfferingId>,
     /// Whether the node has a control-plane role label.
-    pub head: bool,
+    pub is_control_plane: bool,
     /// The internal IP address, for display. Empty if the node has none.
     pub address: Arc<str>,
     /// Whether the `Ready` condition is `Unknown`, because the kubelet has stopped reporting.
-    pub silent: bool,
+    pub is_unreachable: bool,
     /// Whether the node still has a startup taint, such as `node.kubernetes.io/not-ready`.
-    pub starting: bool,
+    pub has_startup_taint: bool,
     /// The state of the node's drain, once it has both the drain taint and an eviction deadline.
-    pub drain: Option<Marks>,
+    pub drain: Option<DrainAnnotations>,
     /// The human-readable reason for the drain.
     pub drain_reason: Option<Arc<str>>,
     /// The node's conditions, as `TYPE=STATUS`. The watch keeps only those that mark a node as broken.
     pub conditions: Vec<Arc<str>>,
     /// The keys of the node's closing taints: the `PreferNoSchedule` taints with which Ostler steers pods away.
-    pub closed: Vec<&'static str>,
+    pub closing_taints: Vec<&'static str>,
     /// A request from `ostler handover` that has no response yet.
-    pub question: Option<HandoverQuestion>,
+    pub handover_request: Option<HandoverRequest>,
 }
 
 /// Parses a Node. The planner later matches it with an instance record by its machine's id.
-pub fn node(object: Value) -> Result<NodeFacts, String> {
+pub fn parse_node(object: Value) -> Result<NodeFacts, String> {
     let core::Node { metadata, spec, status } = deserialize(object)?;
     let spec = spec.unwrap_or_default();
     let status = status.unwrap_or_default();
@@ -66,7 +66,10 @@ pub fn node(object: Value) -> Result<NodeFacts, String> {
         labels.get(POOL_LABEL).filter(|name| !name.is_empty()).map(|name| OfferingId::new(name.clone()));
 
     // A machine that is itself a Kubernetes object is named by an annotation, or in earlier releases by a label.
-    let machine = labels.get(MACHINE).map(|name| &**name).or_else(|| annotation(&metadata, &[MACHINE]));
+    let machine = labels
+        .get(MACHINE_ANNOTATION)
+        .map(|name| &**name)
+        .or_else(|| annotation(&metadata, &[MACHINE_ANNOTATION]));
     let machine = machine.map(CloudId::new);
 
     // Read Ostler's own taints into separate fields, and remove them from the list that the planner simulates with.
@@ -108,19 +111,19 @@ pub fn node(object: Value) -> Result<NodeFacts, String> {
     };
     Ok(NodeFacts {
         cloud: machine.or_else(|| spec.provider_id.filter(|id| !id.is_empty()).map(CloudId::from)),
-        pool: offering,
-        head: CONTROL_PLANE_LABELS.iter().any(|label| node.labels.contains_key(*label)),
+        offering,
+        is_control_plane: CONTROL_PLANE_LABELS.iter().any(|label| node.labels.contains_key(*label)),
         address: address.map(|address| address.address.into()).unwrap_or_default(),
-        silent: ready.is_some_and(|ready| ready.status == "Unknown"),
-        starting: node.taints.iter().any(is_startup_taint),
+        is_unreachable: ready.is_some_and(|ready| ready.status == "Unknown"),
+        has_startup_taint: node.taints.iter().any(is_startup_taint),
         drain,
         drain_reason,
         conditions: conditions
             .iter()
             .map(|condition| format!("{}={}", condition.type_, condition.status).into())
             .collect(),
-        closed: closing_taints,
-        question: pending_handover_request(&metadata),
+        closing_taints,
+        handover_request: pending_handover_request(&metadata),
         node,
     })
 }
@@ -133,30 +136,30 @@ pub(crate) fn is_closing_taint(key: &str, is_prefer_no_schedule: bool) -> bool {
 
 /// Reads the state of a drain, or returns `None` if it has no deadline yet. `is_excluded` says whether the node has the
 /// label that excludes it from load balancers.
-fn drain_annotations(meta: &ObjectMeta, drain_taint: &Taint, is_excluded: bool) -> Option<Marks> {
+fn drain_annotations(meta: &ObjectMeta, drain_taint: &Taint, is_excluded: bool) -> Option<DrainAnnotations> {
     let time = |name| annotation(meta, &[name]).and_then(parse_time);
     // The label has no time of its own if an earlier release set it at the start of the drain, or if it was there
     // before.
     let excluded_at = if is_excluded { time(EXCLUDED_AT).or(time(DRAIN_BEGAN)) } else { None };
-    Some(Marks {
+    Some(DrainAnnotations {
         motive: drain_motive(meta, drain_taint),
-        goes_first: annotation(meta, &[DRAIN_RENEWAL]) == Some(GOES_FIRST),
-        began: time(DRAIN_BEGAN),
-        until: time(EVICT_UNTIL)?,
+        drain_first: annotation(meta, &[DRAIN_RENEWAL]) == Some(DRAIN_FIRST),
+        started_at: time(DRAIN_BEGAN),
+        deadline: time(EVICT_UNTIL)?,
         excluded_at,
         roster: Roster::parse(annotation(meta, &[DRAIN_PODS]).unwrap_or_default()),
     })
 }
 
-fn drain_motive(meta: &ObjectMeta, drain_taint: &Taint) -> Motive {
+fn drain_motive(meta: &ObjectMeta, drain_taint: &Taint) -> DrainMotive {
     if &*drain_taint.value == DrainCause::Reclaimed.taint_value() {
-        Motive::Notice
+        DrainMotive::Interruption
     } else if annotation(meta, &[DRAIN_SAVING]).is_some() {
-        Motive::Saving
+        DrainMotive::Saving
     } else if annotation(meta, &[DRAIN_RENEWAL]).is_some() {
-        Motive::Renewal
+        DrainMotive::Renewal
     } else {
-        Motive::Order
+        DrainMotive::Mandatory
     }
 }
 
@@ -168,10 +171,10 @@ impl NodeFacts {
 }
 
 /// The request that `ostler handover` has written on the node, unless the node also has the response to it.
-fn pending_handover_request(meta: &ObjectMeta) -> Option<HandoverQuestion> {
-    let request: HandoverQuestion = serde_json::from_str(annotation(meta, &[HANDOVER_QUESTION])?).ok()?;
-    let response: Option<HandoverAnswer> =
-        annotation(meta, &[HANDOVER_ANSWER]).and_then(|text| serde_json::from_str(text).ok());
+fn pending_handover_request(meta: &ObjectMeta) -> Option<HandoverRequest> {
+    let request: HandoverRequest = serde_json::from_str(annotation(meta, &[HANDOVER_REQUEST])?).ok()?;
+    let response: Option<HandoverResponse> =
+        annotation(meta, &[HANDOVER_RESPONSE]).and_then(|text| serde_json::from_str(text).ok());
     response.is_none_or(|response| response.id != request.id).then_some(request)
 }
 

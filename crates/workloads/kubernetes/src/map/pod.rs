@@ -16,7 +16,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use ostler_model::kube::moves::LEAVE_BY;
 use ostler_model::kube::{Eviction, Owner, PodSpec, Window, duration};
 use ostler_model::{Millis, NodeId, Timestamp};
-use ostler_workload::PodNews;
+use ostler_workload::PodNoticeReason;
 use serde_json::Value;
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -34,53 +34,53 @@ pub struct PodFacts {
     /// The pod's requests and constraints, without those that follow from `claims` and `devices`.
     pub spec: Arc<PodSpec>,
     /// The PersistentVolumeClaims that the pod uses.
-    pub claims: Vec<Claim>,
+    pub claims: Vec<VolumeClaim>,
     /// The pod's `resourceClaims`.
     pub devices: Vec<DeviceClaim>,
     /// The name of the ProvisioningRequest whose capacity the pod consumes.
-    pub consumes: Option<Arc<str>>,
+    pub provisioning_request: Option<Arc<str>>,
     /// The node that the pod is bound to.
     pub node: Option<NodeId>,
     /// The `nominatedNodeName` of a pending pod.
     pub nominated: Option<NodeId>,
     pub created_at: Timestamp,
     /// The end of the pod's grace period. `None` if the pod is not being deleted.
-    pub gone_by: Option<Timestamp>,
+    pub deletion_timestamp: Option<Timestamp>,
     /// Whether the condition `Ready` is true.
     pub is_ready: bool,
     /// If no container has started yet: the kubelet's reason, such as `ImagePullBackOff`, and the pod's start time.
     pub unstarted: Option<Box<(Arc<str>, Timestamp)>>,
     /// Why the pod triggers no scale-up while it is pending, for example because it has scheduling gates.
-    pub waits: Option<Arc<str>>,
+    pub hold_reason: Option<Arc<str>>,
     /// The end of a pending pod's scale-up delay.
-    pub not_before: Option<Timestamp>,
+    pub scale_up_delay_end: Option<Timestamp>,
     /// The pod's controller. For a mirror pod, this is its node.
     pub owner: Option<Arc<Owner>>,
     /// The rules for evicting the pod. Their `surge` and `is_exempt_from_budget` are filled in later.
     pub eviction: Eviction,
     /// Whether this is a DaemonSet pod that requests to be evicted before its machine is terminated.
-    pub evict_daemon: bool,
+    pub wants_daemon_eviction: bool,
     /// Set if the pod has opted in to being moved by starting its replacement first.
     pub surge: Option<Arc<SurgeFacts>>,
     /// Whether this Ray worker has already been annotated with the time at which its machine will be reclaimed.
-    pub knows_its_end: bool,
+    pub has_leave_deadline: bool,
     /// The scale-up outcome that Ostler has written on this Ray worker while it was pending.
-    pub told: Option<PodNews>,
+    pub scale_up_notice: Option<PodNoticeReason>,
     /// The `pod-deletion-cost` that Ostler has set, or 0 if there is none. `None` if somebody else manages the cost.
     pub deletion_cost: Option<i32>,
 }
 
 /// A pod's reference to a PersistentVolumeClaim.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Claim {
+pub struct VolumeClaim {
     pub name: Arc<str>,
     /// `Some` for a generic ephemeral volume, whose claim is created with the pod and may not exist yet. The inner
     /// value is its StorageClass, if it names one.
-    pub made_with_pod: Option<Option<Arc<str>>>,
+    pub ephemeral_class: Option<Option<Arc<str>>>,
 }
 
 /// Parses a pod by the scheduling rules of a Kubernetes release. Returns `None` if the pod has succeeded or failed.
-pub fn pod(object: Value, release: Release) -> Result<Option<PodFacts>, String> {
+pub fn parse_pod(object: Value, release: Release) -> Result<Option<PodFacts>, String> {
     let core::Pod { metadata, spec, status } = deserialize(object)?;
     let status = status.as_ref();
     if matches!(status.and_then(|status| status.phase.as_deref()), Some("Succeeded" | "Failed")) {
@@ -107,27 +107,28 @@ pub fn pod(object: Value, release: Release) -> Result<Option<PodFacts>, String> 
     } else {
         let nominated_name = status.and_then(|status| status.nominated_node_name.as_deref());
         nominated = nominated_name.filter(|node| !node.is_empty()).map(NodeId::from);
-        delay_end =
-            annotation(&metadata, SCALE_UP_DELAY).and_then(duration::millis).map(|delay| created_at + delay);
+        delay_end = annotation(&metadata, SCALE_UP_DELAY)
+            .and_then(duration::parse_millis)
+            .map(|delay| created_at + delay);
     }
 
     Ok(Some(PodFacts {
         uid: metadata.uid.as_deref().unwrap_or_default().into(),
         claims: volume_claims(&spec, &name),
         devices: device_claims(&spec, status),
-        consumes: annotation(&metadata, CONSUME_PROVISIONING_REQUEST).map(Arc::from),
-        waits: declared_hold_reason(&metadata, &spec).or_else(|| scheduler_hold_reason(status?)),
-        evict_daemon: annotation(&metadata, EVICT_DAEMON) == Some("true") && is_daemon_set_pod,
+        provisioning_request: annotation(&metadata, CONSUME_PROVISIONING_REQUEST).map(Arc::from),
+        hold_reason: declared_hold_reason(&metadata, &spec).or_else(|| scheduler_hold_reason(status?)),
+        wants_daemon_eviction: annotation(&metadata, EVICT_DAEMON) == Some("true") && is_daemon_set_pod,
         surge: moves::surge_facts(&metadata, owner.as_ref()),
-        knows_its_end: annotation(&metadata, &[LEAVE_BY]).is_some(),
-        told: moves::scale_up_notice(&metadata),
+        has_leave_deadline: annotation(&metadata, &[LEAVE_BY]).is_some(),
+        scale_up_notice: moves::scale_up_notice(&metadata),
         deletion_cost: moves::deletion_cost(&metadata),
         owner: owner.map(Arc::new),
         eviction: eviction_rules(&metadata, &spec, started_at),
         is_ready,
         unstarted: waiting_reason.map(|reason| Box::new((reason, started_at))),
-        gone_by: to_timestamp(metadata.deletion_timestamp.as_ref()),
-        not_before: delay_end,
+        deletion_timestamp: to_timestamp(metadata.deletion_timestamp.as_ref()),
+        scale_up_delay_end: delay_end,
         nominated,
         spec: Arc::new(pod_spec(&metadata, spec, resize_status, false, release)?),
         name,
@@ -173,7 +174,7 @@ pub(super) fn pod_spec(
     if let Some(affinity) = spec.affinity {
         set_affinity(affinity, is_template, release, &mut converted, &mut unsupported);
     }
-    converted.unjudged = unsupported.map(Arc::from);
+    converted.unsupported = unsupported.map(Arc::from);
     Ok(converted)
 }
 
@@ -288,7 +289,7 @@ fn eviction_rules(meta: &ObjectMeta, spec: &core::PodSpec, started_at: Timestamp
             && local_volumes.iter().all(|volume| volume.host_path.is_none()),
         is_exempt_from_budget: false,
         safe,
-        not_before: do_not_disrupt.and_then(duration::millis).map(|duration| started_at + duration),
+        not_before: do_not_disrupt.and_then(duration::parse_millis).map(|duration| started_at + duration),
         window: annotation(meta, DISRUPTION_WINDOW)
             .map(|text| Arc::new(Window::parse(text).unwrap_or_default())),
         // Evicting one pod of a PodGroup would usually restart all of them.
@@ -316,7 +317,7 @@ fn is_on_local_disk(volume: &core::Volume) -> bool {
 }
 
 /// The PersistentVolumeClaims that a pod uses, sorted and deduplicated.
-pub(super) fn volume_claims(spec: &core::PodSpec, pod_name: &str) -> Vec<Claim> {
+pub(super) fn volume_claims(spec: &core::PodSpec, pod_name: &str) -> Vec<VolumeClaim> {
     let mut claims: Vec<_> =
         spec.volumes.iter().flatten().filter_map(|volume| claim_of_volume(volume, pod_name)).collect();
     claims.sort();
@@ -324,14 +325,14 @@ pub(super) fn volume_claims(spec: &core::PodSpec, pod_name: &str) -> Vec<Claim> 
     claims
 }
 
-fn claim_of_volume(volume: &core::Volume, pod_name: &str) -> Option<Claim> {
+fn claim_of_volume(volume: &core::Volume, pod_name: &str) -> Option<VolumeClaim> {
     if let Some(claim) = &volume.persistent_volume_claim {
-        return Some(Claim { name: claim.claim_name.as_str().into(), made_with_pod: None });
+        return Some(VolumeClaim { name: claim.claim_name.as_str().into(), ephemeral_class: None });
     }
 
     // Kubernetes names the claim of an ephemeral volume after the pod and the volume.
     let template = volume.ephemeral.as_ref()?.volume_claim_template.as_ref()?;
     let class = template.spec.storage_class_name.as_deref().filter(|class| !class.is_empty());
     let name = format!("{pod_name}-{}", volume.name).into();
-    Some(Claim { name, made_with_pod: Some(class.map(Arc::from)) })
+    Some(VolumeClaim { name, ephemeral_class: Some(class.map(Arc::from)) })
 }

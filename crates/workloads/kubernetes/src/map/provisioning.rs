@@ -7,7 +7,7 @@ use super::specs::{SpecId, SpecTable};
 use super::templates::TemplateFacts;
 use super::{creation_time, deserialize, parse_time};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
-use ostler_model::kube::{Provisioning, ProvisioningRequest, RequestStage};
+use ostler_model::kube::{ProvisioningRequest, ProvisioningStatus, RequestStage};
 use ostler_model::{Millis, SpecIx, Timestamp};
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -88,7 +88,7 @@ const BOOKING_EXPIRED: Condition = Condition {
 };
 
 /// Parses a ProvisioningRequest. Returns `None` if it is finished, or has a class that another controller serves.
-pub fn request(object: Value) -> Result<Option<RequestFacts>, String> {
+pub fn parse_provisioning_request(object: Value) -> Result<Option<RequestFacts>, String> {
     let initial_stage = match object["spec"]["provisioningClassName"].as_str() {
         Some("check-capacity.autoscaling.x-k8s.io") => RequestStage::CheckCapacity,
         Some("best-effort-atomic-scale-up.autoscaling.x-k8s.io") => RequestStage::ScaleUp,
@@ -128,16 +128,16 @@ pub fn request(object: Value) -> Result<Option<RequestFacts>, String> {
 impl RequestFacts {
     /// The merge patch that reports the planner's decision in the status. `None` if the status already shows it. `now`
     /// is an RFC 3339 time.
-    pub(crate) fn status_patch(&self, decision: Provisioning, now: &str) -> Option<Value> {
+    pub(crate) fn status_patch(&self, decision: ProvisioningStatus, now: &str) -> Option<Value> {
         let updates: &[Condition] = match decision {
-            Provisioning::Expired => &[ACCEPTED, BOOKING_EXPIRED],
+            ProvisioningStatus::Expired => &[ACCEPTED, BOOKING_EXPIRED],
             // A provisioned request stays so until its booking expires.
             _ if self.booked_until.is_some() => return None,
-            Provisioning::Provisioned => &[ACCEPTED, PROVISIONED],
-            Provisioning::Launching => &[ACCEPTED, LAUNCHING],
-            Provisioning::NoCapacity => &[ACCEPTED, NO_CAPACITY],
+            ProvisioningStatus::Provisioned => &[ACCEPTED, PROVISIONED],
+            ProvisioningStatus::Launching => &[ACCEPTED, LAUNCHING],
+            ProvisioningStatus::NoCapacity => &[ACCEPTED, NO_CAPACITY],
             // Kueue releases the quota of a job only on `Failed`.
-            Provisioning::Impossible => &[ACCEPTED, NO_CAPACITY, FAILED],
+            ProvisioningStatus::Impossible => &[ACCEPTED, NO_CAPACITY, FAILED],
         };
 
         // An unchanged condition keeps its transition time.
@@ -177,8 +177,8 @@ pub(super) fn hold_reason(facts: &Facts, pod: &PodFacts) -> Option<Arc<str>> {
     if pod.node.is_some() {
         return None;
     }
-    let name = pod.consumes.as_ref()?;
-    let request = facts.requests.get(&pod.spec.namespace, name)?;
+    let name = pod.provisioning_request.as_ref()?;
+    let request = facts.provisioning_requests.get(&pod.spec.namespace, name)?;
     request.booked_until.is_none().then(|| format!("it waits for ProvisioningRequest {name}").into())
 }
 
@@ -206,7 +206,7 @@ pub(super) fn open_requests(
     now: Timestamp,
     errors: &mut Vec<String>,
 ) -> Vec<OpenRequest> {
-    let mut requests: Vec<_> = facts.requests.iter().collect();
+    let mut requests: Vec<_> = facts.provisioning_requests.iter().collect();
     if requests.is_empty() {
         return Vec::new();
     }
@@ -245,8 +245,8 @@ pub(super) fn open_requests(
 fn consumers_by_request(facts: &Facts) -> BTreeMap<Key, Vec<&PodFacts>> {
     let mut consumers: BTreeMap<Key, Vec<&PodFacts>> = BTreeMap::new();
     for ((namespace, _), pod) in facts.pods.iter() {
-        let Some(name) = &pod.consumes else { continue };
-        if pod.node.is_some() || pod.waits.is_none() && hold_reason(facts, pod).is_none() {
+        let Some(name) = &pod.provisioning_request else { continue };
+        if pod.node.is_some() || pod.hold_reason.is_none() && hold_reason(facts, pod).is_none() {
             consumers.entry((namespace.clone(), name.clone())).or_default().push(pod);
         }
     }

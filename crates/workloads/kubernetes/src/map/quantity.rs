@@ -2,7 +2,7 @@
 
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity as KubeQuantity;
 use ostler_model::kube::quantity::NANO;
-pub(crate) use ostler_model::kube::quantity::nanos;
+pub(crate) use ostler_model::kube::quantity::parse_nanos;
 use ostler_model::{Quantity, Resources};
 use std::collections::BTreeMap;
 
@@ -13,7 +13,7 @@ pub(crate) type Amounts = BTreeMap<String, i128>;
 pub(crate) fn parse_amounts(list: Option<&BTreeMap<String, KubeQuantity>>) -> Result<Amounts, String> {
     let mut amounts = Amounts::new();
     for (name, quantity) in list.into_iter().flatten() {
-        let value = nanos(&quantity.0).map_err(|error| format!("{name}: {error}"))?;
+        let value = parse_nanos(&quantity.0).map_err(|error| format!("{name}: {error}"))?;
         if value < 0 {
             return Err(format!("{name} is {}, below zero", quantity.0));
         }
@@ -69,7 +69,7 @@ mod tests {
     #[test]
     fn invalid_quantities_are_rejected() {
         for text in ["", "-", ".", "1.2.3", "1X", "1ki", "1KI", "abc", "1e", "1e1.5", "1 Gi", "--1", "0x1"] {
-            assert!(nanos(text).is_err(), "{text}");
+            assert!(parse_nanos(text).is_err(), "{text}");
         }
         let list = |text: &str| BTreeMap::from([("cpu".to_owned(), KubeQuantity(text.to_owned()))]);
         assert_eq!(parse_amounts(Some(&list("-1"))), Err("cpu is -1, below zero".to_owned()));

@@ -12,7 +12,7 @@ impl Release {
     pub const NEWEST: Self = Self(37);
 
     /// Parses the minor version that an API server reports, such as `36` or `36+`. Defaults to [`Self::NEWEST`].
-    pub fn of(minor: &str) -> Self {
+    pub fn parse(minor: &str) -> Self {
         let digits = minor.split(|c: char| !c.is_ascii_digit()).next();
         digits.and_then(|digits| digits.parse().ok()).map_or(Self::NEWEST, Self)
     }
@@ -72,7 +72,7 @@ mod tests {
     fn minor_versions_are_parsed() {
         let cases = [("34", 34), ("36+", 36), ("37", 37), ("41", 41), ("", 37), ("odd", 37)];
         for (minor, release) in cases {
-            assert_eq!(Release::of(minor), Release(release), "{minor:?}");
+            assert_eq!(Release::parse(minor), Release(release), "{minor:?}");
         }
     }
 
@@ -81,8 +81,8 @@ mod tests {
         let oracle = include_str!("../../../../../tools/kube-oracle/go.mod");
         let compared = format!("k8s.io/kubernetes v{}.", Release::NEWEST);
         assert!(oracle.contains(&compared), "the oracle has another scheduler than {compared}");
-        assert_eq!([Release::of("34").warning(), Release::NEWEST.warning()], [None, None]);
-        let warning = Release::of("38+").warning().expect("nobody has compared it");
+        assert_eq!([Release::parse("34").warning(), Release::NEWEST.warning()], [None, None]);
+        let warning = Release::parse("38+").warning().expect("nobody has compared it");
         assert!(warning.contains("runs Kubernetes 1.38") && warning.contains("is that of 1.37"), "{warning}");
     }
 }

@@ -7,8 +7,8 @@
 use super::capacity::Capacities;
 use super::device_use::{DeviceInventory, count_sharers};
 use super::devices::DeviceClaim;
-use super::facts::{Facts, Named};
-use super::pod::{Claim, PodFacts};
+use super::facts::{Facts, ObjectStore};
+use super::pod::{PodFacts, VolumeClaim};
 use super::volume::{ClaimFacts, ClassFacts, VolumeFacts, VolumeResolver};
 use ostler_model::SpecIx;
 use ostler_model::kube::{LabelSelector, PodSpec};
@@ -47,9 +47,9 @@ pub(super) struct SpecTable {
 /// The objects with which volume claims were resolved.
 #[derive(Debug, Default)]
 struct Storage {
-    claims: Named<ClaimFacts>,
-    volumes: Named<VolumeFacts>,
-    classes: Named<ClassFacts>,
+    claims: ObjectStore<ClaimFacts>,
+    volumes: ObjectStore<VolumeFacts>,
+    classes: ObjectStore<ClassFacts>,
 }
 
 /// Caches spec ids by the address of an [`Arc`].
@@ -101,11 +101,11 @@ impl SpecTable {
 
         // Pods with claims must be resolved again if any storage or device object has changed.
         let Storage { claims, volumes, classes } = &self.storage;
-        if *claims != facts.claims || *volumes != facts.volumes || *classes != facts.classes {
+        if *claims != facts.claims || *volumes != facts.volumes || *classes != facts.storage_classes {
             self.storage = Storage {
                 claims: facts.claims.clone(),
                 volumes: facts.volumes.clone(),
-                classes: facts.classes.clone(),
+                classes: facts.storage_classes.clone(),
             };
             self.ids_by_pod = IdCache::default();
             self.epoch += 1;
@@ -177,7 +177,7 @@ impl SpecTable {
     pub(super) fn id_for_template(
         &mut self,
         spec: &Arc<PodSpec>,
-        claims: &[Claim],
+        claims: &[VolumeClaim],
         devices: &[DeviceClaim],
     ) -> SpecId {
         let has_no_claims = claims.is_empty() && devices.is_empty();
@@ -189,7 +189,7 @@ impl SpecTable {
     pub(super) fn resolve_claims(
         &self,
         spec: &PodSpec,
-        claims: &[Claim],
+        claims: &[VolumeClaim],
         devices: &[DeviceClaim],
     ) -> Arc<PodSpec> {
         let resolver = VolumeResolver {
@@ -201,7 +201,7 @@ impl SpecTable {
 
         let mut resolved = spec.clone();
         for claim in claims {
-            resolved.volumes.push(resolver.constraint(&resolved.namespace, claim, &mut resolved.unjudged));
+            resolved.volumes.push(resolver.constraint(&resolved.namespace, claim, &mut resolved.unsupported));
             resolved.volumes.extend(resolver.additional_constraint(&resolved.namespace, claim));
         }
         resolved.volumes.sort();
@@ -243,7 +243,7 @@ impl SpecTable {
 
 /// The label selectors of all affinity terms and topology spread constraints of a spec, required or preferred.
 fn pod_selectors(spec: &PodSpec) -> impl Iterator<Item = &LabelSelector> {
-    let required_terms = spec.affinity.iter().chain(&spec.anti_affinity).chain(&spec.avoids);
+    let required_terms = spec.affinity.iter().chain(&spec.anti_affinity).chain(&spec.one_way_anti_affinity);
     let terms = required_terms.chain(&spec.soft_affinity).chain(&spec.soft_anti_affinity);
     let constraints = spec.spread.iter().chain(&spec.soft_spread);
     terms

@@ -3,8 +3,8 @@
 
 use super::affinity::daemon_set_tolerations;
 use super::devices::{DeviceClaim, device_claims};
-use super::pod::{Claim, pod_spec, volume_claims};
-use super::quantity::nanos;
+use super::pod::{VolumeClaim, pod_spec, volume_claims};
+use super::quantity::parse_nanos;
 use super::{Release, deserialize, namespace_of};
 use k8s_openapi::api::{apps::v1 as apps, core::v1 as core};
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity as KubeQuantity;
@@ -22,18 +22,18 @@ const BUFFER_PODS_MAX: u32 = 100_000;
 
 /// The fields of a DaemonSet that Ostler needs.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct DaemonFacts {
+pub struct DaemonSetFacts {
     pub(super) uid: Arc<str>,
     /// The spec of its pods, with the tolerations that the DaemonSet controller adds.
     pub(super) spec: Arc<PodSpec>,
-    pub(super) claims: Vec<Claim>,
+    pub(super) claims: Vec<VolumeClaim>,
     pub(super) devices: Vec<DeviceClaim>,
     /// Whether the template determines the pods' priority. Otherwise the priority is taken from an existing pod.
     pub(super) has_priority: bool,
 }
 
 /// Parses a DaemonSet. Returns `None` if it is being deleted.
-pub fn daemon(object: Value, release: Release) -> Result<Option<DaemonFacts>, String> {
+pub fn parse_daemon_set(object: Value, release: Release) -> Result<Option<DaemonSetFacts>, String> {
     let apps::DaemonSet { metadata, spec, .. } = deserialize(object)?;
     if metadata.deletion_timestamp.is_some() {
         return Ok(None);
@@ -46,7 +46,7 @@ pub fn daemon(object: Value, release: Release) -> Result<Option<DaemonFacts>, St
     tolerations.extend(daemon_set_tolerations(host_network));
     tolerations.sort();
     tolerations.dedup();
-    Ok(Some(DaemonFacts {
+    Ok(Some(DaemonSetFacts {
         uid: metadata.uid.unwrap_or_default().into(),
         has_priority: has_priority || spec.priority != 0,
         spec,
@@ -59,12 +59,12 @@ pub fn daemon(object: Value, release: Release) -> Result<Option<DaemonFacts>, St
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TemplateFacts {
     pub(super) spec: Arc<PodSpec>,
-    pub(super) claims: Vec<Claim>,
+    pub(super) claims: Vec<VolumeClaim>,
     pub(super) devices: Vec<DeviceClaim>,
 }
 
 /// Parses a PodTemplate.
-pub fn template(object: Value, release: Release) -> Result<TemplateFacts, String> {
+pub fn parse_pod_template(object: Value, release: Release) -> Result<TemplateFacts, String> {
     let core::PodTemplate { metadata, template } = deserialize(object)?;
     convert_template(&metadata, template.ok_or("it has no template")?, release)
 }
@@ -92,7 +92,7 @@ pub struct ScalableFacts {
 }
 
 /// Parses a Deployment, a Job, or any other object with `spec.template` and `spec.replicas` or `spec.parallelism`.
-pub fn scalable(object: Value, release: Release) -> Result<ScalableFacts, String> {
+pub fn parse_scalable(object: Value, release: Release) -> Result<ScalableFacts, String> {
     #[derive(Deserialize)]
     struct Scalable {
         metadata: ObjectMeta,
@@ -134,7 +134,7 @@ pub struct BufferFacts {
 }
 
 /// Parses a CapacityBuffer. Returns `None` if it is being deleted or has an unsupported provisioning strategy.
-pub fn buffer(object: Value) -> Result<Option<BufferFacts>, String> {
+pub fn parse_buffer(object: Value) -> Result<Option<BufferFacts>, String> {
     #[derive(Deserialize)]
     struct Buffer {
         metadata: ObjectMeta,
@@ -176,7 +176,7 @@ pub fn buffer(object: Value) -> Result<Option<BufferFacts>, String> {
 
     let mut limits = BTreeMap::new();
     for (name, quantity) in spec.limits.unwrap_or_default() {
-        limits.insert(name, nanos(&quantity.0).map_err(|error| format!("limits: {error}"))?);
+        limits.insert(name, parse_nanos(&quantity.0).map_err(|error| format!("limits: {error}"))?);
     }
 
     // If a buffer controller has resolved the spec to a template and a count, use its result.

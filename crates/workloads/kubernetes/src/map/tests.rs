@@ -43,31 +43,40 @@ impl Facts {
         let key: Key = (text("/metadata/namespace").into(), text("/metadata/name").into());
         let bound_to = Some(text("/spec/nodeName")).filter(|name| !name.is_empty()).map(NodeId::from);
         match text("/kind").as_str() {
-            "Pod" => store(&mut self.pods, key, pod(object, Release::NEWEST), bound_to),
-            "Node" => store(&mut self.nodes, key, node(object).map(Some), None),
-            "CSINode" => store(&mut self.csi_nodes, key, csi_node(object).map(Some), None),
-            "PodDisruptionBudget" => store(&mut self.budgets, key, budget(object).map(Some), None),
-            "PersistentVolumeClaim" => store(&mut self.claims, key, volume_claim(object).map(Some), None),
-            "PersistentVolume" => store(&mut self.volumes, key, persistent_volume(object).map(Some), None),
-            "StorageClass" => store(&mut self.classes, key, class(object).map(Some), None),
-            "VolumeAttachment" => store(&mut self.attachments, key, attachment(object).map(Some), None),
-            "DaemonSet" => store(&mut self.daemons, key, daemon(object, Release::NEWEST), None),
-            "Namespace" => store(&mut self.namespaces, key, namespace(object).map(Some), None),
-            "CapacityBuffer" => store(&mut self.buffers, key, buffer(object), None),
-            "PodTemplate" => {
-                store(&mut self.templates, key, template(object, Release::NEWEST).map(Some), None)
+            "Pod" => store(&mut self.pods, key, parse_pod(object, Release::NEWEST), bound_to),
+            "Node" => store(&mut self.nodes, key, parse_node(object).map(Some), None),
+            "CSINode" => store(&mut self.csi_nodes, key, parse_csi_node(object).map(Some), None),
+            "PodDisruptionBudget" => store(&mut self.budgets, key, parse_budget(object).map(Some), None),
+            "PersistentVolumeClaim" => {
+                store(&mut self.claims, key, parse_volume_claim(object).map(Some), None)
             }
-            "CSIDriver" => store(&mut self.drivers, key, csi_driver(object), None),
-            "CSIStorageCapacity" => store(&mut self.capacities, key, capacity(object), None),
-            "ProvisioningRequest" => store(&mut self.requests, key, request(object), None),
-            "DeviceClass" => store(&mut self.devices.classes, key, device_class(object), None),
-            "ResourceSlice" => store(&mut self.devices.slices, key, slice(object), None),
-            "ResourceClaim" => store(&mut self.devices.claims, key, device_claim(object), None),
-            "ResourceClaimTemplate" => store(&mut self.devices.templates, key, claim_template(object), None),
+            "PersistentVolume" => store(&mut self.volumes, key, parse_volume(object).map(Some), None),
+            "StorageClass" => {
+                store(&mut self.storage_classes, key, parse_storage_class(object).map(Some), None)
+            }
+            "VolumeAttachment" => store(&mut self.attachments, key, parse_attachment(object).map(Some), None),
+            "DaemonSet" => store(&mut self.daemon_sets, key, parse_daemon_set(object, Release::NEWEST), None),
+            "Namespace" => store(&mut self.namespaces, key, parse_namespace(object).map(Some), None),
+            "CapacityBuffer" => store(&mut self.buffers, key, parse_buffer(object), None),
+            "PodTemplate" => {
+                store(&mut self.templates, key, parse_pod_template(object, Release::NEWEST).map(Some), None)
+            }
+            "CSIDriver" => store(&mut self.drivers, key, parse_csi_driver(object), None),
+            "CSIStorageCapacity" => store(&mut self.capacities, key, parse_capacity(object), None),
+            "ProvisioningRequest" => {
+                store(&mut self.provisioning_requests, key, parse_provisioning_request(object), None)
+            }
+            "DeviceClass" => store(&mut self.devices.classes, key, parse_device_class(object), None),
+            "ResourceSlice" => store(&mut self.devices.slices, key, parse_resource_slice(object), None),
+            "ResourceClaim" => store(&mut self.devices.claims, key, parse_resource_claim(object), None),
+            "ResourceClaimTemplate" => {
+                store(&mut self.devices.templates, key, parse_claim_template(object), None)
+            }
             "Deployment" => {
                 let (namespace, name) = key;
                 let at = ScalableRef { group: "apps".into(), kind: "Deployment".into(), namespace, name };
-                self.scalables.insert(at, scalable(object, Release::NEWEST).expect("a Deployment").into());
+                self.scalables
+                    .insert(at, parse_scalable(object, Release::NEWEST).expect("a Deployment").into());
             }
             other => panic!("no kind {other:?}"),
         }
@@ -81,8 +90,8 @@ impl Facts {
             "PodDisruptionBudget" => store(&mut self.budgets, key, Ok(None), None),
             "PersistentVolumeClaim" => store(&mut self.claims, key, Ok(None), None),
             "PersistentVolume" => store(&mut self.volumes, key, Ok(None), None),
-            "StorageClass" => store(&mut self.classes, key, Ok(None), None),
-            "DaemonSet" => store(&mut self.daemons, key, Ok(None), None),
+            "StorageClass" => store(&mut self.storage_classes, key, Ok(None), None),
+            "DaemonSet" => store(&mut self.daemon_sets, key, Ok(None), None),
             "Namespace" => store(&mut self.namespaces, key, Ok(None), None),
             "CapacityBuffer" => store(&mut self.buffers, key, Ok(None), None),
             "PodTemplate" => store(&mut self.templates, key, Ok(None), None),
@@ -92,7 +101,7 @@ impl Facts {
 }
 
 fn store<T: PartialEq>(
-    named: &mut Named<T>,
+    named: &mut ObjectStore<T>,
     key: Key,
     read: Result<Option<T>, String>,
     node: Option<NodeId>,
@@ -112,7 +121,7 @@ fn shown(state: &WorkloadState) -> String {
     cluster.specs.iter().enumerate().for_each(|(n, spec)| line(&format!("spec {n}"), json(spec)));
     cluster.pods.iter().for_each(|pod| line("pod", json(pod)));
     cluster.namespaces.iter().for_each(|namespace| line("namespace", json(namespace)));
-    cluster.daemons.iter().for_each(|daemon| line("daemon", json(daemon)));
+    cluster.daemon_sets.iter().for_each(|daemon| line("daemon", json(daemon)));
     cluster.budgets.iter().for_each(|budget| line("budget", json(budget)));
     cluster.headroom.iter().for_each(|headroom| line("headroom", json(headroom)));
     state.skipped.iter().for_each(|skipped| line("skipped", json(skipped)));

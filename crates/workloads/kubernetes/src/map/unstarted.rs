@@ -32,14 +32,14 @@ pub(super) fn waiting_reason(status: &PodStatus) -> Option<Arc<str>> {
 impl Facts {
     /// Warnings for `ostler status` about the first few stuck pods.
     pub(crate) fn unstarted_pod_warnings(&self, now: Timestamp) -> Vec<String> {
-        self.pods.good.values().filter_map(|pod| warning(pod, now)).take(WARNINGS_MAX).collect()
+        self.pods.parsed.values().filter_map(|pod| warning(pod, now)).take(WARNINGS_MAX).collect()
     }
 }
 
 fn warning(pod: &PodFacts, now: Timestamp) -> Option<String> {
     let (reason, since) = pod.unstarted.as_deref()?;
     let is_starting_normally = NORMAL_REASONS.contains(&&**reason) && now.since(*since) < NORMAL_STARTUP_TIME;
-    if is_starting_normally || pod.gone_by.is_some() || !build_pod(pod, now).runs_to_completion() {
+    if is_starting_normally || pod.deletion_timestamp.is_some() || !build_pod(pod, now).runs_to_completion() {
         return None;
     }
 

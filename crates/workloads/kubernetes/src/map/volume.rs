@@ -2,14 +2,15 @@
 //! a pod with a claim can run.
 
 use super::capacity::Capacities;
-use super::pod::Claim;
-use super::quantity::{nanos, parse_amounts};
+use super::pod::VolumeClaim;
+use super::quantity::{parse_amounts, parse_nanos};
 use super::selector::{label_selector, node_selector};
-use super::{Named, annotation, creation_time, deserialize, name_of, to_labels};
+use super::{ObjectStore, annotation, creation_time, deserialize, name_of, to_labels};
 use k8s_openapi::api::{core::v1 as core, storage::v1 as storage};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use ostler_model::kube::{
-    Field, LabelSelector, NodeOperator, NodeRequirement, NodeSelector, NodeSelectorTerm, VolumeNeed, ZONE,
+    Field, LabelSelector, NodeOperator, NodeRequirement, NodeSelector, NodeSelectorTerm, VolumeConstraint,
+    ZONE,
 };
 use ostler_model::{Labels, Timestamp};
 use serde_json::Value;
@@ -112,7 +113,7 @@ fn storage_class_name(meta: &ObjectMeta, from_spec: Option<String>) -> Arc<str> 
 }
 
 /// Parses a PersistentVolumeClaim.
-pub fn volume_claim(object: Value) -> Result<ClaimFacts, String> {
+pub fn parse_volume_claim(object: Value) -> Result<ClaimFacts, String> {
     let core::PersistentVolumeClaim { metadata, spec, status } = deserialize(object)?;
     let spec = spec.unwrap_or_default();
     let volume = spec.volume_name.filter(|name| !name.is_empty()).map(Arc::from);
@@ -133,7 +134,7 @@ pub fn volume_claim(object: Value) -> Result<ClaimFacts, String> {
 }
 
 /// Parses a PersistentVolume.
-pub fn persistent_volume(object: Value) -> Result<VolumeFacts, String> {
+pub fn parse_volume(object: Value) -> Result<VolumeFacts, String> {
     let core::PersistentVolume { metadata, spec, status } = deserialize(object)?;
     let name = name_of(&metadata)?;
     let spec = spec.ok_or("it has no spec")?;
@@ -164,7 +165,7 @@ pub fn persistent_volume(object: Value) -> Result<VolumeFacts, String> {
         reserved_for,
         access_modes: access_modes(spec.access_modes),
         is_block: spec.volume_mode.as_deref() == Some("Block"),
-        size: size.map_or(Ok(0), |size| nanos(&size.0))?,
+        size: size.map_or(Ok(0), |size| parse_nanos(&size.0))?,
         labels: to_labels(metadata.labels),
     })
 }
@@ -198,7 +199,7 @@ fn csi_driver_name(provisioner: &str) -> &str {
 }
 
 /// Parses a StorageClass.
-pub fn class(object: Value) -> Result<ClassFacts, String> {
+pub fn parse_storage_class(object: Value) -> Result<ClassFacts, String> {
     let class: storage::StorageClass = deserialize(object)?;
 
     let mut terms = Vec::new();
@@ -220,7 +221,7 @@ pub fn class(object: Value) -> Result<ClassFacts, String> {
 }
 
 /// Parses a CSINode. A driver without an attach limit is left out.
-pub fn csi_node(object: Value) -> Result<CsiFacts, String> {
+pub fn parse_csi_node(object: Value) -> Result<CsiFacts, String> {
     let node: storage::CSINode = deserialize(object)?;
     let limit = |driver: storage::CSINodeDriver| {
         let count = driver.allocatable?.count?;
@@ -308,9 +309,9 @@ fn union(left: Option<NodeSelector>, right: Option<NodeSelector>) -> Option<Node
 /// Turns a pod's volume claims into scheduling constraints.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct VolumeResolver<'a> {
-    pub(super) claims: &'a Named<ClaimFacts>,
-    pub(super) volumes: &'a Named<VolumeFacts>,
-    pub(super) classes: &'a Named<ClassFacts>,
+    pub(super) claims: &'a ObjectStore<ClaimFacts>,
+    pub(super) volumes: &'a ObjectStore<VolumeFacts>,
+    pub(super) classes: &'a ObjectStore<ClassFacts>,
     pub(super) capacities: &'a Capacities,
 }
 
@@ -320,15 +321,16 @@ impl VolumeResolver<'_> {
     pub(super) fn constraint(
         &self,
         namespace: &str,
-        claim: &Claim,
+        claim: &VolumeClaim,
         unsupported: &mut Option<Arc<str>>,
-    ) -> VolumeNeed {
+    ) -> VolumeConstraint {
         let name: Arc<str> = format!("{namespace}/{}", claim.name).into();
-        let missing = |reason: &str| VolumeNeed::Missing { what: format!("claim {name} {reason}").into() };
+        let missing =
+            |reason: &str| VolumeConstraint::Missing { what: format!("claim {name} {reason}").into() };
 
         // The claim of an ephemeral volume may not exist yet, but its class already says where it can be provisioned.
         let Some(facts) = self.claims.get(namespace, &claim.name) else {
-            let Some(Some(class_name)) = &claim.made_with_pod else { return missing("does not exist") };
+            let Some(Some(class_name)) = &claim.ephemeral_class else { return missing("does not exist") };
             return match self.classes.get("", class_name) {
                 Some(class) if class.waits_for_consumer => unbound(name, class, class.nodes.clone(), false),
                 Some(_) => missing("does not exist yet"),
@@ -358,7 +360,7 @@ impl VolumeResolver<'_> {
         if unsupported.is_none() {
             unsupported.clone_from(&volume.unsupported);
         }
-        VolumeNeed::Bound {
+        VolumeConstraint::Bound {
             volume: volume.attachment_id.clone(),
             driver: volume.driver.clone(),
             nodes: volume.nodes.clone(),
@@ -368,16 +370,20 @@ impl VolumeResolver<'_> {
 
     /// A second constraint for the claim, if it has one. For a usable volume, this is the zone in its labels. A claim
     /// that no new pod can use still counts toward the attach limit of a node on which a pod already uses it.
-    pub(super) fn additional_constraint(&self, namespace: &str, claim: &Claim) -> Option<VolumeNeed> {
+    pub(super) fn additional_constraint(
+        &self,
+        namespace: &str,
+        claim: &VolumeClaim,
+    ) -> Option<VolumeConstraint> {
         let facts = self.claims.get(namespace, &claim.name)?;
         let volume = facts.volume.as_ref().and_then(|name| self.volumes.get("", name));
         let exclusive = facts.is_exclusive();
         match volume {
             Some(volume) if facts.is_bound && !facts.is_unusable => {
                 let nodes = volume.zones.clone()?;
-                Some(VolumeNeed::Zone { volume: volume.attachment_id.clone(), nodes })
+                Some(VolumeConstraint::Zone { volume: volume.attachment_id.clone(), nodes })
             }
-            Some(volume) => Some(VolumeNeed::Bound {
+            Some(volume) => Some(VolumeConstraint::Bound {
                 volume: volume.attachment_id.clone(),
                 driver: volume.driver.clone(),
                 nodes: None,
@@ -401,7 +407,7 @@ impl VolumeResolver<'_> {
         name: Arc<str>,
         claim: &ClaimFacts,
         class: &ClassFacts,
-    ) -> VolumeNeed {
+    ) -> VolumeConstraint {
         let no_nodes = Some(NodeSelector::default());
 
         // Once the scheduler has selected a node, a new volume is provisioned there, and existing ones do not count.
@@ -419,7 +425,7 @@ impl VolumeResolver<'_> {
             let what =
                 format!("no volume matches claim {name}, and its StorageClass does not create volumes")
                     .into();
-            return VolumeNeed::Missing { what };
+            return VolumeConstraint::Missing { what };
         }
 
         let selected_node = claim.selected_node.as_ref().map(|node| {
@@ -436,9 +442,14 @@ impl VolumeResolver<'_> {
 
 /// The constraint of a claim that has no volume yet. A class without a provisioner has no driver, and so no attach
 /// limit.
-fn unbound(claim: Arc<str>, class: &ClassFacts, nodes: Option<NodeSelector>, exclusive: bool) -> VolumeNeed {
+fn unbound(
+    claim: Arc<str>,
+    class: &ClassFacts,
+    nodes: Option<NodeSelector>,
+    exclusive: bool,
+) -> VolumeConstraint {
     let driver = if class.is_static { Arc::default() } else { class.driver.clone() };
-    VolumeNeed::Unbound { claim, driver, nodes, exclusive }
+    VolumeConstraint::Unbound { claim, driver, nodes, exclusive }
 }
 
 /// Whether a claim could be bound to an existing volume. `claim_name` is `namespace/name`.

@@ -20,7 +20,7 @@ use crate::retries::Retries;
 use deployment::{SurgeStatus, surge_status};
 use kube::Client;
 use kube::api::{Api, Patch, PatchParams};
-use ostler_kube_client::{Cause, Permission, reason, require, status};
+use ostler_kube_client::{ErrorCause, Permission, error_message, require_permissions, status_code};
 use ostler_model::kube::moves::Surge;
 use parking_lot::Mutex;
 use serde_json::json;
@@ -233,11 +233,11 @@ impl SurgeController {
         let uid = &candidate.pod.uid;
 
         // A conflict needs no backoff. It only means that the Deployment must be read again, which the next pass does.
-        let is_conflict = status(error) == Some(409);
+        let is_conflict = status_code(error) == Some(409);
         self.retries.record(uid.clone(), is_conflict);
 
         // A transient error says nothing about the Deployment, and a surge that has begun is never abandoned.
-        let is_transient = matches!(status(error), None | Some(409 | 429 | 500..));
+        let is_transient = matches!(status_code(error), None | Some(409 | 429 | 500..));
         let has_begun =
             self.last_checks.get(uid).is_some_and(|check| matches!(check.status, SurgeStatus::Begun { .. }));
         if has_begun || is_transient {
@@ -245,7 +245,7 @@ impl SurgeController {
             return;
         }
 
-        let status = SurgeStatus::Impossible(reason(error));
+        let status = SurgeStatus::Impossible(error_message(error));
         self.last_checks
             .insert(uid.clone(), LastCheck { status, checked_at: Instant::now(), was_attempted: false });
     }
@@ -260,8 +260,8 @@ impl SurgeController {
 
         if !self.permission_checks.contains_key(namespace) {
             let required = vec![Permission::new("patch", "apps", "deployments", Some(namespace))];
-            let denial = match require(&self.client, required, PERMISSIONS_SOURCE).await {
-                Err(error) if error.cause == Cause::Permission => Some(error.message),
+            let denial = match require_permissions(&self.client, required, PERMISSIONS_SOURCE).await {
+                Err(error) if error.cause == ErrorCause::Permission => Some(error.message),
                 _ => None,
             };
             self.permission_checks
@@ -349,9 +349,9 @@ fn blocked_node_warning(candidate: &Candidate, status: &SurgeStatus) -> Option<S
 /// Finds the pods whose Deployments must be checked.
 fn find_candidates(facts: &Facts) -> Candidates {
     let mut candidates = Candidates::new();
-    for pod in facts.pods.good.values() {
+    for pod in facts.pods.parsed.values() {
         if let Some(surge) = &pod.surge
-            && pod.gone_by.is_none()
+            && pod.deletion_timestamp.is_none()
             && let Some(node_id) = &pod.node
             && let Some(node) = facts.nodes.get("", node_id.as_str())
         {

@@ -41,7 +41,7 @@ pub(crate) fn router(requests: Arc<ScaleRequests>, max_body_bytes: usize) -> Rou
 
 /// Returns the current scale from memory, without waiting for a provider, a plan or the disk.
 async fn scale_config(State(service): State<Arc<Service>>) -> Result<Response, Problem> {
-    let mut receiver = service.requests.shown();
+    let mut receiver = service.requests.subscribe();
     let scale = match tokio::time::timeout(STARTUP_TIMEOUT, receiver.wait_for(Option::is_some)).await {
         Ok(Ok(scale)) => *scale,
         Ok(Err(_)) | Err(_) => None,
@@ -62,7 +62,7 @@ async fn scale_to(
         return Err(problem::not_json());
     }
     let request = scale_to::parse(&service.body_reader.read(request.into_body()).await?)?;
-    problem::check_outcome(service.requests.ask(request).await)?;
+    problem::check_outcome(service.requests.submit(request).await)?;
     Ok(StatusCode::NO_CONTENT)
 }
 

@@ -1,6 +1,6 @@
 //! Starts a scaling service on real sockets, with a fake main loop whose replies the test controls.
 
-use ostler_http::Followed;
+use ostler_http::Reloadable;
 use ostler_model::{Scale, ScaleRequest};
 use ostler_testkit::polars::http;
 use ostler_testkit::ports::free_address;
@@ -25,7 +25,7 @@ pub(crate) struct Served {
 
 pub(crate) fn config(rest: SocketAddr, grpc: SocketAddr) -> Config {
     Config {
-        rest: Some(Rest { listen: rest, path: Followed::fixed(String::new()), secret: false }),
+        rest: Some(Rest { listen: rest, path: Reloadable::fixed(String::new()), secret: false }),
         grpc: Some(grpc),
         tls: None,
         token: None,
@@ -49,13 +49,14 @@ pub(crate) fn serve(outcome: Outcome, change: impl FnOnce(&mut Config)) -> Serve
     let workload =
         Arc::new(PolarsWorkload::start(config, BTreeSet::new(), &Sockets::default()).expect("free ports"));
     let requests = workload.scale_requests().expect("it has some");
-    requests.show(SHOWN);
-    let (mut inbox, wishes) = (requests.inbox().expect("nobody has it"), Arc::new(Mutex::new(Vec::new())));
+    requests.set_scale(SHOWN);
+    let (mut inbox, wishes) =
+        (requests.take_inbox().expect("nobody has it"), Arc::new(Mutex::new(Vec::new())));
     let seen = wishes.clone();
     tokio::spawn(async move {
         while let Some(asked) = inbox.recv().await {
             seen.lock().expect("nobody panics").push(asked.request);
-            let _ = asked.answer.send(outcome.clone());
+            let _ = asked.reply.send(outcome.clone());
         }
     });
     Served { workload, rest, grpc, wishes }

@@ -3,7 +3,7 @@
 use super::common::{Served, serve};
 use async_trait::async_trait;
 use ostler_model::{CloudInstance, CloudPhase, NodeId, NodeKind, NodeStatus, ProviderId};
-use ostler_workload::conformance::{Subject, suite};
+use ostler_workload::conformance::{WorkloadFixture, suite};
 use ostler_workload::{Outcome, Workload};
 
 /// Two workers that are ready, as a provider lists them.
@@ -13,7 +13,7 @@ fn machine(name: &str, phase: CloudPhase) -> CloudInstance {
     CloudInstance {
         id: format!("m-{name}").as_str().into(),
         workload: "w".into(),
-        pool: "a".into(),
+        offering: "a".into(),
         launched_for: Some((name.into(), 1)),
         kind: NodeKind::Worker,
         phase,
@@ -22,14 +22,14 @@ fn machine(name: &str, phase: CloudPhase) -> CloudInstance {
         in_named_group: false,
         joined_as: None,
         outdated: None,
-        cannot_end: None,
+        termination_blocker: None,
         created_at: None,
         address: "127.0.0.1".to_owned(),
     }
 }
 
 #[async_trait]
-impl Subject for Cluster {
+impl WorkloadFixture for Cluster {
     fn workload(&self) -> &dyn Workload {
         &*self.0.workload
     }
@@ -43,11 +43,11 @@ impl Subject for Cluster {
     }
 
     /// It is told of its machines, and goes nowhere where it could be cut off.
-    async fn cut(&self) -> bool {
+    async fn disconnect(&self) -> bool {
         false
     }
 
-    async fn restore(&self) {}
+    async fn reconnect(&self) {}
 }
 
 #[tokio::test]
@@ -55,7 +55,7 @@ async fn it_keeps_the_contract() {
     let cluster = Cluster(serve(Outcome::Accepted, |_| {}));
     let provider = ProviderId::from("p");
     let listed = ["i-1", "i-2"].map(|name| machine(name, CloudPhase::Running));
-    cluster.workload().machines(&provider, Some(&listed));
+    cluster.workload().update_machines(&provider, Some(&listed));
     let status = async || {
         let state = cluster.workload().observe().await.expect("it always can");
         state.nodes.iter().map(|node| (node.id.to_string(), node.status)).collect::<Vec<_>>()
@@ -65,6 +65,6 @@ async fn it_keeps_the_contract() {
     suite(&cluster).await;
     assert_eq!(status().await, both(NodeStatus::Draining));
     // That it was asked to go is known for as long as its machine is there; another one is another one.
-    cluster.workload().machines(&provider, Some(&listed[1..]));
+    cluster.workload().update_machines(&provider, Some(&listed[1..]));
     assert_eq!(status().await, both(NodeStatus::Running)[1..]);
 }

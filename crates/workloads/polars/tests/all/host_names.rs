@@ -2,7 +2,7 @@
 
 use super::common::{JSON, Served, serve};
 use expect_test::expect;
-use ostler_http::{Followed, Token};
+use ostler_http::{Reloadable, Token};
 use ostler_testkit::polars::http;
 use ostler_workload::Outcome;
 use ostler_workload_polars::{Config, proto};
@@ -63,13 +63,13 @@ async fn the_address_of_the_specification_works_once_its_name_is_listed() {
 
 #[tokio::test]
 async fn callers_with_credentials_may_use_any_name() {
-    let served = serve(Outcome::Accepted, |config| config.token = Token::new("t").map(Followed::fixed));
+    let served = serve(Outcome::Accepted, |config| config.token = Token::new("t").map(Reloadable::fixed));
     let host = format!("host: {SPECIFICATION}\r\nauthorization: Bearer t");
     assert_eq!(rest(&served, "/scale_to", &host).await.0, 204);
 
     let served = serve(Outcome::Accepted, |config| {
         let rest = config.rest.as_mut().expect("REST");
-        (rest.path, rest.secret) = (Followed::fixed("/0123456789abcdef".to_owned()), true);
+        (rest.path, rest.secret) = (Reloadable::fixed("/0123456789abcdef".to_owned()), true);
     });
     let host = format!("host: {SPECIFICATION}");
     assert_eq!(rest(&served, "/0123456789abcdef/scale_to", &host).await.0, 204);
@@ -80,7 +80,7 @@ async fn callers_with_credentials_may_use_any_name() {
 async fn a_page_of_another_site_is_refused_with_credentials_too() {
     let served = serve(Outcome::Accepted, |config| {
         listed(config);
-        config.token = Token::new("t").map(Followed::fixed);
+        config.token = Token::new("t").map(Reloadable::fixed);
     });
     for host in ["localhost:1", SPECIFICATION] {
         let fields = format!("host: {host}\r\norigin: https://evil.example\r\nauthorization: Bearer t");

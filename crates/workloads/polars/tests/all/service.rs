@@ -1,7 +1,7 @@
 //! The REST and gRPC APIs as a scheduler uses them, over real sockets and with a fake main loop.
 
 use super::common::{JSON, SHOWN, client, config, scale_to, serve};
-use ostler_http::{Followed, Token};
+use ostler_http::{Reloadable, Token};
 use ostler_model::{CloudInstance, CloudPhase, NodeKind, ProviderId, Scale, ScaleRequest};
 use ostler_testkit::polars::http;
 use ostler_testkit::ports::free_address;
@@ -44,12 +44,12 @@ async fn the_same_over_grpc_with_each_change_pushed() {
     let read = |m: Option<proto::ScaleConfigResponse>| m.map(|m| (m.desired, m.available, m.min, m.max));
     assert_eq!(read(stream.message().await.expect("a message")), Some((4, 4, 0, 16)));
     let requests = served.workload.scale_requests().expect("it has some");
-    requests.show(SHOWN); // nothing new
-    requests.show(Scale { desired: 5, ..SHOWN });
+    requests.set_scale(SHOWN); // nothing new
+    requests.set_scale(Scale { desired: 5, ..SHOWN });
     assert_eq!(read(stream.message().await.expect("a message")), Some((5, 4, 0, 16)));
     // Who reads slowly gets the newest.
     for desired in 6..1000 {
-        requests.show(Scale { desired, ..SHOWN });
+        requests.set_scale(Scale { desired, ..SHOWN });
     }
     loop {
         let (desired, ..) = read(stream.message().await.expect("a message")).expect("the stream goes on");
@@ -122,7 +122,7 @@ async fn bad_requests_reach_nobody() {
 async fn below_a_path_and_both_on_one_port() {
     let served = serve(Outcome::Accepted, |config| {
         let rest = config.rest.as_mut().expect("REST");
-        rest.path = Followed::fixed("/clusters/a".to_owned());
+        rest.path = Reloadable::fixed("/clusters/a".to_owned());
         config.grpc = Some(rest.listen);
     });
     let get = |path| http(served.rest, "GET", path, "", "");
@@ -136,8 +136,9 @@ async fn below_a_path_and_both_on_one_port() {
 
 #[tokio::test]
 async fn strangers_stay_out() {
-    let served =
-        serve(Outcome::Accepted, |config| config.token = Token::new("correct-horse\n").map(Followed::fixed));
+    let served = serve(Outcome::Accepted, |config| {
+        config.token = Token::new("correct-horse\n").map(Reloadable::fixed)
+    });
     assert_eq!(http(served.rest, "GET", "/scale_config", "", "").await.expect("an answer").0, 401);
     // The content type is the only header that the client lets one choose: add the token behind it.
     let with = |token: &str| format!("{JSON}\r\nauthorization: Bearer {token}");
@@ -163,13 +164,13 @@ async fn others_than_this_host_only_with_protection() {
         let mut config = config(everywhere(free_address()), everywhere(free_address()));
         change(&mut config);
         let started = PolarsWorkload::start(config, BTreeSet::new(), &Sockets::default());
-        matches!(started, Err(PolarsError::Open { .. })) // another test may have taken the port meanwhile
+        matches!(started, Err(PolarsError::Unprotected { .. })) // another test may have taken the port meanwhile
     };
     assert!(is_refused(|_| {}));
     // A secret path protects REST, and gRPC has none.
     assert!(is_refused(|config| config.rest.as_mut().expect("REST").secret = true));
     assert!(!is_refused(|config| (config.rest.as_mut().expect("REST").secret, config.grpc) = (true, None)));
-    assert!(!is_refused(|config| config.token = Token::new("t").map(Followed::fixed)));
+    assert!(!is_refused(|config| config.token = Token::new("t").map(Reloadable::fixed)));
     assert!(!is_refused(|config| config.insecure = true));
 }
 
@@ -182,7 +183,7 @@ async fn a_new_service_takes_over_the_socket() {
     let mut now = start();
     for desired in 0..20 {
         let next = start();
-        next.scale_requests().expect("it has some").show(Scale { desired, ..SHOWN });
+        next.scale_requests().expect("it has some").set_scale(Scale { desired, ..SHOWN });
         drop(std::mem::replace(&mut now, next));
         assert_eq!(http(rest, "GET", "/scale_config", "", "").await.expect("an answer").0, 200);
     }
@@ -196,7 +197,7 @@ async fn workers_are_ready_when_their_probe_says_so() {
     let machine = CloudInstance {
         id: "m-1".into(),
         workload: "w".into(),
-        pool: "a".into(),
+        offering: "a".into(),
         launched_for: Some(("i-1".into(), 1)),
         kind: NodeKind::Worker,
         phase: CloudPhase::Running,
@@ -205,24 +206,24 @@ async fn workers_are_ready_when_their_probe_says_so() {
         in_named_group: false,
         joined_as: None,
         outdated: None,
-        cannot_end: None,
+        termination_blocker: None,
         created_at: None,
         address: "127.0.0.1".to_owned(),
     };
-    served.workload.machines(&provider, Some(&[machine]));
+    served.workload.update_machines(&provider, Some(&[machine]));
     let names = async || {
         let state = served.workload.observe().await.expect("it always can");
         state.nodes.iter().map(|node| node.id.to_string()).collect::<Vec<_>>()
     };
     assert_eq!(names().await, Vec::<String>::new());
     let listening = std::net::TcpListener::bind(port).expect("still free");
-    served.workload.changes().expect("it has some").wait().await;
+    served.workload.change_signal().expect("it has some").wait().await;
     assert_eq!(names().await, ["i-1"]);
     drop(listening);
-    served.workload.changes().expect("it has some").wait().await;
+    served.workload.change_signal().expect("it has some").wait().await;
     assert_eq!(names().await, Vec::<String>::new());
-    served.workload.machines(&provider, None); // a failed look changes nothing
-    served.workload.machines(&provider, Some(&[]));
+    served.workload.update_machines(&provider, None); // a failed look changes nothing
+    served.workload.update_machines(&provider, Some(&[]));
     assert_eq!(names().await, Vec::<String>::new());
 }
 
@@ -230,10 +231,10 @@ async fn workers_are_ready_when_their_probe_says_so() {
 async fn several_clusters_share_a_port_below_their_paths() {
     let (address, sockets) = (free_address(), Sockets::default());
     let start = |path: &str, desired| {
-        let rest = Some(Rest { listen: address, path: Followed::fixed(path.to_owned()), secret: false });
+        let rest = Some(Rest { listen: address, path: Reloadable::fixed(path.to_owned()), secret: false });
         let config = Config { rest, grpc: None, ..config(address, address) };
         let service = PolarsWorkload::start(config, BTreeSet::new(), &sockets).expect("the port is ours");
-        service.scale_requests().expect("it has some").show(Scale { desired, ..SHOWN });
+        service.scale_requests().expect("it has some").set_scale(Scale { desired, ..SHOWN });
         service
     };
     let (a, b) = (start("/a", 1), start("/a/b", 2));

@@ -2,7 +2,7 @@
 
 use super::common::{Served, config, serve};
 use super::paused_clock::frozen;
-use ostler_http::{Followed, TlsFiles, Token};
+use ostler_http::{Reloadable, TlsFiles, Token};
 use ostler_testkit::polars::http;
 use ostler_testkit::ports::free_address;
 use ostler_workload::Outcome;
@@ -254,7 +254,7 @@ async fn a_callers_certificate_protects_and_ours_alone_does_not() {
     let mutual = Files::of(&ca.issues("localhost"), Some(&callers));
     assert!(start(mutual.named()).is_ok());
     let one_sided = Files::of(&ca.issues("localhost"), None);
-    assert!(matches!(start(one_sided.named()), Err(PolarsError::Open { .. })));
+    assert!(matches!(start(one_sided.named()), Err(PolarsError::Unprotected { .. })));
     let said = |files: TlsFiles| start(files).expect_err("no good").to_string();
     let broken = |name: &str, text: &str| {
         let files = Files::of(&ca.issues("localhost"), Some(&callers));
@@ -280,7 +280,7 @@ async fn a_connection_from_before_does_not_slip_through() {
     let (rest, sockets) = (free_address(), Sockets::default());
     let start = |tls| {
         let mut config = config(rest, free_address());
-        (config.tls, config.token) = (tls, Token::new("t").map(Followed::fixed));
+        (config.tls, config.token) = (tls, Token::new("t").map(Reloadable::fixed));
         PolarsWorkload::start(config, BTreeSet::new(), &sockets).expect("the port is ours")
     };
     let before = start(None);

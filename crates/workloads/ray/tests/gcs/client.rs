@@ -4,10 +4,10 @@ use async_trait::async_trait;
 use expect_test::expect;
 use ostler_model::{FailureClass, InstanceId, NodeId, OfferingId, Timestamp};
 use ostler_testkit::gcs::{Gcs, Script, head, node_id, worker};
-use ostler_workload::conformance::{self, Subject};
+use ostler_workload::conformance::{self, WorkloadFixture};
 use ostler_workload::{
-    DrainAnswer, DrainCause, DrainRequest, Event, FailedLaunch, PendingInstance, PendingLaunch, Published,
-    Severity, Workload, WorkloadError,
+    DrainCause, DrainRequest, DrainResponse, Event, FailedLaunch, PendingInstance, PendingLaunch, Severity,
+    StatusUpdate, Workload, WorkloadError,
 };
 use ostler_workload_ray::proto::autoscaler::NodeStatus;
 use ostler_workload_ray::{Config, RayWorkload, Token, TokenSource};
@@ -19,7 +19,7 @@ use tokio::task::JoinSet;
 const PATIENCE: Duration = Duration::from_secs(60);
 
 fn config(gcs: &Gcs) -> Config {
-    Config { token: TokenSource::Nowhere, call_timeout: PATIENCE, ..Config::new(gcs.address()) }
+    Config { token: TokenSource::Disabled, call_timeout: PATIENCE, ..Config::new(gcs.address()) }
 }
 
 fn script() -> Script {
@@ -52,7 +52,7 @@ struct Scripted {
 }
 
 #[async_trait]
-impl Subject for Scripted {
+impl WorkloadFixture for Scripted {
     fn workload(&self) -> &dyn Workload {
         &self.workload
     }
@@ -62,11 +62,11 @@ impl Subject for Scripted {
     async fn busy_node(&self) -> NodeId {
         hex(2)
     }
-    async fn cut(&self) -> bool {
+    async fn disconnect(&self) -> bool {
         self.gcs.lock().expect("not poisoned").stop();
         true
     }
-    async fn restore(&self) {
+    async fn reconnect(&self) {
         self.gcs.lock().expect("not poisoned").start_again();
     }
 }
@@ -180,7 +180,7 @@ async fn a_token_that_has_expired_is_read_again() {
 async fn addresses_that_are_none_are_refused_with_a_hint() {
     let mut errors = vec![];
     for address in ["", "host", "host:", "host:99999", ":6379", "ho st:1"] {
-        let config = Config { token: TokenSource::Nowhere, ..Config::new(address) };
+        let config = Config { token: TokenSource::Disabled, ..Config::new(address) };
         let error = RayWorkload::new(config).observe().await.expect_err("not an address");
         errors.push(error.to_string());
     }
@@ -203,9 +203,9 @@ async fn a_drain_says_why_and_until_when() {
         workload.drain(&hex(n), &request).await.expect("an answer")
     };
     let idle = DrainCause::Idle { unused: ostler_model::Millis::secs(9) };
-    let refused = DrainAnswer::Rejected("The node to be idle terminated is no longer idle.".into());
+    let refused = DrainResponse::Rejected("The node to be idle terminated is no longer idle.".into());
     assert_eq!(drain(2, idle, None).await, refused);
-    assert_eq!(drain(2, DrainCause::Preemption, Some(Timestamp(77))).await, DrainAnswer::Accepted);
+    assert_eq!(drain(2, DrainCause::Preemption, Some(Timestamp(77))).await, DrainResponse::Accepted);
     let told: Vec<_> = gcs.lock().drains.iter().map(|d| (d.reason, d.deadline_timestamp_ms)).collect();
     assert_eq!(told, [(1, 0), (2, 77)]);
     assert_eq!(gcs.lock().drains[0].node_id, node_id(2));
@@ -222,12 +222,12 @@ async fn a_renewal_is_rejected_if_a_bundle_has_arrived_since_the_observation() {
     gcs.lock().state.node_states[0].dynamic_labels.insert("_PG_ab".into(), String::new());
 
     let (node, request) = (hex(1), renewal());
-    assert!(matches!(workload.drain(&node, &request).await, Ok(DrainAnswer::Rejected(_))));
+    assert!(matches!(workload.drain(&node, &request).await, Ok(DrainResponse::Rejected(_))));
     assert_eq!(gcs.lock().drains, []);
 
     // A drain that has begun can be repeated.
     gcs.lock().state.node_states[0].status = NodeStatus::Draining.into();
-    assert_eq!(workload.drain(&node, &request).await, Ok(DrainAnswer::Accepted));
+    assert_eq!(workload.drain(&node, &request).await, Ok(DrainResponse::Accepted));
 }
 
 #[tokio::test]
@@ -243,39 +243,39 @@ async fn renewals_that_wait_together_share_a_listing() {
     };
     let answers = (1..=50).map(drain).collect::<JoinSet<_>>().join_all().await;
 
-    assert_eq!(answers, vec![Ok(DrainAnswer::Accepted); 50]);
+    assert_eq!(answers, vec![Ok(DrainResponse::Accepted); 50]);
     assert_eq!(gcs.lock().calls["GetClusterResourceState"], 2);
 }
 
 fn renewal() -> DrainRequest {
     DrainRequest {
-        cause: DrainCause::Renewal { goes_first: false },
+        cause: DrainCause::Renewal { drain_first: false },
         message: "outdated".into(),
         deadline: None,
     }
 }
 
-fn published(generation: u64) -> Published {
+fn published(generation: u64) -> StatusUpdate {
     let (pool, instance_type) = (OfferingId::from("cpu"), "m5.large".to_owned());
     let (pool2, instance_type2) = (pool.clone(), instance_type.clone());
-    Published {
+    StatusUpdate {
         workload_version: 5,
         generation,
         pending_launches: vec![PendingLaunch {
-            pool: pool.clone(),
+            offering: pool.clone(),
             instance_type: instance_type.clone(),
             count: 3,
             since: Timestamp(7_000),
         }],
         pending_instances: vec![PendingInstance {
             instance: InstanceId::from("i-1"),
-            pool,
+            offering: pool,
             instance_type,
             address: "10.0.0.9".into(),
             details: "waiting for its node".into(),
         }],
         failed_launches: vec![FailedLaunch {
-            pool: pool2,
+            offering: pool2,
             instance_type: instance_type2,
             count: 1,
             reason: "no quota".into(),
@@ -288,7 +288,7 @@ fn published(generation: u64) -> Published {
             severity: Severity::Info,
             text: "Adding 3 node(s) of type cpu.".into(),
         }],
-        ..Published::default()
+        ..StatusUpdate::default()
     }
 }
 
@@ -403,14 +403,14 @@ async fn the_ceiling_is_told_once_and_taken_back_at_the_end() {
     let gcs = Gcs::start(script());
     let ray = RayWorkload::new(config(&gcs));
     let ceiling = Some([("CPU", ostler_model::Quantity::units(8))].into_iter().collect());
-    let plan = Published { generation: 1, ceiling, ..Published::default() };
+    let plan = StatusUpdate { generation: 1, max_resources: ceiling, ..StatusUpdate::default() };
     for _ in 0..2 {
         ray.publish(&plan).await.expect("it is told");
     }
     assert_eq!(gcs.lock().calls["ReportClusterConfig"], 1);
     assert_eq!(gcs.lock().cluster_config.node_group_configs[0].resources["CPU"], 8);
 
-    ray.leave().await;
+    ray.shut_down().await;
     assert_eq!(gcs.lock().cluster_config, Default::default());
 }
 

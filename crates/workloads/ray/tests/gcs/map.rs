@@ -20,7 +20,7 @@ fn text(state: &WorkloadState) -> String {
     let mut out = String::new();
     for n in state.nodes.iter() {
         let (id, cloud) = (&n.id.as_str()[..4], n.cloud.as_ref().map_or("-", |c| c.as_str()));
-        let pool = n.pool.as_ref().map_or("-", |p| p.as_str());
+        let pool = n.offering.as_ref().map_or("-", |p| p.as_str());
         let head = if n.head { " head" } else { "" };
         let _ = write!(out, "node {id} {cloud} {pool}{head} {:?} idle {}: {}", n.status, n.idle, n.available);
         let _ = writeln!(out, " of {}; {:?} {:?}", n.total, n.labels, n.activity);

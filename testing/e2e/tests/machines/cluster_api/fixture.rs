@@ -182,7 +182,7 @@ impl Cluster {
 }
 
 pub(super) fn pool(name: &str) -> ServedPool {
-    ServedPool { workload: "prod".into(), pool: name.into(), template: Value::Null }
+    ServedPool { workload: "prod".into(), offering: name.into(), template: Value::Null }
 }
 
 /// The infrastructure: each LabMachine becomes a node after a second, and its id is known only then.

@@ -23,7 +23,7 @@ use std::time::Duration;
 fn spec(pool: &str, instance: &str) -> LaunchSpec {
     LaunchSpec {
         workload: "prod".into(),
-        pool: pool.into(),
+        offering: pool.into(),
         instance: instance.into(),
         attempt: 1,
         kind: Default::default(),
@@ -43,17 +43,17 @@ fn size(which: &str) -> String {
 }
 
 #[async_trait]
-impl conformance::Subject for Cluster {
+impl conformance::ProviderFixture for Cluster {
     async fn connect(&self) -> Arc<dyn Provider> {
         Arc::new(self.provider(&["general"]))
     }
     fn spec(&self) -> LaunchSpec {
         spec("general", "i")
     }
-    fn refused(&self) -> Option<LaunchSpec> {
+    fn refused_spec(&self) -> Option<LaunchSpec> {
         Some(LaunchSpec { template: json!({"machine_deployment": "missing"}), ..spec("general", "i") })
     }
-    async fn foreign(&self) -> Vec<CloudId> {
+    async fn create_foreign_machines(&self) -> Vec<CloudId> {
         self.create("MachineSet", "theirs", 1, &json!({}));
         for _ in 0..600 {
             if self.names("theirs").await.len() == 1 {
@@ -73,7 +73,7 @@ impl conformance::Subject for Cluster {
         self.run(&["annotate", "machinedeployment", "general", change]);
         true
     }
-    async fn foreign_lives(&self) -> bool {
+    async fn foreign_machines_exist(&self) -> bool {
         self.names("theirs").await.len() == 1
     }
 }
@@ -82,7 +82,7 @@ impl conformance::Subject for Cluster {
 async fn machine_deployments_keep_the_contract() {
     let cluster = Cluster::new("capi-contract").await;
     cluster.create("MachineDeployment", "general", 0, &json!({}));
-    conformance::documented("cluster-api", &cluster.provider(&[]).capabilities());
+    conformance::assert_documented("cluster-api", &cluster.provider(&[]).capabilities());
     conformance::suite(&cluster).await;
 }
 
@@ -109,7 +109,7 @@ async fn bounds_and_older_machines_are_respected() {
     assert_eq!(minimums, BTreeMap::from([(("prod".into(), "small".into()), 1)]));
     let launch = async |instance: &str| {
         let spec = spec("small", instance);
-        provider.launch(&spec, &LaunchToken::of(&spec.instance, 1)).await
+        provider.launch(&spec, &LaunchToken::from_attempt(&spec.instance, 1)).await
     };
     launch("third").await.expect("there is room");
     let error = launch("fourth").await.expect_err("there is none");

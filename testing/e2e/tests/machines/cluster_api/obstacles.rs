@@ -41,20 +41,20 @@ impl Cluster {
 
 async fn launch(provider: &impl Provider, instance: &str) -> Result<CloudId, ProviderError> {
     let spec = spec("general", instance);
-    provider.launch(&spec, &LaunchToken::of(&spec.instance, 1)).await
+    provider.launch(&spec, &LaunchToken::from_attempt(&spec.instance, 1)).await
 }
 
 /// Why each machine that stays cannot be terminated.
 async fn blockers(provider: &impl Provider) -> Vec<Option<String>> {
     let machines = provider.list().await.expect("a listing").instances.into_iter();
-    machines.filter(|one| one.phase != CloudPhase::Stopping).map(|one| one.cannot_end).collect()
+    machines.filter(|one| one.phase != CloudPhase::Stopping).map(|one| one.termination_blocker).collect()
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn replicas_do_not_pile_up_while_no_machine_is_created() {
     let cluster = Cluster::new("capi-paused").await;
     cluster.create("MachineDeployment", "general", 0, &json!({"cluster.x-k8s.io/paused": ""}));
-    let provider = cluster.provider(&["general"]).giving_up_after(Millis(500));
+    let provider = cluster.provider(&["general"]).with_launch_timeout(Millis(500));
     for round in 0..3 {
         let (first, second) = (format!("a{round}"), format!("b{round}"));
         let (first, second) = tokio::join!(launch(&provider, &first), launch(&provider, &second));

@@ -121,13 +121,13 @@ async fn machine_sets_of_openshift_are_found_and_scaled() {
     }));
     let provider = ClusterApiProvider::open(config, Access::ReadWrite).expect("a good configuration");
     let template = json!({"selector": "tier=web"});
-    let pool = ServedPool { workload: "prod".into(), pool: "web".into(), template: template.clone() };
+    let pool = ServedPool { workload: "prod".into(), offering: "web".into(), template: template.clone() };
     provider.configure(std::slice::from_ref(&pool)).expect("a good pool");
     assert_eq!(provider.check(&[pool]).await, []);
     let mut ids = Vec::new();
     for instance in ["a", "b"] {
         let spec = LaunchSpec { template: template.clone(), ..spec("web", instance) };
-        let token = LaunchToken::of(&spec.instance, 1);
+        let token = LaunchToken::from_attempt(&spec.instance, 1);
         ids.push(provider.launch(&spec, &token).await.expect("a machine"));
     }
     provider.terminate(&ids[0]).await.expect("it ends");

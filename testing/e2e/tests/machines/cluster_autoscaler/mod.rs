@@ -5,7 +5,7 @@ mod setups;
 
 use super::shell::{Shell, printed};
 use crate::aws::cloud::{Cloud, Running};
-use ostler_provider_kwok::{KwokProvider, SITE};
+use ostler_provider_kwok::{KwokProvider, SITE_LABEL};
 use ostler_testkit::kube::Lab;
 use ostler_testkit::project;
 use serde_json::{Value, json};
@@ -127,7 +127,7 @@ async fn register(shell: &Shell<'_>, cloud: &Cloud, group: &str, count: usize) -
     let mut resources = json!({"cpu": "3920m", "memory": "14Gi", "pods": "58", "ephemeral-storage": "17Gi"});
     let mut node = json!({
         "apiVersion": "v1", "kind": "Node", "spec": {"providerID": format!("aws:///{zone}/{name}")},
-        "metadata": {"name": name, "labels": {SITE: "ec2", "kubernetes.io/arch": "amd64", "topology.kubernetes.io/zone": zone}},
+        "metadata": {"name": name, "labels": {SITE_LABEL: "ec2", "kubernetes.io/arch": "amd64", "topology.kubernetes.io/zone": zone}},
     });
     let labels = &mut node["metadata"]["labels"];
     labels["kubernetes.io/os"] = "linux".into();

@@ -36,7 +36,7 @@ impl LaunchContext {
 
         LaunchSpec {
             workload: offering.pool.workload.clone(),
-            pool: offering.id.clone(),
+            offering: offering.id.clone(),
             instance,
             attempt,
             kind: NodeKind::Worker,
@@ -64,7 +64,7 @@ impl Connections {
         let client = inner.workloads.get(workload)?;
 
         let mut environment = client.environment.clone();
-        environment.extend(client.workload.variables());
+        environment.extend(client.workload.join_variables());
         Some(LaunchContext { provider, config, environment, name_variable: client.name_variable })
     }
 }

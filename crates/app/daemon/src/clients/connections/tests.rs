@@ -1,7 +1,7 @@
 //! Tests what a reload may change about the clients of a running daemon.
 
 use super::*;
-use crate::clients::connect::RealOutside;
+use crate::clients::connect::ClientFactory;
 use crate::configuration::reload::tests::configuration;
 
 #[tokio::test]
@@ -19,8 +19,8 @@ async fn a_reload_can_enter_shadow_mode_but_a_process_that_started_in_it_cannot_
         provider.terminate(&"unknown".into()).await.is_ok()
     };
 
-    let live = Connections::new(Arc::new(RealOutside::default()), with(false)).expect("it can be used");
-    let shadow = Connections::new(Arc::new(RealOutside::default()), with(true)).expect("it needs no lock");
+    let live = Connections::new(Arc::new(ClientFactory::default()), with(false)).expect("it can be used");
+    let shadow = Connections::new(Arc::new(ClientFactory::default()), with(true)).expect("it needs no lock");
     let refusal = shadow.reload(with(false)).expect_err("it has a shadow's store").to_string();
     assert!(refusal.contains("restart Ostler"), "{refusal}");
     assert!(may_terminate(&live).await && !may_terminate(&shadow).await);
@@ -42,7 +42,7 @@ async fn the_settings_of_a_running_provider_can_change() {
         )
     };
     let first = configuration(&text("command: 'true'"));
-    let connections = Connections::new(Arc::new(RealOutside::default()), first).expect("it can be used");
+    let connections = Connections::new(Arc::new(ClientFactory::default()), first).expect("it can be used");
     let changed = configuration(&text("command: 'false', stop_grace: 3s"));
     connections.reload(changed).expect("the state directory is its own");
     let provider = connections.provider(&"here".into()).expect("it is configured");

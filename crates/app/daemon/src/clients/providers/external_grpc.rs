@@ -33,7 +33,7 @@ pub(super) fn open(
         _ => None,
     };
     if let Some(storage) = &storage {
-        provider_config.state_file = storage.0.place();
+        provider_config.state_file = storage.0.location();
     }
 
     for provider in running_of_type::<ExternalGrpcProvider>(running) {

@@ -3,7 +3,7 @@
 
 use crate::run::store_writer::{open_kubernetes_store, process_name};
 use ostler_config::Configuration;
-use ostler_migrate::karpenter::follow::Memory;
+use ostler_migrate::karpenter::follow::SavedSettings;
 use ostler_store_kubernetes::Document;
 use std::io::ErrorKind;
 use std::path::PathBuf;
@@ -12,7 +12,7 @@ use std::path::PathBuf;
 pub(super) struct SettingsStore {
     storage: Storage,
     /// The settings that were last loaded or saved.
-    stored: Memory,
+    stored: SavedSettings,
     /// Whether the last save has failed, so that a series of failures is logged only once.
     is_failing: bool,
 }
@@ -25,7 +25,7 @@ enum Storage {
 impl SettingsStore {
     /// Opens the storage that the configuration implies, and returns it with the stored settings. Settings that cannot
     /// be parsed are ignored with a warning, because Ostler can do without them.
-    pub(super) fn open(config: &Configuration) -> Result<(Self, Memory), String> {
+    pub(super) fn open(config: &Configuration) -> Result<(Self, SavedSettings), String> {
         let store = config.store_to_run();
         let provider = config.following.as_ref().map_or("", |following| following.provider.as_str());
         let storage = match &store.kubernetes {
@@ -38,24 +38,24 @@ impl SettingsStore {
             None => Storage::File(store.path.with_extension("nodepools.json")),
         };
 
-        let stored = match storage.load()?.map(|text| Memory::read(&text)) {
+        let stored = match storage.load()?.map(|text| SavedSettings::parse(&text)) {
             Some(Ok(settings)) => settings,
             Some(Err(why)) => {
                 tracing::warn!("the stored settings of the NodePools are ignored: {why} [OSTLER-P634]");
-                Memory::default()
+                SavedSettings::default()
             }
-            None => Memory::default(),
+            None => SavedSettings::default(),
         };
         Ok((Self { storage, stored: stored.clone(), is_failing: false }, stored))
     }
 
     /// Saves the settings if they differ from the stored ones. A failure is only logged, and the next call tries again.
-    pub(super) fn save(&mut self, settings: &Memory) {
+    pub(super) fn save(&mut self, settings: &SavedSettings) {
         if self.stored == *settings {
             return;
         }
 
-        let saved = self.storage.save(&settings.text());
+        let saved = self.storage.save(&settings.to_json());
         match &saved {
             Ok(()) => self.stored = settings.clone(),
             Err(_) if self.is_failing => {}

@@ -1,7 +1,7 @@
 //! Tests how node classes, slow prices and a cluster's zones affect the offerings of a pool with `requirements`.
 
 use super::*;
-use crate::clients::connect::RealOutside;
+use crate::clients::connect::ClientFactory;
 use ostler_model::kube::{ARCH, Cluster, KubeNode, NODE_POOL, ZONE, node_labels};
 use serde_json::{Value, json};
 use std::io::{BufRead, BufReader, Write};
@@ -81,7 +81,7 @@ fn configuration(directory: &Path, class: &str) -> Configuration {
 async fn slow_prices_do_not_hide_the_node_class_from_the_first_plan() {
     let directory = tempfile::tempdir().expect("a directory");
     let connections =
-        Connections::new(Arc::new(RealOutside::default()), configuration(directory.path(), "default"));
+        Connections::new(Arc::new(ClientFactory::default()), configuration(directory.path(), "default"));
     let connections = Arc::new(connections.expect("connections"));
     let offers = |family: &str| {
         let config = connections.config().expect("a configuration");
@@ -108,7 +108,8 @@ async fn a_node_class_that_cannot_be_read_is_soon_tried_again() {
 }
 
 fn connect(directory: &Path, class: &str) -> Connections {
-    Connections::new(Arc::new(RealOutside::default()), configuration(directory, class)).expect("connections")
+    Connections::new(Arc::new(ClientFactory::default()), configuration(directory, class))
+        .expect("connections")
 }
 
 #[tokio::test]

@@ -23,7 +23,7 @@ pub(super) async fn launch_with_retries(
     token: &LaunchToken,
     timeout: Millis,
 ) -> Result<(), Failure> {
-    let launch = OpenLaunch::of(spec, token);
+    let launch = OpenLaunch::new(spec, token);
     let start = Instant::now();
     let mut retry = LaunchRetry::new(timeout);
 
@@ -45,7 +45,7 @@ pub(super) async fn launch_with_retries(
         }
     }
 
-    let message = format!("this Ostler no longer launches machines in pool {} [OSTLER-D006]", spec.pool);
+    let message = format!("this Ostler no longer launches machines in pool {} [OSTLER-D006]", spec.offering);
     Err(Failure::new(FailureClass::Transient, message))
 }
 
@@ -111,10 +111,10 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn a_launch_that_may_be_open_fails_only_once_it_is_cancelled() {
         let config = configuration("workloads: {}\nproviders: {p: {type: process, command: 'true'}}");
-        let spec =
-            ServedPool { workload: "w".into(), pool: "p".into(), template: Default::default() }.trial();
-        let token = LaunchToken::of(&spec.instance, 1);
-        let open = Listing { open_launches: vec![OpenLaunch::of(&spec, &token)], ..Listing::default() };
+        let spec = ServedPool { workload: "w".into(), offering: "p".into(), template: Default::default() }
+            .dry_run_spec();
+        let token = LaunchToken::from_attempt(&spec.instance, 1);
+        let open = Listing { open_launches: vec![OpenLaunch::new(&spec, &token)], ..Listing::default() };
 
         for (listing, may_be_open) in [(Some(open), true), (None, true), (Some(Listing::default()), false)] {
             let provider = Arc::new(Stalled { listing, is_cancelled: Mutex::new(false) });

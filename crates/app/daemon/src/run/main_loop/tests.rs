@@ -2,7 +2,7 @@
 //! the watchdog's clock forward instead of waiting.
 
 use super::*;
-use crate::clients::connect::RealOutside;
+use crate::clients::connect::ClientFactory;
 use crate::configuration::reload::tests::configuration;
 use ostler_console::ReadModel;
 use ostler_store::MemoryStore;
@@ -47,18 +47,18 @@ fn with_daemon(workloads: &[&str], check: impl FnOnce(&StatusStore)) {
             let config = configuration(&text);
             let lease = config.store.lease;
             let mut store = MemoryStore::default();
-            let term = crate::acquire(&mut store, lease).await.expect("nobody else has the store");
-            let connections = Connections::new(Arc::new(RealOutside::default()), config);
+            let term = crate::acquire_store(&mut store, lease).await.expect("nobody else has the store");
+            let connections = Connections::new(Arc::new(ClientFactory::default()), config);
             let options = Options {
                 connections: Arc::new(connections.expect("the configuration can be used")),
                 store: Box::new(store),
                 term,
-                lease,
-                claims: Claims::default(),
+                lease_duration: lease,
+                leases: HeldLeases::default(),
                 heartbeat: Heartbeat::default(),
                 reloads: mpsc::channel(1).1,
-                record: None,
-                rescue,
+                record_dir: None,
+                rescue_dir: rescue,
             };
             let on_status = |status| status_sender.send(status).expect("the test waits for it");
             run_with_planner(faulty_planner, options, on_status, async { drop(stopped.await) }).await

@@ -1,7 +1,7 @@
 //! Tests that the store's thread survives a full disk, and stops renewing its lease when the main loop hangs.
 
 use super::*;
-use crate::clients::connect::RealOutside;
+use crate::clients::connect::ClientFactory;
 use crate::clients::connections::Connections;
 use crate::configuration::reload::tests::configuration;
 use ostler_console::ReadModel;
@@ -60,7 +60,7 @@ fn status(dir: &Path) -> Arc<StatusStore> {
          providers: {{here: {{type: process, state_dir: {}, command: 'true'}}}}",
         dir.display()
     );
-    let connections = Connections::new(Arc::new(RealOutside::default()), configuration(&text));
+    let connections = Connections::new(Arc::new(ClientFactory::default()), configuration(&text));
     Arc::new(StatusStore::new(
         Arc::new(connections.expect("it can be used")),
         Heartbeat::default(),
@@ -68,8 +68,8 @@ fn status(dir: &Path) -> Arc<StatusStore> {
     ))
 }
 
-fn wording() -> Wording {
-    Wording { terms: ostler_planner::Vocabulary::Ray, failures: std::collections::BTreeMap::new() }
+fn wording() -> PlanFormatter {
+    PlanFormatter { vocabulary: ostler_planner::Vocabulary::Ray, failures: std::collections::BTreeMap::new() }
 }
 
 fn plan() -> Arc<Plan> {
@@ -85,12 +85,12 @@ async fn writes_are_retried_until_a_full_disk_has_room() {
         tokio::time::sleep(Duration::from_millis(200)).await;
         full.store(false, Ordering::Relaxed);
     };
-    let (term, ()) = tokio::join!(acquire(&mut store, lease), room);
+    let (term, ()) = tokio::join!(acquire_store(&mut store, lease), room);
     let term = term.expect("it waits until there is room");
 
     let (sender, mut inputs) = mpsc::channel(8);
     let status = status(dir.path());
-    let (claims, heartbeat) = (Claims::default(), Heartbeat::default());
+    let (claims, heartbeat) = (HeldLeases::default(), Heartbeat::default());
     let started = StoreWriter::start(Box::new(store), term, lease, claims, heartbeat, status.clone(), sender);
     let (writer, mut lost) = started.expect("it starts");
     full.store(true, Ordering::Relaxed);
@@ -115,12 +115,13 @@ async fn the_lease_is_not_renewed_while_the_main_loop_hangs() {
     for (heartbeat, hangs) in [(Heartbeat::default(), false), (Heartbeat::hung(), true)] {
         let (dir, lease) = (tempfile::tempdir().expect("a directory"), Millis(300));
         let mut store = FlakyStore::default();
-        let (renewed, term) = (store.renewed.clone(), acquire(&mut store, lease).await.expect("it is free"));
+        let (renewed, term) =
+            (store.renewed.clone(), acquire_store(&mut store, lease).await.expect("it is free"));
         let (sender, mut inputs) = mpsc::channel(8);
         let status = status(dir.path());
         let store = Box::new(store);
         let started =
-            StoreWriter::start(store, term, lease, Claims::default(), heartbeat.clone(), status, sender);
+            StoreWriter::start(store, term, lease, HeldLeases::default(), heartbeat.clone(), status, sender);
         let writer = started.expect("it starts").0;
         if hangs {
             // The thread considers a renewal after each job, and one is due by the second.

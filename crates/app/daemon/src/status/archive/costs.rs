@@ -2,8 +2,8 @@
 //! workload and pool. Costs are in millionths of the currency, like [`Price`].
 
 use ostler_model::{Millis, Price, Timestamp, WorkloadId};
-use ostler_wire::Day;
-use ostler_wire::archive::{KEPT, Rates};
+use ostler_wire::DailyPoolCost;
+use ostler_wire::archive::{RETENTION, Rates};
 use std::collections::BTreeMap;
 
 const HOUR_MS: u64 = 3600 * 1000;
@@ -17,7 +17,7 @@ const ROWS_MAX: usize = 10_000;
 /// Charges a workload's pools, at the hourly prices in `rates`, for the time since they were last charged. Returns what
 /// each pool has cost in that time.
 pub(super) fn accrue(
-    days: &mut Vec<Day>,
+    days: &mut Vec<DailyPoolCost>,
     workload: &WorkloadId,
     rates: &mut Rates,
     now: Timestamp,
@@ -33,7 +33,7 @@ pub(super) fn accrue(
         for (pool, &price) in &rates.pools {
             // Both amounts are measured from the same midnight, so rounding errors cancel out over many short spans.
             let cost = cost_for(price, to - midnight) - cost_for(price, from - midnight);
-            let row = Day {
+            let row = DailyPoolCost {
                 day: Timestamp(midnight),
                 workload: workload.clone(),
                 pool: pool.clone(),
@@ -53,14 +53,22 @@ pub(super) fn accrue(
 }
 
 /// Counts one eviction from a node of `pool`, on the day of `at`.
-pub(super) fn count_eviction(days: &mut Vec<Day>, workload: &WorkloadId, pool: &str, at: Timestamp) {
+pub(super) fn count_eviction(
+    days: &mut Vec<DailyPoolCost>,
+    workload: &WorkloadId,
+    pool: &str,
+    at: Timestamp,
+) {
     let day = Timestamp(at.0 - at.0 % DAY_MS);
-    add_row(days, Day { day, workload: workload.clone(), pool: pool.to_owned(), cost: 0, evictions: 1 });
+    add_row(
+        days,
+        DailyPoolCost { day, workload: workload.clone(), pool: pool.to_owned(), cost: 0, evictions: 1 },
+    );
 }
 
 /// Adds the cost and evictions of `addition` to the row with the same day, workload and pool, or inserts it as a new
 /// row.
-pub(super) fn add_row(days: &mut Vec<Day>, addition: Day) {
+pub(super) fn add_row(days: &mut Vec<DailyPoolCost>, addition: DailyPoolCost) {
     let key = (addition.day, &addition.workload, &addition.pool);
     match days.binary_search_by(|row| (row.day, &row.workload, &row.pool).cmp(&key)) {
         Ok(index) => {
@@ -68,7 +76,7 @@ pub(super) fn add_row(days: &mut Vec<Day>, addition: Day) {
             days[index].evictions += addition.evictions;
         }
         Err(index) => {
-            let cutoff = addition.day - KEPT;
+            let cutoff = addition.day - RETENTION;
             days.insert(index, addition);
 
             // Drop the rows beyond the retention period, and more of the oldest ones if there are still too many.

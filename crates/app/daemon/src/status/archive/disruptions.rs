@@ -4,10 +4,10 @@
 //! After each plan, the open disruptions are compared with the current instance records. Nothing relies on having seen
 //! every step, so a new leader continues where the previous one stopped.
 
-use ostler_console::Moment;
+use ostler_console::DisruptionEvent;
 use ostler_lifecycle::{Instance, StateName};
 use ostler_model::kube::{Cluster, Pod};
-use ostler_model::{InstanceId, Motive, NodeId, OfferingId, Price, Timestamp, WorkloadId};
+use ostler_model::{DrainMotive, InstanceId, NodeId, OfferingId, Price, Timestamp, WorkloadId};
 use ostler_planner::{ActiveChange, Report};
 use ostler_wire::{DisruptedNode, DisruptedPod, Disruption, NodeOutcome, Replacement};
 use ostler_workload::Eviction;
@@ -29,14 +29,14 @@ pub(super) struct Update {
     /// Whether any disruption was added or changed, so that the archive must be saved.
     pub(super) has_changed: bool,
     /// The start time and the journal event of each drain that has begun since the last update.
-    pub(super) new_drains: Vec<(Timestamp, Moment)>,
+    pub(super) new_drains: Vec<(Timestamp, DisruptionEvent)>,
 }
 
 /// Updates the workload's open disruptions, and adds the drains that are new.
 pub(super) fn update(disruptions: &mut Vec<Disruption>, view: &ClusterView<'_>) -> Update {
     let mut has_changed = false;
     for disruption in disruptions.iter_mut() {
-        if disruption.workload == *view.workload && disruption.is_open() {
+        if disruption.workload == *view.workload && disruption.is_in_progress() {
             has_changed |= view.update_disruption(disruption);
         }
     }
@@ -153,7 +153,7 @@ impl ClusterView<'_> {
 
     /// Marks the node of `record` as draining, in its disruption or in a new one. Returns the event for the journal, or
     /// `None` if the drain is already recorded.
-    fn record_drain(&self, disruptions: &mut Vec<Disruption>, record: &Instance) -> Option<Moment> {
+    fn record_drain(&self, disruptions: &mut Vec<Disruption>, record: &Instance) -> Option<DisruptionEvent> {
         let is_open_entry = |node: &DisruptedNode| {
             node.instance == *record.id()
                 && matches!(node.outcome, NodeOutcome::Waiting | NodeOutcome::Draining)
@@ -176,13 +176,13 @@ impl ClusterView<'_> {
         node.pods = self.movable_pods(&node.name);
 
         let node = node.clone();
-        Some(Moment::drain(disruption, &node))
+        Some(DisruptionEvent::drain(disruption, &node))
     }
 
     /// Creates the disruption that begins with the drain of `first`. All of its nodes are still `Waiting`.
     fn new_disruption(&self, first: &Instance) -> Option<Disruption> {
         let node_name = first.state().node()?;
-        let reason = first.state().end_cause()?;
+        let reason = first.state().removal_cause()?;
 
         // A replacement may remove several nodes and launch several machines, which all belong to one disruption.
         let mut removed = vec![first];
@@ -202,7 +202,7 @@ impl ClusterView<'_> {
 
         // Report a saving only if saving money was the reason for the disruption.
         let difference = Price(self.total_price(&removed).0.saturating_sub(self.total_price(&launched).0));
-        let is_saving = Motive::of(reason) == Motive::Saving && !difference.is_zero();
+        let is_saving = DrainMotive::from_cause(reason) == DrainMotive::Saving && !difference.is_zero();
         Some(Disruption {
             workload: self.workload.clone(),
             began_at: first.since(),

@@ -12,11 +12,11 @@ pub(crate) use disruptions::ClusterView;
 pub(crate) use saver::ArchiveSaver;
 
 use crate::clock::now;
-use ostler_console::{JournalLine, Moment, hourly_price};
+use ostler_console::{DisruptionEvent, JournalLine, hourly_price};
 use ostler_model::{Millis, NodeId, OfferingId, Price, Timestamp, WorkloadId};
 use ostler_planner::{PoolReport, Report};
 use ostler_store::JournalEntry;
-use ostler_wire::Day;
+use ostler_wire::DailyPoolCost;
 use ostler_wire::archive::Archive;
 use ostler_workload::Eviction;
 use parking_lot::Mutex;
@@ -121,7 +121,7 @@ impl ArchiveRecorder {
         state.save_within(Millis(0));
 
         let Eviction { at, node, cause, pod, owner } = eviction;
-        state.report_event(workload, &Moment::Eviction { node, cause, pod, owner }, at)
+        state.report_event(workload, &DisruptionEvent::Eviction { node, cause, pod, owner }, at)
     }
 
     /// The journal entries for the next commit of a workload. They stay pending until they are
@@ -143,7 +143,7 @@ impl ArchiveRecorder {
     }
 
     /// The cost and the evictions of each pool on each day.
-    pub(crate) fn days(&self) -> Vec<Day> {
+    pub(crate) fn days(&self) -> Vec<DailyPoolCost> {
         self.0.lock().archive.head.days.clone()
     }
 
@@ -164,7 +164,7 @@ impl ArchiveRecorder {
 /// The offering of a node, if the report has an instance record for that node.
 fn offering_of_node(report: &Report, node: &NodeId) -> Option<OfferingId> {
     let record = report.instances.iter().find(|record| record.node.as_ref() == Some(node))?;
-    Some(record.pool.clone())
+    Some(record.offering.clone())
 }
 
 impl State {
@@ -186,7 +186,7 @@ impl State {
     }
 
     /// Logs a drain or an eviction, and queues its journal entry. Returns its line for the web console.
-    fn report_event(&mut self, workload: &WorkloadId, event: &Moment, at: Timestamp) -> JournalLine {
+    fn report_event(&mut self, workload: &WorkloadId, event: &DisruptionEvent, at: Timestamp) -> JournalLine {
         let entries = self.pending_entries.entry(workload.clone()).or_default();
         if entries.len() < PENDING_ENTRIES_MAX {
             entries.push(event.entry(at));

@@ -5,7 +5,7 @@
 //! the recent disruptions. Finished disruptions are *sealed*: moved from the head to the other pages, which form a ring
 //! buffer.
 
-use crate::clients::kubernetes::{Claims, read_only_connection};
+use crate::clients::kubernetes::{HeldLeases, read_only_connection};
 use crate::clock::now;
 use crate::status::status_store::StatusStore;
 use ostler_config::Configuration;
@@ -41,7 +41,7 @@ impl ArchiveSaver {
     pub(crate) async fn start(
         config: Option<Arc<Configuration>>,
         status: Arc<StatusStore>,
-        leases: Claims,
+        leases: HeldLeases,
     ) -> Self {
         let (stop_sender, stop_receiver) = mpsc::channel();
         let (finished_sender, finished) = oneshot::channel();
@@ -77,7 +77,7 @@ impl ArchiveSaver {
 struct Worker {
     config: Arc<Configuration>,
     status: Arc<StatusStore>,
-    leases: Claims,
+    leases: HeldLeases,
     /// The storage. `None` until the stored archive has been loaded, so that an unreadable archive is never
     /// overwritten.
     pages: Option<Box<dyn Pages>>,
@@ -112,7 +112,7 @@ impl Worker {
         let Some(cluster) = &store.kubernetes else {
             return Ok(Box::new(FilePages(store.path.with_extension("archive"))));
         };
-        let connection = read_only_connection(&cluster.connection).with(Access::ReadWrite);
+        let connection = read_only_connection(&cluster.connection).with_access(Access::ReadWrite);
         Ok(Box::new(ClusterPages::open(&connection, &cluster.namespace, &cluster.name)?))
     }
 

@@ -10,7 +10,7 @@ pub use crate::cluster_autoscaler::installation::objects;
 use crate::cluster_autoscaler::flags::Flags;
 use crate::cluster_autoscaler::installation::{Installation, container};
 use crate::common::convert::Converted;
-use crate::common::survey::Survey;
+use crate::common::survey::PodSurvey;
 use ostler_config::write_settings;
 use ostler_kube_client::fields::name;
 use ostler_kube_client::label_value;
@@ -36,7 +36,7 @@ const MISSING_PERMISSIONS: [&str; 5] = [
 ///
 /// # Errors
 /// There is not exactly one Cluster Autoscaler, it scales no Auto Scaling group, or a call to AWS has failed.
-pub async fn configuration(objects: &[Value], pods: &Survey) -> Result<Converted, String> {
+pub async fn configuration(objects: &[Value], pods: &PodSurvey) -> Result<Converted, String> {
     let Installation { deployment, mut flags, region, account, groups } =
         Installation::find(objects, Access::ReadOnly).await?;
     let mut notes = Vec::new();

@@ -5,10 +5,10 @@
 
 use super::settings::{ValueParser, duration, percent, set};
 use crate::common::convert::{number, taint_text};
-use ostler_catalogue::{Capacity, Catalogue, DISK, Kubelet, Label, MachineType, Shape, ec2_type};
+use ostler_catalogue::{CapacityType, Catalogue, DISK, Kubelet, Label, MachineType, ResourceModel, ec2_type};
 use ostler_kube_client::fields::text;
-use ostler_kube_client::taint;
-use ostler_model::kube::quantity::quantity;
+use ostler_kube_client::parse_taint;
+use ostler_model::kube::quantity::parse_amount;
 use ostler_model::kube::{ARCH, NEURON_CORE, OS, POD_ENI, ZONE};
 use ostler_provider_aws::{Group, Hardware, NodeGroup};
 use serde_json::{Map, Value, json};
@@ -64,7 +64,7 @@ impl<'a> Source<'a> {
         pool["labels"] = json!(self.labels(&types));
 
         let is_startup_taint =
-            |text: &String| taint(text).is_some_and(|taint| startup_taints.contains(&taint.key));
+            |text: &String| parse_taint(text).is_some_and(|taint| startup_taints.contains(&taint.key));
         let (startup, permanent): (Vec<_>, Vec<_>) = self.taints().into_iter().partition(is_startup_taint);
         for (setting, taints) in [("taints", permanent), ("startup_taints", startup)] {
             if !taints.is_empty() {
@@ -106,7 +106,7 @@ impl<'a> Source<'a> {
     fn price(&mut self, types: &[MachineType]) -> Option<f64> {
         let catalogue = Catalogue { is_ec2: true, ..Catalogue::default() };
         let highest_price =
-            types.iter().map(|machine| catalogue.price(machine, Capacity::OnDemand, "").price).max()?;
+            types.iter().map(|machine| catalogue.price(machine, CapacityType::OnDemand, "").price).max()?;
 
         if self.hardware.is_spot || self.managed.capacity_type.as_deref() == Some("SPOT") {
             self.note("it launches spot instances, but its `price` is that of on-demand ones");
@@ -120,7 +120,7 @@ impl<'a> Source<'a> {
         let mut amounts = smallest(types.iter().map(|machine| upper_estimate(machine, disk)));
 
         for (name, value) in self.tags("resources/") {
-            match quantity(&name, &value) {
+            match parse_amount(&name, &value) {
                 Ok(amount) => {
                     amounts.insert(name, amount);
                 }
@@ -196,7 +196,7 @@ impl<'a> Source<'a> {
         let mut taints: BTreeSet<String> = self.managed.taints.iter().flatten().map(eks_taint_text).collect();
 
         for (key, value) in self.tags("taint/") {
-            match taint(&format!("{key}={value}")) {
+            match parse_taint(&format!("{key}={value}")) {
                 Some(taint) => {
                     taints.insert(taint_text(&json!(taint)));
                 }
@@ -258,13 +258,15 @@ fn eks_taint_text(taint: &Value) -> String {
 /// The allocatable resources in a node's status. Invalid quantities are skipped.
 fn allocatable(node: &Value) -> BTreeMap<String, f64> {
     let amounts = node["status"]["allocatable"].as_object().into_iter().flatten();
-    amounts.filter_map(|(name, amount)| Some((name.clone(), quantity(name, &text(amount)).ok()?))).collect()
+    amounts
+        .filter_map(|(name, amount)| Some((name.clone(), parse_amount(name, &text(amount)).ok()?)))
+        .collect()
 }
 
 /// The most that a node of this type may offer. The first node corrects an estimate that is too high, but one that is
 /// too low would prevent its launch.
 fn upper_estimate(machine: &MachineType, disk_gibibytes: Option<u32>) -> BTreeMap<String, f64> {
-    let offered = machine.offers(&Shape::usual_node());
+    let offered = machine.usable_resources(&ResourceModel::default_node());
     let certain = offered.iter().filter(|(name, _)| ![POD_ENI, NEURON_CORE].contains(&&***name));
     let mut amounts: BTreeMap<_, _> =
         certain.map(|(name, amount)| (name.to_string(), amount.to_f64())).collect();

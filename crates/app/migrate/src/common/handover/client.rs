@@ -3,14 +3,14 @@
 //! The daemon may run anywhere, so the two communicate through a Node object. The command writes its request into an
 //! annotation, and polls the node until the daemon has written a response with the same id into another annotation.
 
-use super::{Answer, Coverage, Halt, failed, ignore_not_found, response_timeout};
+use super::{Coverage, HandoverError, Response, failed, ignore_not_found, response_timeout};
 use k8s_openapi::api::core::v1::Node;
 use kube::api::{Api, ListParams, Patch, PatchParams};
 use kube::{Client, ResourceExt};
 use ostler_kube_client::{KubeError, now};
 use ostler_model::NodeId;
 use ostler_model::kube::{
-    HANDOVER_ANSWER, HANDOVER_QUESTION, HandoverQuestion, HandoverVerdict, Prospect, Takeover,
+    HANDOVER_REQUEST, HANDOVER_RESPONSE, HandoverRequest, HandoverVerdict, Takeover, TakeoverOutcome,
 };
 use serde_json::json;
 use std::collections::{BTreeMap, BTreeSet};
@@ -32,21 +32,21 @@ const SHADOW_DELAY: Duration = Duration::from_secs(3);
 
 /// Fetches the latest response from the API of an Ostler in shadow mode, which cannot write annotations. The function
 /// may block. Its error says why the API cannot be reached.
-pub type Shadow = Arc<dyn Fn() -> Result<Option<Answer>, String> + Send + Sync>;
+pub type ShadowFetcher = Arc<dyn Fn() -> Result<Option<Response>, String> + Send + Sync>;
 
 /// A client for the Ostler daemon that scales a cluster.
 #[derive(Clone)]
 #[expect(missing_debug_implementations, reason = "a client has none")]
-pub struct Ostler {
+pub struct OstlerClient {
     client: Client,
     response_timeout: Duration,
-    shadow: Option<Shadow>,
+    shadow: Option<ShadowFetcher>,
 }
 
 /// The result of sending a request.
 #[derive(Debug)]
 pub enum Reply {
-    Response(Box<Answer>),
+    Response(Box<Response>),
     /// No response arrived in time. The string is a message for the user.
     TimedOut(String),
     /// There is no node to write the request on.
@@ -57,7 +57,7 @@ pub enum Reply {
 #[derive(Debug, Default)]
 pub struct Forecast {
     /// The outcome for each node that Ostler already manages, or that belongs to a NodePool in the request.
-    pub nodes: BTreeMap<NodeId, Prospect>,
+    pub nodes: BTreeMap<NodeId, TakeoverOutcome>,
     pub coverage: Coverage,
 }
 
@@ -87,20 +87,20 @@ impl Reply {
 impl Forecast {
     /// Whether Ostler manages the node, or would after the takeover.
     pub fn manages(&self, node: &str) -> bool {
-        matches!(self.nodes.get(node), Some(Prospect::Managed { .. }))
+        matches!(self.nodes.get(node), Some(TakeoverOutcome::Managed { .. }))
     }
 }
 
-impl Ostler {
+impl OstlerClient {
     /// Creates a client. `timeout` is the command's `--timeout`, from which the response timeout is derived.
-    pub fn of(client: &Client, timeout: Duration) -> Self {
+    pub fn new(client: &Client, timeout: Duration) -> Self {
         Self { client: client.clone(), response_timeout: response_timeout(timeout), shadow: None }
     }
 
     /// Also accepts responses from an Ostler in shadow mode. Use this only for a dry run, since a shadow launches
     /// nothing.
     #[must_use]
-    pub fn or_shadow(self, shadow: Option<Shadow>) -> Self {
+    pub fn with_shadow(self, shadow: Option<ShadowFetcher>) -> Self {
         Self { shadow, ..self }
     }
 
@@ -126,7 +126,7 @@ impl Ostler {
     ///
     /// # Errors
     /// The API server refused or did not answer.
-    pub async fn send(&self, node: &str, request: &HandoverQuestion) -> Result<Reply, KubeError> {
+    pub async fn send(&self, node: &str, request: &HandoverRequest) -> Result<Reply, KubeError> {
         let deadline = Instant::now() + self.response_timeout;
         let mut reply = self.send_once(node, request, deadline).await?;
 
@@ -145,7 +145,7 @@ impl Ostler {
     ///
     /// # Errors
     /// The API server refused or did not answer.
-    pub async fn send_to_any_node(&self, request: &HandoverQuestion) -> Result<Reply, KubeError> {
+    pub async fn send_to_any_node(&self, request: &HandoverRequest) -> Result<Reply, KubeError> {
         let nodes = self.nodes().list(&ListParams::default().limit(NODES_TRIED)).await;
 
         for node in nodes.map_err(failed("list the nodes"))? {
@@ -165,7 +165,7 @@ impl Ostler {
     pub async fn poll_coverage(&self, is_expected: impl Fn(&Coverage) -> bool) -> Result<Reply, KubeError> {
         let deadline = Instant::now() + self.response_timeout;
         loop {
-            let reply = self.send_to_any_node(&HandoverQuestion::default()).await?;
+            let reply = self.send_to_any_node(&HandoverRequest::default()).await?;
             if reply.coverage().is_none_or(&is_expected) || Instant::now() >= deadline {
                 return Ok(reply);
             }
@@ -177,15 +177,15 @@ impl Ostler {
     ///
     /// # Errors
     /// No Ostler would take over, or the API server failed.
-    pub async fn forecast(&self, node_pools: BTreeSet<String>) -> Result<Forecast, Halt> {
+    pub async fn forecast(&self, node_pools: BTreeSet<String>) -> Result<Forecast, HandoverError> {
         let mut forecast = Forecast::default();
         // The response is paginated by node name. Only its first page has the stranded pods.
         loop {
             let after = forecast.nodes.keys().next_back().cloned();
             let takeover = Some(Takeover { node_pools: node_pools.clone(), after });
-            let reply = self.send_to_any_node(&HandoverQuestion { takeover, ..Default::default() }).await?;
+            let reply = self.send_to_any_node(&HandoverRequest { takeover, ..Default::default() }).await?;
 
-            let Answer { about_nodes, coverage } = require_response(reply)?;
+            let Response { about_nodes, coverage } = require_response(reply)?;
             let (preview, coverage) = about_nodes.preview.zip(coverage).ok_or_else(outdated_daemon_error)?;
             let known = forecast.nodes.len();
             if known == 0 {
@@ -203,7 +203,7 @@ impl Ostler {
     ///
     /// # Errors
     /// No Ostler launches nodes, or the API server failed.
-    pub async fn coverage(&self, is_expected: impl Fn(&Coverage) -> bool) -> Result<Coverage, Halt> {
+    pub async fn coverage(&self, is_expected: impl Fn(&Coverage) -> bool) -> Result<Coverage, HandoverError> {
         require_response(self.poll_coverage(is_expected).await?)?.coverage.ok_or_else(outdated_daemon_error)
     }
 
@@ -212,7 +212,7 @@ impl Ostler {
     /// # Errors
     /// The API server refused or did not answer.
     pub async fn is_running(&self) -> Result<bool, KubeError> {
-        let reply = self.with_timeout(STOPPED_AFTER).send_to_any_node(&HandoverQuestion::default()).await?;
+        let reply = self.with_timeout(STOPPED_AFTER).send_to_any_node(&HandoverRequest::default()).await?;
         Ok(matches!(reply, Reply::Response(_)))
     }
 
@@ -220,11 +220,13 @@ impl Ostler {
     ///
     /// # Errors
     /// An Ostler keeps scaling the cluster, or the API server failed.
-    pub async fn until_stopped(&self) -> Result<(), Halt> {
+    pub async fn wait_until_stopped(&self) -> Result<(), HandoverError> {
         let deadline = Instant::now() + self.response_timeout;
         while self.is_running().await? {
             if Instant::now() >= deadline {
-                return Err(Halt::Refused("Ostler still scales this cluster; stop it first".to_owned()));
+                return Err(HandoverError::Refused(
+                    "Ostler still scales this cluster; stop it first".to_owned(),
+                ));
             }
             tokio::time::sleep(REPEAT_AFTER).await;
         }
@@ -235,14 +237,14 @@ impl Ostler {
     async fn send_once(
         &self,
         node: &str,
-        request: &HandoverQuestion,
+        request: &HandoverRequest,
         deadline: Instant,
     ) -> Result<Reply, KubeError> {
         let id = format!("{}-{}", now().0, std::process::id());
-        self.annotate(node, Some(&HandoverQuestion { id: id.clone(), ..request.clone() })).await?;
+        self.annotate(node, Some(&HandoverRequest { id: id.clone(), ..request.clone() })).await?;
 
         let sent_at = Instant::now();
-        let has_matching_id = |response: &Answer| response.about_nodes.id == id;
+        let has_matching_id = |response: &Response| response.about_nodes.id == id;
         let mut shadow_failure = None;
         while Instant::now() < deadline {
             tokio::time::sleep(POLL_INTERVAL).await;
@@ -250,7 +252,7 @@ impl Ostler {
                 return Ok(Reply::NoNode);
             };
 
-            let written = found.annotations().get(HANDOVER_ANSWER);
+            let written = found.annotations().get(HANDOVER_RESPONSE);
             let mut response =
                 written.and_then(|text| serde_json::from_str(text).ok()).filter(has_matching_id);
             if response.is_none() && sent_at.elapsed() >= SHADOW_DELAY {
@@ -265,7 +267,7 @@ impl Ostler {
         Ok(Reply::TimedOut(self.timeout_message(shadow_failure)))
     }
 
-    async fn fetch_from_shadow(&self) -> Result<Option<Answer>, String> {
+    async fn fetch_from_shadow(&self) -> Result<Option<Response>, String> {
         let Some(shadow) = self.shadow.clone() else { return Ok(None) };
         tokio::task::spawn_blocking(move || shadow()).await.map_err(|error| error.to_string())?
     }
@@ -287,9 +289,9 @@ impl Ostler {
     }
 
     /// Writes a request on the node, or removes it if `request` is `None`. Any earlier response is removed.
-    async fn annotate(&self, node: &str, request: Option<&HandoverQuestion>) -> Result<(), KubeError> {
+    async fn annotate(&self, node: &str, request: Option<&HandoverRequest>) -> Result<(), KubeError> {
         let text = request.map(|request| json!(request).to_string());
-        let patch = json!({"metadata": {"annotations": {HANDOVER_QUESTION: text, HANDOVER_ANSWER: null}}});
+        let patch = json!({"metadata": {"annotations": {HANDOVER_REQUEST: text, HANDOVER_RESPONSE: null}}});
 
         let patched = self.nodes().patch(node, &PatchParams::default(), &Patch::Merge(patch)).await;
         ignore_not_found(patched).map_err(failed(&format!("annotate node {node}")))
@@ -297,15 +299,17 @@ impl Ostler {
 }
 
 /// Unwraps the response. Fails if there is none, or if Ostler launches no nodes.
-fn require_response(reply: Reply) -> Result<Answer, Halt> {
+fn require_response(reply: Reply) -> Result<Response, HandoverError> {
     match (reply.verdict(), reply) {
-        (HandoverVerdict::Held(why), _) => Err(Halt::Refused(why)),
+        (HandoverVerdict::Held(why), _) => Err(HandoverError::Refused(why)),
         (_, Reply::Response(response)) => Ok(*response),
-        _ => Err(Halt::Refused("the cluster has no node through which Ostler could be asked".to_owned())),
+        _ => Err(HandoverError::Refused(
+            "the cluster has no node through which Ostler could be asked".to_owned(),
+        )),
     }
 }
 
 /// The error for a response that lacks the fields of this release.
-fn outdated_daemon_error() -> Halt {
-    Halt::Refused("the running Ostler is older than this command; upgrade it first".to_owned())
+fn outdated_daemon_error() -> HandoverError {
+    HandoverError::Refused("the running Ostler is older than this command; upgrade it first".to_owned())
 }

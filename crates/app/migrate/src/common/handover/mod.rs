@@ -7,13 +7,13 @@ mod placement;
 mod predecessor;
 mod response;
 
-pub use client::{Forecast, Ostler, Reply, Shadow};
+pub use client::{Forecast, OstlerClient, Reply, ShadowFetcher};
 pub use ownership::{Disown, write_and_disown};
 pub use placement::{is_ostler, placement_warning};
-pub use predecessor::Predecessor;
-pub use response::{Answer, Coverage, Stranded};
+pub use predecessor::PreviousAutoscaler;
+pub use response::{Coverage, Response, StrandedPods};
 
-use ostler_kube_client::{KubeError, status};
+use ostler_kube_client::{KubeError, status_code};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -22,7 +22,7 @@ const LINES_MAX: usize = 20;
 
 /// Why a handover has stopped.
 #[derive(Debug, thiserror::Error)]
-pub enum Halt {
+pub enum HandoverError {
     /// A precondition is not met, for example because no Ostler is running.
     #[error("{0}")]
     Refused(String),
@@ -31,7 +31,7 @@ pub enum Halt {
     Failed(String),
 }
 
-impl From<KubeError> for Halt {
+impl From<KubeError> for HandoverError {
     fn from(error: KubeError) -> Self {
         Self::Failed(error.message)
     }
@@ -64,7 +64,7 @@ pub fn failed(what: &str) -> impl Fn(kube::Error) -> KubeError {
 /// The call has failed for any other reason.
 pub fn ignore_not_found<T>(result: Result<T, kube::Error>) -> Result<(), kube::Error> {
     match result {
-        Err(error) if status(&error) != Some(404) => Err(error),
+        Err(error) if status_code(&error) != Some(404) => Err(error),
         _ => Ok(()),
     }
 }
@@ -97,8 +97,8 @@ pub fn removals(owner: &str, items: impl IntoIterator<Item = String>) -> Vec<Str
 }
 
 /// The preview section about pods that would stay pending if they were recreated.
-pub fn stranded_pods<'s>(pods: impl IntoIterator<Item = &'s Stranded>) -> Vec<String> {
-    let line = |stranded: &Stranded| match stranded.alike {
+pub fn stranded_pods<'s>(pods: impl IntoIterator<Item = &'s StrandedPods>) -> Vec<String> {
+    let line = |stranded: &StrandedPods| match stranded.equivalent_count {
         0 => format!("pod/{}: {}", stranded.pod, stranded.why),
         others => format!("pod/{} and {others} like it: {}", stranded.pod, stranded.why),
     };

@@ -5,7 +5,7 @@
 
 use kube::api::{Api, Patch, PatchParams};
 use kube::{Resource, ResourceExt};
-use ostler_kube_client::status;
+use ostler_kube_client::status_code;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use std::fmt::Debug;
@@ -43,7 +43,7 @@ pub async fn write_and_disown<K: Resource + Clone + DeserializeOwned + Debug>(
             json!({"metadata": {"resourceVersion": object.resource_version(), "managedFields": managers}});
 
         let written = objects.patch(name, &params, &Patch::Merge(patch)).await;
-        if !written.is_err_and(|error| status(&error) == Some(409)) {
+        if !written.is_err_and(|error| status_code(&error) == Some(409)) {
             break;
         }
         let Ok(newer) = objects.get(name).await else { break };

@@ -6,12 +6,12 @@ use ostler_kube_client::{Connection, KubeError};
 
 /// The Deployment of the previous autoscaler. Ostler only reads it.
 #[derive(Debug, Clone)]
-pub struct Predecessor {
+pub struct PreviousAutoscaler {
     deployments: Api<Deployment>,
     name: String,
 }
 
-impl Predecessor {
+impl PreviousAutoscaler {
     /// Creates the client, without sending a request.
     ///
     /// # Errors

@@ -1,15 +1,15 @@
 //! The JSON that a running Ostler sends in response to a request of `ostler handover`. The command and the daemon may
 //! be of different releases, so the serialized names must not change.
 
-use ostler_model::kube::HandoverAnswer;
+use ostler_model::kube::HandoverResponse;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 
 /// Ostler's response: its verdict on the nodes in the request, and what its pools cover.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Answer {
+pub struct Response {
     #[serde(flatten)]
-    pub about_nodes: HandoverAnswer,
+    pub about_nodes: HandoverResponse,
     /// `None` in the response of an earlier release.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub coverage: Option<Coverage>,
@@ -27,17 +27,17 @@ pub struct Coverage {
     /// The Auto Scaling groups for which Ostler has a pool.
     pub groups: BTreeSet<String>,
     /// Only filled in the first page of the response to a takeover request.
-    pub stranded: Vec<Stranded>,
+    pub stranded: Vec<StrandedPods>,
 }
 
 /// A set of equivalent pods for which no pool of Ostler could launch a node after the takeover.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Stranded {
+pub struct StrandedPods {
     /// One of the pods, as `NAMESPACE/NAME`.
     pub pod: String,
     /// The number of other pods with the same scheduling requirements.
     #[serde(rename = "alike")]
-    pub alike: usize,
+    pub equivalent_count: usize,
     /// Why no pool suits the pods.
     pub why: String,
 }

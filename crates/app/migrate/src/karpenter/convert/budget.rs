@@ -2,7 +2,7 @@
 //! windows.
 
 use super::Source;
-use crate::common::convert::{Invalid, format_duration};
+use crate::common::convert::{InvalidObject, format_duration};
 use ostler_kube_client::fields::text;
 use ostler_kube_client::label_value;
 use ostler_model::kube::CONVERTED_FROM;
@@ -19,7 +19,7 @@ const STARTS_MAX: usize = 24;
 const BUDGETS_POINTER: &str = "/spec/disruption/budgets";
 
 /// Converts the budgets of one NodePool. Permanent zero budgets are left out, because they become settings of the pool.
-pub(super) fn convert(source: &mut Source<'_>) -> Result<Vec<Value>, Invalid> {
+pub(super) fn convert(source: &mut Source<'_>) -> Result<Vec<Value>, InvalidObject> {
     // Called only to check that the field is a list.
     source.list(BUDGETS_POINTER)?;
     let budgets = match node_pool::budgets(source.object) {
@@ -43,7 +43,11 @@ pub(super) fn convert(source: &mut Source<'_>) -> Result<Vec<Value>, Invalid> {
 }
 
 /// Converts one of Karpenter's budgets. A scheduled budget becomes one budget for each start time.
-fn convert_budget(source: &mut Source<'_>, index: usize, budget: &Value) -> Result<Vec<Value>, Invalid> {
+fn convert_budget(
+    source: &mut Source<'_>,
+    index: usize,
+    budget: &Value,
+) -> Result<Vec<Value>, InvalidObject> {
     let pointer = |field: &str| format!("{BUDGETS_POINTER}/{index}/{field}");
 
     let nodes = if budget["nodes"].is_null() { "10%".to_owned() } else { text(&budget["nodes"]) };

@@ -3,7 +3,7 @@
 use crate::common::convert::number;
 use ostler_catalogue::{DISK, Kubelet, Reserved, Threshold};
 use ostler_kube_client::fields::text;
-use ostler_model::kube::quantity::quantity;
+use ostler_model::kube::quantity::parse_amount;
 use serde_json::Value;
 
 /// The kubelet settings that reduce a node's allocatable resources. Soft eviction thresholds do not, and are ignored.
@@ -46,7 +46,7 @@ impl KubeletConversion {
         let mut reserved = Reserved::default();
         for resource in ["cpu", "memory", DISK] {
             let Some(written) = settings[field].get(resource).map(text) else { continue };
-            let Ok(amount) = quantity(resource, &written) else {
+            let Ok(amount) = parse_amount(resource, &written) else {
                 self.left_out.push(format!("{field}.{resource}"));
                 continue;
             };
@@ -60,7 +60,7 @@ impl KubeletConversion {
     /// Converts the hard eviction threshold for `signal`, and writes it to the pool's `setting`.
     fn add_threshold(&mut self, settings: &Value, signal: &str, setting: &str) -> Option<Threshold> {
         let written = text(settings["evictionHard"].get(signal)?);
-        let threshold = Threshold::read(&written);
+        let threshold = Threshold::parse(&written);
         match threshold {
             Some(_) => self.section[setting] = written.into(),
             None => self.left_out.push(format!("evictionHard.{signal}")),

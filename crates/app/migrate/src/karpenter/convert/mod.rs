@@ -16,8 +16,8 @@ mod types;
 pub(crate) use pool::{NODES_MAX, is_cloud_label};
 pub use types::InstanceTypes;
 
-use crate::common::convert::{Converted, Invalid, parse_seconds};
-use crate::common::survey::Survey;
+use crate::common::convert::{Converted, InvalidObject, parse_seconds};
+use crate::common::survey::PodSurvey;
 use k8s_openapi::api::core::v1::Node;
 use kube::api::{Api, ListParams};
 use ostler_config::NodeClass;
@@ -97,8 +97,8 @@ pub async fn objects(connection: &Connection) -> Result<Vec<Value>, KubeError> {
 pub fn configuration(
     objects: &[Value],
     types: Option<&InstanceTypes>,
-    pods: &Survey,
-) -> Result<Option<Converted>, Invalid> {
+    pods: &PodSurvey,
+) -> Result<Option<Converted>, InvalidObject> {
     let mut pools = Map::new();
     let mut budgets = Vec::new();
     let mut notes = Vec::new();
@@ -135,7 +135,7 @@ pub fn configuration(
     let served = pools
         .values()
         .filter_map(|pool| pool["labels"][ostler_model::kube::NODE_POOL].as_str().map(str::to_owned));
-    if let Some(warning) = pods.tied_to_others(&served.collect()) {
+    if let Some(warning) = pods.unserved_workloads_warning(&served.collect()) {
         notes.push(format!("Workloads: {warning}"));
     }
 
@@ -181,7 +181,7 @@ pub(crate) fn followed(
 
     // The caller's warning already names the NodePool.
     let prefix = format!("NodePool {}: ", name(node_pool));
-    let without_name = |invalid: Invalid| invalid.message.replacen(&prefix, "", 1);
+    let without_name = |invalid: InvalidObject| invalid.message.replacen(&prefix, "", 1);
 
     source.check(&Map::new()).map_err(without_name)?;
     let budgets = budget::convert(&mut source).map_err(without_name)?;
@@ -206,8 +206,8 @@ impl<'a> Source<'a> {
         self.object.pointer(field).unwrap_or(&Value::Null)
     }
 
-    fn invalid(&self, field: &str, problem: &str) -> Invalid {
-        Invalid::new(self.index, self.object, field, problem)
+    fn invalid(&self, field: &str, problem: &str) -> InvalidObject {
+        InvalidObject::new(self.index, self.object, field, problem)
     }
 
     /// Adds a note about this object for the user.
@@ -216,7 +216,7 @@ impl<'a> Source<'a> {
     }
 
     /// The items of a list field, each with its JSON pointer. A missing field has no items.
-    fn list(&self, field: &str) -> Result<Vec<(String, &'a Value)>, Invalid> {
+    fn list(&self, field: &str) -> Result<Vec<(String, &'a Value)>, InvalidObject> {
         match self.at(field) {
             Value::Null => Ok(Vec::new()),
             Value::Array(items) => {
@@ -227,7 +227,7 @@ impl<'a> Source<'a> {
     }
 
     /// Reads a field that is a whole number. `None` if it is missing.
-    fn count(&self, field: &str) -> Result<Option<u64>, Invalid> {
+    fn count(&self, field: &str) -> Result<Option<u64>, InvalidObject> {
         let value = self.at(field);
         if value.is_null() {
             return Ok(None);
@@ -236,7 +236,7 @@ impl<'a> Source<'a> {
     }
 
     /// Parses `value` as a duration in seconds, and names `field` in an error. `None` if the value is `null`.
-    fn seconds(&self, field: &str, value: &Value) -> Result<Option<u64>, Invalid> {
+    fn seconds(&self, field: &str, value: &Value) -> Result<Option<u64>, InvalidObject> {
         if value.is_null() {
             return Ok(None);
         }
@@ -244,7 +244,7 @@ impl<'a> Source<'a> {
     }
 
     /// Checks that the object is a v1 NodePool whose name is not among the `earlier` pools, and notes unknown fields.
-    fn check(&mut self, earlier: &Map<String, Value>) -> Result<(), Invalid> {
+    fn check(&mut self, earlier: &Map<String, Value>) -> Result<(), InvalidObject> {
         if self.object["apiVersion"] != "karpenter.sh/v1" {
             return Err(self.invalid("/apiVersion", "must be karpenter.sh/v1; upgrade Karpenter first"));
         }

@@ -5,7 +5,7 @@ use super::Source;
 use super::kubelet::{KubeletConversion, convert};
 use ostler_catalogue::{DISK, Kubelet};
 use ostler_kube_client::fields::{name, text};
-use ostler_model::kube::quantity::quantity;
+use ostler_model::kube::quantity::parse_amount;
 use serde_json::{Map, Value};
 
 const GIB: f64 = (1 << 30) as f64;
@@ -85,7 +85,7 @@ pub(super) fn apply(source: &mut Source<'_>, objects: &[Value], pool: &mut Value
 
 /// Parses a disk size such as `100Gi` into bytes.
 fn parse_size(value: &Value) -> Option<f64> {
-    quantity(DISK, value.as_str()?).ok()
+    parse_amount(DISK, value.as_str()?).ok()
 }
 
 /// The AMI family of an EC2NodeClass in lower case, such as `al2023`. It is `custom` if the class names none.

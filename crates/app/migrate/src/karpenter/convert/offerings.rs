@@ -3,8 +3,8 @@
 use super::Source;
 use super::types::InstanceTypes;
 use ostler_catalogue::{
-    AWS, CAPACITY_TYPE, Capacity, Catalogue, Excluded, Kubelet, Operator, PricedType, Requirement, Shape,
-    Wish, listed,
+    AWS_LABEL_DOMAINS, CAPACITY_TYPE, CapacityType, Catalogue, Excluded, Kubelet, Operator, PricedType,
+    Requirement, ResourceModel, Wish, listed_values,
 };
 use ostler_model::Resources;
 use ostler_model::kube::INSTANCE_TYPE;
@@ -12,7 +12,9 @@ use std::collections::BTreeSet;
 
 /// Whether the NodePool launches EC2 instances. Those are the only instance types that Ostler has built in.
 pub(super) fn is_on_aws(node_pool: &serde_json::Value) -> bool {
-    AWS.iter().any(|group| node_pool["spec"]["template"]["spec"]["nodeClassRef"]["group"] == *group)
+    AWS_LABEL_DOMAINS
+        .iter()
+        .any(|group| node_pool["spec"]["template"]["spec"]["nodeClassRef"]["group"] == *group)
 }
 
 /// Returns the offerings that the NodePool allows, at the current prices. The result is empty if they are not known.
@@ -51,7 +53,7 @@ pub(super) fn offerings(
         own: prices,
         ..Catalogue::default()
     };
-    let shape = Shape::Node { fixed: Resources::default(), local_disks: false, kubelet };
+    let shape = ResourceModel::Node { fixed: Resources::default(), local_disks: false, kubelet };
     let query = Wish { requirements: extended, shape, by_zone: true, ..Wish::default() };
 
     // A requirement may name a label that the catalogue does not know. On AWS, the pool then gets no offerings. On
@@ -82,7 +84,7 @@ pub(super) fn offerings(
 
     // Restrict the pool to the types in the user's table, unless its requirements already do that, or it is on Azure.
     let names: BTreeSet<&str> = candidates.iter().map(|offering| &*offering.machine.name).collect();
-    let is_restricted = listed(requirements, INSTANCE_TYPE)
+    let is_restricted = listed_values(requirements, INSTANCE_TYPE)
         .is_some_and(|allowed| allowed.iter().all(|name| names.contains(name)));
     let is_on_azure =
         source.at("/spec/template/spec/nodeClassRef/group") == ostler_provider_nodeclaims::claim::AZURE_GROUP;
@@ -100,7 +102,7 @@ fn note_missing_data(source: &mut Source<'_>, candidates: &[PricedType], is_from
             "--instance-types has no zones, so Ostler takes them from the node class or from the cluster",
         );
     }
-    if candidates.iter().any(|offering| offering.identity.capacity == Capacity::Reserved) {
+    if candidates.iter().any(|offering| offering.identity.capacity == CapacityType::Reserved) {
         source.note(
             "the size of its capacity reservations is not known. Ostler uses each until Karpenter refuses it",
         );

@@ -4,15 +4,16 @@
 use super::offerings::offerings;
 use super::types::InstanceTypes;
 use super::{Source, node_class, requirement};
-use crate::common::convert::{Invalid, format_duration, number, taint_text};
+use crate::common::convert::{InvalidObject, format_duration, number, taint_text};
 use ostler_catalogue::{
-    AWS, CAPACITY_TYPE, Operator, PricedType, Requirement, allow, describes_type, listed,
+    AWS_LABEL_DOMAINS, CAPACITY_TYPE, Operator, PricedType, Requirement, is_instance_type_label,
+    listed_values, requirements_allow,
 };
 use ostler_kube_client::fields::{name, text};
-use ostler_kube_client::{label_value, taint};
+use ostler_kube_client::{label_value, parse_taint};
 use ostler_model::kube::CONVERTED_FROM;
 use ostler_model::kube::NODE_POOL;
-use ostler_model::kube::quantity::quantity;
+use ostler_model::kube::quantity::parse_amount;
 use ostler_model::kube::{ARCH, OS, ZONE};
 use ostler_provider_nodeclaims::claim::{DO_NOT_DISRUPT, is_set_by_karpenter};
 use ostler_provider_nodeclaims::node_pool;
@@ -33,7 +34,7 @@ pub(super) fn convert(
     source: &mut Source<'_>,
     types: Option<&InstanceTypes>,
     objects: &[Value],
-) -> Result<Value, Invalid> {
+) -> Result<Value, InvalidObject> {
     let mut requirements = requirement::read(source)?;
     let mut pool = json!({ "provider": "karpenter", "template": template(source)? });
     let has_reservations = node_class::has_reservations(source, objects);
@@ -79,12 +80,12 @@ pub(super) fn convert(
 }
 
 /// Sets `taints` and `startup_taints`.
-fn set_taints(source: &Source<'_>, pool: &mut Value) -> Result<(), Invalid> {
+fn set_taints(source: &Source<'_>, pool: &mut Value) -> Result<(), InvalidObject> {
     for (field, setting) in [("taints", "taints"), ("startupTaints", "startup_taints")] {
         let mut taints = Vec::new();
         for (pointer, object) in source.list(&format!("/spec/template/spec/{field}"))? {
             let formatted = taint_text(object);
-            if taint(&formatted).is_none() {
+            if parse_taint(&formatted).is_none() {
                 return Err(source.invalid(&pointer, "needs a `key`, and an `effect` such as NoSchedule"));
             }
             taints.push(formatted);
@@ -118,7 +119,7 @@ struct Limit {
 }
 
 /// Parses the limits that the user has set. Adds a note if a stopped NodePool has lost some of them.
-fn read_limits(source: &mut Source<'_>) -> Result<Vec<Limit>, Invalid> {
+fn read_limits(source: &mut Source<'_>) -> Result<Vec<Limit>, InvalidObject> {
     if !matches!(source.at("/spec/limits"), Value::Null | Value::Object(_)) {
         return Err(source.invalid("/spec/limits", "must be resources and their quantities"));
     }
@@ -130,7 +131,7 @@ fn read_limits(source: &mut Source<'_>) -> Result<Vec<Limit>, Invalid> {
     for (resource, limit) in node_pool::known_limits(source.object) {
         let pointer = format!("/spec/limits/{}", resource.replace('/', "~1"));
         let written = text(&limit);
-        let amount = quantity(&resource, &written).map_err(|why| source.invalid(&pointer, &why))?;
+        let amount = parse_amount(&resource, &written).map_err(|why| source.invalid(&pointer, &why))?;
         limits.push(Limit { resource, written, amount });
     }
     Ok(limits)
@@ -148,7 +149,7 @@ fn set_limits(
     source: &mut Source<'_>,
     offerings: &mut Vec<PricedType>,
     pool: &mut Value,
-) -> Result<Vec<u64>, Invalid> {
+) -> Result<Vec<u64>, InvalidObject> {
     let limits = read_limits(source)?;
     let offered_resources: BTreeSet<String> = limits
         .iter()
@@ -194,7 +195,7 @@ fn set_size(
     source: &mut Source<'_>,
     offerings: &mut Vec<PricedType>,
     pool: &mut Value,
-) -> Result<(), Invalid> {
+) -> Result<(), InvalidObject> {
     let mut bounds = set_limits(source, offerings, pool)?;
     let replicas = source.count("/spec/replicas")?;
 
@@ -233,7 +234,7 @@ fn set_size(
 }
 
 /// Builds the pool's `template`, from which the `nodeclaims` provider creates NodeClaims.
-fn template(source: &mut Source<'_>) -> Result<Value, Invalid> {
+fn template(source: &mut Source<'_>) -> Result<Value, InvalidObject> {
     const CLASS: &str = "/spec/template/spec/nodeClassRef";
     let mut template = json!({});
     for key in ["group", "kind", "name"] {
@@ -241,7 +242,7 @@ fn template(source: &mut Source<'_>) -> Result<Value, Invalid> {
         template["node_class"][key] =
             value.ok_or_else(|| source.invalid(CLASS, &format!("has no `{key}`")))?.into();
     }
-    if source.at(CLASS)["group"] == AWS[1] {
+    if source.at(CLASS)["group"] == AWS_LABEL_DOMAINS[1] {
         source.note("it belongs to EKS Auto Mode, where NodeClaims without a NodePool are untested");
     }
 
@@ -268,7 +269,7 @@ fn template(source: &mut Source<'_>) -> Result<Value, Invalid> {
 }
 
 /// Reads a duration in seconds, or `default` if the field is missing. `None` if the field is `Never`.
-fn seconds_or_never(source: &Source<'_>, field: &str, default: u64) -> Result<Option<u64>, Invalid> {
+fn seconds_or_never(source: &Source<'_>, field: &str, default: u64) -> Result<Option<u64>, InvalidObject> {
     let value = source.at(field);
     if value == "Never" {
         return Ok(None);
@@ -278,7 +279,7 @@ fn seconds_or_never(source: &Source<'_>, field: &str, default: u64) -> Result<Op
 
 /// Sets `scale_down` and `max_age`. A setting without an exact counterpart is converted so that fewer nodes are
 /// removed.
-fn set_scale_down(source: &mut Source<'_>, pool: &mut Value) -> Result<(), Invalid> {
+fn set_scale_down(source: &mut Source<'_>, pool: &mut Value) -> Result<(), InvalidObject> {
     const POLICY: &str = "/spec/disruption/consolidationPolicy";
     let consolidate_after = seconds_or_never(source, "/spec/disruption/consolidateAfter", 0)?;
     let expire_after = seconds_or_never(source, "/spec/template/spec/expireAfter", 30 * DAY)?;
@@ -366,25 +367,25 @@ fn labels(source: &mut Source<'_>, requirements: &[Requirement], has_offerings: 
     for key in requirements.iter().map(|requirement| &*requirement.key).collect::<BTreeSet<_>>() {
         // Each offering has its own value for the labels of the instance type, the zone and the capacity type.
         let is_set_by_offerings =
-            has_offerings && (describes_type(key) || [ZONE, CAPACITY_TYPE].contains(&key));
+            has_offerings && (is_instance_type_label(key) || [ZONE, CAPACITY_TYPE].contains(&key));
         if is_set_by_offerings || labels.contains_key(key) {
             continue;
         }
 
         // A requirement with a single value becomes a label, unless only the cloud can set that label.
-        let values = listed(requirements, key);
+        let values = listed_values(requirements, key);
         if let Some([value]) = values.as_deref()
             && (is_set_by_karpenter(key) || !is_cloud_label(key))
         {
             labels.insert(key.to_owned(), (*value).into());
             continue;
         }
-        if values.is_some() && key == OS && allow(requirements, OS, "linux") {
+        if values.is_some() && key == OS && requirements_allow(requirements, OS, "linux") {
             source.note("it allows several operating systems, but its pool has only Linux nodes");
             continue;
         }
 
-        let describes_machine = [OS, ARCH].contains(&key) || describes_type(key);
+        let describes_machine = [OS, ARCH].contains(&key) || is_instance_type_label(key);
         // A pool with offerings chooses a value for a custom label when a pod selects one.
         let is_chosen_per_pod = has_offerings && !is_cloud_label(key);
         let is_forbidden = requirements

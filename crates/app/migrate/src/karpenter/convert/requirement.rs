@@ -1,13 +1,13 @@
 //! Parses the `requirements` of a NodePool, and writes them back as JSON for a pool.
 
 use super::Source;
-use crate::common::convert::Invalid;
+use crate::common::convert::InvalidObject;
 use ostler_catalogue::{Operator, Requirement};
 use ostler_kube_client::fields::text;
 use serde_json::{Value, json};
 
 /// Reads and validates the NodePool's requirements. Adds a note for `minValues`, which Ostler does not support.
-pub(super) fn read(source: &mut Source<'_>) -> Result<Vec<Requirement>, Invalid> {
+pub(super) fn read(source: &mut Source<'_>) -> Result<Vec<Requirement>, InvalidObject> {
     let mut requirements = Vec::new();
     for (pointer, item) in source.list("/spec/template/spec/requirements")? {
         let key = item["key"].as_str().ok_or_else(|| source.invalid(&pointer, "has no `key`"))?;
@@ -17,7 +17,7 @@ pub(super) fn read(source: &mut Source<'_>) -> Result<Vec<Requirement>, Invalid>
             let names = Operator::ALL.map(|(name, _)| name).join(", ");
             return Err(source.invalid(&format!("{pointer}/operator"), &format!("must be one of {names}")));
         };
-        if let Some(wanted) = requirement.lacks() {
+        if let Some(wanted) = requirement.expected_values() {
             let problem = format!("must have {wanted} for `{}`", requirement.operator.name());
             return Err(source.invalid(&format!("{pointer}/values"), &problem));
         }

@@ -5,7 +5,7 @@ use crate::karpenter::convert::{InstanceTypes, configuration};
 use expect_test::expect;
 use ostler_config::{WorkloadConfig, load_manifests};
 use ostler_model::Offering;
-use ostler_model::kube::{DrainBudget, DrainReason, Share};
+use ostler_model::kube::{DrainBudget, DrainReason, NodeAllowance};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -236,7 +236,7 @@ fn a_new_field_that_the_api_server_adds_to_a_budget_is_only_noted() {
     pool["metadata"]["uid"] = "1234".into();
     let (converted, workload) = convert(&[pool], TABLE);
     assert!(converted.text.contains("`scope` of a budget is left out"), "{}", converted.text);
-    assert_eq!(workload.policy.kubernetes().expect("Kubernetes").budgets[0].nodes, Share::Count(2));
+    assert_eq!(workload.policy.kubernetes().expect("Kubernetes").budgets[0].nodes, NodeAllowance::Count(2));
 }
 
 #[test]
@@ -278,7 +278,7 @@ fn no_protection_is_weakened_or_given_to_another_pool() {
         }
         let is_of_other = |budget: &&DrainBudget| &*budget.labels["ostler.dev/nodepool"] == "other";
         let of_other: Vec<_> = policy.budgets.iter().filter(is_of_other).map(|budget| budget.nodes).collect();
-        assert_eq!(of_other, [Share::Percent(10)], "{spec}: only its own default applies");
+        assert_eq!(of_other, [NodeAllowance::Percent(10)], "{spec}: only its own default applies");
         assert!(policy.drain.evict_local_storage);
     }
 }
@@ -287,9 +287,9 @@ fn no_protection_is_weakened_or_given_to_another_pool() {
 fn limits_on_repairs_carry_over() {
     let budget = |nodes: &str, reasons: &[&str]| json!({"disruption": {"budgets": [{"nodes": nodes, "reasons": reasons}]}});
     let marked = |value: &str| json!({"template": {"metadata": {"annotations": {"karpenter.sh/do-not-repair": value}}}});
-    let (none, default) = (Share::Count(0), Share::Percent(10));
+    let (none, default) = (NodeAllowance::Count(0), NodeAllowance::Percent(10));
     for (spec, on_repairs, on_empty_nodes) in [
-        (budget("2", &["Unhealthy"]), vec![Share::Count(2)], vec![]),
+        (budget("2", &["Unhealthy"]), vec![NodeAllowance::Count(2)], vec![]),
         (budget("0", &["Unhealthy"]), vec![none], vec![]),
         (budget("0%", &["Underutilized", "Unhealthy"]), vec![none], vec![]),
         (budget("0", &["Drifted"]), vec![], vec![]),
@@ -298,7 +298,7 @@ fn limits_on_repairs_carry_over() {
     ] {
         let (_, workload) = convert(&[node_pool(spec.clone())], TABLE);
         let budgets = &workload.policy.kubernetes().expect("Kubernetes").budgets;
-        let limits = |reason| -> Vec<Share> {
+        let limits = |reason| -> Vec<NodeAllowance> {
             let of_pool = budgets.iter().filter(|budget| !budget.labels.is_empty());
             of_pool.filter(|budget| budget.covers(reason)).map(|budget| budget.nodes).collect()
         };

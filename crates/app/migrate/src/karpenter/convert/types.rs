@@ -2,7 +2,7 @@
 //! the converted file, which says where Ostler gets them at run time.
 
 use crate::karpenter::service::{self, DEFAULT_METRICS_URL};
-use ostler_catalogue::{AWS, Prices};
+use ostler_catalogue::{AWS_LABEL_DOMAINS, Prices};
 use ostler_config::write_settings;
 use serde_json::{Value, json};
 use std::sync::Arc;
@@ -26,7 +26,7 @@ impl InstanceTypes {
     /// # Errors
     /// There are no prices, or a line of the table is invalid.
     pub fn read(origin: &str, text: &str) -> Result<Self, String> {
-        let prices = Prices::read(text)?;
+        let prices = Prices::parse(text)?;
         let is_copied = !origin.contains("://") && !prices.is_complete && text.len() <= COPIED_BYTES_MAX;
         let copy = if is_copied { Some(text.to_owned()) } else { None };
         Ok(Self { prices: prices.into(), origin: origin.to_owned(), copy })
@@ -36,7 +36,7 @@ impl InstanceTypes {
     /// them.
     pub(super) fn from_provider(text: &str, are_built_in: bool) -> Result<Self, String> {
         let copy = if are_built_in { None } else { Some(text.to_owned()) };
-        Ok(Self { prices: Prices::read(text)?.into(), origin: String::new(), copy })
+        Ok(Self { prices: Prices::parse(text)?.into(), origin: String::new(), copy })
     }
 
     /// The warnings from parsing the table.
@@ -61,8 +61,8 @@ pub(super) fn provider_section(
     let service_url = objects.iter().find_map(service::metrics_url);
     let url = service_url.as_deref().unwrap_or(DEFAULT_METRICS_URL);
     let mut node_pools = objects.iter().filter(|object| object["kind"] == "NodePool");
-    let is_auto_mode =
-        node_pools.all(|pool| pool["spec"]["template"]["spec"]["nodeClassRef"]["group"] == AWS[1]);
+    let is_auto_mode = node_pools
+        .all(|pool| pool["spec"]["template"]["spec"]["nodeClassRef"]["group"] == AWS_LABEL_DOMAINS[1]);
 
     // Choose the source of the prices.
     match types {

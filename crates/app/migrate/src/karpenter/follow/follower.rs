@@ -3,13 +3,13 @@
 //! A NodePool is converted whenever its inputs change. If the conversion fails, its pool keeps the last valid settings.
 //! The pool of a deleted NodePool launches nothing, and is removed only after its last machine.
 
-use super::memory::{Memory, State, ValidSettings};
-use super::reader::{ClassLookup, Fleet, Look, class_reference};
+use super::memory::{SavedSettings, State, ValidSettings};
+use super::reader::{ClassLookup, Fleet, Observation, class_reference};
 use crate::karpenter::convert;
 use ostler_config::{Configuration, Diagnostics, NodePoolSettings, Severity};
 use ostler_kube_client::fields::{name, text};
 use ostler_model::kube::{CONVERTED_FROM, NODE_POOL, label_value};
-use ostler_model::{Millis, Timestamp, counted};
+use ostler_model::{Millis, Timestamp, pluralize};
 use ostler_provider_nodeclaims::{node_class, node_pool};
 use serde_json::{Map, Value, json};
 use std::collections::BTreeMap;
@@ -23,7 +23,7 @@ const FORGET_AFTER: Millis = Millis::secs(60);
 #[derive(Debug, Clone)]
 pub struct Follower {
     file: Configuration,
-    memory: Memory,
+    saved_settings: SavedSettings,
     /// The NodePools of the last successful listing, apart from deleted ones. `None` before the first.
     listed: Option<BTreeMap<String, Attempt>>,
     /// Why the last listing failed. `None` if it succeeded.
@@ -50,10 +50,10 @@ struct Attempt {
 
 impl Follower {
     /// Creates a follower from the configuration file and the settings that an earlier run has stored.
-    pub fn new(file: Configuration, memory: Memory) -> Self {
+    pub fn new(file: Configuration, memory: SavedSettings) -> Self {
         Self {
             file,
-            memory,
+            saved_settings: memory,
             listed: None,
             failure: None,
             deleted_since: BTreeMap::new(),
@@ -74,8 +74,8 @@ impl Follower {
     }
 
     /// The last valid settings of each NodePool, which the caller should store for the next run.
-    pub const fn memory(&self) -> &Memory {
-        &self.memory
+    pub const fn saved_settings(&self) -> &SavedSettings {
+        &self.saved_settings
     }
 
     /// Whether the next poll must list Ostler's NodeClaims, because some of them may have no NodePool.
@@ -84,7 +84,7 @@ impl Follower {
     }
 
     /// Applies an observation. Returns the converter's notes on the NodePools that have changed.
-    pub fn take(&mut self, observation: &Look, now: Timestamp) -> Vec<String> {
+    pub fn update(&mut self, observation: &Observation, now: Timestamp) -> Vec<String> {
         self.failure = observation.failure().map(str::to_owned);
         self.prices_url = observation.prices_url.clone();
         if let Some(fleets) = &observation.fleets {
@@ -116,7 +116,7 @@ impl Follower {
         }
         self.node_classes.retain(|key, _| observation.classes.contains_key(key));
 
-        for (pool_name, settings) in &mut self.memory.0 {
+        for (pool_name, settings) in &mut self.saved_settings.0 {
             let node_pool = node_pools.iter().find(|node_pool| name(node_pool) == pool_name);
             settings.state = node_pool.map_or(State::Deleted, state);
         }
@@ -129,15 +129,15 @@ impl Follower {
     fn convert(
         &mut self,
         node_pool: &Value,
-        observation: &Look,
+        observation: &Observation,
         now: Timestamp,
         notes: &mut Vec<String>,
     ) -> Result<(), String> {
         let Some(following) = &self.file.following else { return Ok(()) };
         let name = name(node_pool);
         let reference = class_reference(node_pool);
-        let last = self.memory.0.get(name);
-        if last.is_none() && self.memory.0.len() >= POOLS_MAX {
+        let last = self.saved_settings.0.get(name);
+        if last.is_none() && self.saved_settings.0.len() >= POOLS_MAX {
             return Err(format!("Ostler follows at most {POOLS_MAX} NodePools"));
         }
 
@@ -166,7 +166,7 @@ impl Follower {
         let objects: Vec<Value> = class.into_iter().chain(observation.nodes.iter().cloned()).collect();
         let mut new_notes = Vec::new();
         let (mut pool, budgets) =
-            convert::followed(node_pool, &objects, following.prices(&self.file), &mut new_notes)?;
+            convert::followed(node_pool, &objects, following.price_table(&self.file), &mut new_notes)?;
 
         let template = node_pool["spec"]["template"].clone();
         let mut changed_at = None;
@@ -193,10 +193,10 @@ impl Follower {
             &[(name.to_owned(), budgets.clone())],
         );
         following
-            .with(&NodePoolSettings { workload, ..NodePoolSettings::default() })
+            .load_with(&NodePoolSettings { workload, ..NodePoolSettings::default() })
             .map_err(|diagnostics| first_error(&diagnostics))?;
 
-        self.memory.0.insert(
+        self.saved_settings.0.insert(
             name.to_owned(),
             ValidSettings { pool, budgets, template, has_class, state: state(node_pool), changed_at },
         );
@@ -205,8 +205,13 @@ impl Follower {
     }
 
     /// Removes the settings of NodePools that were deleted at least [`FORGET_AFTER`] ago, and have no machines left.
-    fn forget_deleted(&mut self, listed: &BTreeMap<String, Attempt>, observation: &Look, now: Timestamp) {
-        let deleted = self.memory.0.keys().filter(|name| !listed.contains_key(*name));
+    fn forget_deleted(
+        &mut self,
+        listed: &BTreeMap<String, Attempt>,
+        observation: &Observation,
+        now: Timestamp,
+    ) {
+        let deleted = self.saved_settings.0.keys().filter(|name| !listed.contains_key(*name));
         self.deleted_since =
             deleted.map(|name| (name.clone(), *self.deleted_since.get(name).unwrap_or(&now))).collect();
 
@@ -219,21 +224,21 @@ impl Follower {
             if fleets.contains_key(&name) || now.since(since) < FORGET_AFTER {
                 self.deleted_since.insert(name, since);
             } else {
-                self.memory.0.remove(&name);
+                self.saved_settings.0.remove(&name);
             }
         }
     }
 
     /// The machines of NodePools whose settings Ostler has never had, or has lost.
     fn orphans(&self) -> impl Iterator<Item = (&String, &Fleet)> {
-        self.fleets.iter().filter(|(name, _)| !self.memory.0.contains_key(*name))
+        self.fleets.iter().filter(|(name, _)| !self.saved_settings.0.contains_key(*name))
     }
 
     /// Whether the NodePool is deleted. Before the first listing, this relies on the stored state.
     fn is_deleted(&self, name: &str) -> bool {
         match &self.listed {
             Some(listed) => !listed.contains_key(name),
-            None => self.memory.0.get(name).is_some_and(|settings| settings.state == State::Deleted),
+            None => self.saved_settings.0.get(name).is_some_and(|settings| settings.state == State::Deleted),
         }
     }
 
@@ -241,7 +246,7 @@ impl Follower {
     pub fn settings(&self) -> NodePoolSettings {
         let mut pools = Map::new();
         let mut budgets = Vec::new();
-        for (name, settings) in &self.memory.0 {
+        for (name, settings) in &self.saved_settings.0 {
             let mut pool = settings.pool.clone();
             let attempt = self.listed.as_ref().and_then(|listed| listed.get(name));
             let is_current = attempt.is_some_and(|attempt| attempt.problem.is_none());
@@ -262,12 +267,12 @@ impl Follower {
         }
 
         let with_karpenter =
-            self.memory.0.iter().filter(|(_, settings)| settings.state == State::WithKarpenter);
+            self.saved_settings.0.iter().filter(|(_, settings)| settings.state == State::WithKarpenter);
         NodePoolSettings {
-            with_karpenter: with_karpenter.map(|(name, _)| name.clone()).collect(),
-            closed: pools
+            scaled_by_karpenter: with_karpenter.map(|(name, _)| name.clone()).collect(),
+            closed_pools: pools
                 .keys()
-                .filter(|name| self.is_deleted(name) || !self.memory.0.contains_key(*name))
+                .filter(|name| self.is_deleted(name) || !self.saved_settings.0.contains_key(*name))
                 .cloned()
                 .collect(),
             workload: convert::workload(pools, &budgets),
@@ -293,7 +298,7 @@ impl Follower {
             let Some(why) = attempt.problem.as_ref().or(attempt.unknown_budgets.as_ref()) else { continue };
             let consequence = if attempt.problem.is_none() {
                 "keeps all of its nodes"
-            } else if self.memory.0.contains_key(name) {
+            } else if self.saved_settings.0.contains_key(name) {
                 "keeps its last good settings"
             } else {
                 "gets no node from Ostler"
@@ -305,7 +310,7 @@ impl Follower {
             warnings.push(format!(
                 "NodePool {name} was deleted, so Ostler launches nothing for it, and removes only its empty nodes. It still has {}. \
                  Restore it, or move their pods with `ostler drain` [OSTLER-P632]",
-                counted(fleet.size, "node")
+                pluralize(fleet.size, "node")
             ));
         }
         if listed.is_empty() && self.failure.is_none() {
@@ -321,7 +326,7 @@ impl Follower {
     pub fn configuration(&self) -> Result<Configuration, String> {
         let Some(following) = &self.file.following else { return Ok(self.file.clone()) };
         following
-            .with(&self.settings())
+            .load_with(&self.settings())
             .map(|loaded| loaded.configuration)
             .map_err(|diagnostics| diagnostics.to_string())
     }
@@ -335,7 +340,7 @@ fn state(node_pool: &Value) -> State {
 }
 
 /// Everything that the conversion of a NodePool depends on. The status is left out, because it changes with every node.
-fn conversion_input(node_pool: &Value, observation: &Look) -> Value {
+fn conversion_input(node_pool: &Value, observation: &Observation) -> Value {
     let class = match observation.classes.get(&class_reference(node_pool).to_string()) {
         Some(ClassLookup::Found(class)) => json!({"spec": class["spec"]}),
         Some(ClassLookup::Absent(why) | ClassLookup::Unknown(why)) => json!(why),

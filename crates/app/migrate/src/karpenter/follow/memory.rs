@@ -9,7 +9,7 @@ const FORMAT: u32 = 1;
 
 /// The last valid settings of each NodePool, by its name.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct Memory(pub(super) BTreeMap<String, ValidSettings>);
+pub struct SavedSettings(pub(super) BTreeMap<String, ValidSettings>);
 
 /// The result of the last successful conversion of one NodePool.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -46,12 +46,12 @@ struct Stored {
     node_pools: Value,
 }
 
-impl Memory {
+impl SavedSettings {
     /// Parses the stored JSON.
     ///
     /// # Errors
     /// The text is damaged, or was written by a newer release.
-    pub fn read(text: &str) -> Result<Self, String> {
+    pub fn parse(text: &str) -> Result<Self, String> {
         let stored: Stored = serde_json::from_str(text).map_err(|error| error.to_string())?;
         if stored.format != FORMAT {
             return Err(format!("it has format {}, which this release does not know", stored.format));
@@ -66,7 +66,7 @@ impl Memory {
     }
 
     /// Serializes the settings for storage.
-    pub fn text(&self) -> String {
+    pub fn to_json(&self) -> String {
         serde_json::json!({"format": FORMAT, "node_pools": self.0}).to_string()
     }
 }

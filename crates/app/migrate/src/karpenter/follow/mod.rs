@@ -10,5 +10,5 @@ mod reader;
 mod tests;
 
 pub use follower::Follower;
-pub use memory::Memory;
-pub use reader::{Look, Reader};
+pub use memory::SavedSettings;
+pub use reader::{Observation, Reader};

@@ -7,7 +7,7 @@ use k8s_openapi::api::core::v1::Node;
 use kube::api::{Api, ApiResource, DynamicObject, ListParams};
 use kube::{Client, ResourceExt};
 use ostler_kube_client::fields::text;
-use ostler_kube_client::{Connection, KubeError, Machines, status};
+use ostler_kube_client::{Connection, KubeError, Machines, status_code};
 use ostler_model::WorkloadId;
 use ostler_model::kube::{CONVERTED_FROM, NODE_POOL, label_value};
 use ostler_provider::tags;
@@ -25,7 +25,7 @@ const PERMISSIONS: &str = "the permissions in docs/providers/karpenter.md";
 
 /// The result of one poll of the cluster.
 #[derive(Debug, Clone)]
-pub struct Look {
+pub struct Observation {
     /// All NodePools, or the reason why they could not be listed.
     pub(super) node_pools: Result<Vec<Value>, String>,
     /// The node classes of the NodePools. The key is the JSON text of [`class_reference`].
@@ -63,7 +63,7 @@ pub(super) fn class_reference(node_pool: &Value) -> Value {
     json!({"group": reference["group"], "kind": reference["kind"], "name": reference["name"]})
 }
 
-impl Look {
+impl Observation {
     /// Why the NodePools could not be listed.
     pub fn failure(&self) -> Option<&str> {
         self.node_pools.as_ref().err().map(String::as_str)
@@ -108,7 +108,7 @@ impl Reader {
     ///
     /// # Errors
     /// The NodeClaims cannot be listed. Any other failure is recorded in the observation.
-    pub async fn look(&mut self, with_fleets: bool) -> Result<Look, String> {
+    pub async fn observe(&mut self, with_fleets: bool) -> Result<Observation, String> {
         let fleets = if with_fleets { Some(with_timeout(self.list_fleets()).await?) } else { None };
         let listed = async { convert::node_pools(&self.connection).await.map_err(|error| error.to_string()) };
         let node_pools = with_timeout(listed).await;
@@ -143,19 +143,19 @@ impl Reader {
             Err(_) => true,
         };
         let prices_url = if has_prices { self.prices_url.clone() } else { None };
-        Ok(Look { node_pools, classes, nodes: self.nodes.clone(), prices_url, fleets })
+        Ok(Observation { node_pools, classes, nodes: self.nodes.clone(), prices_url, fleets })
     }
 
     /// Counts the workload's NodeClaims in each pool that was converted from a NodePool.
     async fn list_fleets(&self) -> Result<BTreeMap<String, Fleet>, String> {
-        let claims = Machines::new(self.client.clone(), claim::kind(), None, &self.site).list().await;
+        let claims = Machines::new(self.client.clone(), claim::api_resource(), None, &self.site).list().await;
         let claims =
             claims.map_err(|error| KubeError::new("list the NodeClaims", &error, PERMISSIONS).to_string())?;
 
         let mut fleets = BTreeMap::new();
         for claim in &claims {
             let Some(Ok(tagged)) = tags::read(&self.site, claim.annotations()) else { continue };
-            let pool = tagged.pool.presumed_pool();
+            let pool = tagged.offering.presumed_pool();
             if tagged.workload == self.workload
                 && claim.labels().get(CONVERTED_FROM) == Some(&label_value(pool))
             {
@@ -182,12 +182,14 @@ impl Reader {
 
         match read {
             Ok(class) => ClassLookup::Found(json!(class)),
-            Err(error) if status(&error) == Some(404) => ClassLookup::Absent("does not exist".to_owned()),
-            Err(error) if status(&error) == Some(403) => {
+            Err(error) if status_code(&error) == Some(404) => {
+                ClassLookup::Absent("does not exist".to_owned())
+            }
+            Err(error) if status_code(&error) == Some(403) => {
                 ClassLookup::Absent(format!("cannot be read without {PERMISSIONS}"))
             }
             Err(error) => {
-                ClassLookup::Unknown(format!("cannot be read: {}", ostler_kube_client::reason(&error)))
+                ClassLookup::Unknown(format!("cannot be read: {}", ostler_kube_client::error_message(&error)))
             }
         }
     }

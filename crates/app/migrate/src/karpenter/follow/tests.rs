@@ -5,7 +5,7 @@ use super::*;
 use crate::karpenter::service;
 use ostler_config::{Configuration, NodePoolSettings, WorkloadConfig};
 use ostler_kube_client::fields::name;
-use ostler_model::kube::{DrainReason, Share};
+use ostler_model::kube::{DrainReason, NodeAllowance};
 use ostler_model::{Offering, Quantity, Timestamp};
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
@@ -13,7 +13,7 @@ use std::path::Path;
 
 const FILE: &str = "workloads: {cluster: {kind: kubernetes, follow_node_pools: true}}\n";
 
-impl Look {
+impl Observation {
     /// A cluster that has only these objects.
     fn from_objects(objects: &[Value]) -> Self {
         let of_kind = |kind: &Value| {
@@ -40,8 +40,8 @@ impl Look {
 }
 
 fn configuration(file: &Configuration, objects: &[Value]) -> Result<Configuration, String> {
-    let mut follower = Follower::new(file.clone(), Memory::default());
-    follower.take(&Look::from_objects(objects), Timestamp::default());
+    let mut follower = Follower::new(file.clone(), SavedSettings::default());
+    follower.update(&Observation::from_objects(objects), Timestamp::default());
     follower.configuration()
 }
 
@@ -133,7 +133,7 @@ fn a_file_adds_settings_and_a_converted_one_hides_no_edit() {
     assert_eq!(pool(&followed, "general").instance_type, "r7i.large");
     assert_eq!(
         budgets.iter().map(|one| (one.nodes, one.reasons.clone())).collect::<Vec<_>>(),
-        [(Share::Count(3), [DrainReason::Empty].into())]
+        [(NodeAllowance::Count(3), [DrainReason::Empty].into())]
     );
     assert_eq!(followed.policy.start_timeouts.len(), 1);
 }
@@ -161,16 +161,16 @@ fn mistakes_in_the_file_are_found_without_a_cluster() {
 
 #[test]
 fn a_bad_node_pool_does_not_hold_up_the_others() {
-    let mut follower = Follower::new(file(""), Memory::default());
-    follower.take(
-        &Look::from_objects(&cluster(&[node_pool("a", "m7i.large"), node_pool("b", "m7i.large")])),
+    let mut follower = Follower::new(file(""), SavedSettings::default());
+    follower.update(
+        &Observation::from_objects(&cluster(&[node_pool("a", "m7i.large"), node_pool("b", "m7i.large")])),
         minute(0),
     );
 
     let mut bad = node_pool("a", "c7i.large");
     bad["spec"]["template"]["spec"]["taints"] = json!([{"key": "no-effect"}]);
-    follower.take(
-        &Look::from_objects(&cluster(&[bad, node_pool("b", "c7i.large"), node_pool("c", "none")])),
+    follower.update(
+        &Observation::from_objects(&cluster(&[bad, node_pool("b", "c7i.large"), node_pool("c", "none")])),
         minute(1),
     );
 
@@ -189,11 +189,11 @@ fn a_bad_node_pool_does_not_hold_up_the_others() {
 
 #[test]
 fn only_a_list_with_other_node_pools_removes_a_pool() {
-    let mut follower = Follower::new(file(""), Memory::default());
+    let mut follower = Follower::new(file(""), SavedSettings::default());
     let mut after = |names: &[&str], at| {
         let node_pools: Vec<Value> = names.iter().map(|name| node_pool(name, "m7i.large")).collect();
-        follower.take(&Look::from_objects(&cluster(&node_pools)), minute(at));
-        let NodePoolSettings { workload, closed, .. } = follower.settings();
+        follower.update(&Observation::from_objects(&cluster(&node_pools)), minute(at));
+        let NodePoolSettings { workload, closed_pools: closed, .. } = follower.settings();
         (workload["pools"].as_object().unwrap().len(), closed.len())
     };
 
@@ -205,9 +205,9 @@ fn only_a_list_with_other_node_pools_removes_a_pool() {
 
 #[test]
 fn only_an_edit_of_the_template_renews_nodes() {
-    let mut follower = Follower::new(file(""), Memory::default());
+    let mut follower = Follower::new(file(""), SavedSettings::default());
     let mut changed_at = |node_pool: &Value, at| {
-        follower.take(&Look::from_objects(&cluster(std::slice::from_ref(node_pool))), minute(at));
+        follower.update(&Observation::from_objects(&cluster(std::slice::from_ref(node_pool))), minute(at));
         follower.settings().workload["pools"]["a"]["template"]["node_pool"]["changed_at"].clone()
     };
 
@@ -261,13 +261,15 @@ fn karpenter_is_found_in_any_namespace() {
 #[test]
 fn the_stored_settings_of_format_1_open() {
     let stored = include_str!("../../../tests/format_1/nodepools.json");
-    let memory = Memory::read(stored).unwrap();
-    assert_eq!(Memory::read(&memory.text()).as_ref(), Ok(&memory));
+    let memory = SavedSettings::parse(stored).unwrap();
+    assert_eq!(SavedSettings::parse(&memory.to_json()).as_ref(), Ok(&memory));
 
     let all = Follower::new(file(""), memory).configuration().unwrap();
     assert_eq!(pool(&all.workloads[0], "general").pool.limits.get("cpu"), Quantity::units(100));
     assert!(
-        Memory::read(&stored.replace(r#""format":1"#, r#""format":2"#)).unwrap_err().contains("format 2")
+        SavedSettings::parse(&stored.replace(r#""format":1"#, r#""format":2"#))
+            .unwrap_err()
+            .contains("format 2")
     );
 }
 
@@ -275,14 +277,14 @@ fn the_stored_settings_of_format_1_open() {
 #[test]
 fn the_settings_that_a_release_stored_open_whole() {
     let stored = include_str!("../../../tests/format_1/40a5c944/nodepools.json");
-    let memory = Memory::read(stored).unwrap();
-    assert_eq!(memory.text(), stored);
+    let memory = SavedSettings::parse(stored).unwrap();
+    assert_eq!(memory.to_json(), stored);
 
     let all = Follower::new(file(""), memory).configuration().unwrap();
     for (name, cpus) in [("default", 1000), ("general", 100)] {
         assert_eq!(pool(&all.workloads[0], name).pool.limits.get("cpu"), Quantity::units(cpus));
     }
-    assert_eq!(all.following.unwrap().with_karpenter, BTreeSet::from(["batch".to_owned()]));
+    assert_eq!(all.following.unwrap().scaled_by_karpenter, BTreeSet::from(["batch".to_owned()]));
 }
 
 /// A stopped NodePool with these saved budgets, as the CRD of Karpenter 1.16 returns it.
@@ -303,10 +305,10 @@ fn an_upgrade_of_the_crd_changes_no_setting() {
         let mut earlier = upgraded.clone();
         earlier["spec"]["disruption"]["budgets"] = json!([{"nodes": "0"}]);
 
-        let mut follower = Follower::new(file(""), Memory::default());
-        follower.take(&Look::from_objects(&cluster(&[earlier])), minute(0));
+        let mut follower = Follower::new(file(""), SavedSettings::default());
+        follower.update(&Observation::from_objects(&cluster(&[earlier])), minute(0));
         let before = follower.settings();
-        follower.take(&Look::from_objects(&cluster(&[upgraded])), minute(1));
+        follower.update(&Observation::from_objects(&cluster(&[upgraded])), minute(1));
         assert_eq!(follower.settings(), before);
         assert!(before.warnings.is_empty(), "{:?}", before.warnings);
     }
@@ -315,10 +317,10 @@ fn an_upgrade_of_the_crd_changes_no_setting() {
 #[test]
 fn a_node_pool_with_overwritten_budgets_gets_nodes_keeps_them_and_is_reported() {
     let zero = json!([{"nodes": "0", "reasons": ["Empty", "Drifted", "Underutilized"]}]);
-    let mut follower = Follower::new(file(""), Memory::default());
+    let mut follower = Follower::new(file(""), SavedSettings::default());
     for instance_type in ["m7i.large", "r7i.large"] {
-        follower.take(
-            &Look::from_objects(&cluster(&[stopped_with_default_reasons(instance_type, &zero)])),
+        follower.update(
+            &Observation::from_objects(&cluster(&[stopped_with_default_reasons(instance_type, &zero)])),
             minute(0),
         );
         let workload = follower.configuration().unwrap().workloads.remove(0);

@@ -12,7 +12,7 @@ use kube::{Client, ResourceExt};
 use ostler_drain::{DrainPod, Settings, last_ready_replica};
 use ostler_kube_client::fields::name;
 use ostler_kube_client::{KubeError, now};
-use ostler_model::Motive;
+use ostler_model::DrainMotive;
 use ostler_model::kube::moves::Surge;
 use ostler_model::kube::{CONVERTED_FROM, DrainRules, NODE_POOL};
 use ostler_provider_nodeclaims::claim::DO_NOT_DISRUPT;
@@ -26,7 +26,7 @@ pub(super) const OSTLER_DO_NOT_DISRUPT: &str = "ostler.dev/do-not-disrupt";
 
 /// A handover is voluntary, and cannot ask a Ray worker to move. So it may disrupt no more than a drain that saves
 /// money.
-pub(super) const MOTIVE: Motive = Motive::Saving;
+pub(super) const MOTIVE: DrainMotive = DrainMotive::Saving;
 
 /// Ostler's default drain settings, except that pods with local storage are evicted. Karpenter evicts those pods, and
 /// so does a converted configuration.
@@ -79,7 +79,7 @@ fn annotation_blocker(options: &Handover, old_node: &OldNode) -> Option<String> 
     keys.extend(SCALE_DOWN_DISABLED.iter().copied());
     // Karpenter's annotation does not count on Ostler's nodes, which all have it to keep Karpenter from disrupting
     // them.
-    if !options.is_back {
+    if !options.is_to_karpenter {
         keys.push(DO_NOT_DISRUPT);
     }
 
@@ -90,7 +90,7 @@ fn annotation_blocker(options: &Handover, old_node: &OldNode) -> Option<String> 
 
 /// The reason if the claim's NodePool forbids consolidation, and `--all` does not override that.
 fn node_pool_blocker(options: &Handover, claim: &DynamicObject, pools: &[Value]) -> Option<String> {
-    let pool_name = claim.labels().get(if options.is_back { CONVERTED_FROM } else { NODE_POOL })?;
+    let pool_name = claim.labels().get(if options.is_to_karpenter { CONVERTED_FROM } else { NODE_POOL })?;
     let pool = pools.iter().find(|pool| name(pool) == pool_name)?;
     let is_protected = node_pool::keeps_nodes(pool)
         || node_pool::forbids(pool, "Underutilized")
@@ -110,7 +110,7 @@ pub(super) async fn evictable(
 ) -> Result<Vec<DrainPod>, String> {
     let mut evictable = Vec::new();
     for pod in pods {
-        evictable.extend(evictable_pod(client, pod, options.is_back).await?);
+        evictable.extend(evictable_pod(client, pod, options.is_to_karpenter).await?);
     }
     Ok(evictable)
 }
@@ -140,14 +140,14 @@ async fn evictable_pod(
             surge = Some(Surge::Impossible);
         }
     }
-    let drain_pod = facts.for_a_drain(surge);
+    let drain_pod = facts.to_drain_pod(surge);
 
     if !is_terminating(&pod)
         && let Some(why) = handover_blocker(&pod, &drain_pod, is_to_karpenter)
     {
         return Err(format!("pod {name} {why}"));
     }
-    match drain_settings().objection(&drain_pod, MOTIVE, false, now()) {
+    match drain_settings().reason_not_to_drain(&drain_pod, MOTIVE, false, now()) {
         None => Ok(Some(drain_pod)),
         Some(_) if drain_pod.spec.group.is_some() && drain_pod.pod.eviction.on_completion => {
             Err(format!("pod {name} belongs to a PodGroup, whose other pods would probably restart with it"))

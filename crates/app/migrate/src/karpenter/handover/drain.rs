@@ -10,9 +10,11 @@ use super::{Handover, POLL_INTERVAL, blocker, failed};
 use k8s_openapi::api::core::v1::Pod;
 use kube::api::Api;
 use kube::{Client, ResourceExt};
-use ostler_drain::{Answer, Evictor, Marks, Permits, Settings, Step, Survey, survey};
-use ostler_kube_client::{KubeError, evict, now, reason, status};
-use ostler_model::{EndCause, Millis, NodeId, Timestamp};
+use ostler_drain::{
+    ApiResponse, DrainAnnotations, DrainStatus, Evictor, PermittedDrains, Settings, Step, drain_statuses,
+};
+use ostler_kube_client::{KubeError, error_message, evict, now, status_code};
+use ostler_model::{Millis, NodeId, RemovalCause, Timestamp};
 use ostler_workload_kubernetes::map::Facts;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -55,7 +57,7 @@ struct Drainer<'a> {
     settings: Settings,
     evictor: Evictor,
     /// The drain annotations of each node. The daemon would write them to the node, but here they stay in memory.
-    annotations: BTreeMap<NodeId, Marks>,
+    annotations: BTreeMap<NodeId, DrainAnnotations>,
     /// The namespaces of all pods that were observed on the nodes.
     namespaces: BTreeSet<String>,
     /// The pods whose eviction was accepted, or that were already deleted.
@@ -86,7 +88,8 @@ impl<'a> Drainer<'a> {
         let deadline = now() + settings.timeout;
         // Without `started_at`, the evictor ignores DaemonSet pods and load balancers, which Karpenter handles when it
         // deletes the NodeClaim. The evictor also does not wait for an idle Ray worker to exit by itself.
-        let annotations = Marks { motive: blocker::MOTIVE, until: deadline, ..Marks::default() };
+        let annotations =
+            DrainAnnotations { motive: blocker::MOTIVE, deadline, ..DrainAnnotations::default() };
         Self {
             client,
             options,
@@ -118,7 +121,9 @@ impl<'a> Drainer<'a> {
             pods::add_budgets(self.client, &self.namespaces, &mut facts).await;
             let has_terminating_pods = observation.on_nodes.iter().any(is_terminating);
             is_empty = !has_terminating_pods
-                && survey(&observation.drains, &facts, &self.settings, now).iter().all(Survey::is_empty);
+                && drain_statuses(&observation.drains, &facts, &self.settings, now)
+                    .iter()
+                    .all(DrainStatus::is_empty);
 
             let evicted_before = self.evicted.len();
             cancelled = self.step(&observation, &facts, now).await?;
@@ -163,11 +168,11 @@ impl<'a> Drainer<'a> {
             match blocker::evictable(self.client, self.options, &on_node).await {
                 Ok(pods) => observation.drains.push(ostler_drain::Drain {
                     node: node.clone(),
-                    marks: annotations.clone(),
-                    is_silent: false,
+                    annotations: annotations.clone(),
+                    is_unreachable: false,
                     is_held: false,
                     pods,
-                    unreadable: None,
+                    unreadable_pod: None,
                 }),
                 Err(why) => {
                     self.blocked_by.get_or_insert(why);
@@ -198,31 +203,34 @@ impl<'a> Drainer<'a> {
         facts: &Facts,
         now: Timestamp,
     ) -> Result<Option<String>, KubeError> {
-        let permits: Permits = self.annotations.keys().map(|node| (node.clone(), EndCause::Asked)).collect();
+        let permits: PermittedDrains =
+            self.annotations.keys().map(|node| (node.clone(), RemovalCause::Asked)).collect();
         for step in self.evictor.step(&self.settings, observation.drains.clone(), facts, &permits, true, now)
         {
             let response = match &step {
                 Step::Evict { pod, .. } => self.evict(&pod.pod.uid, observation).await?,
-                Step::Mark { node, marks } => {
+                Step::Annotate { node, annotations: marks } => {
                     self.annotations.insert(node.clone(), marks.clone());
-                    Answer::Accepted
+                    ApiResponse::Accepted
                 }
-                Step::Cancel { why, .. } => return Ok(Some(why.clone())),
+                Step::Cancel { reason: why, .. } => return Ok(Some(why.clone())),
                 // This step is only for an idle Ray worker, which a handover evicts instead.
-                Step::AskToLeave { .. } => continue,
+                Step::RequestMove { .. } => continue,
             };
-            self.evictor.note(&step, response, now);
+            self.evictor.record_response(&step, response, now);
         }
         Ok(None)
     }
 
     /// Calls the Eviction API for one pod, and returns the response for the evictor.
-    async fn evict(&mut self, uid: &str, observation: &Observation) -> Result<Answer, KubeError> {
+    async fn evict(&mut self, uid: &str, observation: &Observation) -> Result<ApiResponse, KubeError> {
         let Some(pod) = observation.on_nodes.iter().find(|pod| pod.uid().as_deref() == Some(uid)) else {
-            return Ok(Answer::Gone);
+            return Ok(ApiResponse::Gone);
         };
-        let retry =
-            |why: String| Answer::Refused { why, retry_after: Some(Millis::secs(POLL_INTERVAL.as_secs())) };
+        let retry = |why: String| ApiResponse::Refused {
+            message: why,
+            retry_after: Some(Millis::secs(POLL_INTERVAL.as_secs())),
+        };
 
         // The evictor keeps one of several replicas ready, but would evict an Ostler that has become the only replica.
         if is_ostler(pod) && !pods::has_ready_sibling(pod, &observation.pods) {
@@ -231,13 +239,13 @@ impl<'a> Drainer<'a> {
 
         let api: Api<Pod> = Api::namespaced(self.client.clone(), &pod.namespace().unwrap_or_default());
         let response = match evict(&api, &pod.name_any(), uid).await {
-            Ok(()) => Answer::Accepted,
-            Err(error) => match status(&error) {
-                Some(404 | 409) => Answer::Gone,
+            Ok(()) => ApiResponse::Accepted,
+            Err(error) => match status_code(&error) {
+                Some(404 | 409) => ApiResponse::Gone,
                 // The pod's PodDisruptionBudget allows no disruption (429), or the pod has two budgets (500).
                 Some(429 | 500) => {
                     self.refused.insert(uid.to_owned());
-                    return Ok(retry(reason(&error)));
+                    return Ok(retry(error_message(&error)));
                 }
                 _ => return Err(failed("evict a pod")(error)),
             },
@@ -306,7 +314,7 @@ impl<'a> Drainer<'a> {
                     .iter()
                     .filter(|pod| are_siblings(evicted, pod) && !is_terminating(pod) && !is_ready(pod));
                 let pod = full_name(unready.max_by_key(|pod| pod.creation_timestamp()).unwrap_or(evicted));
-                let advice = if self.options.is_back {
+                let advice = if self.options.is_to_karpenter {
                     "its events and Karpenter's log".to_owned()
                 } else {
                     format!("its events and `ostler explain {pod}`")

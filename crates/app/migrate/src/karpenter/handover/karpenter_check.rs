@@ -6,20 +6,20 @@
 
 use super::old_node::OldNode;
 use super::pods::{facts, full_name};
-use super::switch::{self, Names, is_unready, is_unreconciled};
+use super::switch::{self, NodePoolNames, is_unready, is_unreconciled};
 use crate::karpenter::convert::{is_cloud_label, requirement};
 use k8s_openapi::api::core::v1::{PersistentVolume, PersistentVolumeClaim};
 use kube::Client;
 use kube::api::Api;
-use ostler_catalogue::{Operator, Requirement, allow, listed};
+use ostler_catalogue::{Operator, Requirement, listed_values, requirements_allow};
 use ostler_kube_client::KubeError;
 use ostler_kube_client::fields::{name, text};
-use ostler_model::kube::quantity::quantity;
+use ostler_model::kube::quantity::parse_amount;
 use ostler_model::kube::{
     Field, HOSTNAME, HandoverVerdict, NODE_POOL, NodeOperator, NodeRequirement, NodeSelector,
     NodeSelectorTerm, PodSpec, Taint, TaintEffect, ZONE, is_zone_label,
 };
-use ostler_scaling::kubernetes::scheduler::fit::node_affinity::{Place, term_holds};
+use ostler_scaling::kubernetes::scheduler::fit::node_affinity::{SelectableNode, term_matches};
 use ostler_scaling::kubernetes::scheduler::fit::taints::first_untolerated;
 use ostler_workload_kubernetes::map::{self, PodFacts};
 use serde_json::Value;
@@ -29,7 +29,7 @@ use std::time::Duration;
 /// to reconcile the selected NodePools, and returns `Held` if that does not happen.
 pub(super) async fn check_placement(
     client: &Client,
-    selected: &Names,
+    selected: &NodePoolNames,
     old_node: &OldNode,
     timeout: Duration,
 ) -> Result<HandoverVerdict, KubeError> {
@@ -70,7 +70,7 @@ pub(super) async fn volume_affinities(client: &Client, pod: &PodFacts) -> Vec<No
     let claims: Api<PersistentVolumeClaim> = Api::namespaced(client.clone(), &pod.spec.namespace);
     let volumes: Api<PersistentVolume> = Api::all(client.clone());
     let mut selectors = Vec::new();
-    for claim in pod.claims.iter().filter(|claim| claim.made_with_pod.is_none()) {
+    for claim in pod.claims.iter().filter(|claim| claim.ephemeral_class.is_none()) {
         let claim = claims.get(&claim.name).await.ok();
         let Some(name) = claim.and_then(|claim| claim.spec?.volume_name) else { continue };
         let volume = volumes.get(&name).await.ok();
@@ -127,10 +127,10 @@ fn exhausted_resource(pool: &Value) -> Option<&str> {
     }
     let limits = pool["spec"]["limits"].as_object()?;
     ["cpu", "memory", "nodes"].into_iter().find(|resource| {
-        let used = quantity(resource, &text(&pool["status"]["resources"][*resource])).unwrap_or_default();
+        let used = parse_amount(resource, &text(&pool["status"]["resources"][*resource])).unwrap_or_default();
         limits
             .get(*resource)
-            .is_some_and(|limit| quantity(resource, &text(limit)).is_ok_and(|limit| used >= limit))
+            .is_some_and(|limit| parse_amount(resource, &text(limit)).is_ok_and(|limit| used >= limit))
     })
 }
 
@@ -154,7 +154,7 @@ fn can_match(pool: &Value, selector: &NodeSelector) -> bool {
 /// Whether a new node of the NodePool could meet a requirement of a pod or a volume.
 fn can_meet(pool: &Value, rule: &NodeRequirement) -> bool {
     let term = NodeSelectorTerm { requirements: vec![rule.clone()] };
-    let holds_with = |value: Option<&str>| term_holds(&term, &NewNode { value });
+    let holds_with = |value: Option<&str>| term_matches(&term, &NewNode { value });
     let Field::Label(key) = &rule.field else { return holds_with(None) };
     let key = if is_zone_label(key) { ZONE } else { Requirement::current_key(key) };
 
@@ -164,7 +164,7 @@ fn can_meet(pool: &Value, rule: &NodeRequirement) -> bool {
         items(&template["spec"]["requirements"]).filter_map(requirement::parse).collect();
     let fixed =
         if key == NODE_POOL { Some(name(pool)) } else { template["metadata"]["labels"][key].as_str() };
-    if let Some(values) = fixed.map(|value| vec![value]).or_else(|| listed(&pool_requirements, key)) {
+    if let Some(values) = fixed.map(|value| vec![value]).or_else(|| listed_values(&pool_requirements, key)) {
         return values.into_iter().any(|value| holds_with(Some(value)));
     }
 
@@ -177,7 +177,7 @@ fn can_meet(pool: &Value, rule: &NodeRequirement) -> bool {
         NodeOperator::In => {
             may_have_label
                 && key != HOSTNAME
-                && rule.values.iter().any(|value| allow(&pool_requirements, key, value))
+                && rule.values.iter().any(|value| requirements_allow(&pool_requirements, key, value))
         }
         NodeOperator::Exists | NodeOperator::Gt | NodeOperator::Lt => may_have_label,
         NodeOperator::NotIn | NodeOperator::DoesNotExist | NodeOperator::Unknown => holds_with(None),
@@ -190,7 +190,7 @@ struct NewNode<'a> {
     value: Option<&'a str>,
 }
 
-impl Place for NewNode<'_> {
+impl SelectableNode for NewNode<'_> {
     fn label(&self, _: &str) -> Option<&str> {
         self.value
     }
@@ -215,7 +215,7 @@ mod tests {
 
     fn reason(pool: &Value, mut pod: Value, volumes: &[NodeSelector]) -> Option<String> {
         pod["containers"] = json!([]);
-        let pod = map::pod(json!({"metadata": {"name": "web"}, "spec": pod}), map::Release::NEWEST);
+        let pod = map::parse_pod(json!({"metadata": {"name": "web"}, "spec": pod}), map::Release::NEWEST);
         why_no_launch(pool, &pod.expect("a valid pod").expect("a running pod").spec, volumes)
     }
 

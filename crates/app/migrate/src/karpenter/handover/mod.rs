@@ -19,17 +19,17 @@ mod switch;
 #[cfg(test)]
 mod tests;
 
-pub use switch::Names;
+pub use switch::NodePoolNames;
 
-use crate::common::handover::{Halt, Ostler, Reply, failed, ignore_not_found, section};
+use crate::common::handover::{HandoverError, OstlerClient, Reply, failed, ignore_not_found, section};
 use drain::DrainOutcome;
 use kube::api::{Api, DeleteParams, DynamicObject, ListParams};
 use kube::{Client, ResourceExt};
 use old_node::{OldNode, cordon};
 use ostler_kube_client::{Connection, KubeError};
-use ostler_model::counted;
-use ostler_model::kube::{HandoverQuestion, HandoverVerdict, NODE_POOL};
-use ostler_provider_nodeclaims::claim::{POOL_LABEL, kind};
+use ostler_model::kube::{HandoverRequest, HandoverVerdict, NODE_POOL};
+use ostler_model::pluralize;
+use ostler_provider_nodeclaims::claim::{POOL_LABEL, api_resource};
 use ostler_provider_nodeclaims::node_pool;
 use ostler_provider_nodeclaims::origin::NodePools;
 use serde_json::Value;
@@ -43,13 +43,13 @@ const NODE_WAIT_MIN: Duration = Duration::from_secs(60);
 const INTERRUPTED: &str = "interrupted";
 
 /// The advice after a handover that has failed and left NodePools stopped.
-pub const WAY_BACK: &str = "The NodePools are stopped, so Karpenter launches no nodes. To restore them, run `ostler handover --to-karpenter --keep-nodes`";
+pub const RESTORE_ADVICE: &str = "The NodePools are stopped, so Karpenter launches no nodes. To restore them, run `ostler handover --to-karpenter --keep-nodes`";
 
 /// The options of a handover that replaces the nodes.
 #[derive(Debug, Clone, Copy)]
 pub struct Handover {
     /// Whether the handover is from Ostler to Karpenter, instead of from Karpenter to Ostler.
-    pub is_back: bool,
+    pub is_to_karpenter: bool,
     /// Only stop or restore the NodePools, and drain no node.
     pub keep_nodes: bool,
     /// Also drain the nodes of NodePools that forbid consolidation.
@@ -64,11 +64,11 @@ pub struct Handover {
 #[derive(Debug, Default)]
 pub struct Outcome {
     /// The number of nodes that were removed.
-    pub retired: usize,
+    pub removed_count: usize,
     /// The old autoscaler's NodeClaims that still exist, each with the reason.
-    pub left: BTreeMap<String, String>,
+    pub remaining: BTreeMap<String, String>,
     /// Why the handover ended early. `None` if it has tried every node.
-    pub stopped: Option<String>,
+    pub abort_reason: Option<String>,
     /// Whether any NodePool is stopped, by this handover or an earlier one.
     pub has_stopped_pools: bool,
     /// The NodePools that have no autoscaler or two, each with the reason.
@@ -85,9 +85,9 @@ pub struct Outcome {
 struct Run<'a> {
     options: Handover,
     client: Client,
-    ostler: Ostler,
+    ostler: OstlerClient,
     /// The NodePools that are handed over.
-    selected: Names,
+    selected: NodePoolNames,
     /// Whether all of Ostler's nodes are drained, even those that belong to no NodePool.
     takes_all_nodes: bool,
     claims: Api<DynamicObject>,
@@ -110,17 +110,17 @@ impl Handover {
     pub async fn run(
         &self,
         connection: &Connection,
-        names: &Names,
+        names: &NodePoolNames,
         report: &dyn Fn(&str),
         interrupt: impl Future<Output = ()>,
-    ) -> Result<Outcome, Halt> {
+    ) -> Result<Outcome, HandoverError> {
         let client = connection.client()?;
         let mut run = Run {
             options: *self,
-            ostler: Ostler::of(&client, if self.keep_nodes { Duration::ZERO } else { self.timeout }),
-            selected: Names::new(),
-            takes_all_nodes: self.is_back && names.is_empty(),
-            claims: Api::all_with(client.clone(), &kind()),
+            ostler: OstlerClient::new(&client, if self.keep_nodes { Duration::ZERO } else { self.timeout }),
+            selected: NodePoolNames::new(),
+            takes_all_nodes: self.is_to_karpenter && names.is_empty(),
+            claims: Api::all_with(client.clone(), &api_resource()),
             client,
             report,
             outcome: Outcome::default(),
@@ -129,7 +129,9 @@ impl Handover {
         let interrupt = std::pin::pin!(interrupt);
         match run.hand_over(names, interrupt).await {
             Ok(()) => Ok(run.outcome),
-            Err(error) if run.outcome.has_stopped_pools => Err(Halt::Failed(format!("{error}. {WAY_BACK}"))),
+            Err(error) if run.outcome.has_stopped_pools => {
+                Err(HandoverError::Failed(format!("{error}. {RESTORE_ADVICE}")))
+            }
             Err(error) => Err(error),
         }
     }
@@ -137,37 +139,42 @@ impl Handover {
 
 impl Run<'_> {
     /// Runs all steps of the handover, and records their results in `self.outcome`.
-    async fn hand_over(&mut self, names: &Names, mut interrupt: Interrupt<'_>) -> Result<(), Halt> {
+    async fn hand_over(
+        &mut self,
+        names: &NodePoolNames,
+        mut interrupt: Interrupt<'_>,
+    ) -> Result<(), HandoverError> {
         let pools = switch::read(&self.client).await?;
         self.outcome.has_stopped_pools =
-            !self.options.is_back && pools.0.iter().any(node_pool::is_handed_over);
+            !self.options.is_to_karpenter && pools.0.iter().any(node_pool::is_handed_over);
 
         let prepared = tokio::select! {
             prepared = self.prepare(&pools, names) => prepared,
-            () = &mut interrupt => Err(Halt::Refused(INTERRUPTED.to_owned())),
+            () = &mut interrupt => Err(HandoverError::Refused(INTERRUPTED.to_owned())),
         };
         // A refusal is a normal outcome, which lists the nodes that are left. Only a failed API call is an error.
         match prepared {
             Ok(()) => {}
-            Err(Halt::Refused(why)) => {
-                self.outcome.stopped = Some(why);
+            Err(HandoverError::Refused(why)) => {
+                self.outcome.abort_reason = Some(why);
                 return Ok(self.finish(interrupt).await?);
             }
             Err(failed) => return Err(failed),
         }
 
         let initial_claims = self.old_claims().await?;
-        if self.options.is_back {
+        if self.options.is_to_karpenter {
             self.restore_node_pools().await?;
         } else {
             self.stop_node_pools().await?;
         }
 
-        while !self.options.keep_nodes && self.outcome.stopped.is_none() {
+        while !self.options.keep_nodes && self.outcome.abort_reason.is_none() {
             // If Ostler keeps creating claims, draining its nodes would never end.
             let claims = self.old_claims().await?;
-            if self.options.is_back && claims.keys().any(|claim| !initial_claims.contains_key(claim)) {
-                self.outcome.stopped = Some("Ostler is still launching nodes; stop it first".to_owned());
+            if self.options.is_to_karpenter && claims.keys().any(|claim| !initial_claims.contains_key(claim))
+            {
+                self.outcome.abort_reason = Some("Ostler is still launching nodes; stop it first".to_owned());
                 break;
             }
 
@@ -176,13 +183,13 @@ impl Run<'_> {
                 () = &mut interrupt => None,
             };
             match batch {
-                None => self.outcome.stopped = Some(INTERRUPTED.to_owned()),
+                None => self.outcome.abort_reason = Some(INTERRUPTED.to_owned()),
                 Some(batch) if batch.is_empty() => break,
                 Some(batch) => self.remove_batch(batch, &claims, interrupt.as_mut()).await?,
             }
         }
 
-        if self.options.is_back {
+        if self.options.is_to_karpenter {
             replacement::remove_protection(&self.client).await?;
         }
         Ok(self.finish(interrupt).await?)
@@ -190,26 +197,26 @@ impl Run<'_> {
 
     /// Selects the NodePools. If nodes will be drained, it also checks that Ostler is running (to take over) or has
     /// stopped (to give all NodePools back).
-    async fn prepare(&mut self, pools: &NodePools, names: &Names) -> Result<(), Halt> {
+    async fn prepare(&mut self, pools: &NodePools, names: &NodePoolNames) -> Result<(), HandoverError> {
         self.selected = switch::select(pools, names)?;
-        if self.options.is_back && pools.0.is_empty() {
-            return Err(Halt::Refused("there is no NodePool that could take over".to_owned()));
+        if self.options.is_to_karpenter && pools.0.is_empty() {
+            return Err(HandoverError::Refused("there is no NodePool that could take over".to_owned()));
         }
 
         self.outcome.is_partial =
-            self.options.is_back && !pools.names(node_pool::is_handed_over).is_subset(&self.selected);
+            self.options.is_to_karpenter && !pools.names(node_pool::is_handed_over).is_subset(&self.selected);
         if self.options.keep_nodes || self.outcome.is_partial {
             return Ok(());
         }
-        if self.options.is_back {
+        if self.options.is_to_karpenter {
             (self.report)("waiting for Ostler to stop");
-            return self.ostler.until_stopped().await;
+            return self.ostler.wait_until_stopped().await;
         }
 
         (self.report)("waiting for Ostler to answer");
-        let reply = self.ostler.send_to_any_node(&HandoverQuestion::default()).await?;
+        let reply = self.ostler.send_to_any_node(&HandoverRequest::default()).await?;
         if let HandoverVerdict::Held(why) = reply.verdict() {
-            return Err(Halt::Refused(why));
+            return Err(HandoverError::Refused(why));
         }
         if matches!(reply, Reply::NoNode) {
             (self.report)(
@@ -295,8 +302,11 @@ impl Run<'_> {
 
     /// Lists the old autoscaler's NodeClaims in the selected NodePools, by name.
     async fn old_claims(&self) -> Result<BTreeMap<String, DynamicObject>, KubeError> {
-        let selector =
-            if self.options.is_back { POOL_LABEL.to_owned() } else { format!("{NODE_POOL},!{POOL_LABEL}") };
+        let selector = if self.options.is_to_karpenter {
+            POOL_LABEL.to_owned()
+        } else {
+            format!("{NODE_POOL},!{POOL_LABEL}")
+        };
         let listed = self.claims.list(&ListParams::default().labels(&selector)).await;
         let listed = listed.map_err(failed("list the NodeClaims"))?;
         let is_selected = |claim: &DynamicObject| {
@@ -317,7 +327,7 @@ impl Run<'_> {
             if batch.len() == self.options.parallel {
                 break;
             }
-            if self.deleted.contains(name) || self.outcome.left.contains_key(name) {
+            if self.deleted.contains(name) || self.outcome.remaining.contains_key(name) {
                 continue;
             }
 
@@ -327,7 +337,7 @@ impl Run<'_> {
                 HandoverVerdict::Unplaced(why)
             } else if old_node.pods.is_empty() {
                 HandoverVerdict::Placed
-            } else if self.options.is_back {
+            } else if self.options.is_to_karpenter {
                 karpenter_check::check_placement(
                     &self.client,
                     &self.selected,
@@ -341,10 +351,10 @@ impl Run<'_> {
             match verdict {
                 HandoverVerdict::Placed => batch.push(old_node),
                 HandoverVerdict::Unplaced(why) => {
-                    self.outcome.left.insert(name.clone(), why);
+                    self.outcome.remaining.insert(name.clone(), why);
                 }
                 HandoverVerdict::Held(why) => {
-                    self.outcome.stopped = Some(why);
+                    self.outcome.abort_reason = Some(why);
                     return Ok(Vec::new());
                 }
             }
@@ -376,9 +386,9 @@ impl Run<'_> {
                 }
             }
             DrainOutcome::Refused(why) => {
-                self.outcome.left.extend(batch.into_iter().map(|old_node| (old_node.claim, why.clone())))
+                self.outcome.remaining.extend(batch.into_iter().map(|old_node| (old_node.claim, why.clone())))
             }
-            DrainOutcome::Failed(why) => self.outcome.stopped = Some(why),
+            DrainOutcome::Failed(why) => self.outcome.abort_reason = Some(why),
         }
         Ok(())
     }
@@ -399,7 +409,7 @@ impl Run<'_> {
             (self.report)(&format!("making room for the pods of {}", claim.name_any()));
         }
 
-        if !self.options.is_back {
+        if !self.options.is_to_karpenter {
             match ostler_check::launch_replacements(&self.ostler.with_timeout(timeout), batch).await? {
                 HandoverVerdict::Placed => {}
                 HandoverVerdict::Unplaced(why) => return Ok(DrainOutcome::Refused(why)),
@@ -413,7 +423,7 @@ impl Run<'_> {
             (self.report)(&format!(
                 "draining {}, which has {}",
                 old_node.claim,
-                counted(old_node.pods.len(), "pod")
+                pluralize(old_node.pods.len(), "pod")
             ));
         }
         drain::drain(&self.client, &self.options, batch).await
@@ -423,7 +433,7 @@ impl Run<'_> {
     async fn finish(&mut self, mut interrupt: Interrupt<'_>) -> Result<(), KubeError> {
         let deadline = Instant::now() + self.options.timeout;
         let mut remaining = self.old_claims().await?;
-        while self.outcome.stopped.is_none()
+        while self.outcome.abort_reason.is_none()
             && Instant::now() < deadline
             && remaining.keys().any(|claim| self.deleted.contains(claim))
         {
@@ -434,12 +444,13 @@ impl Run<'_> {
             remaining = self.old_claims().await?;
         }
 
-        self.outcome.retired = self.deleted.iter().filter(|claim| !remaining.contains_key(*claim)).count();
-        self.outcome.left.retain(|claim, _| remaining.contains_key(claim));
+        self.outcome.removed_count =
+            self.deleted.iter().filter(|claim| !remaining.contains_key(*claim)).count();
+        self.outcome.remaining.retain(|claim, _| remaining.contains_key(claim));
         for claim in remaining.into_keys() {
             let why =
                 if self.deleted.contains(&claim) { "Karpenter is still deleting it" } else { "not drained" };
-            self.outcome.left.entry(claim).or_insert_with(|| why.to_owned());
+            self.outcome.remaining.entry(claim).or_insert_with(|| why.to_owned());
         }
         Ok(())
     }

@@ -1,14 +1,14 @@
 //! Asks the running Ostler whether it has room for the pods of Karpenter's nodes, and has it launch the missing nodes.
 
 use super::old_node::OldNode;
-use crate::common::handover::{Ostler, Reply};
+use crate::common::handover::{OstlerClient, Reply};
 use ostler_kube_client::KubeError;
 use ostler_model::NodeId;
-use ostler_model::kube::{HandoverQuestion, HandoverVerdict};
+use ostler_model::kube::{HandoverRequest, HandoverVerdict};
 
 /// Whether Ostler could place the pods of a node, together with those of the nodes that are already in the batch.
 pub(super) async fn check_placement(
-    ostler: &Ostler,
+    ostler: &OstlerClient,
     old_node: &OldNode,
     batch: &[OldNode],
 ) -> Result<HandoverVerdict, KubeError> {
@@ -18,13 +18,13 @@ pub(super) async fn check_placement(
 
 /// Has Ostler launch the nodes that the batch's pods will need, and waits until those are ready.
 pub(super) async fn launch_replacements(
-    ostler: &Ostler,
+    ostler: &OstlerClient,
     batch: &[OldNode],
 ) -> Result<HandoverVerdict, KubeError> {
     let Some(node) = batch.iter().filter(|old_node| !old_node.pods.is_empty()).find_map(OldNode::name) else {
         return Ok(HandoverVerdict::Placed);
     };
-    let request = HandoverQuestion { launches_first: true, ..request_for(batch.iter()) };
+    let request = HandoverRequest { launches_first: true, ..request_for(batch.iter()) };
 
     Ok(match ostler.send(&node, &request).await? {
         Reply::TimedOut(_) => {
@@ -34,9 +34,9 @@ pub(super) async fn launch_replacements(
     })
 }
 
-fn request_for<'o>(nodes: impl Iterator<Item = &'o OldNode>) -> HandoverQuestion {
-    HandoverQuestion {
+fn request_for<'o>(nodes: impl Iterator<Item = &'o OldNode>) -> HandoverRequest {
+    HandoverRequest {
         nodes: nodes.filter_map(OldNode::name).map(NodeId::new).collect(),
-        ..HandoverQuestion::default()
+        ..HandoverRequest::default()
     }
 }

@@ -43,7 +43,7 @@ pub(super) async fn all_on_node(client: &Client, node: &str) -> Result<Vec<Pod>,
 /// not overlook it.
 pub(super) fn must_move(pod: &Pod) -> bool {
     match facts(pod) {
-        Ok(Some(facts)) => facts.for_a_drain(None).pod.is_movable(),
+        Ok(Some(facts)) => facts.to_drain_pod(None).pod.is_movable(),
         Ok(None) => false,
         Err(_) => true,
     }
@@ -57,7 +57,7 @@ pub(super) fn facts(pod: &Pod) -> Result<Option<PodFacts>, String> {
     if controller(&pod).is_none_or(|owner| owner.kind != "Node") {
         pod.annotations_mut().retain(|key, _| !MIRROR_ANNOTATIONS.contains(&key.as_str()));
     }
-    map::pod(json!(pod), Release::NEWEST)
+    map::parse_pod(json!(pod), Release::NEWEST)
 }
 
 /// Builds the cluster state from which the evictor counts the ready replicas of each app.
@@ -79,7 +79,7 @@ pub(super) async fn add_budgets(client: &Client, namespaces: &BTreeSet<String>, 
         let api = Api::<PodDisruptionBudget>::namespaced(client.clone(), namespace);
         let Ok(budgets) = api.list(&ListParams::default()).await else { continue };
         for budget in budgets {
-            cluster.budgets.set(key(&budget), Ok(map::budget(json!(budget)).ok()));
+            cluster.budgets.set(key(&budget), Ok(map::parse_budget(json!(budget)).ok()));
         }
     }
 }

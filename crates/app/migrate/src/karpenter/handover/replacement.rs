@@ -8,9 +8,9 @@ use super::{POLL_INTERVAL, failed, ignore_not_found};
 use k8s_openapi::api::core::v1::Node;
 use kube::api::{Api, DynamicObject, ListParams, Patch, PatchParams, PostParams};
 use kube::{Client, ResourceExt};
-use ostler_kube_client::{KubeError, condition, list_all, object_name, status};
+use ostler_kube_client::{KubeError, condition, list_all, object_name, status_code};
 use ostler_model::kube::{CAPACITY_TYPE, CONVERTED_FROM, INSTANCE_TYPE, NODE_POOL, ZONE};
-use ostler_provider_nodeclaims::claim::{DO_NOT_DISRUPT, kind};
+use ostler_provider_nodeclaims::claim::{DO_NOT_DISRUPT, api_resource};
 use ostler_provider_nodeclaims::node_pool::{self, HASH, HASH_VERSION};
 use ostler_provider_nodeclaims::origin::NodePools;
 use serde_json::json;
@@ -26,14 +26,14 @@ pub(super) async fn launch(
     old_claims: &[&DynamicObject],
     deadline: Instant,
 ) -> Result<bool, KubeError> {
-    let claims: Api<DynamicObject> = Api::all_with(client.clone(), &kind());
+    let claims: Api<DynamicObject> = Api::all_with(client.clone(), &api_resource());
     let pools = NodePools::read(client).await.map_err(failed("list the NodePools"))?;
 
     let mut created = Vec::new();
     for claim in old_claims.iter().filter_map(|old_claim| build_replacement(old_claim, &pools)) {
         // A conflict (409) means that an earlier run has created the claim.
         match claims.create(&PostParams::default(), &claim).await {
-            Err(error) if status(&error) != Some(409) => {}
+            Err(error) if status_code(&error) != Some(409) => {}
             _ => created.push(claim.name_any()),
         }
     }
@@ -55,7 +55,7 @@ pub(super) async fn launch(
 
 /// Removes `do-not-disrupt` from all replacements, including those of an earlier handover that was killed.
 pub(super) async fn remove_protection(client: &Client) -> Result<(), KubeError> {
-    let claims: Api<DynamicObject> = Api::all_with(client.clone(), &kind());
+    let claims: Api<DynamicObject> = Api::all_with(client.clone(), &api_resource());
     let nodes: Api<Node> = Api::all(client.clone());
     let params = PatchParams::default();
     let patch = Patch::Merge(json!({"metadata": {"annotations": {AWAITS_PODS: null, DO_NOT_DISRUPT: null}}}));
@@ -110,7 +110,7 @@ fn build_replacement(old_claim: &DynamicObject, pools: &NodePools) -> Option<Dyn
         metadata["annotations"][DO_NOT_DISRUPT] = "true".into();
     }
 
-    claim["apiVersion"] = kind().api_version.into();
-    claim["kind"] = kind().kind.into();
+    claim["apiVersion"] = api_resource().api_version.into();
+    claim["kind"] = api_resource().kind.into();
     serde_json::from_value(claim).ok()
 }

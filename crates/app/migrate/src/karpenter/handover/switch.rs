@@ -2,7 +2,7 @@
 //! exactly one autoscaler afterwards.
 
 use super::POLL_INTERVAL;
-use crate::common::handover::{Coverage, Halt, Ostler, Reply, failed, section};
+use crate::common::handover::{Coverage, HandoverError, OstlerClient, Reply, failed, section};
 use crate::karpenter::handover::stop;
 use kube::api::DynamicObject;
 use kube::{Client, ResourceExt};
@@ -17,7 +17,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 /// Names of NodePools.
-pub type Names = BTreeSet<String>;
+pub type NodePoolNames = BTreeSet<String>;
 /// The objects that have no autoscaler or two, such as `nodepool/general`, each with the reason.
 pub(super) type Problems = BTreeMap<String, String>;
 
@@ -30,7 +30,7 @@ pub(super) struct Restored {
     /// The merge patch of each NodePool that was changed.
     pub(super) patches: BTreeMap<String, Value>,
     /// The NodePools whose saved budgets are lost.
-    pub(super) without_budgets: Names,
+    pub(super) without_budgets: NodePoolNames,
     /// The first patch that has failed. The other NodePools were still restored.
     pub(super) failure: Option<KubeError>,
 }
@@ -41,12 +41,14 @@ pub(super) async fn read(client: &Client) -> Result<NodePools, KubeError> {
 }
 
 /// Resolves the names on the command line: all NodePools if there are none. Fails if a named NodePool does not exist.
-pub(super) fn select(pools: &NodePools, names: &Names) -> Result<Names, Halt> {
+pub(super) fn select(pools: &NodePools, names: &NodePoolNames) -> Result<NodePoolNames, HandoverError> {
     let existing = pools.names(|_| true);
     if let Some(unknown) = names.difference(&existing).next() {
         let others =
             if existing.is_empty() { "none".to_owned() } else { Vec::from_iter(existing.clone()).join(", ") };
-        return Err(Halt::Refused(format!("there is no NodePool {unknown:?}. The cluster has {others}")));
+        return Err(HandoverError::Refused(format!(
+            "there is no NodePool {unknown:?}. The cluster has {others}"
+        )));
     }
     Ok(if names.is_empty() { existing } else { names.clone() })
 }
@@ -63,7 +65,7 @@ pub(super) fn node_pool_name(claim: &DynamicObject) -> &str {
 /// Stops the selected NodePools, and returns the lines that show their patches to GitOps users.
 ///
 /// The NodePools are read again, because someone may have edited them while the command was waiting.
-pub(super) async fn stop(client: &Client, selected: &Names) -> Result<Vec<String>, KubeError> {
+pub(super) async fn stop(client: &Client, selected: &NodePoolNames) -> Result<Vec<String>, KubeError> {
     let mut patches = BTreeMap::new();
     for pool in read(client).await?.with_names(selected) {
         stop::stop(client, pool).await?;
@@ -73,7 +75,7 @@ pub(super) async fn stop(client: &Client, selected: &Names) -> Result<Vec<String
 }
 
 /// Restores the known settings of each selected NodePool. [`verify_karpenter_took_over`] reports the unknown ones.
-pub(super) async fn restore(client: &Client, selected: &Names) -> Result<Restored, KubeError> {
+pub(super) async fn restore(client: &Client, selected: &NodePoolNames) -> Result<Restored, KubeError> {
     let mut restored = Restored::default();
     for pool in read(client).await?.with_names(selected) {
         if node_pool::has_lost_budgets(pool) {
@@ -113,8 +115,8 @@ pub(super) fn problem(node_pool: &str, why: impl Into<String>) -> (String, Strin
 /// Returns the selected NodePools for which Ostler is not the only autoscaler. It first waits for Ostler to observe
 /// that they are stopped, which takes seconds.
 pub(super) async fn verify_ostler_took_over(
-    ostler: &Ostler,
-    selected: &Names,
+    ostler: &OstlerClient,
+    selected: &NodePoolNames,
 ) -> Result<Problems, KubeError> {
     let reply = ostler.poll_coverage(|coverage| coverage.suspended.is_disjoint(selected)).await?;
     let pools = read(ostler.client()).await?;
@@ -148,7 +150,7 @@ fn why_not_with_ostler(pool: &Value, reply: &Reply) -> Option<String> {
 /// reconcile them.
 pub(super) async fn verify_karpenter_took_over(
     client: &Client,
-    selected: &Names,
+    selected: &NodePoolNames,
     restored: &Restored,
     timeout: Duration,
 ) -> Result<Problems, KubeError> {
@@ -186,14 +188,14 @@ fn why_not_with_karpenter(pool: &Value, restored: &Restored) -> Option<String> {
 pub(super) struct OstlerState {
     pub(super) is_running: bool,
     /// The restored NodePools that Ostler still scales.
-    pub(super) contested: Names,
+    pub(super) contested: NodePoolNames,
     /// The contested NodePools or, if Ostler does not run, the NodePools that are still handed over to it.
     pub(super) problems: Problems,
 }
 
 impl OstlerState {
     /// Checks whether Ostler runs. If it does, this waits for it to suspend its pools for the restored NodePools.
-    pub(super) async fn check(ostler: &Ostler, restored: &Names) -> Result<Self, KubeError> {
+    pub(super) async fn check(ostler: &OstlerClient, restored: &NodePoolNames) -> Result<Self, KubeError> {
         let pools = read(ostler.client()).await?;
         let handed_over = pools.names(node_pool::is_handed_over);
         if !ostler.is_running().await? {
@@ -217,7 +219,7 @@ impl OstlerState {
 /// Waits until Karpenter has reconciled the selected NodePools or the timeout has passed, and returns all NodePools.
 pub(super) async fn wait_until_reconciled(
     client: &Client,
-    selected: &Names,
+    selected: &NodePoolNames,
     timeout: Duration,
 ) -> Result<NodePools, KubeError> {
     let deadline = Instant::now() + timeout;

@@ -122,8 +122,13 @@ impl Fixture {
         let claim = json!({"metadata": {"name": "claim"}, "status": {"nodeName": "old"}});
         let claim = serde_json::from_value(claim).expect("a claim");
         let old_node = OldNode::read(&client, &claim).await.expect("the node");
-        let options =
-            Handover { is_back, keep_nodes: false, all: true, parallel: 1, timeout: Duration::from_secs(2) };
+        let options = Handover {
+            is_to_karpenter: is_back,
+            keep_nodes: false,
+            all: true,
+            parallel: 1,
+            timeout: Duration::from_secs(2),
+        };
         Self { cluster, client, options, claim, old_node }
     }
 

@@ -5,7 +5,7 @@
 //! zone that helps the most pod specs.
 
 use super::{ExpectedNode, NodePredictor};
-use crate::attempts::{LaunchFault, TRIALS};
+use crate::attempts::{LaunchFault, TRIAL_BACKOFF};
 use crate::draft::Draft;
 use crate::kubernetes::zones::{depends_on_zone, known_zones, pending_specs, zone_of};
 use alloc::collections::{BTreeMap, BTreeSet};
@@ -14,7 +14,7 @@ use alloc::vec::Vec;
 use core::cmp::Reverse;
 use ostler_model::kube::{Cluster, KubeNode, KubePolicy, ZONE, ZoneLabels, is_zone_label};
 use ostler_model::{NodeId, Offering, OfferingId, OfferingIx, SpecIx};
-use ostler_scaling::kubernetes::scheduler::ledger::Ledger;
+use ostler_scaling::kubernetes::scheduler::cluster::SimulatedCluster;
 
 const REGION: &str = "topology.kubernetes.io/region";
 /// The number of zones that a node group is assumed to span at most.
@@ -33,7 +33,7 @@ pub(super) fn guess_zones(
 
     let zonal_specs: Vec<SpecIx> = pending_specs(cluster)
         .filter(|(_, spec)| {
-            depends_on_zone(spec) && !policy.is_expendable(spec) && policy.follows_scheduler(&spec.scheduler)
+            depends_on_zone(spec) && !policy.is_expendable(spec) && policy.serves_scheduler(&spec.scheduler)
         })
         .map(|(index, _)| index)
         .collect();
@@ -41,7 +41,7 @@ pub(super) fn guess_zones(
         return BTreeMap::new();
     }
 
-    let zone_labels = ZoneLabels::of(cluster);
+    let zone_labels = ZoneLabels::from_cluster(cluster);
     ZoneSearch { draft, predictor, policy, cluster, zonal_specs, zone_labels, zones: known_zones(cluster) }
         .run()
 }
@@ -67,7 +67,7 @@ impl<'a> ZoneSearch<'a, '_> {
     fn run(&self) -> BTreeMap<OfferingId, Arc<str>> {
         let offerings = &self.draft.snapshot.offerings;
         let fitting_without_guess = self.fitting_specs(offerings.iter().map(|offering| (offering, None)));
-        let limits = self.draft.supply(|_| true);
+        let limits = self.draft.launch_limits(|_| true);
 
         // Find the specs that can get a node without a guess, and the offerings that help no spec without one.
         let mut served = BTreeSet::new();
@@ -75,7 +75,7 @@ impl<'a> ZoneSearch<'a, '_> {
         for ((index, offering), fitting) in OfferingIx::enumerate(offerings).zip(fitting_without_guess) {
             if fitting.is_empty() && provider_chooses_zone(offering) {
                 candidates.extend(self.possible_zones(offering).into_iter().map(|zone| (offering, zone)));
-            } else if self.draft.is_open(offering) && limits.left(index) > 0 {
+            } else if self.draft.can_launch(offering) && limits.remaining(index) > 0 {
                 served.extend(fitting);
             }
         }
@@ -115,14 +115,14 @@ impl<'a> ZoneSearch<'a, '_> {
         }
 
         // Add one node at a time, since each could change the topology that the others are tested against.
-        let mut simulated = Ledger::new(self.cluster, self.policy);
+        let mut simulated = SimulatedCluster::new(self.cluster, self.policy);
         let mut fitting = Vec::new();
         for template in &templates {
-            let checkpoint = simulated.mark();
+            let checkpoint = simulated.checkpoint();
             let node = simulated.add_node(template);
             fitting
                 .push(self.zonal_specs.iter().copied().filter(|&spec| simulated.fits(spec, node)).collect());
-            simulated.back_to(checkpoint);
+            simulated.revert(checkpoint);
         }
         fitting
     }
@@ -158,7 +158,7 @@ impl<'a> ZoneSearch<'a, '_> {
         self.draft.memory.attempts.with_fault(LaunchFault::Unusable).any(|suspect| {
             let excess_failures = suspect.failures.saturating_sub(TYPICAL_ZONE_COUNT as u32 - 1);
             suspect.has_failed(offering)
-                && self.draft.snapshot.now < suspect.at + TRIALS.after(excess_failures)
+                && self.draft.snapshot.now < suspect.at + TRIAL_BACKOFF.delay_after(excess_failures)
         })
     }
 
@@ -180,7 +180,7 @@ impl<'a> ZoneSearch<'a, '_> {
     /// nodes would probably do the same.
     fn keeps_landing_in_useless_zone(&self, nodes: &[&KubeNode]) -> bool {
         let pods = &self.cluster.pods;
-        let pending = pods.iter().filter(|pod| pod.waits() && self.zonal_specs.contains(&pod.spec));
+        let pending = pods.iter().filter(|pod| pod.is_pending() && self.zonal_specs.contains(&pod.spec));
         let pending_since = pending.map(|pod| pod.created_at).min().unwrap_or_default();
 
         let mut zone_by_empty_node: BTreeMap<&NodeId, Option<&str>> = nodes
@@ -188,7 +188,7 @@ impl<'a> ZoneSearch<'a, '_> {
             .filter(|node| node.created_at >= pending_since)
             .map(|node| (&node.id, zone_of(node)))
             .collect();
-        for node in pods.iter().filter(|pod| !pod.is_of_node()).filter_map(|pod| pod.node.as_ref()) {
+        for node in pods.iter().filter(|pod| !pod.is_daemon_or_mirror()).filter_map(|pod| pod.node.as_ref()) {
             zone_by_empty_node.remove(node);
         }
 

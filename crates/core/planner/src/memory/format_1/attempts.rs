@@ -5,7 +5,7 @@
 use super::is_default;
 use crate::attempts::attributes::Attributes;
 use crate::attempts::{Attempt, FailedAttempts, LaunchFault, Suspect};
-use crate::memory::{OfferingMemory, Smaller};
+use crate::memory::{OfferingMemory, SizeShortfall};
 use crate::supply::health::Shortage;
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
@@ -25,7 +25,7 @@ pub(super) struct StoredOffering {
     #[serde(default, skip_serializing_if = "is_default")]
     late: u32,
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    smaller: Option<Smaller>,
+    smaller: Option<SizeShortfall>,
     timed_out_at: Option<Timestamp>,
     pending_unneeded_since: Option<Timestamp>,
 }
@@ -79,7 +79,13 @@ struct PoolAttempt {
 impl From<StoredOffering> for OfferingMemory {
     fn from(stored: StoredOffering) -> Self {
         let StoredOffering { shortage, late, smaller, timed_out_at, pending_unneeded_since, .. } = stored;
-        Self { shortage, late, smaller, timed_out_at, pending_unneeded_since }
+        Self {
+            shortage,
+            timeout_doublings: late,
+            size_shortfall: smaller,
+            timed_out_at,
+            pending_unneeded_since,
+        }
     }
 }
 
@@ -89,7 +95,17 @@ pub(super) fn to_stored_offerings(
     attempts: &FailedAttempts,
 ) -> BTreeMap<OfferingId, StoredOffering> {
     let mut stored_offerings = BTreeMap::new();
-    for (id, OfferingMemory { shortage, late, smaller, timed_out_at, pending_unneeded_since }) in offerings {
+    for (
+        id,
+        OfferingMemory {
+            shortage,
+            timeout_doublings: late,
+            size_shortfall: smaller,
+            timed_out_at,
+            pending_unneeded_since,
+        },
+    ) in offerings
+    {
         let stored = StoredOffering {
             shortage,
             late,
@@ -126,7 +142,7 @@ pub(super) fn to_stored_offerings(
 pub(super) fn to_stored_trials(attempts: &FailedAttempts) -> BTreeMap<PoolName, Trials> {
     attempts
         .with_fault(LaunchFault::Unusable)
-        .filter_map(|suspect| attempts.on_trial(&suspect.pool))
+        .filter_map(|suspect| attempts.trial_suspect(&suspect.pool))
         .map(|suspect| (suspect.pool.clone(), Trials { at: suspect.at, in_a_row: suspect.in_a_row }))
         .collect()
 }
@@ -178,7 +194,7 @@ impl super::StoredMemory {
             attributes: stored.attributes.clone(),
             round: backoff.rounds,
             batch: stored.serial.saturating_add(1),
-            ..Attempt::of(&self.offering_or_placeholder(&stored.offering), backoff.at)
+            ..Attempt::new(&self.offering_or_placeholder(&stored.offering), backoff.at)
         };
         let fault = if backoff.during_startup { LaunchFault::Crashed } else { LaunchFault::Refused };
         Suspect {
@@ -202,7 +218,7 @@ impl super::StoredMemory {
     ) -> Suspect {
         let offering = self.offering_or_placeholder(id);
         let failed =
-            alloc::vec![Attempt { batch: self.serial.saturating_add(1), ..Attempt::of(&offering, at) }];
+            alloc::vec![Attempt { batch: self.serial.saturating_add(1), ..Attempt::new(&offering, at) }];
         Suspect {
             in_a_row,
             failures: in_a_row,
@@ -214,7 +230,7 @@ impl super::StoredMemory {
 
     /// The remembered configuration of the offering, or an empty offering with this id.
     fn offering_or_placeholder(&self, id: &OfferingId) -> Offering {
-        let unknown = || Offering::new(id.clone(), Pool::named(id.presumed_pool()).into());
+        let unknown = || Offering::new(id.clone(), Pool::from_name(id.presumed_pool()).into());
         self.known_pools.get(id).cloned().unwrap_or_else(unknown)
     }
 }

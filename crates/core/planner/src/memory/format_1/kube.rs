@@ -3,19 +3,19 @@
 
 use super::retired::{Consolidation, Retired};
 use crate::evidence::partition::Partition;
-use crate::headroom::Growth;
+use crate::headroom::GrowthHistory;
 use crate::memory::unneeded::TimerState;
 use crate::memory::{
-    ActiveChange, FailedDrains, KubeMemory, LastMove, Learned, NodeMemory, Nodes, NotTaken, TakenTurn,
-    UnneededTimer,
+    ActiveChange, FailedDrains, KubeMemory, LastMove, LearnedNode, NodeMemory, Nodes, ScanProgress,
+    UnneededTimer, UnscheduledPods,
 };
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::sync::Arc;
 use alloc::vec::Vec;
-use ostler_model::kube::{Disruption, PodSpec};
+use ostler_model::kube::{PodSpec, RecentDrain};
 use ostler_model::{InstanceId, Millis, NodeId, OfferingId, Resources, Timestamp};
 use ostler_scaling::kubernetes::overspend::Overspend;
-use ostler_scaling::kubernetes::problem::Seats;
+use ostler_scaling::kubernetes::types::PlannedPlacements;
 use serde::{Deserialize, Serialize};
 
 /// A [`KubeMemory`] in the store. Most fields are documented at their counterparts in that type and in [`NodeMemory`].
@@ -51,10 +51,10 @@ pub(in crate::memory) struct StoredKube {
     failed_drains: BTreeMap<NodeId, FailedDrains>,
     /// [`KubeMemory::recent_drains`].
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    disruptions: Vec<Disruption>,
-    learned: BTreeMap<OfferingId, Learned>,
+    disruptions: Vec<RecentDrain>,
+    learned: BTreeMap<OfferingId, LearnedNode>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    not_taken: Vec<NotTaken>,
+    not_taken: Vec<UnscheduledPods>,
     /// [`KubeMemory::changes`], including plain removals.
     replacing: Vec<StoredChange>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -67,11 +67,11 @@ pub(in crate::memory) struct StoredKube {
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     moves: BTreeMap<Arc<str>, Arc<str>>,
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    seats: BTreeMap<InstanceId, Seats>,
-    #[serde(default, skip_serializing_if = "Growth::is_empty")]
-    growth: Growth<PodSpec>,
+    seats: BTreeMap<InstanceId, PlannedPlacements>,
+    #[serde(default, skip_serializing_if = "GrowthHistory::is_empty")]
+    growth: GrowthHistory<PodSpec>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    turn: Option<TakenTurn>,
+    turn: Option<ScanProgress>,
 }
 
 #[derive(PartialEq, Serialize, Deserialize)]
@@ -136,7 +136,7 @@ impl From<KubeMemory> for StoredKube {
             unready_since: values_by_node(nodes, |node| node.unready_since),
             broken_since: values_by_node(nodes, |node| node.broken_since),
             released_at: values_by_node(nodes, |node| node.released_at),
-            devices: values_by_node(nodes, |node| node.most_devices.clone()),
+            devices: values_by_node(nodes, |node| node.peak_devices.clone()),
             drain_failed: values_by_node(nodes, |node| node.drain_failed_at),
             failed_drains: values_by_node(nodes, |node| node.failed_drains),
             consolidation: kube.retired.consolidation,
@@ -146,12 +146,12 @@ impl From<KubeMemory> for StoredKube {
             healed_at: kube.healed_at,
             disruptions: kube.recent_drains,
             learned: kube.learned,
-            not_taken: kube.not_taken,
+            not_taken: kube.unscheduled_pods,
             replacing: to_stored_changes(kube.changes, &moves),
             moves,
-            seats: kube.seats,
+            seats: kube.planned_placements,
             growth: kube.growth,
-            turn: kube.turn,
+            turn: kube.last_scan,
         }
     }
 }
@@ -179,7 +179,7 @@ impl From<StoredKube> for KubeMemory {
         nodes.set_all(|node| &mut node.unready_since, stored.unready_since);
         nodes.set_all(|node| &mut node.broken_since, stored.broken_since);
         nodes.set_all(|node| &mut node.released_at, stored.released_at);
-        nodes.set_all(|node| &mut node.most_devices, stored.devices);
+        nodes.set_all(|node| &mut node.peak_devices, stored.devices);
         nodes.set_all(|node| &mut node.drain_failed_at, stored.drain_failed);
         nodes.set_all(|node| &mut node.failed_drains, stored.failed_drains);
 
@@ -194,11 +194,11 @@ impl From<StoredKube> for KubeMemory {
             healed_at: stored.healed_at,
             recent_drains: stored.disruptions,
             learned: stored.learned,
-            not_taken: stored.not_taken,
+            unscheduled_pods: stored.not_taken,
             changes: from_stored_changes(stored.replacing, stored.moves),
-            seats: stored.seats,
+            planned_placements: stored.seats,
             growth: stored.growth,
-            turn: stored.turn,
+            last_scan: stored.turn,
         }
     }
 }

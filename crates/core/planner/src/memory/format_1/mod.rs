@@ -13,18 +13,18 @@ pub(crate) use retired::Retired;
 pub(super) use kube::StoredKube;
 
 use super::{
-    Identity, Idle, LastLaunch, Memory, PassedOver, PolarsMemory, RayMemory, RefusedRequest, Retries, Timers,
-    Underused,
+    Identity, Idle, LastLaunch, Memory, PolarsMemory, RayMemory, RefusedRequest, Retries, Timers, Underused,
+    UnscheduledTasks,
 };
 use crate::action::Overrides;
 use crate::attempts::FailedAttempts;
-use crate::headroom::Growth;
+use crate::headroom::GrowthHistory;
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::string::String;
 use alloc::vec::Vec;
 use attempts::{PoolBackoff, StoredOffering, Trials};
 use ostler_model::{
-    ClusterMark, InstanceId, NodeId, Offering, OfferingId, PoolName, PoolRef, Shape, Spending, Target,
+    ClusterMark, InstanceId, MonthlySpend, NodeId, Offering, OfferingId, PoolName, PoolRef, Shape, Target,
 };
 use serde::{Deserialize, Serialize};
 
@@ -56,7 +56,7 @@ pub(super) struct StoredMemory {
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     known_pools: BTreeMap<OfferingId, Offering>,
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    measured: BTreeMap<OfferingId, crate::ray::sizes::Measured>,
+    measured: BTreeMap<OfferingId, crate::ray::sizes::MeasuredSize>,
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     needed: BTreeSet<NodeId>,
     #[serde(default, skip_serializing_if = "Timers::is_empty")]
@@ -64,18 +64,18 @@ pub(super) struct StoredMemory {
     #[serde(default, skip_serializing_if = "Timers::is_empty")]
     unneeded_since: Timers<InstanceId>,
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    passed_over: BTreeMap<NodeId, PassedOver>,
+    passed_over: BTreeMap<NodeId, UnscheduledTasks>,
     #[serde(default, skip_serializing_if = "Retries::is_empty")]
     task_retries: Retries,
     #[serde(default, skip_serializing_if = "Timers::is_empty")]
     fragmented_since: Timers<NodeId>,
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     underused: BTreeMap<NodeId, Underused>,
-    #[serde(default, skip_serializing_if = "Growth::is_empty")]
-    growth: Growth<Shape>,
+    #[serde(default, skip_serializing_if = "GrowthHistory::is_empty")]
+    growth: GrowthHistory<Shape>,
     missing_since: Timers<InstanceId>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    spending: Option<Spending>,
+    spending: Option<MonthlySpend>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     idle: Option<Idle>,
     #[serde(default, skip_serializing_if = "Timers::is_empty")]
@@ -116,13 +116,13 @@ impl From<Memory> for StoredMemory {
             pool_backoffs: Vec::new(),
             trials: attempts::to_stored_trials(&memory.attempts),
             attempts: if writes_attempts { Some(memory.attempts) } else { None },
-            on_trial: memory.on_trial,
+            on_trial: memory.trial_instance,
             known_pools: memory.known_offerings,
             measured: memory.ray.measured,
             needed: memory.ray.needed,
             needed_until: memory.ray.needed_until,
             unneeded_since: memory.ray.unneeded_since,
-            passed_over: memory.ray.passed_over,
+            passed_over: memory.ray.unscheduled_tasks,
             task_retries: memory.ray.task_retries,
             fragmented_since: memory.ray.fragmented_since,
             underused: memory.ray.underused,
@@ -130,11 +130,11 @@ impl From<Memory> for StoredMemory {
             missing_since: memory.missing_since,
             spending: memory.spending,
             idle: memory.ray.idle,
-            announced: memory.announced,
+            announced: memory.interruption_notices,
             reported: memory.reported,
             overrides: memory.overrides,
             target: memory.polars.target,
-            found: memory.polars.found,
+            found: memory.polars.initial_workers,
             refused: memory.polars.refused,
             last_launch: memory.last_launch,
             kube: memory.kube.into(),
@@ -154,11 +154,11 @@ impl From<StoredMemory> for Memory {
             identity: stored.identity,
             offerings: stored.pools.into_iter().map(|(id, offering)| (id, offering.into())).collect(),
             attempts,
-            on_trial: stored.on_trial,
+            trial_instance: stored.on_trial,
             known_offerings: stored.known_pools,
             missing_since: stored.missing_since,
             spending: stored.spending,
-            announced: stored.announced,
+            interruption_notices: stored.announced,
             reported: stored.reported,
             overrides: stored.overrides,
             last_launch: stored.last_launch,
@@ -167,14 +167,18 @@ impl From<StoredMemory> for Memory {
                 needed: stored.needed,
                 needed_until: stored.needed_until,
                 unneeded_since: stored.unneeded_since,
-                passed_over: stored.passed_over,
+                unscheduled_tasks: stored.passed_over,
                 task_retries: stored.task_retries,
                 fragmented_since: stored.fragmented_since,
                 underused: stored.underused,
                 growth: stored.growth,
                 idle: stored.idle,
             },
-            polars: PolarsMemory { target: stored.target, found: stored.found, refused: stored.refused },
+            polars: PolarsMemory {
+                target: stored.target,
+                initial_workers: stored.found,
+                refused: stored.refused,
+            },
             kube: stored.kube.into(),
         }
     }

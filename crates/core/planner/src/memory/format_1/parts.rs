@@ -7,10 +7,10 @@ use crate::attempts::attributes::Attributes;
 use crate::attempts::{Attempt, FailedAttempts, LaunchFault, Suspect};
 use crate::evidence::partition::Partition;
 use crate::memory::{
-    FailedDrains, Identity, Idle, LastLaunch, LastMove, Learned, NotTaken, PassedOver, RefusedRequest,
-    Smaller, TakenTurn,
+    FailedDrains, Identity, Idle, LastLaunch, LastMove, LearnedNode, RefusedRequest, ScanProgress,
+    SizeShortfall, UnscheduledPods, UnscheduledTasks,
 };
-use crate::ray::sizes::Measured;
+use crate::ray::sizes::MeasuredSize;
 use crate::supply::health::Shortage;
 use alloc::boxed::Box;
 use alloc::collections::{BTreeMap, BTreeSet};
@@ -18,12 +18,12 @@ use alloc::string::String;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 use ostler_model::kube::{PodSpec, Taint};
-use ostler_model::whereabouts::{Head, Vantage};
+use ostler_model::location::{Head, ObserverLocation};
 use ostler_model::{
-    CloudId, Failure, InstanceId, Labels, Millis, NodeId, Offering, OfferingId, PoolName, PoolRef, Price,
-    ProviderId, Quantity, Resources, Scope, Shape, Timestamp,
+    CloudId, Failure, FailureScope, InstanceId, Labels, Millis, NodeId, Offering, OfferingId, PoolName,
+    PoolRef, Price, ProviderId, Quantity, Resources, Shape, Timestamp,
 };
-use ostler_scaling::kubernetes::problem::Turn;
+use ostler_scaling::kubernetes::types::ScanCursor;
 use ostler_scaling::quote::Quote;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
@@ -86,25 +86,25 @@ stored_as! {
         warned_at: Option<Timestamp> = warned_at,
     }
 
-    PassedOver {
+    UnscheduledTasks {
         shape: Shape = shape,
         count: u64 = count,
         since: Timestamp = since,
     }
 
-    TakenTurn {
+    ScanProgress {
         at: Timestamp = at,
-        from: Turn = from,
-        next: Turn = next,
+        from: ScanCursor = from,
+        next: ScanCursor = next,
     }
 
-    Learned {
+    LearnedNode {
         allocatable: Resources = allocatable,
         labels: Labels = labels,
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
         taints: Vec<Taint> = taints,
         #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
-        lacks: BTreeSet<Arc<str>> = lacks,
+        lacks: BTreeSet<Arc<str>> = missing_labels,
         #[serde(default)]
         launch_hash: String = launch_hash,
         #[serde(default)]
@@ -121,9 +121,9 @@ stored_as! {
         unsettled: bool = is_unsettled,
     }
 
-    NotTaken {
+    UnscheduledPods {
         spec: PodSpec = spec,
-        by: Arc<str> = by,
+        by: Arc<str> = exclusion_key,
         node: NodeId = node,
         at: Timestamp = at,
         pool: Option<Offering> = offering,
@@ -139,8 +139,8 @@ stored_as! {
         unknown: Option<InstanceId> = unknown,
     }
 
-    Smaller {
-        has: Resources = has,
+    SizeShortfall {
+        has: Resources = observed,
         declared: Resources = declared,
         launch_hash: String = launch_hash,
         at: Timestamp = at,
@@ -175,7 +175,7 @@ stored_as! {
         round: u32 = round,
         batch: u64 = batch,
         #[serde(default, skip_serializing_if = "Option::is_none")]
-        scope: Option<Box<Scope>> = scope,
+        scope: Option<Box<FailureScope>> = scope,
     }
 
     Attributes {
@@ -200,7 +200,7 @@ stored_as! {
         nodes: u32 = nodes,
     }
 
-    Measured {
+    MeasuredSize {
         resources: Resources = resources,
         launch_hash: String = launch_hash,
     }
@@ -209,7 +209,7 @@ stored_as! {
     #[serde(default)]
     Identity {
         #[serde(skip_serializing_if = "Option::is_none")]
-        vantage: Option<Vantage> = vantage,
+        vantage: Option<ObserverLocation> = vantage,
         #[serde(skip_serializing_if = "Option::is_none")]
         head: Option<Head> = head,
         #[serde(skip_serializing_if = "is_default")]

@@ -5,21 +5,22 @@
 
 mod room;
 
-use super::problem::Question;
-use super::removals::Spare;
+use super::input::PreparedInput;
+use super::removals::OfferingSurplus;
 use crate::draft::{Draft, Serial};
 use crate::memory::Underused;
 use crate::memory::former_offerings::idle_timeout_of;
-use crate::steps::scale::carry_out;
+use crate::steps::scale::execute;
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 use core::cmp::Reverse;
 use ostler_lifecycle::{Instance, StateName};
 use ostler_model::{
-    EndCause, LaunchCause, Millis, Node, NodeStatus, Offering, OfferingIx, RayPolicy, Resources, Timestamp,
+    LaunchCause, Millis, Node, NodeStatus, Offering, OfferingIx, RayPolicy, RemovalCause, Resources,
+    Timestamp,
 };
 use ostler_scaling::decision::Launch;
-use ostler_scaling::ray::problem::{Decision, Keep, Machine};
+use ostler_scaling::ray::types::{Decision, KeepReason, Machine};
 use room::{Load, Room};
 
 /// A drain cannot be taken back, and the node is paid for until its last task ends. So the load must have been low for so
@@ -39,7 +40,7 @@ struct Candidate<'a> {
 pub(super) fn consolidate(
     draft: &mut Draft<'_>,
     policy: &RayPolicy,
-    question: &Question,
+    question: &PreparedInput,
     decision: &Decision,
     seen_at: Timestamp,
 ) -> Option<Launch> {
@@ -50,13 +51,13 @@ pub(super) fn consolidate(
 
     let candidates = candidates(draft, policy, question, decision);
     let mut room = Room::of(draft, question, decision, candidates.iter().map(|one| &one.node.id));
-    let mut spare = Spare::of(draft, question);
+    let mut spare = OfferingSurplus::new(draft, question);
     let is_settled = is_settled(question, decision);
 
     let mut underused = BTreeMap::new();
     let mut launch = None;
     for mut one in candidates {
-        if !spare.has(one.machine) || !room.can_lose(one.node, one.offering) {
+        if !spare.allows_removing(one.machine) || !room.can_lose(one.node, one.offering) {
             continue;
         }
 
@@ -64,7 +65,7 @@ pub(super) fn consolidate(
         let is_due = is_settled && one.is_due(draft, policy);
         if room.take(&load) {
             if is_due {
-                carry_out::remove(draft, one.serial, EndCause::Consolidated, seen_at);
+                execute::start_removal(draft, one.serial, RemovalCause::Consolidated, seen_at);
             }
         } else if let Some(offering) = room.cheaper_type(&load) {
             if is_due && !one.has_refused_a_drain(draft) {
@@ -76,7 +77,7 @@ pub(super) fn consolidate(
         }
 
         room.lose(one.node);
-        spare.take(one.machine);
+        spare.subtract(one.machine);
         underused.insert(one.node.id.clone(), one.underused);
     }
 
@@ -86,7 +87,7 @@ pub(super) fn consolidate(
 
 /// Nothing waits for a replacement, so it would otherwise be given up as unneeded.
 pub(super) fn awaits(draft: &Draft<'_>, record: &Instance) -> bool {
-    record.launched_for() == Some(LaunchCause::Replacement)
+    record.launch_cause() == Some(LaunchCause::Replacement)
         && matches!(
             record.state().name(),
             StateName::Requested | StateName::Allocated | StateName::Installing
@@ -95,30 +96,30 @@ pub(super) fn awaits(draft: &Draft<'_>, record: &Instance) -> bool {
 }
 
 fn replacement(draft: &Draft<'_>, offering: OfferingIx) -> Option<Launch> {
-    let has_room = draft.supply(|_| true).left(offering) > 0;
+    let has_room = draft.launch_limits(|_| true).remaining(offering) > 0;
     has_room.then_some(Launch { offering, count: 1, cause: LaunchCause::Replacement })
 }
 
 /// While work is about to start, the free room is not what it seems.
-fn is_settled(question: &Question, decision: &Decision) -> bool {
+fn is_settled(question: &PreparedInput, decision: &Decision) -> bool {
     decision.launches.is_empty()
-        && decision.kept.iter().all(|&(_, keep)| keep != Keep::NeededByDemand)
-        && !question.problem.machines.iter().any(|machine| machine.stage.is_coming())
+        && decision.kept.iter().all(|&(_, keep)| keep != KeepReason::NeededByDemand)
+        && !question.input.machines.iter().any(|machine| machine.stage.is_starting())
 }
 
 /// The most expensive come first, and then those that have been underused for the longest time.
 fn candidates<'s: 'a, 'a>(
     draft: &Draft<'s>,
     policy: &RayPolicy,
-    question: &'a Question,
+    question: &'a PreparedInput,
     decision: &Decision,
 ) -> Vec<Candidate<'a>> {
     let consolidated: Vec<&Instance> = draft.instances.values().filter(|one| is_consolidated(one)).collect();
 
     let mut found = Vec::new();
     for &(index, keep) in &decision.kept {
-        let machine = &question.problem.machines[index];
-        let Some(serial) = question.serials[index].filter(|_| !machine.keep) else { continue };
+        let machine = &question.input.machines[index];
+        let Some(serial) = question.serials[index].filter(|_| !machine.protected) else { continue };
         let record = &draft.instances[&serial];
         let Some((node, offering)) = draft.node_of(record).zip(draft.offering(record.offering())) else {
             continue;
@@ -127,7 +128,7 @@ fn candidates<'s: 'a, 'a>(
         let earlier = draft.memory.ray.underused.get(&node.id).filter(|one| one.since >= record.since());
         let is_in_use = node.status == NodeStatus::Running || earlier.is_some();
         if !is_in_use
-            || !matches!(keep, Keep::Busy | Keep::NotIdleLongEnough | Keep::NeededByDemand)
+            || !matches!(keep, KeepReason::Busy | KeepReason::NotIdleLongEnough | KeepReason::NeededByDemand)
             || node.only_tasks.is_none()
             || node.is_stateful
             || policy.hosts_per_slice.contains_key(&offering.id)
@@ -142,14 +143,14 @@ fn candidates<'s: 'a, 'a>(
     }
 
     found.sort_by_cached_key(|one| {
-        let cost = room::cost(&question.problem, one.offering);
+        let cost = room::cost(&question.input, one.offering);
         (Reverse(cost), one.underused.since, Reverse(one.node.available.ray_size()))
     });
     found
 }
 
 fn is_consolidated(record: &Instance) -> bool {
-    record.state().end_cause() == Some(EndCause::Consolidated)
+    record.state().removal_cause() == Some(RemovalCause::Consolidated)
 }
 
 /// Whether work has asked for this node after another of its type was drained. Its tasks may need more than Ray shows, so

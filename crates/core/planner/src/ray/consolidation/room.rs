@@ -1,16 +1,16 @@
 //! Where the next tasks of a drained node would run.
 
 use crate::draft::Draft;
-use crate::ray::displaced::{divided, selectable_labels};
-use crate::ray::problem::Question;
+use crate::ray::displaced::{divide_resources, selectable_labels};
+use crate::ray::input::PreparedInput;
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 use core::cmp::Reverse;
-use ostler_model::demand::is_special;
+use ostler_model::demand::is_reservable;
 use ostler_model::{Labels, Node, NodeId, NodeStatus, Offering, OfferingIx, Resources, Selector};
 use ostler_scaling::fleet::Stage;
-use ostler_scaling::ray::problem::{Decision, Keep, Problem, Up};
-use ostler_scaling::supply::Supply;
+use ostler_scaling::limits::LaunchLimits;
+use ostler_scaling::ray::types::{Decision, KeepReason, RunningNode, ScalingInput};
 
 /// A replacement costs a boot and leaves less room for the next peak, so it may cost at most this percentage of the old node.
 const REPLACEMENT_PERCENT: i128 = 60;
@@ -49,12 +49,12 @@ impl<'a> Load<'a> {
     }
 
     /// Work must not keep accelerators or a reserved type that it has no use for.
-    fn may_go_to(&self, problem: &Problem, offering: Option<&Offering>, labels: &Labels) -> bool {
+    fn may_go_to(&self, problem: &ScalingInput, offering: Option<&Offering>, labels: &Labels) -> bool {
         let Some(offering) = offering else { return self.selector.matches(labels) };
         let wastes_accelerators =
             self.amounts.accelerators().is_zero() && !offering.resources.accelerators().is_zero();
         let is_refused = problem.reserved.contains(&offering.pool.name)
-            && !self.amounts.0.keys().any(|name| is_special(name));
+            && !self.amounts.0.keys().any(|name| is_reservable(name));
 
         offering.id == self.offering.id
             || self.selector.matches(labels) && !wastes_accelerators && !is_refused
@@ -63,13 +63,13 @@ impl<'a> Load<'a> {
 
 /// The nodes that stay. Those that are the least likely to be drained come first.
 pub(super) struct Room<'a> {
-    problem: &'a Problem,
+    problem: &'a ScalingInput,
     hosts: Vec<Host<'a>>,
-    supply: Supply,
+    supply: LaunchLimits,
 }
 
 struct Host<'a> {
-    up: &'a Up,
+    up: &'a RunningNode,
     offering: Option<&'a Offering>,
     free: Resources,
     has_taken_load: bool,
@@ -78,24 +78,26 @@ struct Host<'a> {
 impl<'a> Room<'a> {
     pub(super) fn of<'s: 'a, 'n>(
         draft: &Draft<'s>,
-        question: &'a Question,
+        question: &'a PreparedInput,
         decision: &Decision,
         candidates: impl Iterator<Item = &'n NodeId>,
     ) -> Self {
         let mut hosts = Vec::new();
         for &(index, keep) in &decision.kept {
-            let machine = &question.problem.machines[index];
-            if let Some(up) =
-                machine.up.as_ref().filter(|_| machine.stage == Stage::Up && keep != Keep::Headroom)
+            let machine = &question.input.machines[index];
+            if let Some(up) = machine
+                .node
+                .as_ref()
+                .filter(|_| machine.stage == Stage::Running && keep != KeepReason::Headroom)
             {
                 let offering = draft.offering(&machine.offering);
                 hosts.push(Host { up, offering, free: up.available.clone(), has_taken_load: false });
             }
         }
         let turns: BTreeMap<&NodeId, usize> = candidates.zip(0..).collect();
-        hosts.sort_by_key(|host| turns.get(&host.up.node).map(Reverse));
+        hosts.sort_by_key(|host| turns.get(&host.up.id).map(Reverse));
 
-        let mut room = Self { problem: &question.problem, hosts, supply: draft.supply(|_| true) };
+        let mut room = Self { problem: &question.input, hosts, supply: draft.launch_limits(|_| true) };
         for record in draft.instances.values().filter(|record| super::is_consolidated(record)) {
             let node = draft.node_of(record).filter(|node| node.status != NodeStatus::Dead);
             if let Some((node, offering)) = node.zip(draft.offering(record.offering())) {
@@ -108,29 +110,30 @@ impl<'a> Room<'a> {
     /// A draining node counts toward the maximums, and a task on it may yet wait for a task that needs its type. So the type must
     /// keep a node, or have room for a launch.
     pub(super) fn can_lose(&self, node: &Node, offering: &Offering) -> bool {
-        if self.hosts.iter().any(|host| host.up.node == node.id && host.has_taken_load) {
+        if self.hosts.iter().any(|host| host.up.id == node.id && host.has_taken_load) {
             return false;
         }
 
-        let others =
-            self.hosts.iter().filter(|host| host.up.node != node.id).filter_map(|host| host.offering);
+        let others = self.hosts.iter().filter(|host| host.up.id != node.id).filter_map(|host| host.offering);
         let mut in_pool = others.filter(|other| other.pool.name == offering.pool.name);
         let min = offering.pool.min as usize;
         if in_pool.clone().take(min).count() < min {
             return false;
         }
 
-        let index = OfferingIx::find(self.problem.configured(), |option| option.offering.id == offering.id);
-        index.is_some_and(|index| self.supply.left(index) > 0) || in_pool.any(|other| other.id == offering.id)
+        let index =
+            OfferingIx::find(self.problem.configured_offerings(), |option| option.offering.id == offering.id);
+        index.is_some_and(|index| self.supply.remaining(index) > 0)
+            || in_pool.any(|other| other.id == offering.id)
     }
 
     pub(super) fn lose(&mut self, node: &Node) {
-        self.hosts.retain(|host| host.up.node != node.id);
+        self.hosts.retain(|host| host.up.id != node.id);
     }
 
     /// Books room for the whole load, or returns false.
     pub(super) fn take(&mut self, load: &Load<'_>) -> bool {
-        let piece = divided(&load.amounts, load.pieces);
+        let piece = divide_resources(&load.amounts, load.pieces);
         if piece.0.is_empty() {
             return true;
         }
@@ -162,7 +165,7 @@ impl<'a> Room<'a> {
     pub(super) fn cheaper_type(&self, load: &Load<'_>) -> Option<OfferingIx> {
         let problem = self.problem;
         let ceiling = cost(problem, load.offering) * REPLACEMENT_PERCENT / 100;
-        let suitable = OfferingIx::enumerate(problem.configured()).filter(|(index, option)| {
+        let suitable = OfferingIx::enumerate(problem.configured_offerings()).filter(|(index, option)| {
             let offering = &option.offering;
             cost(problem, offering) < ceiling
                 && offering.max > 0
@@ -173,25 +176,26 @@ impl<'a> Room<'a> {
                 && load.may_go_to(problem, Some(offering), &offering.labels)
         });
 
-        let best = suitable
-            .min_by_key(|&(index, option)| (self.supply.left(index) == 0, cost(problem, &option.offering)));
+        let best = suitable.min_by_key(|&(index, option)| {
+            (self.supply.remaining(index) == 0, cost(problem, &option.offering))
+        });
         best.map(|(index, _)| index)
     }
 }
 
 impl Host<'_> {
     /// An idle node that is more expensive had better reach its timeout.
-    fn accepts(&self, problem: &Problem, load: &Load<'_>) -> bool {
+    fn accepts(&self, problem: &ScalingInput, load: &Load<'_>) -> bool {
         let is_dearer =
             |own: &Offering| own.min == 0 && own.max > 0 && cost(problem, own) > cost(problem, load.offering);
-        self.up.node != load.node.id
+        self.up.id != load.node.id
             && (self.up.busy || !self.offering.is_some_and(is_dearer))
             && load.may_go_to(problem, self.offering, &self.up.labels)
     }
 }
 
 /// The price of a node, or its size if there are no prices.
-pub(super) fn cost(problem: &Problem, offering: &Offering) -> i128 {
+pub(super) fn cost(problem: &ScalingInput, offering: &Offering) -> i128 {
     if problem.offerings.iter().all(|option| option.offering.price.is_zero()) {
         return offering.resources.ray_size().as_ten_thousandths();
     }

@@ -4,18 +4,18 @@
 //! then calls the scaling code for the kind of workload: [`kubernetes`], [`ray`] or [`polars`]. The submodules hold
 //! what those three share.
 
-pub(crate) mod carry_out;
+pub(crate) mod execute;
 pub(crate) mod samples;
 pub(crate) mod trials;
 
 use crate::attempts::machines;
 use crate::draft::Draft;
-use crate::fleet::stays;
+use crate::fleet::is_starting_or_running;
 use crate::reason::Reason;
 use crate::{kubernetes, polars, ray};
 use alloc::vec::Vec;
 use ostler_lifecycle::{Event, StateName};
-use ostler_model::{EndCause, OfferingId, Scoring, Timestamp, WorkloadPolicy, WorkloadState};
+use ostler_model::{OfferingId, RemovalCause, Scoring, Timestamp, WorkloadPolicy, WorkloadState};
 use ostler_scaling::decision::Unfit;
 
 /// Queues launches and starts removals as the workload's scaling policy decides. The policy is given all limits, so its
@@ -43,23 +43,23 @@ pub(crate) fn scale(draft: &mut Draft<'_>, state: &WorkloadState, observed_at: T
 /// Withdraws the queued launches that cannot be sent. They would count as upcoming capacity, and so keep the scaling
 /// policy from trying other offerings.
 fn withdraw_blocked_launches(draft: &mut Draft<'_>) {
-    let queued = draft.serials(|record| record.state().name() == StateName::Queued);
+    let queued = draft.serials_where(|record| record.state().name() == StateName::Queued);
     if queued.is_empty() {
         return;
     }
 
     let snapshot = draft.snapshot;
-    let offering_indexes = draft.offering_places();
-    let mut limits = draft.supply(|record| {
+    let offering_indexes = draft.offering_indexes();
+    let mut limits = draft.launch_limits(|record| {
         let state = record.state().name();
         let is_orphaned = state == StateName::Queued && !offering_indexes.contains_key(record.offering());
-        !is_orphaned && stays(state) && draft.notices.get(record).is_none()
+        !is_orphaned && is_starting_or_running(state) && draft.notices.termination_notice(record).is_none()
     });
     let is_kubernetes = snapshot.policy.kubernetes().is_some();
     let is_backing_off: Vec<bool> = snapshot
         .offerings
         .iter()
-        .map(|offering| is_kubernetes && draft.unavailable(&offering.id).is_some())
+        .map(|offering| is_kubernetes && draft.active_backoff(&offering.id).is_some())
         .collect();
     // Ostler's policy for Ray queues launches that fit only once it has removed other machines. It withdraws those
     // itself if necessary.
@@ -69,15 +69,19 @@ fn withdraw_blocked_launches(draft: &mut Draft<'_>) {
     for serial in queued.into_iter().rev() {
         let offering = offering_indexes.get(draft.instances[&serial].offering()).copied();
         let cause = match offering {
-            None => EndCause::PoolGone,
+            None => RemovalCause::PoolGone,
             // A suspension lowers the maximum of the pool to the machines that it has.
-            Some(offering) if draft.is_suspended(&snapshot.offerings[offering].id) => EndCause::MaxPerPool,
-            Some(offering) if is_backing_off[offering] => EndCause::PoolRefused,
-            Some(offering) if limits.is_overdrawn(offering) && !may_exceed_limits => EndCause::MaxTotal,
+            Some(offering) if draft.is_suspended(&snapshot.offerings[offering].id) => {
+                RemovalCause::MaxPerPool
+            }
+            Some(offering) if is_backing_off[offering] => RemovalCause::PoolRefused,
+            Some(offering) if limits.exceeds_weighted_limit(offering) && !may_exceed_limits => {
+                RemovalCause::MaxTotal
+            }
             Some(_) => continue,
         };
         if let Some(offering) = offering {
-            limits.give_back(offering, 1);
+            limits.release(offering, 1);
         }
         draft.apply(serial, Event::Withdrawn { cause }, Reason::Removed { cause });
     }

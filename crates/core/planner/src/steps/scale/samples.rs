@@ -36,14 +36,15 @@ pub(crate) struct Familiarity {
 impl<'a, T> Samples<'a, T> {
     pub(crate) fn new(newest_first: impl Iterator<Item = (&'a Offering, T)>) -> Self {
         // A plain pool has only one offering, so there is nothing to predict.
-        let samples = newest_first
-            .filter(|(offering, _)| !offering.pool.is_plain())
-            .map(|(offering, observed)| Sample { offering, attributes: Attributes::of(offering), observed });
+        let samples =
+            newest_first.filter(|(offering, _)| !offering.pool.is_plain()).map(|(offering, observed)| {
+                Sample { offering, attributes: Attributes::from_offering(offering), observed }
+            });
         Self(samples.collect())
     }
 
     /// Up to two observations from which the nodes of `offering` can be predicted.
-    pub(crate) fn speaking_for(&self, offering: &Offering) -> Vec<&T> {
+    pub(crate) fn closest_observations(&self, offering: &Offering) -> Vec<&T> {
         self.closest_samples(offering).into_iter().map(|sample| &sample.observed).collect()
     }
 
@@ -57,7 +58,7 @@ impl<'a, T> Samples<'a, T> {
             return Familiarity::default();
         }
 
-        let attributes = Attributes::of(offering);
+        let attributes = Attributes::from_offering(offering);
         let is_sampled = |attribute| {
             self.of_same_pool(offering).any(|sample| attributes.shares(attribute, &sample.attributes))
         };
@@ -84,7 +85,7 @@ impl<'a, T> Samples<'a, T> {
             return same_type;
         }
 
-        let attributes = Attributes::of(offering);
+        let attributes = Attributes::from_offering(offering);
         for required in SIMILARITY_LEVELS {
             let mut similar = self.of_same_pool(offering).filter(|sample| {
                 required.iter().all(|&attribute| attributes.shares(attribute, &sample.attributes))

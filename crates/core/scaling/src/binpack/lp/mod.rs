@@ -11,7 +11,7 @@ mod simplex;
 pub(super) use rounding::improve;
 
 use super::packer::{PRICE_MAX, Packer, gcd};
-use super::{Ask, Batch, Packed, exact};
+use super::{Batch, Packing, PackingInput, exact};
 use crate::quote::{Caveat, Quote};
 use alloc::vec::Vec;
 use ostler_model::{OfferingIx, Price};
@@ -32,9 +32,9 @@ pub(super) struct WorkBudget {
 
 impl WorkBudget {
     /// The input's search time, but at most 2 ms per request, because little can be saved on a few requests.
-    pub(super) fn new(input: &Ask<'_>) -> Self {
+    pub(super) fn new(input: &PackingInput<'_>) -> Self {
         let requests = input.groups.iter().map(|group| group.count).fold(0, u64::saturating_add);
-        let millis = input.search.unwrap_or_default().0.min(requests.saturating_mul(2));
+        let millis = input.search_time.unwrap_or_default().0.min(requests.saturating_mul(2));
         Self { spent: 0, limit: millis.saturating_mul(STEPS_PER_MS) }
     }
 
@@ -50,7 +50,7 @@ impl WorkBudget {
 /// Why the linear program cannot be used for this input, or `None` if it can.
 fn reason_to_skip(packer: &Packer<'_>) -> Option<Caveat> {
     for type_ix in packer.usable_types() {
-        if packer.input.kinds[type_ix].price == 0 {
+        if packer.input.machine_types[type_ix].price == 0 {
             return Some(Caveat::MissingPrice);
         }
         if packer.types[type_ix].price == PRICE_MAX {
@@ -64,11 +64,11 @@ fn reason_to_skip(packer: &Packer<'_>) -> Option<Caveat> {
 ///
 /// Also returns the dual prices with which the bound can be checked, in millionths of a [`Price`]: first the value of
 /// one request of each group, and then the highest value that a machine of each type can hold.
-pub(crate) fn quote(input: &Ask<'_>, batches: Vec<Batch>) -> (Quote, Vec<u64>) {
-    let packing = Packed { batches, left: Vec::new() };
+pub(crate) fn quote(input: &PackingInput<'_>, batches: Vec<Batch>) -> (Quote, Vec<u64>) {
+    let packing = Packing { batches, unplaced: Vec::new() };
     let mut packer = Packer::new(input);
     packer.activate_types(|_| true);
-    let cost = Price(u64::try_from(packing.price(input.kinds)).unwrap_or(u64::MAX));
+    let cost = Price(u64::try_from(packing.price(input.machine_types)).unwrap_or(u64::MAX));
     let mut quote = Quote {
         machines: packing.machine_count(),
         cost,
@@ -81,18 +81,18 @@ pub(crate) fn quote(input: &Ask<'_>, batches: Vec<Batch>) -> (Quote, Vec<u64>) {
 
     let limits = input.effective_limits();
     let mut budget = WorkBudget::new(input);
-    let all_unplaced = Packed::without_machines(input);
+    let all_unplaced = Packing::without_machines(input);
     let mut lp = Relaxation::new(&packer, &limits, &packing.batches, 0.0, &mut budget);
 
     // The real price that a cost of 1 in the linear program stands for.
     let rates = packer
         .usable_types()
-        .map(|type_ix| input.kinds[type_ix].price as f64 / packer.types[type_ix].price as f64);
+        .map(|type_ix| input.machine_types[type_ix].price as f64 / packer.types[type_ix].price as f64);
     let price_unit = lp.price_unit * rates.reduce(f64::min).unwrap_or(1.0);
 
     // With too many groups, the weaker initial bound is used.
     if quote.caveat.is_none() {
-        lp.reset(&all_unplaced.left, &limits, &packing.batches);
+        lp.reset(&all_unplaced.unplaced, &limits, &packing.batches);
         let finished = lp.solve(cost.0 as f64 / price_unit * GAP / 2.0, u64::MAX, &mut budget);
         if !finished {
             quote.caveat = Some(Caveat::OutOfTime);
@@ -100,7 +100,7 @@ pub(crate) fn quote(input: &Ask<'_>, batches: Vec<Batch>) -> (Quote, Vec<u64>) {
     }
 
     // Every packing costs a multiple of the prices' greatest common divisor, so the bound can be rounded up to one.
-    let divisor = packer.usable_types().map(|type_ix| input.kinds[type_ix].price).fold(0, gcd).max(1);
+    let divisor = packer.usable_types().map(|type_ix| input.machine_types[type_ix].price).fold(0, gcd).max(1);
     let fractional_bound = (lp.lower_bound() * price_unit * (1.0 - 1e-9)) as u64;
     quote.bound = Price(divisor).times(fractional_bound.div_ceil(divisor));
 
@@ -109,12 +109,12 @@ pub(crate) fn quote(input: &Ask<'_>, batches: Vec<Batch>) -> (Quote, Vec<u64>) {
         && let Some(solution) = exact::search(&packer, &limits, &all_unplaced)
         && solution.is_optimal
     {
-        quote.bound = Price(solution.packing.price(input.kinds) as u64);
+        quote.bound = Price(solution.packing.price(input.machine_types) as u64);
         quote.caveat = None;
     }
 
     let request_values = lp.feasible_duals.iter().copied().take(input.groups.len());
-    let machine_values =
-        OfferingIx::all(input.kinds.len()).map(|type_ix| lp.machine_cost(type_ix, &lp.feasible_duals));
+    let machine_values = OfferingIx::all(input.machine_types.len())
+        .map(|type_ix| lp.machine_cost(type_ix, &lp.feasible_duals));
     (quote, request_values.chain(machine_values).map(|value| (value * price_unit * 1e6) as u64).collect())
 }

@@ -9,8 +9,8 @@ use super::WorkBudget;
 use super::knapsack::Knapsack;
 use super::simplex::{Column, Simplex};
 use crate::binpack::packer::Packer;
-use crate::binpack::{Batch, Bits, Load, dual_prices};
-use crate::supply::Supply;
+use crate::binpack::{Batch, BitSet, Load, dual_prices};
+use crate::limits::LaunchLimits;
 use alloc::collections::BTreeSet;
 use alloc::vec;
 use alloc::vec::Vec;
@@ -47,7 +47,7 @@ pub(super) struct Relaxation<'a> {
     /// The number of requests of each group. These are the first rows of the master problem.
     demand: Vec<u64>,
     /// Sets of machine types, each with the number of machines that they may have together.
-    maximums: Vec<(Bits, u64)>,
+    maximums: Vec<(BitSet, u64)>,
     /// The indices of the `maximums` that a solution has exceeded. Only those get a row, after the rows of the groups.
     enforced_maximums: Vec<usize>,
     pub(super) master: Simplex<Pattern>,
@@ -61,14 +61,14 @@ impl<'a> Relaxation<'a> {
     /// [`Self::reset`] before [`Self::solve`].
     pub(super) fn new(
         packer: &'a Packer<'a>,
-        limits: &Supply,
+        limits: &LaunchLimits,
         batches: &[Batch],
         fee: f64,
         budget: &mut WorkBudget,
     ) -> Self {
         let mut demand = vec![0; packer.values.len()];
         for batch in batches {
-            for &(group, count) in &batch.holds {
+            for &(group, count) in &batch.load {
                 demand[group] += count * batch.count;
             }
         }
@@ -94,7 +94,7 @@ impl<'a> Relaxation<'a> {
     }
 
     /// Restarts the master problem for a new demand and new limits, with the known patterns and those of `batches`.
-    pub(super) fn reset(&mut self, demand: &[u64], limits: &Supply, batches: &[Batch]) {
+    pub(super) fn reset(&mut self, demand: &[u64], limits: &LaunchLimits, batches: &[Batch]) {
         self.demand = demand.to_vec();
         self.maximums = limits.maximums();
         self.rebuild_master(batches);
@@ -104,7 +104,7 @@ impl<'a> Relaxation<'a> {
     fn rebuild_master(&mut self, batches: &[Batch]) {
         let known = self.master.tags().map(|pattern| (pattern.type_ix, &pattern.load));
         let patterns: BTreeSet<Pattern> = known
-            .chain(batches.iter().map(|batch| (batch.kind, &batch.holds)))
+            .chain(batches.iter().map(|batch| (batch.machine_type, &batch.load)))
             .map(|(type_ix, load)| Pattern { type_ix, load: clip_load(load, &self.demand) })
             .collect();
 
@@ -126,7 +126,7 @@ impl<'a> Relaxation<'a> {
             pattern.load.iter().map(|&(group, count)| (group, count as f64)).collect();
         for (position, &index) in self.enforced_maximums.iter().enumerate() {
             let (types, _) = &self.maximums[index];
-            if types.has(pattern.type_ix) {
+            if types.contains(pattern.type_ix) {
                 entries.push((self.demand.len() + position, -1.0));
             }
         }
@@ -237,7 +237,7 @@ impl<'a> Relaxation<'a> {
                     continue;
                 }
                 budget.spend(2 * self.demand.len());
-                let counted = self.master.solution().filter(|(pattern, _)| types.has(pattern.type_ix));
+                let counted = self.master.solution().filter(|(pattern, _)| types.contains(pattern.type_ix));
                 let machines: f64 = counted.map(|(_, machines)| machines).sum();
                 if machines > *max as f64 + 1e-4 && !self.enforced_maximums.contains(&index) {
                     self.enforced_maximums.push(index);
@@ -308,10 +308,11 @@ pub(super) fn clip_load(load: &[(usize, u64)], available: &[u64]) -> Load {
 }
 
 /// The usable types, without those whose loads all fit on another type that costs no more and cannot reach its limit.
-fn undominated_types(packer: &Packer<'_>, limits: &Supply, batches: &[Batch]) -> Vec<OfferingIx> {
+fn undominated_types(packer: &Packer<'_>, limits: &LaunchLimits, batches: &[Batch]) -> Vec<OfferingIx> {
     let mut by_price: Vec<OfferingIx> = packer.usable_types().collect();
     by_price.sort_by_key(|&type_ix| packer.types[type_ix].price);
-    let batch_prices = batches.iter().map(|batch| packer.types[batch.kind].price.saturating_mul(batch.count));
+    let batch_prices =
+        batches.iter().map(|batch| packer.types[batch.machine_type].price.saturating_mul(batch.count));
     let total_price = batch_prices.fold(0, u64::saturating_add);
 
     let mut kept: Vec<OfferingIx> = Vec::new();
@@ -325,7 +326,7 @@ fn undominated_types(packer: &Packer<'_>, limits: &Supply, batches: &[Batch]) ->
                 && candidate
                     .accepted_groups
                     .iter()
-                    .all(|&group| packer.input.groups[group].kinds.has(other_ix))
+                    .all(|&group| packer.input.groups[group].allowed_types.contains(other_ix))
         });
         if !is_dominated {
             kept.push(type_ix);

@@ -7,8 +7,8 @@
 use super::relaxation::{Relaxation, clip_load};
 use super::{GAP, WorkBudget, reason_to_skip};
 use crate::binpack::packer::Packer;
-use crate::binpack::{Batch, Packed, local_search};
-use crate::supply::Supply;
+use crate::binpack::{Batch, Packing, local_search};
+use crate::limits::LaunchLimits;
 use alloc::vec::Vec;
 
 /// The percentage of the machines that each round removes.
@@ -21,16 +21,16 @@ const FEE_PER_MACHINE: f64 = 0.002;
 /// match.
 pub(in crate::binpack) fn improve(
     packer: &Packer<'_>,
-    limits: &mut Supply,
-    best: &mut Packed,
+    limits: &mut LaunchLimits,
+    best: &mut Packing,
     budget: &mut WorkBudget,
 ) {
     if budget.remaining() == 0 || reason_to_skip(packer).is_some() {
         return;
     }
-    let original_price = best.price(packer.input.kinds);
+    let original_price = best.price(packer.input.machine_types);
     let fee = cost_with_fee(packer, best, 0.0) * FEE_PER_MACHINE / best.machine_count().max(1) as f64;
-    let cost = |packing: &Packed| cost_with_fee(packer, packing, fee);
+    let cost = |packing: &Packing| cost_with_fee(packer, packing, fee);
     let mut lower_bound = 0.0;
     let mut values = packer.values.clone();
 
@@ -41,16 +41,16 @@ pub(in crate::binpack) fn improve(
         }
 
         // Requests that were already unplaced stay out of the linear program, which would have no solution with them.
-        let unplaceable = best.left.clone();
+        let unplaceable = best.unplaced.clone();
         let mut partial = best.clone();
         let mut partial_limits = limits.clone();
-        partial.left.fill(0);
+        partial.unplaced.fill(0);
         let removed =
             local_search::remove_worst_machines(packer, &values, &mut partial_limits, &mut partial, percent);
 
         let mut lp = Relaxation::new(packer, &partial_limits, &removed, fee, budget);
         let gap = cost(best) / lp.price_unit * GAP;
-        lp.reset(&partial.left, &partial_limits, &removed);
+        lp.reset(&partial.unplaced, &partial_limits, &removed);
         lp.solve(gap, budget.remaining() / 2, budget);
 
         // The first round covers all machines, so its bound holds for the whole packing, and its duals are better
@@ -70,7 +70,7 @@ pub(in crate::binpack) fn improve(
 
             let mut completed = partial.clone();
             let mut completed_limits = partial_limits.clone();
-            for (unplaced, unplaceable) in completed.left.iter_mut().zip(&unplaceable) {
+            for (unplaced, unplaceable) in completed.unplaced.iter_mut().zip(&unplaceable) {
                 *unplaced += unplaceable;
             }
             local_search::complete(
@@ -82,12 +82,13 @@ pub(in crate::binpack) fn improve(
             let greedy_batches = completed.batches[partial.batches.len()..].to_vec();
             budget.spend(
                 20 * (completed.batches.len() + 10 * greedy_batches.len())
-                    * (packer.types.len() + partial.left.len()),
+                    * (packer.types.len() + partial.unplaced.len()),
             );
 
-            let places_as_many = completed.left.iter().zip(&unplaceable).all(|(now, before)| now <= before);
+            let places_as_many =
+                completed.unplaced.iter().zip(&unplaceable).all(|(now, before)| now <= before);
             if places_as_many
-                && completed.price(packer.input.kinds) < original_price
+                && completed.price(packer.input.machine_types) < original_price
                 && cost(&completed) < cost(best)
             {
                 *best = completed;
@@ -95,21 +96,21 @@ pub(in crate::binpack) fn improve(
             }
 
             // The greedy machines give the next linear program a feasible start.
-            lp.reset(&partial.left, &partial_limits, &greedy_batches);
+            lp.reset(&partial.unplaced, &partial_limits, &greedy_batches);
             lp.solve(gap, budget.remaining() / 8, budget);
         }
     }
 }
 
 /// The normalized price of the machines of active types, with `fee` added for each.
-fn cost_with_fee(packer: &Packer<'_>, packing: &Packed, fee: f64) -> f64 {
-    let active = packing.batches.iter().filter(|batch| packer.types[batch.kind].is_active);
-    active.map(|batch| (packer.types[batch.kind].price as f64 + fee) * batch.count as f64).sum()
+fn cost_with_fee(packer: &Packer<'_>, packing: &Packing, fee: f64) -> f64 {
+    let active = packing.batches.iter().filter(|batch| packer.types[batch.machine_type].is_active);
+    active.map(|batch| (packer.types[batch.machine_type].price as f64 + fee) * batch.count as f64).sum()
 }
 
 /// Adds the whole machines of the fractional solution to `packing`. If those are few, also rounds up the largest
 /// fractions, about a quarter of their sum. Returns whether any machine was added.
-fn fix_machines(lp: &Relaxation<'_>, limits: &mut Supply, packing: &mut Packed) -> bool {
+fn fix_machines(lp: &Relaxation<'_>, limits: &mut LaunchLimits, packing: &mut Packing) -> bool {
     let mut solution: Vec<_> = lp.master.solution().collect();
     solution.sort_by(|a, b| b.1.total_cmp(&a.1));
     let batches_before = packing.batches.len();
@@ -119,17 +120,18 @@ fn fix_machines(lp: &Relaxation<'_>, limits: &mut Supply, packing: &mut Packed) 
     for (pattern, machines) in solution {
         // The first load is cut down to the unplaced requests, so that the dive makes progress.
         let is_first = packing.batches.len() == batches_before;
-        let load = if is_first { clip_load(&pattern.load, &packing.left) } else { pattern.load.clone() };
+        let load = if is_first { clip_load(&pattern.load, &packing.unplaced) } else { pattern.load.clone() };
 
         let mut count = (machines + 1e-4) as u64;
         if packing.batches.len() < batches_wanted {
             count = count.max(1);
         }
-        count = count.min(packing.copies_available(&load).unwrap_or(0)).min(limits.left(pattern.type_ix));
+        count =
+            count.min(packing.copies_available(&load).unwrap_or(0)).min(limits.remaining(pattern.type_ix));
         if count > 0 {
-            limits.take(pattern.type_ix, count);
+            limits.reserve(pattern.type_ix, count);
             packing.mark_placed(&load, count);
-            packing.batches.push(Batch { kind: pattern.type_ix, count, holds: load });
+            packing.batches.push(Batch { machine_type: pattern.type_ix, count, load });
         }
     }
     packing.batches.len() > batches_before

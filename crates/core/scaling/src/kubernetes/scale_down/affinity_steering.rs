@@ -5,9 +5,9 @@
 //! closes (taints with `PreferNoSchedule`) the nodes that could hold the target but not its dependents.
 
 use crate::fleet::MachineIx;
-use crate::kubernetes::bound::Role;
+use crate::kubernetes::bound_pods::PodRole;
 use crate::kubernetes::scale_up::has_room;
-use crate::kubernetes::scheduler::ledger::NodeIx;
+use crate::kubernetes::scheduler::cluster::NodeIx;
 use crate::kubernetes::simulation::Simulation;
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
@@ -34,30 +34,30 @@ struct AffinityTarget {
 
 impl AffinitySteering {
     pub(super) fn new(sim: &Simulation<'_>) -> Self {
-        let input = sim.problem;
+        let input = sim.input;
         let dependent_specs: BTreeSet<SpecIx> = SpecIx::enumerate(&input.cluster.specs)
             .filter(|(_, spec)| spec.affinity.iter().any(|term| &*term.topology == HOSTNAME))
             .map(|(index, _)| index)
             .collect();
         let managed_machines =
-            || input.each_machine().filter(|&machine| sim.machine(machine).offering.is_some());
+            || input.machine_indices().filter(|&machine| sim.machine(machine).offering.is_some());
         if dependent_specs.is_empty()
             || !input.policy.close
-            || !input.tuning.steers_leaders
+            || !input.tuning.steers_affinity_targets
             || managed_machines().count() > NODES_MAX
         {
             return Self::default();
         }
 
         let pending =
-            input.cluster.pods.iter().filter(|pod| pod.waits() && dependent_specs.contains(&pod.spec));
+            input.cluster.pods.iter().filter(|pod| pod.is_pending() && dependent_specs.contains(&pod.spec));
         let pending_dependents: BTreeSet<SpecIx> = pending.map(|pod| pod.spec).collect();
 
         let mut steering = Self::default();
         for machine in managed_machines() {
             let Some(node) = sim.nodes[machine] else { continue };
             let used = total_requests(sim, sim.pods[machine].iter().map(|pod| pod.spec));
-            let free = sim.ledger.capacity(node).iter().zip(used).map(|(capacity, used)| capacity - used);
+            let free = sim.cluster.capacity(node).iter().zip(used).map(|(capacity, used)| capacity - used);
             steering.free.insert(node, free.collect());
 
             let targets = affinity_targets_on(sim, machine, &dependent_specs, &pending_dependents);
@@ -77,9 +77,9 @@ impl AffinitySteering {
         let Some(targets) = self.targets.get(&drained) else { return false };
         let Some(free) = self.free.get(&node) else { return false };
         targets.iter().any(|target| {
-            has_room(sim.ledger.request(target.spec), free)
+            has_room(sim.cluster.request(target.spec), free)
                 && !has_room(&target.requests_with_dependents, free)
-                && sim.ledger.static_fit(target.spec, node)
+                && sim.cluster.passes_static_filters(target.spec, node)
         })
     }
 }
@@ -92,7 +92,8 @@ fn affinity_targets_on(
     pending_dependents: &BTreeSet<SpecIx>,
 ) -> Vec<AffinityTarget> {
     // A terminating pod counts too, because its successor may not have a node yet.
-    let specs = sim.pods[machine].iter().filter(|pod| pod.role != Role::OfNode).map(|pod| pod.spec);
+    let specs =
+        sim.pods[machine].iter().filter(|pod| pod.role != PodRole::DaemonSetOrMirror).map(|pod| pod.spec);
     let mut all_dependents: Vec<SpecIx> =
         specs.clone().filter(|spec| dependent_specs.contains(spec)).collect();
     all_dependents.extend(pending_dependents);
@@ -102,7 +103,7 @@ fn affinity_targets_on(
         let mut dependents = all_dependents
             .iter()
             .copied()
-            .filter(|&dependent| dependent != spec && sim.ledger.follows(dependent, spec))
+            .filter(|&dependent| dependent != spec && sim.cluster.has_affinity_to(dependent, spec))
             .peekable();
         if dependents.peek().is_some() {
             let requests_with_dependents = total_requests(sim, dependents.chain([spec]));
@@ -114,9 +115,9 @@ fn affinity_targets_on(
 
 /// For each resource, the sum of the requests of one pod for each of `specs`.
 fn total_requests(sim: &Simulation<'_>, specs: impl Iterator<Item = SpecIx>) -> Vec<i64> {
-    let mut totals = alloc::vec![0_i64; sim.ledger.resource_names().len()];
+    let mut totals = alloc::vec![0_i64; sim.cluster.resource_names().len()];
     for spec in specs {
-        for (total, &request) in totals.iter_mut().zip(sim.ledger.request(spec)) {
+        for (total, &request) in totals.iter_mut().zip(sim.cluster.request(spec)) {
             *total = total.saturating_add(request);
         }
     }

@@ -11,33 +11,35 @@ use super::target_price;
 use super::verdict::Verdict;
 use crate::decision::Removal;
 use crate::fleet::{MachineIx, Stage};
+use crate::kubernetes::launch_quote::QuoteInput;
 use crate::kubernetes::overspend::Overspend;
-use crate::kubernetes::problem::{Change, Closed, Decision, Keep, Overdue, Problem, Turn, Waste};
-use crate::kubernetes::purchase::Purchase;
+use crate::kubernetes::pod_costs::PodCosts;
 use crate::kubernetes::scale_down::keep::drain_budgets::DrainBudgets;
-use crate::kubernetes::scale_down::keep::{self, Facts, utilization};
-use crate::kubernetes::scale_up::Grown;
-use crate::kubernetes::scale_up::probe::Probes;
+use crate::kubernetes::scale_down::keep::{self, RuleContext, utilization};
+use crate::kubernetes::scale_up::ScaleUpResult;
+use crate::kubernetes::scale_up::template_nodes::TemplateNodes;
 use crate::kubernetes::simulation::Simulation;
-use crate::kubernetes::worth::Worth;
-use crate::markets::Markets;
+use crate::kubernetes::types::{
+    Change, CloseReason, Decision, KeepReason, Overdue, ScalingInput, ScanCursor, Waste,
+};
+use crate::markets::SpotMarkets;
 use alloc::boxed::Box;
 use alloc::rc::Rc;
 use alloc::vec::Vec;
 use ostler_model::kube::EvictionBlocker;
-use ostler_model::{EndCause, Timestamp};
+use ostler_model::{RemovalCause, Timestamp};
 
 /// What scale-down knows about one machine.
 pub(super) struct Candidate {
     pub(super) verdict: Verdict,
     /// Why the machine must be removed regardless of cost, such as being outdated or above a maximum.
-    pub(super) forced_removal: Option<EndCause>,
+    pub(super) forced_removal: Option<RemovalCause>,
     /// The maximum that the machine exceeds, if a lasting eviction blocker keeps scale-down from even trying it.
-    pub(super) blocked_above_maximum: Option<EndCause>,
+    pub(super) blocked_above_maximum: Option<RemovalCause>,
     /// Names a pod that may not be evicted now, but is likely to finish or become evictable soon.
-    pub(super) temporary_blocker: Option<Keep>,
+    pub(super) temporary_blocker: Option<KeepReason>,
     /// Names a pending pod that could run on the machine, and so delays its removal.
-    pub(super) pending_pod_hold: Option<Keep>,
+    pub(super) pending_pod_hold: Option<KeepReason>,
     /// Whether a drain that is in progress, or begins in this plan, moves pods to the machine.
     pub(super) expects_pods: bool,
     /// What the machine's pods would cost on the cheapest new nodes, in thousandths of a percent of its price.
@@ -55,7 +57,7 @@ impl Candidate {
     pub(super) fn stays_open_as_destination(&self) -> bool {
         self.forced_removal.is_none()
             && !self.costs_more_than_spares
-            && self.verdict != Verdict::Unneeded(Keep::ReplacementComing)
+            && self.verdict != Verdict::Unneeded(KeepReason::AwaitsReplacement)
     }
 
     /// The report for a machine that must be removed, but whose drain a pod blocks.
@@ -63,8 +65,10 @@ impl Candidate {
         let cause = self.forced_removal.or(self.blocked_above_maximum)?;
         match self.temporary_blocker.as_ref().or(self.verdict.reason())? {
             // Every drain uses up a PodDisruptionBudget for a moment, so that is normal while nodes are replaced.
-            Keep::Blocked { by: EvictionBlocker::Budget, .. } => None,
-            Keep::Blocked { pod, by } => Some(Overdue { machine, cause, pod: pod.clone(), by: *by }),
+            KeepReason::Blocked { by: EvictionBlocker::Budget, .. } => None,
+            KeepReason::Blocked { pod, by } => {
+                Some(Overdue { machine, cause, pod: pod.clone(), blocker: *by })
+            }
             _ => None,
         }
     }
@@ -102,11 +106,11 @@ pub(super) struct EmptyingRank {
 pub(super) struct Candidates<'a> {
     /// One entry for each machine of the input.
     pub(super) machines: Vec<Candidate>,
-    pub(super) pod_costs: Worth,
+    pub(super) pod_costs: PodCosts,
     /// The spot markets before any removal.
-    markets: Markets,
+    markets: SpotMarkets,
     /// A reason that delays all replacements, and all removals that are not forced.
-    pub(super) global_delay: Option<Keep>,
+    pub(super) global_delay: Option<KeepReason>,
     pub(super) groups: PoolGroups,
     pub(super) steering: Rc<AffinitySteering>,
     /// What the drain budgets and PodDisruptionBudgets allow after the accepted drains.
@@ -114,9 +118,9 @@ pub(super) struct Candidates<'a> {
     pub(super) removals: Vec<Removal>,
     pub(super) replacements: Vec<Change>,
     /// The input for the decision's only quote, which is for the last replacement that has one.
-    pub(super) last_quote_input: Option<Box<Purchase>>,
+    pub(super) last_quote_input: Option<Box<QuoteInput>>,
     /// Where the next plan resumes, if this one cannot examine all machines.
-    pub(super) scan_cursor: Turn,
+    pub(super) scan_cursor: ScanCursor,
     /// The index of each pod of the drained machines, with the machine that it is expected to move to.
     pub(super) moved: Vec<(usize, MachineIx)>,
 }
@@ -125,33 +129,37 @@ impl<'a> Candidates<'a> {
     /// Collects the facts about all machines. Those that a keep rule protects get their verdict at once.
     pub(super) fn new(
         sim: &mut Simulation<'a>,
-        templates: &mut Probes,
-        scale_up: &Grown,
+        templates: &mut TemplateNodes,
+        scale_up: &ScaleUpResult,
         decision: &Decision,
     ) -> Self {
-        let pod_costs = Worth::of(sim, templates);
+        let pod_costs = PodCosts::new(sim, templates);
         let groups = PoolGroups::new(sim, templates, decision);
         let overspend = target_price::update_overspend(sim, templates, &pod_costs, &groups);
-        let rules = Facts::of(sim, keep::machines_awaiting_pods(sim, &decision.placed));
+        let rules = RuleContext::new(sim, keep::machines_awaiting_pods(sim, &decision.placed));
         let mut pending_pod_holds = keep::pending_pod_holds(sim, &decision.placed);
 
-        let mut machines = Vec::with_capacity(sim.problem.machines.len());
-        for machine in sim.problem.each_machine() {
+        let mut machines = Vec::with_capacity(sim.input.machines.len());
+        for machine in sim.input.machine_indices() {
             // Scale-up cancels a drain only if pods need the machine.
-            let is_drain_cancelled = decision.stays.binary_search(&machine).is_ok();
-            let keep_reason =
-                if is_drain_cancelled { Some(Keep::NeededByPending) } else { rules.keep(machine) };
-            let temporary_blocker = if keep_reason.is_none() { rules.passing_blocker(machine) } else { None };
+            let is_drain_cancelled = decision.cancelled_drains.binary_search(&machine).is_ok();
+            let keep_reason = if is_drain_cancelled {
+                Some(KeepReason::NeededByPending)
+            } else {
+                rules.keep_reason(machine)
+            };
+            let temporary_blocker =
+                if keep_reason.is_none() { rules.temporary_blocker(machine) } else { None };
 
             machines.push(Candidate {
                 verdict: keep_reason.map_or(Verdict::Undecided, Verdict::KeptByRule),
-                forced_removal: sim.machine(machine).renewal,
+                forced_removal: sim.machine(machine).forced_replacement,
                 blocked_above_maximum: None,
                 temporary_blocker,
                 pending_pod_hold: pending_pod_holds.remove(&machine),
-                expects_pods: scale_up.promised.contains(&machine),
+                expects_pods: scale_up.drain_receivers.contains(&machine),
                 efficiency: efficiency(sim, &pod_costs, machine),
-                costs_more_than_spares: scale_up.dearer_than_spares.contains(&machine),
+                costs_more_than_spares: scale_up.costlier_than_spares.contains(&machine),
                 waste: None,
                 overspend: overspend[machine],
             });
@@ -159,14 +167,14 @@ impl<'a> Candidates<'a> {
 
         Self {
             machines,
-            global_delay: keep::global_delay(sim.problem),
+            global_delay: keep::global_delay(sim.input),
             steering: Rc::new(AffinitySteering::new(sim)),
             groups,
             budgets: DrainBudgets::new(sim, rules.pdbs),
             removals: Vec::new(),
             replacements: Vec::new(),
             last_quote_input: None,
-            scan_cursor: Turn::default(),
+            scan_cursor: ScanCursor::default(),
             moved: Vec::new(),
             markets: sim.markets(),
             pod_costs,
@@ -175,17 +183,17 @@ impl<'a> Candidates<'a> {
 
     pub(super) fn removal_order<'s>(&self, sim: &Simulation<'s>, machine: MachineIx) -> RemovalOrder<'s> {
         let info = sim.machine(machine);
-        let node = sim.problem.node(machine);
-        let unneeded_since = info.unneeded_since.filter(|&since| since < sim.problem.now);
+        let node = sim.input.node(machine);
+        let unneeded_since = info.unneeded_since.filter(|&since| since < sim.input.now);
 
         RemovalOrder {
             lacks_replacement: !info.is_being_replaced(),
             has_blocking_pod: self.machines[machine].temporary_blocker.is_some()
                 && !unneeded_since.is_some_and(|since| blockers_only_interrupt_wait(sim, machine, since)),
-            priority: sim.problem.priority_of(machine),
+            priority: sim.input.machine_priority(machine),
             efficiency: self.ranked_efficiency(sim, machine),
             unneeded_since,
-            preference_loss: node.map(|node| sim.ledger.loss(sim.specs_on(machine), node)),
+            preference_loss: node.map(|node| sim.cluster.preference_loss(sim.movable_specs(machine), node)),
             name: &info.name,
         }
     }
@@ -194,7 +202,7 @@ impl<'a> Candidates<'a> {
         let is_above_market_share =
             sim.machine(machine).offering.is_some_and(|offering| self.markets.is_above_share(offering));
         EmptyingRank {
-            priority: sim.problem.priority_of(machine),
+            priority: sim.input.machine_priority(machine),
             is_within_market_share: !is_above_market_share,
             efficiency: self.ranked_efficiency(sim, machine),
         }
@@ -204,8 +212,8 @@ impl<'a> Candidates<'a> {
     /// alternate at being unneeded, and none would be so for long enough.
     fn ranked_efficiency(&self, sim: &Simulation<'_>, machine: MachineIx) -> u64 {
         let efficiency = self.machines[machine].efficiency;
-        let is_waiting = sim.machine(machine).unneeded_since.is_some_and(|since| since < sim.problem.now);
-        if is_waiting && sim.problem.tuning.prefers_waiting_nodes { efficiency / 2 } else { efficiency }
+        let is_waiting = sim.machine(machine).unneeded_since.is_some_and(|since| since < sim.input.now);
+        if is_waiting && sim.input.tuning.prefers_waiting_nodes { efficiency / 2 } else { efficiency }
     }
 
     /// The machines in the order in which they should become empty, starting with those that are about to be removed.
@@ -213,28 +221,32 @@ impl<'a> Candidates<'a> {
     pub(super) fn emptying_order(
         &self,
         sim: &Simulation<'_>,
-        closed: &[(MachineIx, Closed)],
+        closed: &[(MachineIx, CloseReason)],
     ) -> Vec<MachineIx> {
         // Leave out the machines that a rule keeps, unless only a pending pod or a PodDisruptionBudget does.
-        let mut order = sim.order.clone();
+        let mut order = sim.machines_by_name.clone();
         order.retain(|&machine| match &self.machines[machine].verdict {
             Verdict::KeptByRule(reason) => {
-                matches!(reason, Keep::NeededByPending | Keep::Blocked { by: EvictionBlocker::Budget, .. })
+                matches!(
+                    reason,
+                    KeepReason::NeededByPending | KeepReason::Blocked { by: EvictionBlocker::Budget, .. }
+                )
             }
-            _ => sim.machine(machine).stage == Stage::Up,
+            _ => sim.machine(machine).stage == Stage::Running,
         });
 
         let is_removed_soon = |machine: MachineIx| {
             let index = closed.binary_search_by_key(&machine, |&(closed_machine, _)| closed_machine);
-            index.is_ok_and(|index| matches!(closed[index].1, Closed::Unneeded | Closed::Due { .. }))
+            index
+                .is_ok_and(|index| matches!(closed[index].1, CloseReason::Unneeded | CloseReason::Due { .. }))
         };
         order.sort_by_cached_key(|&machine| (!is_removed_soon(machine), self.emptying_rank(sim, machine)));
         order
     }
 
     /// Copies the verdicts and the accepted changes into the decision.
-    pub(super) fn write_to(mut self, input: &Problem<'_>, decision: &mut Decision) {
-        for (machine, candidate) in input.each_machine().zip(self.machines) {
+    pub(super) fn write_to(mut self, input: &ScalingInput<'_>, decision: &mut Decision) {
+        for (machine, candidate) in input.machine_indices().zip(self.machines) {
             let is_unneeded = match candidate.verdict {
                 Verdict::Unneeded(_) | Verdict::Drain => true,
                 // A blocked machine that must be removed gets a timer too, which later tells which Jobs were
@@ -262,17 +274,17 @@ impl<'a> Candidates<'a> {
         decision.moved = self.moved;
         decision.removals = self.removals;
         decision.replacements = self.replacements;
-        decision.turn = self.scan_cursor;
+        decision.scan_cursor = self.scan_cursor;
         if let Some(quote_input) = self.last_quote_input {
-            quote_input.quote(input, decision);
+            quote_input.write_quote(input, decision);
         }
     }
 }
 
 /// Computes [`Candidate::efficiency`]. If the machine's price or the cost of a pod is unknown, returns its utilization.
-fn efficiency(sim: &Simulation<'_>, pod_costs: &Worth, machine: MachineIx) -> u64 {
+fn efficiency(sim: &Simulation<'_>, pod_costs: &PodCosts, machine: MachineIx) -> u64 {
     let price = u128::from(sim.machine(machine).price.0);
-    match pod_costs.of_machine(sim, machine) {
+    match pod_costs.total_on_machine(sim, machine) {
         Some(cost) if price > 0 => {
             // The cost never counts as zero, so that a prepaid machine is removed last even when it is empty.
             let cost = u128::from(cost.max(10));
@@ -285,7 +297,7 @@ fn efficiency(sim: &Simulation<'_>, pod_costs: &Worth, machine: MachineIx) -> u6
 /// Whether all pods that block the drain are young, and either finish by themselves or were created after the machine
 /// became unneeded.
 fn blockers_only_interrupt_wait(sim: &Simulation<'_>, machine: MachineIx, unneeded_since: Timestamp) -> bool {
-    let mut blockers = sim.movable(machine).filter(|pod| pod.blocker.is_some());
+    let mut blockers = sim.movable_pods(machine).filter(|pod| pod.blocker.is_some());
     keep::all_blockers_are_young(sim, machine)
-        && blockers.all(|pod| pod.must_complete() || pod.whole(sim.problem).created_at > unneeded_since)
+        && blockers.all(|pod| pod.must_complete() || pod.full_pod(sim.input).created_at > unneeded_since)
 }

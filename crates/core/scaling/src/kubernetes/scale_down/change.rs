@@ -2,8 +2,8 @@
 
 use crate::fleet::MachineIx;
 use crate::kubernetes::max_share;
-use crate::kubernetes::problem::Change;
 use crate::kubernetes::simulation::Simulation;
+use crate::kubernetes::types::Change;
 use alloc::vec::Vec;
 use ostler_model::{OfferingIx, Price};
 
@@ -25,13 +25,15 @@ impl Change {
 
     /// By how much the change raises the hourly bill, in millionths. Negative if the new machines are cheaper.
     pub(super) fn price_increase(&self, sim: &Simulation<'_>) -> i128 {
-        i128::from(sim.problem.price_of(&self.add).0) - i128::from(self.old_price(sim).0)
+        i128::from(sim.input.total_price(&self.add).0) - i128::from(self.old_price(sim).0)
     }
 
     /// What the change saves per hour after the cost of moving the pods. Zero if it saves nothing.
     pub(super) fn saving(&self, sim: &Simulation<'_>) -> Price {
-        let moved_pods = self.remove.iter().map(|&machine| sim.movable(machine).count()).sum();
-        self.old_price(sim) - sim.problem.price_of(&self.add) - sim.problem.policy.cost.of_moves(moved_pods)
+        let moved_pods = self.remove.iter().map(|&machine| sim.movable_pods(machine).count()).sum();
+        self.old_price(sim)
+            - sim.input.total_price(&self.add)
+            - sim.input.policy.cost.hourly_move_cost(moved_pods)
     }
 
     /// Whether the change saves at least this percentage of the old price, leaves the minimums met, and does not exceed
@@ -41,7 +43,7 @@ impl Change {
         let old_price = u128::from(self.old_price(sim).0);
         let saves_enough = saving > 0 && saving * 100 >= old_price * u128::from(min_saving_percent);
 
-        let counts_before = max_share::sizes(sim);
+        let counts_before = max_share::machine_counts(sim);
         let mut counts_after = counts_before.clone();
         for &(offering, count) in &self.add {
             counts_after[offering] += count;
@@ -51,7 +53,7 @@ impl Change {
         }
 
         saves_enough
-            && self.old_offerings(sim).all(|old| sim.has_minimum(old, |offering| counts_after[offering]))
-            && max_share::excess(sim, &counts_after) <= max_share::excess(sim, &counts_before)
+            && self.old_offerings(sim).all(|old| sim.meets_minimums(old, |offering| counts_after[offering]))
+            && max_share::total_excess(sim, &counts_after) <= max_share::total_excess(sim, &counts_before)
     }
 }

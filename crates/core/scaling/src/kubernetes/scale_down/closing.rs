@@ -15,10 +15,10 @@ use super::drain_simulator::DrainSimulator;
 use super::verdict::Verdict;
 use crate::fleet::{MachineIx, Stage};
 use crate::kubernetes::mix;
-use crate::kubernetes::problem::{Closed, Decision, Keep, Place};
-use crate::kubernetes::scale_up::probe::Probes;
-use crate::kubernetes::scheduler::ledger::NodeIx;
-use crate::kubernetes::simulation::{Simulation, What};
+use crate::kubernetes::scale_up::template_nodes::TemplateNodes;
+use crate::kubernetes::scheduler::cluster::NodeIx;
+use crate::kubernetes::simulation::{NodeOrigin, Simulation};
+use crate::kubernetes::types::{CloseReason, Decision, KeepReason, PlannedNode};
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 use ostler_model::SpecIx;
@@ -34,23 +34,23 @@ const HEADROOM_NODES_MAX: usize = 500;
 /// Returns the machines to close, sorted by machine, each with the reason.
 pub(super) fn closed_machines(
     sim: &mut Simulation<'_>,
-    templates: &mut Probes,
+    templates: &mut TemplateNodes,
     candidates: &Candidates<'_>,
     drains: &DrainSimulator,
     decision: &Decision,
-) -> Vec<(MachineIx, Closed)> {
-    let input = sim.problem;
+) -> Vec<(MachineIx, CloseReason)> {
+    let input = sim.input;
     if !input.policy.close {
         return Vec::new();
     }
 
     let is_draining = |machine: MachineIx| {
-        sim.machine(machine).stage.is_leaving() || candidates.machines[machine].verdict == Verdict::Drain
+        sim.machine(machine).stage.is_draining() || candidates.machines[machine].verdict == Verdict::Drain
     };
     let pods_are_moving =
-        input.each_machine().any(|machine| is_draining(machine) && sim.has_movable_pods(machine));
+        input.machine_indices().any(|machine| is_draining(machine) && sim.has_movable_pods(machine));
     let draining_with_targets: Vec<MachineIx> = input
-        .each_machine()
+        .machine_indices()
         .filter(|&machine| is_draining(machine) && candidates.steering.has_affinity_targets(machine))
         .collect();
     let mut closed = if !draining_with_targets.is_empty() {
@@ -63,10 +63,10 @@ pub(super) fn closed_machines(
 
     closed.extend(rank_starting_machines(sim, decision));
 
-    for machine in input.each_machine() {
+    for machine in input.machine_indices() {
         let stays_open =
             drains.receivers.contains(&machine) && candidates.machines[machine].stays_open_as_destination();
-        if sim.machine(machine).stage == Stage::Up
+        if sim.machine(machine).stage == Stage::Running
             && !stays_open
             && let Some(reason) = reason_to_close_for_removal(sim, candidates, machine, pods_are_moving)
         {
@@ -76,7 +76,7 @@ pub(super) fn closed_machines(
 
     for (machine, reason) in rank_spare_machines(sim, candidates) {
         // A node that is already closed for its headroom keeps the rank with which the drains were simulated.
-        if !matches!(closed.get(&machine), Some(Closed::Spare { .. })) {
+        if !matches!(closed.get(&machine), Some(CloseReason::Spare { .. })) {
             closed.insert(machine, reason);
         }
     }
@@ -90,23 +90,24 @@ pub(super) fn closed_for_headroom(
     candidates: &Candidates<'_>,
     tight_drains: &DrainSimulator,
     selected: &BTreeSet<MachineIx>,
-) -> BTreeMap<MachineIx, Closed> {
+) -> BTreeMap<MachineIx, CloseReason> {
     let mut closed = BTreeMap::new();
-    if !sim.problem.policy.close {
+    if !sim.input.policy.close {
         return closed;
     }
 
     let headroom = &tight_drains.headroom;
     for node in headroom.nodes() {
-        let What::Machine(machine) = sim.what(node) else { continue };
+        let NodeOrigin::Machine(machine) = sim.origin(node) else { continue };
         let info = sim.machine(machine);
 
         // A starting node may become ready in the middle of a drain, so it is closed if it holds nothing but headroom.
         // One that pending pods wait for is ranked for those instead.
-        let is_starting_spare = info.stage.is_coming()
-            && info.keep.is_none()
-            && sim.ledger.pods_on(node).count() == sim.base[machine] + headroom.reservations_on(node).len();
-        if !(is_starting_spare || may_close_to_steer(candidates, selected, machine)) || info.replaces_others()
+        let is_starting_spare = info.stage.is_starting()
+            && info.keep_reason.is_none()
+            && sim.cluster.pods_on(node).count()
+                == sim.initial_pod_count[machine] + headroom.reservations_on(node).len();
+        if !(is_starting_spare || may_close_to_steer(candidates, selected, machine)) || info.is_replacement()
         {
             continue;
         }
@@ -115,9 +116,9 @@ pub(super) fn closed_for_headroom(
         // node without replicas. So a node that should receive pods stays open, unless it is so empty that it would
         // attract too many.
         if !tight_drains.receivers.contains(&machine) {
-            closed.insert(machine, Closed::Spare { rank: CLOSED_TAINTS.len() });
+            closed.insert(machine, CloseReason::Spare { rank: CLOSED_TAINTS.len() });
         } else if headroom.fills_most_of(sim, node) && !has_soft_spread(sim, node) {
-            closed.insert(machine, Closed::Spare { rank: 1 });
+            closed.insert(machine, CloseReason::Spare { rank: 1 });
         }
     }
 
@@ -128,11 +129,11 @@ pub(super) fn closed_for_headroom(
 /// `selected` holds the machines that are selected for removal, but have no verdict yet.
 pub(super) fn closed_during_drains(
     sim: &mut Simulation<'_>,
-    templates: &mut Probes,
+    templates: &mut TemplateNodes,
     candidates: &Candidates<'_>,
     drains: &DrainSimulator,
     selected: &BTreeSet<MachineIx>,
-) -> BTreeMap<MachineIx, Closed> {
+) -> BTreeMap<MachineIx, CloseReason> {
     // An empty spare node could outscore a node with a single taint, so the emptiest nodes stay open if there is one.
     let has_empty_spare = drains.closed_for_headroom.keys().any(|&machine| !sim.has_movable_pods(machine));
     let mut closed = if has_empty_spare {
@@ -144,7 +145,7 @@ pub(super) fn closed_during_drains(
     // No other remaining node may rank below those with headroom, so the emptiest nodes get only one taint.
     if !drains.closed_for_headroom.is_empty() {
         for reason in closed.values_mut() {
-            *reason = Closed::Emptiest;
+            *reason = CloseReason::Emptiest;
         }
     }
 
@@ -152,7 +153,7 @@ pub(super) fn closed_during_drains(
         // A pod that fits on no open node must prefer its planned destination to the nodes that are removed next, which
         // have all taints.
         let max_rank = CLOSED_TAINTS.len() - usize::from(candidates.machines[machine].expects_pods);
-        closed.insert(machine, Closed::Spare { rank: reason.taints().len().min(max_rank) });
+        closed.insert(machine, CloseReason::Spare { rank: reason.taints().len().min(max_rank) });
     }
     closed
 }
@@ -160,7 +161,7 @@ pub(super) fn closed_during_drains(
 /// Whether a pod on the node has a soft topology spread constraint. If the node were closed, the replicas could gather
 /// on the open nodes.
 fn has_soft_spread(sim: &Simulation<'_>, node: NodeIx) -> bool {
-    sim.ledger.pods_on(node).any(|(spec, _)| sim.ledger.soft_spreads(spec).next().is_some())
+    sim.cluster.pods_on(node).any(|(spec, _)| sim.cluster.soft_spread_counters(spec).next().is_some())
 }
 
 /// Whether the machine may be closed just to steer pods to other nodes. That excludes machines that are drained or
@@ -171,7 +172,7 @@ fn may_close_to_steer(
     machine: MachineIx,
 ) -> bool {
     match &candidates.machines[machine].verdict {
-        Verdict::KeptByRule(reason) => matches!(reason, Keep::Blocked { .. }),
+        Verdict::KeptByRule(reason) => matches!(reason, KeepReason::Blocked { .. }),
         verdict => *verdict != Verdict::Drain && !selected.contains(&machine),
     }
 }
@@ -181,14 +182,14 @@ fn closed_for_dependents(
     sim: &Simulation<'_>,
     candidates: &Candidates<'_>,
     draining: &[MachineIx],
-) -> BTreeMap<MachineIx, Closed> {
+) -> BTreeMap<MachineIx, CloseReason> {
     let mut closed = BTreeMap::new();
-    for machine in sim.problem.each_machine() {
-        if sim.takes[machine]
+    for machine in sim.input.machine_indices() {
+        if sim.accepts_pods[machine]
             && let Some(node) = sim.nodes[machine]
             && draining.iter().any(|&from| candidates.steering.should_close(sim, from, node))
         {
-            closed.insert(machine, Closed::NoRoomForFollowers);
+            closed.insert(machine, CloseReason::NoRoomForDependents);
         }
     }
     closed
@@ -196,18 +197,18 @@ fn closed_for_dependents(
 
 /// Closes the empty machines that are kept for `headroom: auto`. They then get only the pods that fit on no other node,
 /// and the cheapest of them gets those first.
-fn rank_spare_machines(sim: &Simulation<'_>, candidates: &Candidates<'_>) -> Vec<(MachineIx, Closed)> {
+fn rank_spare_machines(sim: &Simulation<'_>, candidates: &Candidates<'_>) -> Vec<(MachineIx, CloseReason)> {
     let is_spare = |&machine: &MachineIx| {
-        !sim.problem.auto_headroom.is_empty()
-            && candidates.machines[machine].verdict.reason() == Some(&Keep::Headroom)
+        !sim.input.auto_headroom.is_empty()
+            && candidates.machines[machine].verdict.reason() == Some(&KeepReason::Headroom)
             && !sim.has_movable_pods(machine)
     };
-    let spares: Vec<MachineIx> = sim.problem.each_machine().filter(is_spare).collect();
+    let spares: Vec<MachineIx> = sim.input.machine_indices().filter(is_spare).collect();
     let prices: BTreeSet<_> = spares.iter().map(|&machine| sim.machine(machine).price).collect();
 
     // The highest rank is left for overpriced nodes.
     let rank = |machine| prices.range(..=sim.machine(machine).price).count().min(CLOSED_TAINTS.len() - 1);
-    spares.into_iter().map(|machine| (machine, Closed::Spare { rank: rank(machine) })).collect()
+    spares.into_iter().map(|machine| (machine, CloseReason::Spare { rank: rank(machine) })).collect()
 }
 
 /// Why a running machine is closed so that it can be removed later. `None` if it has no such reason.
@@ -216,12 +217,12 @@ fn reason_to_close_for_removal(
     candidates: &Candidates<'_>,
     machine: MachineIx,
     pods_are_moving: bool,
-) -> Option<Closed> {
-    let input = sim.problem;
+) -> Option<CloseReason> {
+    let input = sim.input;
     let candidate = &candidates.machines[machine];
 
     // A machine that a rule keeps stays open, unless only a pod blocks its drain, or its replacement continues.
-    let is_blocked = matches!(candidate.verdict.reason()?, Keep::Blocked { .. });
+    let is_blocked = matches!(candidate.verdict.reason()?, KeepReason::Blocked { .. });
     let is_being_replaced = sim.machine(machine).is_being_replaced()
         && !matches!(&candidate.verdict, Verdict::KeptByRule(reason) if !reason.only_delays_a_replacement());
     if matches!(candidate.verdict, Verdict::KeptByRule(_)) && !is_blocked && !is_being_replaced {
@@ -231,55 +232,58 @@ fn reason_to_close_for_removal(
     if let Some(cause) = candidate.forced_removal {
         let signals_operators = is_blocked_only_by_pdb(sim, candidates, machine)
             && candidates.budgets.allows(sim, machine, cause);
-        return Some(Closed::Due { cause, signals_operators });
+        return Some(CloseReason::Due { cause, signals_operators });
     }
     if is_being_replaced {
-        return Some(Closed::Unneeded);
+        return Some(CloseReason::Unneeded);
     }
     if is_blocked
         && input.tuning.closes_overpriced_nodes
-        && candidates.pod_costs.of_overpriced(sim, machine).is_some()
+        && candidates.pod_costs.total_if_overpriced(sim, machine).is_some()
     {
         let percent = u32::try_from(candidate.efficiency / 1_000).unwrap_or(u32::MAX);
-        return Some(Closed::Overpriced { worth: percent, last: candidate.costs_more_than_spares });
+        return Some(CloseReason::Overpriced {
+            cost_percent: percent,
+            last: candidate.costs_more_than_spares,
+        });
     }
 
     // Drains are simulated with all unneeded nodes closed, so during a drain these are closed before their wait ends.
     let is_unneeded = matches!(candidate.verdict, Verdict::Unneeded(_));
     let has_waited = candidate.waste.is_some_and(|waste| waste.until <= input.now);
-    (has_waited || (is_unneeded && pods_are_moving)).then_some(Closed::Unneeded)
+    (has_waited || (is_unneeded && pods_are_moving)).then_some(CloseReason::Unneeded)
 }
 
 /// Whether a PodDisruptionBudget blocks the machine's drain, and none of its pods has another eviction blocker.
 fn is_blocked_only_by_pdb(sim: &Simulation<'_>, candidates: &Candidates<'_>, machine: MachineIx) -> bool {
     let reason = candidates.machines[machine].verdict.reason();
-    matches!(reason, Some(Keep::Blocked { by: EvictionBlocker::Budget, .. }))
-        && sim.movable(machine).all(|pod| pod.blocker.is_none())
+    matches!(reason, Some(KeepReason::Blocked { by: EvictionBlocker::Budget, .. }))
+        && sim.movable_pods(machine).all(|pod| pod.blocker.is_none())
 }
 
 /// The nodes of each zone that should become empty first. Only nodes that run a [mix] of small pods, and that Ostler
 /// may consolidate, are considered.
 fn emptiest_per_zone(
     sim: &mut Simulation<'_>,
-    templates: &mut Probes,
+    templates: &mut TemplateNodes,
     candidates: &Candidates<'_>,
     selected: &BTreeSet<MachineIx>,
-) -> BTreeMap<MachineIx, Closed> {
-    let input = sim.problem;
-    if !input.policy.close || !input.tuning.closes_the_emptiest {
+) -> BTreeMap<MachineIx, CloseReason> {
+    let input = sim.input;
+    if !input.policy.close || !input.tuning.closes_emptiest_nodes {
         return BTreeMap::new();
     }
 
     // Only nodes with the same mix compete for pods, so group them by the offerings of their mix, and then by zone.
     let mut zones_by_mix: BTreeMap<_, BTreeMap<_, Vec<_>>> = BTreeMap::new();
-    for machine in input.each_machine() {
-        if !input.consolidates(machine) || !may_close_to_steer(candidates, selected, machine) {
+    for machine in input.machine_indices() {
+        if !input.may_consolidate(machine) || !may_close_to_steer(candidates, selected, machine) {
             continue;
         }
         let Some(node) = input.node(machine) else { continue };
 
-        let specs: Vec<SpecIx> = sim.specs_on(machine).collect();
-        let mixes = specs.into_iter().filter_map(|spec| Some(templates.mix(sim, spec)?.offerings.clone()));
+        let specs: Vec<SpecIx> = sim.movable_specs(machine).collect();
+        let mixes = specs.into_iter().filter_map(|spec| Some(templates.mix(sim, spec)?.peak_sizes.clone()));
         let Some(offerings) = mixes.max() else { continue };
         let zone = zones_by_mix.entry(offerings).or_default().entry(node.labels.get(ZONE)).or_default();
         zone.push((candidates.emptying_rank(sim, machine), &node.id, machine));
@@ -298,7 +302,10 @@ fn emptiest_per_zone(
             nodes.sort_unstable();
             nodes.pop();
             for ((.., machine), rank) in nodes.into_iter().zip((1..=max_rank).rev()) {
-                closed.insert(machine, if rank == 1 { Closed::Emptiest } else { Closed::Emptying { rank } });
+                closed.insert(
+                    machine,
+                    if rank == 1 { CloseReason::Emptiest } else { CloseReason::Emptying { rank } },
+                );
             }
         }
     }
@@ -307,19 +314,19 @@ fn emptiest_per_zone(
 
 /// Ranks by price the starting machines that pending pods wait for, so that the scheduler fills the cheap ones first.
 /// Otherwise small pods would take the room that was launched for large ones.
-fn rank_starting_machines(sim: &Simulation<'_>, decision: &Decision) -> BTreeMap<MachineIx, Closed> {
-    let pods = &sim.problem.cluster.pods;
+fn rank_starting_machines(sim: &Simulation<'_>, decision: &Decision) -> BTreeMap<MachineIx, CloseReason> {
+    let pods = &sim.input.cluster.pods;
 
     // Small machines that were launched for pods with these constraints must not fill up with other pods first.
-    let depends_on_other_pods = |spec: &PodSpec| mix::needs_hosts(spec) || !spec.affinity.is_empty();
-    let mut pending_specs = decision.placed.iter().filter_map(|&(pod, _)| sim.ledger.spec(pods[pod].spec));
-    if !sim.problem.tuning.ranks_new_nodes || pending_specs.any(depends_on_other_pods) {
+    let depends_on_other_pods = |spec: &PodSpec| mix::needs_separate_hosts(spec) || !spec.affinity.is_empty();
+    let mut pending_specs = decision.placed.iter().filter_map(|&(pod, _)| sim.cluster.spec(pods[pod].spec));
+    if !sim.input.tuning.ranks_new_nodes || pending_specs.any(depends_on_other_pods) {
         return BTreeMap::new();
     }
 
     let mut price_by_machine: BTreeMap<MachineIx, u64> = BTreeMap::new();
-    for &(planned_node, _) in &decision.seats {
-        if let Place::Machine(machine) = planned_node {
+    for &(planned_node, _) in &decision.planned_placements {
+        if let PlannedNode::Machine(machine) = planned_node {
             price_by_machine.insert(machine, sim.machine(machine).price.0);
         }
     }
@@ -327,10 +334,11 @@ fn rank_starting_machines(sim: &Simulation<'_>, decision: &Decision) -> BTreeMap
     // For each class of pods with equal node constraints, note one spec, and the lowest price of a planned machine.
     let mut cheapest_by_class: BTreeMap<u32, (u64, SpecIx)> = BTreeMap::new();
     for &(pod, planned_node) in &decision.placed {
-        let Place::Machine(machine) = planned_node else { continue };
+        let PlannedNode::Machine(machine) = planned_node else { continue };
         let Some(&price) = price_by_machine.get(&machine) else { continue };
         let spec = pods[pod].spec;
-        let (lowest_price, _) = cheapest_by_class.entry(sim.ledger.nature(spec)).or_insert((price, spec));
+        let (lowest_price, _) =
+            cheapest_by_class.entry(sim.cluster.constraint_class(spec)).or_insert((price, spec));
         *lowest_price = price.min(*lowest_price);
     }
 
@@ -342,10 +350,10 @@ fn rank_starting_machines(sim: &Simulation<'_>, decision: &Decision) -> BTreeMap
 
         // A machine needs no taint if no pod that is planned for a cheaper tier could run on it.
         let attracts_other_pods = cheapest_by_class.values().any(|&(lowest_price, spec)| {
-            tiers.rank(lowest_price) < rank && sim.ledger.static_fit(spec, node)
+            tiers.rank(lowest_price) < rank && sim.cluster.passes_static_filters(spec, node)
         });
         if attracts_other_pods {
-            closed.insert(machine, Closed::Reserved { rank });
+            closed.insert(machine, CloseReason::Reserved { rank });
         }
     }
     closed

@@ -10,15 +10,15 @@ use super::headroom_tracker::HeadroomTracker;
 use super::topology_spread::{self, ProtectedSpreads};
 use super::verdict::Verdict;
 use crate::fleet::MachineIx;
-use crate::kubernetes::bound::BoundPod;
+use crate::kubernetes::bound_pods::BoundPod;
 use crate::kubernetes::headroom::Claim;
-use crate::kubernetes::problem::{Elsewhere, Keep};
 use crate::kubernetes::scale_down::keep;
 use crate::kubernetes::scale_up::{existing_nodes, has_room};
-use crate::kubernetes::scheduler::ledger::NodeIx;
-use crate::kubernetes::scheduler::predict::score::Score;
-use crate::kubernetes::scheduler::predict::{self, Feasible};
-use crate::kubernetes::simulation::{Simulation, What};
+use crate::kubernetes::scheduler::cluster::NodeIx;
+use crate::kubernetes::scheduler::predict::score::ScoreFn;
+use crate::kubernetes::scheduler::predict::{self, FeasibleNode};
+use crate::kubernetes::simulation::{NodeOrigin, Simulation};
+use crate::kubernetes::types::{KeepReason, NoPlaceReason};
 use alloc::collections::btree_map::Entry;
 use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
 use alloc::rc::Rc;
@@ -118,23 +118,23 @@ pub(super) struct Destinations {
 
 impl Destinations {
     pub(super) fn new(sim: &Simulation<'_>, candidates: &Candidates<'_>, headroom: &HeadroomTracker) -> Self {
-        let mut accepts = alloc::vec![Accepts::Nothing; sim.ledger.len()];
+        let mut accepts = alloc::vec![Accepts::Nothing; sim.cluster.len()];
         let mut sorted = Vec::new();
-        for &machine in &sim.order {
+        for &machine in &sim.machines_by_name {
             let info = sim.machine(machine);
             let candidate = &candidates.machines[machine];
 
             // Pods do not move to a machine that is starting or being replaced, unless it is a replacement itself.
-            let is_being_replaced =
-                info.is_being_replaced() || candidate.verdict == Verdict::Unneeded(Keep::ReplacementComing);
-            let is_eligible = info.replaces_others() || !(info.stage.is_coming() || is_being_replaced);
-            if !sim.takes[machine] || !is_eligible {
+            let is_being_replaced = info.is_being_replaced()
+                || candidate.verdict == Verdict::Unneeded(KeepReason::AwaitsReplacement);
+            let is_eligible = info.is_replacement() || !(info.stage.is_starting() || is_being_replaced);
+            if !sim.accepts_pods[machine] || !is_eligible {
                 continue;
             }
             let Some(node) = sim.nodes[machine] else { continue };
 
             let is_removable = !matches!(candidate.verdict, Verdict::KeptByRule(_));
-            accepts[node.0 as usize] = if info.replaces_others() {
+            accepts[node.0 as usize] = if info.is_replacement() {
                 Accepts::ReplacedPods
             } else if candidate.costs_more_than_spares
                 || (is_removable && is_kept_only_by_young_jobs(sim, machine))
@@ -144,8 +144,8 @@ impl Destinations {
                 Accepts::AnyPod
             };
             let order = DestinationOrder {
-                is_not_replacement: !info.replaces_others(),
-                must_be_replaced: info.needs_renewal(),
+                is_not_replacement: !info.is_replacement(),
+                must_be_replaced: info.must_be_replaced(),
                 is_removable,
                 removal_order: Reverse(candidates.removal_order(sim, machine)),
             };
@@ -167,7 +167,7 @@ impl Destinations {
             shape_of_spec: assign_shape_ids(sim),
             shortlists: BTreeMap::new(),
             window: WINDOW,
-            work_left: sim.problem.work,
+            work_left: sim.input.work_limit,
         }
     }
 
@@ -186,7 +186,7 @@ impl Destinations {
     pub(super) fn reopen(&mut self, sim: &Simulation<'_>, node: NodeIx, accepts: Accepts) {
         self.set_accepts(node, accepts);
         for shortlist in self.shortlists.values_mut() {
-            if sim.ledger.static_fit(shortlist.spec, node) {
+            if sim.cluster.passes_static_filters(shortlist.spec, node) {
                 shortlist.nodes.push_back(node);
             }
         }
@@ -213,13 +213,14 @@ impl Destinations {
                     .nodes
                     .chunks(BLOCK_SIZE)
                     .zip(&self.max_free_per_block)
-                    .filter(|(_, max_free)| has_room(sim.ledger.request(spec), max_free))
+                    .filter(|(_, max_free)| has_room(sim.cluster.request(spec), max_free))
                     .flat_map(|(block, _)| block)
                     .copied();
                 let work = self.max_free_per_block.len() + nodes.clone().count();
                 self.work_left = self.work_left.checked_sub(work as u64).ok_or(WorkLimitReached)?;
 
-                let nodes = nodes.filter(|node| may_have_room(node) && sim.ledger.static_fit(spec, *node));
+                let nodes = nodes
+                    .filter(|node| may_have_room(node) && sim.cluster.passes_static_filters(spec, *node));
                 entry.insert(Shortlist { spec, nodes: nodes.collect() })
             }
         };
@@ -270,16 +271,16 @@ impl Destinations {
         claims: &[Claim],
     ) -> Result<Vec<NodeIx>, WorkLimitReached> {
         let is_forced = topology_spread::must_be_removed(sim, from);
-        let pod_count = claims.iter().map(Claim::left).sum::<u64>() as usize;
+        let pod_count = claims.iter().map(Claim::unplaced_count).sum::<u64>() as usize;
 
         let mut nodes: BTreeSet<NodeIx> = self.new_nodes.iter().copied().collect();
         for group in claims.iter().flat_map(|claim| &claim.groups) {
             // Once there is a node for each pod, further nodes cannot change whether pods with simple constraints fit.
-            let enough = if sim.is_plain(group.spec) { pod_count + WINDOW } else { usize::MAX };
+            let enough = if sim.has_simple_constraints(group.spec) { pod_count + WINDOW } else { usize::MAX };
             let can_hold = |&node: &NodeIx| {
                 self.accepts_from(sim, node, from, is_forced)
-                    && sim.ledger.is_there(node)
-                    && existing_nodes::may_take(sim, group, node)
+                    && sim.cluster.contains(node)
+                    && existing_nodes::may_fit(sim, group, node)
             };
 
             let Some(shortlist) = self.shortlists.get(&self.shape_of_spec[group.spec]) else { continue };
@@ -296,11 +297,11 @@ impl Destinations {
         sim: &Simulation<'_>,
         pod: MovingPod,
         spreads: &ProtectedSpreads,
-        score: Score,
+        score: ScoreFn,
     ) -> Result<Option<NodeIx>, WorkLimitReached> {
         let mut feasible = Vec::new();
         self.list_feasible(sim, pod, spreads, &mut feasible)?;
-        Ok(predict::best(&sim.ledger, pod.spec, &feasible, score))
+        Ok(predict::best_node(&sim.cluster, pod.spec, &feasible, score))
     }
 
     /// Fills `feasible` with the first nodes to which the pod can move, up to the size of the window.
@@ -309,18 +310,17 @@ impl Destinations {
         sim: &Simulation<'_>,
         pod: MovingPod,
         spreads: &ProtectedSpreads,
-        feasible: &mut Vec<Feasible>,
+        feasible: &mut Vec<FeasibleNode>,
     ) -> Result<(), WorkLimitReached> {
         let spec = pod.spec;
-        let has_simple_constraints = sim.is_plain(spec);
+        let has_simple_constraints = sim.has_simple_constraints(spec);
         let spreads_at_risk = spreads.at_risk(sim, spec);
         let is_steered = self.steering.has_affinity_targets(pod.from);
 
         // Most new nodes are soon full, so check their resources first, which is faster.
-        let new_nodes = self
-            .new_nodes
-            .iter()
-            .filter(|&&node| has_free_resources(sim, spec, node) && sim.ledger.static_fit(spec, node));
+        let new_nodes = self.new_nodes.iter().filter(|&&node| {
+            has_free_resources(sim, spec, node) && sim.cluster.passes_static_filters(spec, node)
+        });
         let shortlist = self.shortlists.get(&self.shape_of_spec[spec]);
         let existing_nodes = shortlist.into_iter().flat_map(|shortlist| &shortlist.nodes);
 
@@ -333,15 +333,15 @@ impl Destinations {
             self.work_left = self.work_left.checked_sub(1).ok_or(WorkLimitReached)?;
             if !self.accepts_from(sim, node, pod.from, pod.allows_short_lived_node)
                 || !has_free_resources(sim, spec, node)
-                || spreads_at_risk.iter().any(|&spread| sim.ledger.gathers(spread, node))
+                || spreads_at_risk.iter().any(|&spread| sim.cluster.would_share_one_domain(spread, node))
             {
                 continue;
             }
 
             // The other filters matter only for complex constraints, or if a pending pod is nominated to the node.
-            if !has_simple_constraints || sim.ledger.is_awaited(node) {
+            if !has_simple_constraints || sim.cluster.has_nominations(node) {
                 self.work_left = self.work_left.checked_sub(WORK_PER_FULL_CHECK).ok_or(WorkLimitReached)?;
-                if !sim.ledger.fits(spec, node) {
+                if !sim.cluster.fits(spec, node) {
                     continue;
                 }
             }
@@ -352,14 +352,14 @@ impl Destinations {
             } else {
                 self.taint_counts.get(&node).copied().unwrap_or(0)
             };
-            feasible.push(Feasible { node, taints });
+            feasible.push(FeasibleNode { node, taints });
         }
         Ok(())
     }
 
     /// Explains why [`Self::list_feasible`] found no node. Returns `None` if the change adds nodes, or if the bounded
     /// number of nodes that are examined does not show the reason.
-    pub(super) fn explain_no_fit(&self, sim: &Simulation<'_>, pod: MovingPod) -> Option<Elsewhere> {
+    pub(super) fn explain_no_fit(&self, sim: &Simulation<'_>, pod: MovingPod) -> Option<NoPlaceReason> {
         if !self.new_nodes.is_empty() {
             return None;
         }
@@ -374,9 +374,9 @@ impl Destinations {
         // A node with enough free resources was rejected either by a filter, or by its `Accepts`.
         let mut first_reason = None;
         for &node in shortlisted.clone().filter(|&&node| has_free_resources(sim, spec, node)) {
-            match sim.ledger.why_not_beside_others(spec, node) {
+            match sim.cluster.rejection_category(spec, node) {
                 Some(reason) => first_reason = first_reason.or(Some(reason)),
-                None => return Some(Elsewhere::ShortLived),
+                None => return Some(NoPlaceReason::ShortLived),
             }
         }
         if first_reason.is_some() {
@@ -385,27 +385,31 @@ impl Destinations {
 
         // The shortlisted nodes had room before the trial began.
         if shortlisted.count() > 0 {
-            return Some(Elsewhere::TakenByOthers);
+            return Some(NoPlaceReason::TakenByOthers);
         }
 
         let mut others = self.nodes.iter().take(EXPLAIN_NODES_MAX).filter(is_other_destination);
-        if others.clone().any(|&node| sim.ledger.static_fit(spec, node)) {
-            return Some(Elsewhere::Full);
+        if others.clone().any(|&node| sim.cluster.passes_static_filters(spec, node)) {
+            return Some(NoPlaceReason::Full);
         }
         if self.nodes.len() > EXPLAIN_NODES_MAX {
             return None;
         }
-        Some(if others.next().is_some() { Elsewhere::Unsuitable } else { Elsewhere::Alone })
+        Some(if others.next().is_some() { NoPlaceReason::Unsuitable } else { NoPlaceReason::Alone })
     }
 }
 
 /// Computes [`Destinations::shape_of_spec`].
 fn assign_shape_ids(sim: &Simulation<'_>) -> Vec<usize> {
     let mut id_by_shape: BTreeMap<(u32, &[i64]), usize> = BTreeMap::new();
-    let mut ids = Vec::with_capacity(sim.rank.len());
-    for spec in SpecIx::all(sim.rank.len()) {
+    let mut ids = Vec::with_capacity(sim.spec_rank.len());
+    for spec in SpecIx::all(sim.spec_rank.len()) {
         let next_id = id_by_shape.len();
-        ids.push(*id_by_shape.entry((sim.ledger.nature(spec), sim.ledger.request(spec))).or_insert(next_id));
+        ids.push(
+            *id_by_shape
+                .entry((sim.cluster.constraint_class(spec), sim.cluster.request(spec)))
+                .or_insert(next_id),
+        );
     }
     ids
 }
@@ -413,9 +417,9 @@ fn assign_shape_ids(sim: &Simulation<'_>) -> Vec<usize> {
 /// For each resource, the most that any of the nodes can have free. A change frees room on a destination only by
 /// releasing headroom, so a node with headroom counts with its whole capacity.
 fn max_free(sim: &Simulation<'_>, headroom: &HeadroomTracker, nodes: &[NodeIx]) -> Vec<i64> {
-    let mut maximums = alloc::vec![0; sim.ledger.resource_names().len()];
+    let mut maximums = alloc::vec![0; sim.cluster.resource_names().len()];
     for &node in nodes {
-        let free = if headroom.is_on(node) { sim.ledger.capacity(node) } else { sim.ledger.free(node) };
+        let free = if headroom.is_on(node) { sim.cluster.capacity(node) } else { sim.cluster.free(node) };
         for (maximum, &free) in maximums.iter_mut().zip(free) {
             *maximum = free.max(*maximum);
         }
@@ -425,22 +429,23 @@ fn max_free(sim: &Simulation<'_>, headroom: &HeadroomTracker, nodes: &[NodeIx]) 
 
 /// Whether the node exists, and has enough free resources for a pod of the spec.
 fn has_free_resources(sim: &Simulation<'_>, spec: SpecIx, node: NodeIx) -> bool {
-    sim.ledger.is_there(node) && has_room(sim.ledger.request(spec), sim.ledger.free(node))
+    sim.cluster.contains(node) && has_room(sim.cluster.request(spec), sim.cluster.free(node))
 }
 
 /// Whether the node's machine must be replaced regardless of cost.
 fn must_be_replaced(sim: &Simulation<'_>, node: NodeIx) -> bool {
-    matches!(sim.what(node), What::Machine(machine) if sim.machine(machine).needs_renewal())
+    matches!(sim.origin(node), NodeOrigin::Machine(machine) if sim.machine(machine).must_be_replaced())
 }
 
 /// Whether the machine's movable pods are all young pods that run to completion, and no minimum needs the machine.
 fn is_kept_only_by_young_jobs(sim: &Simulation<'_>, machine: MachineIx) -> bool {
     let is_needed_for_minimum = sim.machine(machine).offering.is_some_and(|own| {
-        let count_without_machine = |offering| sim.size_of(offering).saturating_sub((offering == own).into());
-        !sim.has_minimum(own, count_without_machine)
+        let count_without_machine =
+            |offering| sim.machine_count(offering).saturating_sub((offering == own).into());
+        !sim.meets_minimums(own, count_without_machine)
     });
     sim.has_movable_pods(machine)
-        && sim.movable(machine).all(BoundPod::must_complete)
+        && sim.movable_pods(machine).all(BoundPod::must_complete)
         && keep::all_blockers_are_young(sim, machine)
         && !is_needed_for_minimum
 }

@@ -16,24 +16,24 @@ use super::headroom_tracker::HeadroomTracker;
 use super::proposal::PlannedMove;
 use super::topology_spread::{self, ProtectedSpreads};
 use crate::fleet::MachineIx;
-use crate::kubernetes::bound::BoundPod;
-use crate::kubernetes::headroom::{self, Claim, Kept};
-use crate::kubernetes::problem::{Change, Closed, Elsewhere};
-use crate::kubernetes::scale_up::Grown;
-use crate::kubernetes::scheduler::ledger::NodeIx;
-use crate::kubernetes::scheduler::predict::score::{self, Score};
-use crate::kubernetes::scheduler::predict::{Feasible, Order, PodMove, Variant, predict};
-use crate::kubernetes::simulation::{Checkpoint, Simulation, What};
+use crate::kubernetes::bound_pods::BoundPod;
+use crate::kubernetes::headroom::{self, Claim, Reservation};
+use crate::kubernetes::scale_up::ScaleUpResult;
+use crate::kubernetes::scheduler::cluster::NodeIx;
+use crate::kubernetes::scheduler::predict::score::{self, ScoreFn};
+use crate::kubernetes::scheduler::predict::{FeasibleNode, Order, PodMove, Variant, predict};
+use crate::kubernetes::simulation::{Checkpoint, NodeOrigin, Simulation};
+use crate::kubernetes::types::{Change, CloseReason, NoPlaceReason};
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 use core::cmp::Reverse;
-use ostler_model::{EndCause, LaunchCause, PoolIx, SpecIx};
+use ostler_model::{LaunchCause, PoolIx, RemovalCause, SpecIx};
 
 /// Why a simulated drain failed. `pod` is an index into the cluster's pods.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum DrainError {
     /// The pod fits on no other node. The reason is determined only if the change adds no machine.
-    Unschedulable { pod: u32, reason: Option<Elsewhere> },
+    Unschedulable { pod: u32, reason: Option<NoPlaceReason> },
     /// The pod fits only in the topology domain that has all of its other replicas.
     CollapsesSpread { pod: u32 },
     /// Headroom would have no room on the remaining nodes.
@@ -62,9 +62,9 @@ pub(super) struct Trial {
     /// The index of each moved pod, with its new node.
     moves: Vec<(u32, NodeIx)>,
     /// The headroom that was released before the pods moved.
-    released_headroom: Vec<Kept>,
+    released_headroom: Vec<Reservation>,
     /// Where the released headroom was placed afterwards.
-    placed_headroom: Vec<Kept>,
+    placed_headroom: Vec<Reservation>,
     /// The headroom whose room the pods are likely to take, and that would then need new nodes.
     pub(super) displaced_headroom: Vec<Claim>,
 }
@@ -115,17 +115,17 @@ pub(super) struct DrainSimulator {
     pub(super) headroom: HeadroomTracker,
     release_scope: ReleaseScope,
     /// The machines that are tainted during drains, so that the evicted pods do not take their headroom.
-    pub(super) closed_for_headroom: BTreeMap<MachineIx, Closed>,
+    pub(super) closed_for_headroom: BTreeMap<MachineIx, CloseReason>,
     eviction_order: EvictionOrder,
     /// The scoring function that chooses among the nodes on which a pod fits.
-    score: Score,
+    score: ScoreFn,
 }
 
 impl DrainSimulator {
     /// Creates a simulator that places pods as kube-scheduler would.
     pub(super) fn new(
         sim: &Simulation<'_>,
-        scale_up: &Grown,
+        scale_up: &ScaleUpResult,
         candidates: &Candidates<'_>,
         headroom: HeadroomTracker,
     ) -> Self {
@@ -134,18 +134,18 @@ impl DrainSimulator {
         Self {
             eviction_order: EvictionOrder::new(sim, candidates.budgets.pdbs.clone()),
             destinations: Destinations::new(sim, candidates, &headroom),
-            receivers: scale_up.promised.clone(),
+            receivers: scale_up.drain_receivers.clone(),
             release_scope,
             headroom,
             closed_for_headroom: BTreeMap::new(),
-            score: score::scheduler,
+            score: score::default_scheduler,
         }
     }
 
     /// Returns a copy that packs pods as tightly as it can.
     pub(super) fn with_tight_packing(&self) -> Self {
         let mut tight =
-            Self { score: score::tightest, release_scope: ReleaseScope::DrainedNodes, ..self.clone() };
+            Self { score: score::best_fit, release_scope: ReleaseScope::DrainedNodes, ..self.clone() };
         tight.destinations.narrow_window();
         tight
     }
@@ -201,13 +201,13 @@ impl DrainSimulator {
         machines: &[MachineIx],
         trial: &mut Trial,
     ) -> Result<(), DrainFailure> {
-        let claims = headroom::lift(sim, &trial.released_headroom);
+        let claims = headroom::release(sim, &trial.released_headroom);
         self.drain_machines(sim, machines, trial)?;
 
         let Ok(placement) = self.headroom.place_again(sim, &mut self.destinations, machines, claims) else {
             return Err(DrainFailure { machine: machines[0], error: DrainError::WorkLimit });
         };
-        trial.placed_headroom = placement.kept;
+        trial.placed_headroom = placement.reservations;
         trial.displaced_headroom = placement.missing;
         Ok(())
     }
@@ -217,7 +217,7 @@ impl DrainSimulator {
         &mut self,
         sim: &mut Simulation<'_>,
         change: &Change,
-        score: Score,
+        score: ScoreFn,
     ) -> Result<Vec<Claim>, DrainFailure> {
         let usual_score = core::mem::replace(&mut self.score, score);
         let trial = self.try_change(sim, change);
@@ -237,13 +237,13 @@ impl DrainSimulator {
         change: &Change,
         pending: PendingPods,
     ) -> usize {
-        let first_new = sim.opened.len();
+        let first_new = sim.new_machines.len();
         let Ok(trial) = self.try_change(sim, change) else { return 0 };
 
         let nodes: Vec<NodeIx> = if change.add.is_empty() {
             trial.destinations().collect()
         } else {
-            sim.opened[first_new..].iter().map(|new_machine| new_machine.node).collect()
+            sim.new_machines[first_new..].iter().map(|new_machine| new_machine.node).collect()
         };
         let placed = place_first_fit(sim, &nodes, pending);
         self.undo(sim, trial);
@@ -257,7 +257,7 @@ impl DrainSimulator {
 
         let mut moves = Vec::with_capacity(trial.moves.len());
         for (pod, node) in trial.moves {
-            if let What::Machine(destination) = sim.what(node) {
+            if let NodeOrigin::Machine(destination) = sim.origin(node) {
                 moves.push(PlannedMove { pod, destination });
                 self.receivers.insert(destination);
             }
@@ -267,7 +267,7 @@ impl DrainSimulator {
 
     /// Reverts the simulation to its state before the trial.
     pub(super) fn undo(&mut self, sim: &mut Simulation<'_>, trial: Trial) {
-        sim.back_to(&trial.before);
+        sim.revert(&trial.before);
         for (node, accepts) in trial.drained {
             self.destinations.set_accepts(node, accepts);
         }
@@ -298,22 +298,22 @@ impl DrainSimulator {
         &mut self,
         sim: &mut Simulation<'_>,
         machines: &[MachineIx],
-        reservations: &[Kept],
+        reservations: &[Reservation],
         remove_nodes: bool,
         pending: Option<PendingPods>,
     ) -> Result<Vec<Demand>, WorkLimitReached> {
-        let claims = headroom::lift(sim, reservations);
+        let claims = headroom::release(sim, reservations);
         let spreads = ProtectedSpreads::new(sim, machines);
 
         // Take all pods off their nodes, and sort them from large to small.
         let mut pods = Vec::new();
         for &machine in machines {
             let Some(node) = sim.nodes[machine] else { continue };
-            let specs: Vec<SpecIx> = sim.specs_on(machine).collect();
+            let specs: Vec<SpecIx> = sim.movable_specs(machine).collect();
             evict(sim, node, specs.iter().copied(), remove_nodes);
             pods.extend(specs.into_iter().map(|spec| MovingPod::new(sim, machine, spec)));
         }
-        pods.sort_by_key(|pod| Reverse((sim.ledger.request(pod.spec), sim.rank[pod.spec])));
+        pods.sort_by_key(|pod| Reverse((sim.cluster.request(pod.spec), sim.spec_rank[pod.spec])));
 
         let mut leftover = match pending {
             Some(pending) => alloc::vec![Demand::for_pod(pending.spec); pending.count],
@@ -325,14 +325,14 @@ impl DrainSimulator {
             // Where an affinity target, or a pod that spreads over hosts, can run depends on the new nodes. So it is
             // placed when those are chosen.
             let is_affinity_target =
-                dependents.iter().any(|&dependent| sim.ledger.follows(dependent, pod.spec));
+                dependents.iter().any(|&dependent| sim.cluster.has_affinity_to(dependent, pod.spec));
             if is_affinity_target || topology_spread::spreads_over_hosts(sim, pod.spec) {
                 leftover.push(Demand::for_pod(pod.spec));
                 continue;
             }
 
-            if let Some(node) = self.destinations.best_node(sim, pod, &spreads, score::tightest)? {
-                sim.ledger.place(pod.spec, node);
+            if let Some(node) = self.destinations.best_node(sim, pod, &spreads, score::best_fit)? {
+                sim.cluster.place(pod.spec, node);
             } else {
                 leftover.push(Demand::for_pod(pod.spec));
             }
@@ -340,8 +340,8 @@ impl DrainSimulator {
 
         let placement = self.headroom.place_again(sim, &mut self.destinations, machines, claims)?;
         for group in placement.missing.iter().flat_map(|claim| &claim.groups) {
-            let demand = Demand { spec: group.spec, required_pool: group.only };
-            leftover.extend(core::iter::repeat_n(demand, group.left() as usize));
+            let demand = Demand { spec: group.spec, required_pool: group.required_pool };
+            leftover.extend(core::iter::repeat_n(demand, group.unplaced_count() as usize));
         }
         Ok(leftover)
     }
@@ -359,7 +359,7 @@ impl DrainSimulator {
         let mut specs: BTreeSet<SpecIx> =
             released_headroom.iter().map(|reservation| reservation.spec).collect();
         for &machine in machines {
-            specs.extend(sim.specs_on(machine));
+            specs.extend(sim.movable_specs(machine));
             for spec in core::mem::take(&mut specs) {
                 if self.destinations.prepare_shortlist(sim, &self.headroom, spec).is_err() {
                     return Err(DrainFailure { machine, error: DrainError::WorkLimit });
@@ -372,7 +372,7 @@ impl DrainSimulator {
             drained.push((node, self.destinations.set_accepts(node, Accepts::Nothing)));
         }
         Ok(Trial {
-            before: sim.mark(),
+            before: sim.checkpoint(),
             drained,
             moves: Vec::new(),
             released_headroom,
@@ -387,7 +387,7 @@ impl DrainSimulator {
         sim: &Simulation<'_>,
         machines: &[MachineIx],
         scope: ReleaseScope,
-    ) -> Vec<Kept> {
+    ) -> Vec<Reservation> {
         let mut nodes: BTreeSet<NodeIx> = machines.iter().filter_map(|&machine| sim.nodes[machine]).collect();
         let moves_anything = nodes.iter().any(|&node| self.headroom.is_on(node))
             || machines.iter().any(|&machine| sim.has_movable_pods(machine));
@@ -411,7 +411,7 @@ impl DrainSimulator {
         // A drained node is a topology domain without replicas, which restricts pods that spread over hosts. So the
         // machines with these pods are drained last, and each only after the earlier nodes have been deleted.
         let has_host_spread = |&machine: &MachineIx| {
-            sim.specs_on(machine).any(|spec| topology_spread::spreads_over_hosts(sim, spec))
+            sim.movable_specs(machine).any(|spec| topology_spread::spreads_over_hosts(sim, spec))
         };
         let (with_host_spread, others): (Vec<_>, Vec<_>) =
             machines.iter().copied().partition(has_host_spread);
@@ -420,7 +420,7 @@ impl DrainSimulator {
         for machine in others.into_iter().chain(with_host_spread) {
             self.drain_machine(sim, machine, trial).map_err(|error| DrainFailure { machine, error })?;
             if waits_for_node_deletion && let Some(node) = sim.nodes[machine] {
-                sim.ledger.remove_node(node);
+                sim.cluster.remove_node(node);
             }
         }
         Ok(())
@@ -437,14 +437,14 @@ impl DrainSimulator {
 
         // Until it is deleted, the node is an empty domain for pods with a topology spread constraint.
         let has_spread = sim
-            .specs_on(machine)
-            .any(|spec| sim.ledger.spec(spec).is_some_and(|spec| !spec.spread.is_empty()));
+            .movable_specs(machine)
+            .any(|spec| sim.cluster.spec(spec).is_some_and(|spec| !spec.spread.is_empty()));
         // Replicas with a required affinity to each other cannot start elsewhere while the last one waits here for one
         // of them to be ready. So their node must stay in the simulation, unless it is broken.
         let has_self_affinity =
-            |spec: SpecIx| self.eviction_order.replicas(spec) > 1 && sim.ledger.follows(spec, spec);
-        let may_remove_node = sim.machine(machine).renewal == Some(EndCause::Broken)
-            || !sim.specs_on(machine).any(has_self_affinity);
+            |spec: SpecIx| self.eviction_order.replicas(spec) > 1 && sim.cluster.has_affinity_to(spec, spec);
+        let may_remove_node = sim.machine(machine).forced_replacement == Some(RemovalCause::Broken)
+            || !sim.movable_specs(machine).any(has_self_affinity);
 
         let mut moves = self.reschedule_pods(sim, machine, node, may_remove_node && !has_spread);
 
@@ -472,9 +472,10 @@ impl DrainSimulator {
         // A Job's pod does not move, but the next one will need room elsewhere. So it is placed like any other pod,
         // unless a replacement has been launched for that.
         let is_being_replaced = sim.machine(machine).is_being_replaced();
-        let pods = sim.movable(machine).filter(|pod| !(is_being_replaced && pod.must_complete())).collect();
+        let pods =
+            sim.movable_pods(machine).filter(|pod| !(is_being_replaced && pod.must_complete())).collect();
         let EvictionWaves { immediate, delayed } = self.eviction_order.waves(sim, pods);
-        let checkpoint = sim.ledger.mark();
+        let checkpoint = sim.cluster.checkpoint();
         let spreads = ProtectedSpreads::new(sim, &[machine]);
 
         // A delayed pod stays on the old node, and counts for topology spread constraints there, until its turn.
@@ -493,13 +494,13 @@ impl DrainSimulator {
             self.require_feasible_nodes(sim, machine, pods[index], &spreads, feasible)
         });
         if result.is_err() {
-            sim.ledger.back_to(checkpoint);
+            sim.cluster.revert(checkpoint);
         }
         let new_nodes = result?;
 
         // For the pods of other machines, the empty node still exists until it is really deleted.
-        sim.ledger.restore_node(node);
-        Ok(pods.iter().map(|pod| pod.at).zip(new_nodes.into_iter().flatten()).collect())
+        sim.cluster.restore_node(node);
+        Ok(pods.iter().map(|pod| pod.index).zip(new_nodes.into_iter().flatten()).collect())
     }
 
     /// Fills `feasible` with nodes to which a pod of `machine` can move. If there is none, returns why.
@@ -509,7 +510,7 @@ impl DrainSimulator {
         machine: MachineIx,
         pod: BoundPod,
         spreads: &ProtectedSpreads,
-        feasible: &mut Vec<Feasible>,
+        feasible: &mut Vec<FeasibleNode>,
     ) -> Result<(), DrainError> {
         let mut moving_pod = MovingPod::new(sim, machine, pod.spec);
         moving_pod.allows_short_lived_node |= pod.must_complete();
@@ -522,11 +523,11 @@ impl DrainSimulator {
         if !spreads.at_risk(sim, pod.spec).is_empty() {
             self.destinations.list_feasible(sim, moving_pod, &ProtectedSpreads::default(), feasible)?;
             if !feasible.is_empty() {
-                return Err(DrainError::CollapsesSpread { pod: pod.at });
+                return Err(DrainError::CollapsesSpread { pod: pod.index });
             }
         }
         Err(DrainError::Unschedulable {
-            pod: pod.at,
+            pod: pod.index,
             reason: self.destinations.explain_no_fit(sim, moving_pod),
         })
     }
@@ -536,9 +537,9 @@ impl DrainSimulator {
 pub(super) fn place_first_fit(sim: &mut Simulation<'_>, nodes: &[NodeIx], pending: PendingPods) -> usize {
     let mut placed = 0;
     while placed < pending.count
-        && let Some(&node) = nodes.iter().find(|&&node| sim.ledger.fits(pending.spec, node))
+        && let Some(&node) = nodes.iter().find(|&&node| sim.cluster.fits(pending.spec, node))
     {
-        sim.ledger.place(pending.spec, node);
+        sim.cluster.place(pending.spec, node);
         placed += 1;
     }
     placed
@@ -549,7 +550,7 @@ fn add_new_machines(sim: &mut Simulation<'_>, change: &Change) -> Vec<NodeIx> {
     let mut nodes = Vec::new();
     for &(offering, count) in &change.add {
         for _ in 0..count {
-            nodes.push(sim.open(offering, LaunchCause::Replacement));
+            nodes.push(sim.add_machine(offering, LaunchCause::Replacement));
         }
     }
     nodes
@@ -559,9 +560,9 @@ fn add_new_machines(sim: &mut Simulation<'_>, change: &Change) -> Vec<NodeIx> {
 /// cluster, so that it no longer counts as a topology domain.
 fn evict(sim: &mut Simulation<'_>, node: NodeIx, specs: impl Iterator<Item = SpecIx>, remove_node: bool) {
     for spec in specs {
-        sim.ledger.unplace(spec, node);
+        sim.cluster.unplace(spec, node);
     }
     if remove_node {
-        sim.ledger.remove_node(node);
+        sim.cluster.remove_node(node);
     }
 }

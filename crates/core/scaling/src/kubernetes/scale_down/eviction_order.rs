@@ -4,7 +4,7 @@
 //! evicts pods by [`PodSpec::eviction_order`], but holds back those that a PodDisruptionBudget does not allow yet, and
 //! the last replica of an app.
 
-use crate::kubernetes::bound::BoundPod;
+use crate::kubernetes::bound_pods::BoundPod;
 use crate::kubernetes::scale_down::keep::PdbIndex;
 use crate::kubernetes::simulation::Simulation;
 use alloc::collections::BTreeMap;
@@ -34,15 +34,15 @@ pub(super) struct EvictionOrder {
 
 impl EvictionOrder {
     pub(super) fn new(sim: &Simulation<'_>, pdbs: PdbIndex) -> Self {
-        let spec_count = sim.rank.len();
+        let spec_count = sim.spec_rank.len();
         let mut replicas = alloc::vec![0; spec_count];
-        for spec in sim.problem.each_machine().flat_map(|machine| sim.specs_on(machine)) {
+        for spec in sim.input.machine_indices().flat_map(|machine| sim.movable_specs(machine)) {
             replicas[spec] += 1;
         }
 
         // The rank of a spec is the number of specs with a smaller sort key.
         let keys: Vec<_> =
-            SpecIx::all(spec_count).map(|spec| sim.ledger.spec(spec).map(PodSpec::eviction_order)).collect();
+            SpecIx::all(spec_count).map(|spec| sim.cluster.spec(spec).map(PodSpec::eviction_order)).collect();
         let mut sorted_keys = keys.clone();
         sorted_keys.sort_unstable();
         let ranks = keys.iter().map(|key| sorted_keys.partition_point(|other| other < key)).collect();
@@ -74,7 +74,7 @@ impl EvictionOrder {
             {
                 let count = count_per_pdb.entry(pdb).or_default();
                 *count += 1;
-                must_wait |= *count > sim.problem.cluster.budgets[pdb].allowed.max(1);
+                must_wait |= *count > sim.input.cluster.budgets[pdb].allowed.max(1);
             }
 
             if must_wait {
@@ -94,5 +94,5 @@ impl EvictionOrder {
 
 /// Whether the spec has a required pod affinity.
 pub(super) fn has_required_affinity(sim: &Simulation<'_>, spec: SpecIx) -> bool {
-    sim.ledger.spec(spec).is_some_and(|spec| !spec.affinity.is_empty())
+    sim.cluster.spec(spec).is_some_and(|spec| !spec.affinity.is_empty())
 }

@@ -6,12 +6,12 @@
 
 use super::destinations::{Destinations, WorkLimitReached};
 use crate::fleet::MachineIx;
-use crate::kubernetes::headroom::{self, Claim, Hosts, Kept, Placement};
-use crate::kubernetes::problem::Change;
-use crate::kubernetes::scale_up::probe::Probes;
-use crate::kubernetes::scale_up::{Grown, new_nodes};
-use crate::kubernetes::scheduler::ledger::NodeIx;
+use crate::kubernetes::headroom::{self, Claim, HeadroomNodes, HeadroomPlacement, Reservation};
+use crate::kubernetes::scale_up::template_nodes::TemplateNodes;
+use crate::kubernetes::scale_up::{ScaleUpResult, new_nodes};
+use crate::kubernetes::scheduler::cluster::NodeIx;
 use crate::kubernetes::simulation::Simulation;
+use crate::kubernetes::types::Change;
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 use ostler_model::{LaunchCause, Millis};
@@ -25,7 +25,7 @@ const WORK_PER_NODE: usize = 16;
 /// The headroom reservations after the changes that have been committed so far.
 #[derive(Clone)]
 pub(super) struct HeadroomTracker {
-    by_node: BTreeMap<NodeIx, Vec<Kept>>,
+    by_node: BTreeMap<NodeIx, Vec<Reservation>>,
     /// Whether there are few enough reservations to release all of them for each change.
     pub(super) can_release_all: bool,
     /// The nodes that the committed changes remove. They are still in the simulated cluster.
@@ -36,14 +36,14 @@ pub(super) struct HeadroomTracker {
 
 impl HeadroomTracker {
     /// Starts with the reservations that scale-up has made.
-    pub(super) fn new(scale_up: &Grown) -> Self {
+    pub(super) fn new(scale_up: &ScaleUpResult) -> Self {
         let mut tracker = Self {
             by_node: BTreeMap::new(),
-            can_release_all: scale_up.headroom.len() <= RESERVATIONS_MAX,
+            can_release_all: scale_up.reservations.len() <= RESERVATIONS_MAX,
             drained: Vec::new(),
-            costlier_than_spares: scale_up.dearer_than_spares.clone(),
+            costlier_than_spares: scale_up.costlier_than_spares.clone(),
         };
-        tracker.record_change(&[], &scale_up.headroom, []);
+        tracker.record_change(&[], &scale_up.reservations, []);
         tracker
     }
 
@@ -57,16 +57,16 @@ impl HeadroomTracker {
         self.by_node.contains_key(&node)
     }
 
-    pub(super) fn reservations_on(&self, node: NodeIx) -> &[Kept] {
+    pub(super) fn reservations_on(&self, node: NodeIx) -> &[Reservation] {
         self.by_node.get(&node).map_or(&[], Vec::as_slice)
     }
 
     /// Whether headroom takes more than half of any resource of the node.
     pub(super) fn fills_most_of(&self, sim: &Simulation<'_>, node: NodeIx) -> bool {
-        sim.ledger.capacity(node).iter().enumerate().any(|(resource, &capacity)| {
+        sim.cluster.capacity(node).iter().enumerate().any(|(resource, &capacity)| {
             let reservations = self.reservations_on(node).iter();
             let reserved: i64 =
-                reservations.map(|reservation| sim.ledger.request(reservation.spec)[resource]).sum();
+                reservations.map(|reservation| sim.cluster.request(reservation.spec)[resource]).sum();
             reserved > capacity / 2
         })
     }
@@ -74,8 +74,8 @@ impl HeadroomTracker {
     /// Records a committed change. `released` must contain either all of a node's reservations or none.
     pub(super) fn record_change(
         &mut self,
-        released: &[Kept],
-        placed: &[Kept],
+        released: &[Reservation],
+        placed: &[Reservation],
         drained: impl IntoIterator<Item = NodeIx>,
     ) {
         for reservation in released {
@@ -94,33 +94,34 @@ impl HeadroomTracker {
         destinations: &mut Destinations,
         old: &[MachineIx],
         claims: Vec<Claim>,
-    ) -> Result<Placement, WorkLimitReached> {
+    ) -> Result<HeadroomPlacement, WorkLimitReached> {
         if claims.is_empty() {
-            return Ok(Placement::default());
+            return Ok(HeadroomPlacement::default());
         }
 
         // Headroom is for the time after the drains, when the drained nodes are no longer topology domains. That makes
         // a difference only for pods with complex constraints.
         let mut hidden_nodes = Vec::new();
-        if claims.iter().flat_map(|claim| &claim.groups).any(|group| !sim.is_plain(group.spec)) {
+        if claims.iter().flat_map(|claim| &claim.groups).any(|group| !sim.has_simple_constraints(group.spec))
+        {
             hidden_nodes.extend(&self.drained);
             hidden_nodes.extend(old.iter().filter_map(|&machine| sim.nodes[machine]));
         }
 
         let nodes = destinations.nodes_for_headroom(sim, old[0], &claims)?;
         destinations.spend_work((nodes.len() * claims.len() + hidden_nodes.len()) * WORK_PER_NODE)?;
-        let hosts = Hosts {
+        let hosts = HeadroomNodes {
             up: nodes,
             last_resort: Vec::new(),
             starting: Vec::new(),
-            dearer_than_spares: &self.costlier_than_spares,
+            costlier_than_spares: &self.costlier_than_spares,
         };
 
         // Take the drained nodes out while the headroom is placed. Those that were out already must not be restored.
-        hidden_nodes.retain(|&node| sim.ledger.remove_node(node));
+        hidden_nodes.retain(|&node| sim.cluster.remove_node(node));
         let placement = headroom::place(sim, claims, &hosts, |_, _| {});
         for node in hidden_nodes {
-            sim.ledger.restore_node(node);
+            sim.cluster.restore_node(node);
         }
         Ok(placement)
     }
@@ -130,7 +131,7 @@ impl HeadroomTracker {
 /// simulation unchanged.
 pub(super) fn is_worthwhile_after_restoring(
     sim: &mut Simulation<'_>,
-    templates: &mut Probes,
+    templates: &mut TemplateNodes,
     destinations: &mut Destinations,
     change: &Change,
     displaced: &[Claim],
@@ -140,35 +141,37 @@ pub(super) fn is_worthwhile_after_restoring(
     }
 
     // No launch makes up for room that a ProvisioningRequest has booked.
-    if displaced.iter().any(Claim::is_request) {
+    if displaced.iter().any(Claim::is_provisioning_request) {
         return false;
     }
-    if destinations.spend_work(sim.ledger.len() * displaced.len()).is_err() {
+    if destinations.spend_work(sim.cluster.len() * displaced.len()).is_err() {
         return false;
     }
 
     // Simulate the scale-up that would follow, within the launch limits that the change leaves.
-    let before = sim.mark();
+    let before = sim.checkpoint();
     for &machine in &change.remove {
-        sim.supply.give_back(sim.machine(machine).offering, 1);
+        sim.limits.release(sim.machine(machine).offering, 1);
     }
     for &(offering, count) in &change.add {
-        sim.supply.take(offering, count);
+        sim.limits.reserve(offering, count);
     }
     let mut is_restored = true;
     for mut claim in displaced.iter().cloned() {
-        new_nodes::open(sim, templates, &mut claim.groups, LaunchCause::Headroom, Some(Millis(0)));
-        if claim.left() > 0 {
+        new_nodes::add_for_pods(sim, templates, &mut claim.groups, LaunchCause::Headroom, Some(Millis(0)));
+        if claim.unplaced_count() > 0 {
             is_restored = false;
             break;
         }
     }
 
     let mut with_launches = change.clone();
-    with_launches.add.extend(sim.opened[before.opened..].iter().map(|new_machine| (new_machine.offering, 1)));
-    sim.back_to(&before);
+    with_launches.add.extend(
+        sim.new_machines[before.new_machine_count..].iter().map(|new_machine| (new_machine.offering, 1)),
+    );
+    sim.revert(&before);
 
     // Room that was found without a launch is on nodes that the change may not count on.
     let has_launched = with_launches.add.len() > change.add.len();
-    is_restored && has_launched && with_launches.is_worthwhile(sim, sim.problem.policy.min_saving_percent)
+    is_restored && has_launched && with_launches.is_worthwhile(sim, sim.input.policy.min_saving_percent)
 }

@@ -32,28 +32,29 @@ mod topology_spread;
 mod verdict;
 mod waiting;
 
-use super::problem::{Decision, Keep};
-use super::scale_up::Grown;
-use super::scale_up::probe::Probes;
+use super::scale_up::ScaleUpResult;
+use super::scale_up::template_nodes::TemplateNodes;
 use super::simulation::Simulation;
+use super::types::{Decision, KeepReason};
 use candidates::Candidates;
 use drain_simulator::DrainSimulator;
 use headroom_tracker::HeadroomTracker;
-use keep::{Sizes, utilization};
+use keep::{MachineCounts, utilization};
 use replace::BusyOfferings;
 
 /// Adds to the decision which machines are removed or replaced, and why each of the others is kept.
-pub(super) fn shrink(sim: &mut Simulation<'_>, scale_up: &Grown, decision: &mut Decision) {
-    let input = sim.problem;
+pub(super) fn run(sim: &mut Simulation<'_>, scale_up: &ScaleUpResult, decision: &mut Decision) {
+    let input = sim.input;
     if !input.policy.scale_down {
-        decision.kept = input.each_machine().map(|machine| (machine, Keep::Off)).collect();
+        decision.kept =
+            input.machine_indices().map(|machine| (machine, KeepReason::ScaleDownDisabled)).collect();
         return;
     }
 
-    let mut templates = Probes::of(sim);
+    let mut templates = TemplateNodes::new(sim);
     let mut candidates = Candidates::new(sim, &mut templates, scale_up, decision);
     let mut headroom = HeadroomTracker::new(scale_up);
-    let mut counts = Sizes::of(sim);
+    let mut counts = MachineCounts::new(sim);
     counts.relax_fixed_size_pools(sim, &scale_up.unplaced);
 
     // Pending pods come before all removals, which would otherwise count on the same room.
@@ -77,9 +78,9 @@ pub(super) fn shrink(sim: &mut Simulation<'_>, scale_up: &Grown, decision: &mut 
     }
 
     decision.closed = closing::closed_machines(sim, &mut templates, &candidates, &drains, decision);
-    decision.emptying = candidates.emptying_order(sim, &decision.closed);
+    decision.emptying_order = candidates.emptying_order(sim, &decision.closed);
     candidates.write_to(input, decision);
-    decision.used = decision
+    decision.above_threshold = decision
         .unneeded
         .iter()
         .copied()

@@ -5,13 +5,13 @@
 //! constraint or an affinity connects their pods. The groups are found with a union-find over offerings and pod specs.
 
 use crate::fleet::{MachineIx, Stage};
-use crate::kubernetes::problem::{Decision, Place};
 use crate::kubernetes::scale_down::keep;
-use crate::kubernetes::scale_up::probe::Probes;
+use crate::kubernetes::scale_up::template_nodes::TemplateNodes;
 use crate::kubernetes::simulation::Simulation;
+use crate::kubernetes::types::{Decision, PlannedNode};
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
-use ostler_model::{EndCause, SpecIx, Timestamp};
+use ostler_model::{RemovalCause, SpecIx, Timestamp};
 
 /// The activity in one group of pools.
 #[derive(Clone, Default)]
@@ -36,15 +36,15 @@ pub(super) struct PoolGroup {
 impl PoolGroup {
     /// Whether a removal for this cause should wait, because the nodes and pods that justify it are about to change.
     /// Only removals that save money wait.
-    pub(super) const fn is_about_to_change(&self, cause: EndCause) -> bool {
+    pub(super) const fn is_about_to_change(&self, cause: RemovalCause) -> bool {
         match cause {
-            EndCause::Underused | EndCause::Consolidated => {
+            RemovalCause::Underused | RemovalCause::Consolidated => {
                 self.has_drain_in_transition
                     || self.awaits_topology_domain
                     || self.awaits_untainted_spare
                     || self.has_scheduler_backlog
             }
-            EndCause::Idle => self.has_drain_in_transition,
+            RemovalCause::Idle => self.has_drain_in_transition,
             _ => false,
         }
     }
@@ -61,9 +61,9 @@ pub(super) struct PoolGroups {
 }
 
 impl PoolGroups {
-    pub(super) fn new(sim: &mut Simulation<'_>, templates: &mut Probes, decision: &Decision) -> Self {
-        let offering_count = sim.problem.offerings.len();
-        let element_count = offering_count + sim.rank.len() + 1;
+    pub(super) fn new(sim: &mut Simulation<'_>, templates: &mut TemplateNodes, decision: &Decision) -> Self {
+        let offering_count = sim.input.offerings.len();
+        let element_count = offering_count + sim.spec_rank.len() + 1;
         let mut groups = Self {
             parents: (0..element_count).collect(),
             offering_count,
@@ -95,15 +95,15 @@ impl PoolGroups {
 
     /// Whether a replica was created in the machine's group within the machine's `unneeded` time.
     pub(super) fn has_new_pods(&self, sim: &Simulation<'_>, machine: MachineIx) -> bool {
-        let since_newest_pod = sim.problem.now.since(self.group_of(sim, machine).newest_pod_at);
-        since_newest_pod < sim.problem.unneeded_for(machine, false)
+        let since_newest_pod = sim.input.now.since(self.group_of(sim, machine).newest_pod_at);
+        since_newest_pod < sim.input.unneeded_time(machine, false)
     }
 
     /// Whether no replica was created in the machine's group for both `cost.lifetime` and the `unneeded` time. Free
     /// room is then unlikely to be used.
     pub(super) fn has_steady_load(&self, sim: &Simulation<'_>, machine: MachineIx) -> bool {
-        let since_newest_pod = sim.problem.now.since(self.group_of(sim, machine).newest_pod_at);
-        since_newest_pod >= sim.problem.policy.cost.lifetime && !self.has_new_pods(sim, machine)
+        let since_newest_pod = sim.input.now.since(self.group_of(sim, machine).newest_pod_at);
+        since_newest_pod >= sim.input.policy.cost.lifetime && !self.has_new_pods(sim, machine)
     }
 
     /// The union-find element of a spec.
@@ -112,8 +112,13 @@ impl PoolGroups {
     }
 
     /// Merges the offerings and specs that can affect each other.
-    fn union_related(&mut self, sim: &mut Simulation<'_>, templates: &mut Probes, decision: &Decision) {
-        let input = sim.problem;
+    fn union_related(
+        &mut self,
+        sim: &mut Simulation<'_>,
+        templates: &mut TemplateNodes,
+        decision: &Decision,
+    ) {
+        let input = sim.input;
 
         // The offerings of a pool share its maximum.
         for (_, offerings) in sim.pools.iter() {
@@ -126,8 +131,8 @@ impl PoolGroups {
         // ones.
         let mut specs: BTreeSet<SpecIx> =
             decision.placed.iter().map(|&(pod, _)| input.cluster.pods[pod].spec).collect();
-        for machine in input.each_machine().filter(|&machine| sim.machine(machine).offering.is_some()) {
-            for spec in sim.specs_on(machine) {
+        for machine in input.machine_indices().filter(|&machine| sim.machine(machine).offering.is_some()) {
+            for spec in sim.movable_specs(machine) {
                 if self.union(self.group_id(sim, machine), self.spec_element(spec)) {
                     specs.insert(spec);
                 }
@@ -140,16 +145,16 @@ impl PoolGroups {
             // A spec also belongs to the offerings on which it could run. Those are the same for all specs with equal
             // node constraints, so they are looked up only for the first.
             let element = self.spec_element(spec);
-            if let Some(same_class) = element_by_class.insert(sim.ledger.nature(spec), element) {
+            if let Some(same_class) = element_by_class.insert(sim.cluster.constraint_class(spec), element) {
                 self.union(element, same_class);
             } else {
-                for offering in templates.suits(sim, spec).iter() {
+                for offering in templates.matching_offerings(sim, spec).iter() {
                     self.union(element, offering.0);
                 }
             }
 
             // Specs that share a pod counter are connected by a topology spread constraint or an affinity.
-            for counter in sim.ledger.kind(spec).into_iter().flat_map(|kind| kind.counts()) {
+            for counter in sim.cluster.spec_info(spec).into_iter().flat_map(|kind| kind.counters()) {
                 self.union(element, *element_by_counter.entry(counter).or_insert(element));
             }
         }
@@ -174,28 +179,28 @@ impl PoolGroups {
 
     /// Sets the flags of each group that depend on its machines.
     fn record_machine_activity(&mut self, sim: &Simulation<'_>, decision: &Decision) {
-        for machine in sim.problem.each_machine() {
+        for machine in sim.input.machine_indices() {
             let info = sim.machine(machine);
             let is_still_marked_as_draining =
-                info.stage == Stage::Up && sim.problem.node(machine).is_some_and(|node| node.draining);
+                info.stage == Stage::Running && sim.input.node(machine).is_some_and(|node| node.draining);
             let id = self.group_id(sim, machine);
 
             let group = &mut self.groups[id];
             group.has_drain_in_transition |= is_still_marked_as_draining
                 || info.stage == Stage::DrainRequested
-                || decision.stays.contains(&machine);
-            group.awaits_untainted_spare |= !sim.problem.policy.close
-                && info.stage.is_coming()
+                || decision.cancelled_drains.contains(&machine);
+            group.awaits_untainted_spare |= !sim.input.policy.close
+                && info.stage.is_starting()
                 && decision.with_headroom.contains(&machine);
-            group.has_starting_replacement |= info.replaces_others() && info.stage.is_coming();
+            group.has_starting_replacement |= info.is_replacement() && info.stage.is_starting();
             group.awaits_replacement_launch |=
-                info.replaces_others() && matches!(info.stage, Stage::Queued | Stage::Requested);
+                info.is_replacement() && matches!(info.stage, Stage::Queued | Stage::Requested);
         }
     }
 
     /// Sets the fields of each group that depend on its pods.
     fn record_pod_activity(&mut self, sim: &Simulation<'_>, decision: &Decision) {
-        let input = sim.problem;
+        let input = sim.input;
         for pod in &input.cluster.pods {
             let Some(&id) = self.parents.get(self.spec_element(pod.spec)) else { continue };
             let group = &mut self.groups[id];
@@ -210,8 +215,8 @@ impl PoolGroups {
             let pod = &input.cluster.pods[pod];
             let id = self.parents[self.spec_element(pod.spec)];
             match planned_node {
-                Place::Machine(machine) if !sim.machine(machine).stage.is_coming() => {
-                    if sim.machine(machine).stage == Stage::Up
+                PlannedNode::Machine(machine) if !sim.machine(machine).stage.is_starting() => {
+                    if sim.machine(machine).stage == Stage::Running
                         && keep::is_within_pending_hold(sim, pod, machine)
                     {
                         queued_pods += 1;
@@ -219,7 +224,7 @@ impl PoolGroups {
                 }
                 _ => {
                     self.groups[id].awaits_topology_domain |=
-                        sim.ledger.spec(pod.spec).is_some_and(|spec| !spec.spread.is_empty());
+                        sim.cluster.spec(pod.spec).is_some_and(|spec| !spec.spread.is_empty());
                 }
             }
         }

@@ -4,11 +4,11 @@
 use super::drain_simulator::DrainError;
 use crate::decision::Removal;
 use crate::fleet::MachineIx;
-use crate::kubernetes::problem::{Change, Keep, Waste};
-use crate::kubernetes::purchase::Purchase;
+use crate::kubernetes::launch_quote::QuoteInput;
+use crate::kubernetes::types::{Change, KeepReason, Waste};
 use alloc::boxed::Box;
 use alloc::vec::Vec;
-use ostler_model::EndCause;
+use ostler_model::RemovalCause;
 
 /// A pod of a drained machine, and the machine on which it is expected to run next.
 #[derive(Clone, Copy)]
@@ -27,13 +27,13 @@ pub(super) enum Proposal {
     /// Remove a machine that is still starting.
     CancelLaunch { machine: MachineIx, waste: Waste },
     /// Launch the new machines of a replacement. A later plan removes the old ones.
-    Replace { change: Change, quote_input: Option<Box<Purchase>> },
+    Replace { change: Change, quote_input: Option<Box<QuoteInput>> },
     /// The machine can be removed or replaced, but not yet.
-    Wait { machine: MachineIx, reason: Keep, waste: Option<Waste> },
+    Wait { machine: MachineIx, reason: KeepReason, waste: Option<Waste> },
     /// The pass cannot remove the machine.
     Keep { machine: MachineIx, obstacle: Obstacle },
     /// The machine is one of those that have to be removed to meet a maximum.
-    AboveMaximum { machine: MachineIx, cause: EndCause },
+    AboveMaximum { machine: MachineIx, cause: RemovalCause },
     /// There were too many machines to search for a replacement for each. The next plan resumes with this machine.
     ResumeSearchAt(MachineIx),
 }
@@ -49,7 +49,7 @@ pub(super) enum Obstacle {
     /// The machine's offering or pool would fall below its minimum.
     Minimum,
     /// Moving the machine's pods would cost more than it saves, or has not helped before.
-    NotWorthMoving(Keep),
+    NotWorthMoving(KeepReason),
     /// The machine must be removed, but no replacement may be launched for it yet.
-    ReplacementDelayed(Keep),
+    ReplacementDelayed(KeepReason),
 }

@@ -15,24 +15,24 @@ use super::proposal::{Obstacle, Proposal};
 use super::verdict::Verdict;
 use crate::decision::Removal;
 use crate::fleet::MachineIx;
-use crate::kubernetes::bound::Role;
-use crate::kubernetes::problem::{Change, Keep};
-use crate::kubernetes::scale_down::keep::{Sizes, utilization};
-use crate::kubernetes::scale_up::probe::Probes;
-use crate::kubernetes::simulation::{Simulation, empty_supply};
+use crate::kubernetes::bound_pods::PodRole;
+use crate::kubernetes::scale_down::keep::{MachineCounts, utilization};
+use crate::kubernetes::scale_up::template_nodes::TemplateNodes;
+use crate::kubernetes::simulation::{Simulation, empty_launch_limits};
+use crate::kubernetes::types::{Change, KeepReason};
 use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
-use ostler_model::{EndCause, OfferingIx};
+use ostler_model::{OfferingIx, RemovalCause};
 
 /// Proposes a removal or names an obstacle for the undecided machines. The removals stay committed in `drains`.
 pub(super) fn propose<'a>(
     sim: &mut Simulation<'a>,
-    templates: &mut Probes,
+    templates: &mut TemplateNodes,
     drains: &mut DrainSimulator,
-    counts: &mut Sizes,
+    counts: &mut MachineCounts,
     candidates: &Candidates<'a>,
 ) -> Vec<Proposal> {
-    let start = sim.mark();
+    let start = sim.checkpoint();
     let mut selection = Selection {
         tight_drains: drains.with_tight_packing(),
         is_undecided: candidates
@@ -55,7 +55,7 @@ pub(super) fn propose<'a>(
     let selected_machines: BTreeSet<MachineIx> = selected.iter().map(|removal| removal.machine).collect();
     drains.closed_for_headroom =
         closing::closed_for_headroom(sim, candidates, &tight_drains, &selected_machines);
-    sim.back_to(&start);
+    sim.revert(&start);
 
     // Some of the remaining nodes will be tainted during the drains, and the scheduler will avoid them.
     if !selected.is_empty() || !drains.closed_for_headroom.is_empty() {
@@ -73,7 +73,7 @@ pub(super) fn propose<'a>(
 /// Drains the selected machines with the scheduler's scoring, and returns a proposal for each.
 fn confirm_removals(
     sim: &mut Simulation<'_>,
-    templates: &mut Probes,
+    templates: &mut TemplateNodes,
     drains: &mut DrainSimulator,
     selected: Vec<Removal>,
 ) -> Vec<Proposal> {
@@ -91,7 +91,7 @@ fn confirm_removals(
         let proposal = match try_removal(sim, templates, drains, removal) {
             Ok(trial) => {
                 let moves = drains.commit(sim, trial);
-                sim.takes[removal.machine] = false;
+                sim.accepts_pods[removal.machine] = false;
                 Proposal::Remove { removal, moves }
             }
             Err(_) if removes_lost_node(sim, removal) => Proposal::Remove { removal, moves: Vec::new() },
@@ -111,7 +111,7 @@ fn confirm_removals(
 /// Simulates one removal. If its purpose is to save money, it must also pay for the headroom that it displaces.
 fn try_removal(
     sim: &mut Simulation<'_>,
-    templates: &mut Probes,
+    templates: &mut TemplateNodes,
     drains: &mut DrainSimulator,
     Removal { machine, cause }: Removal,
 ) -> Result<Trial, DrainFailure> {
@@ -119,8 +119,9 @@ fn try_removal(
     let trial = drains.try_change(sim, &change)?;
 
     // The saving of a replacement was checked as a whole before its launch.
-    let must_save_money = matches!(cause, EndCause::Idle | EndCause::Underused | EndCause::Consolidated)
-        && !sim.machine(machine).is_being_replaced();
+    let must_save_money =
+        matches!(cause, RemovalCause::Idle | RemovalCause::Underused | RemovalCause::Consolidated)
+            && !sim.machine(machine).is_being_replaced();
     let displaced = &trial.displaced_headroom;
     if must_save_money
         && !is_worthwhile_after_restoring(sim, templates, &mut drains.destinations, &change, displaced)
@@ -136,7 +137,7 @@ struct Selection<'s, 'a> {
     sim: &'s mut Simulation<'a>,
     candidates: &'s Candidates<'a>,
     /// The machine counts without the selected machines.
-    counts: &'s mut Sizes,
+    counts: &'s mut MachineCounts,
     tight_drains: DrainSimulator,
     /// For each machine, whether it has yet to be selected or rejected.
     is_undecided: Vec<bool>,
@@ -148,7 +149,7 @@ struct Selection<'s, 'a> {
 impl Selection<'_, '_> {
     /// Selects the machine if its pods and headroom fit elsewhere, and rejects it otherwise. Returns whether it was
     /// selected.
-    fn try_select(&mut self, machine: MachineIx, offering: OfferingIx, cause: EndCause) -> bool {
+    fn try_select(&mut self, machine: MachineIx, offering: OfferingIx, cause: RemovalCause) -> bool {
         match self.tight_drains.try_change(self.sim, &Change::removal(machine)) {
             Ok(trial) => {
                 self.tight_drains.commit(self.sim, trial);
@@ -163,7 +164,7 @@ impl Selection<'_, '_> {
         }
 
         // A lost machine was never counted.
-        if !self.sim.lost[machine] {
+        if !self.sim.is_lost[machine] {
             self.counts.remove_running(offering);
         }
         self.is_undecided[machine] = false;
@@ -179,7 +180,7 @@ impl Selection<'_, '_> {
     /// The undecided machines, in the order of removal.
     fn undecided_machines(&self) -> Vec<MachineIx> {
         let mut machines: Vec<MachineIx> =
-            self.sim.problem.each_machine().filter(|&machine| self.is_undecided[machine]).collect();
+            self.sim.input.machine_indices().filter(|&machine| self.is_undecided[machine]).collect();
         machines.sort_by_cached_key(|&machine| self.candidates.removal_order(self.sim, machine));
         machines
     }
@@ -188,7 +189,7 @@ impl Selection<'_, '_> {
     /// because new machines are launched to restore those.
     fn select_outdated(&mut self) {
         // Empty machines come first, so that no pod moves to one of them.
-        let mut machines = self.sim.order.clone();
+        let mut machines = self.sim.machines_by_name.clone();
         machines.sort_by_key(|&machine| self.sim.has_movable_pods(machine));
 
         for machine in machines {
@@ -202,12 +203,12 @@ impl Selection<'_, '_> {
 
     /// Selects machines until no maximum is exceeded.
     fn select_above_maximum(&mut self) {
-        let input = self.sim.problem;
-        let mut limits = empty_supply(input, &self.sim.pools);
+        let input = self.sim.input;
+        let mut limits = empty_launch_limits(input, &self.sim.pools);
         for (offering, &count) in OfferingIx::enumerate(&self.counts.running_or_starting) {
-            limits.take(offering, count);
+            limits.reserve(offering, count);
         }
-        if input.each_offering().all(|offering| limits.exceeded(offering).is_none()) {
+        if input.offering_indices().all(|offering| limits.exceeded_maximum(offering).is_none()) {
             return;
         }
 
@@ -217,7 +218,7 @@ impl Selection<'_, '_> {
         let minimums_fit = input.max_machines.is_none_or(|max| total_minimum <= max);
         for machine in self.undecided_machines() {
             let Some(offering) = self.sim.machine(machine).offering else { continue };
-            let Some(cause) = limits.exceeded(offering) else { continue };
+            let Some(cause) = limits.exceeded_maximum(offering) else { continue };
             if self.tight_drains.receivers.contains(&machine)
                 || (minimums_fit && self.counts.is_at_minimum(offering))
             {
@@ -226,20 +227,22 @@ impl Selection<'_, '_> {
 
             self.proposals.push(Proposal::AboveMaximum { machine, cause });
             if self.try_select(machine, offering, cause) {
-                limits.give_back(offering, 1);
+                limits.release(offering, 1);
             }
         }
 
         // If a maximum is still exceeded, report the machines that an unevictable pod keeps.
-        for machine in input.each_machine() {
-            if !matches!(self.candidates.machines[machine].verdict, Verdict::KeptByRule(Keep::Blocked { .. }))
-            {
+        for machine in input.machine_indices() {
+            if !matches!(
+                self.candidates.machines[machine].verdict,
+                Verdict::KeptByRule(KeepReason::Blocked { .. })
+            ) {
                 continue;
             }
             let Some(offering) = input.machines[machine].offering else { continue };
-            let Some(cause) = limits.exceeded(offering) else { continue };
+            let Some(cause) = limits.exceeded_maximum(offering) else { continue };
             self.proposals.push(Proposal::AboveMaximum { machine, cause });
-            limits.give_back(offering, 1);
+            limits.release(offering, 1);
         }
     }
 
@@ -249,7 +252,7 @@ impl Selection<'_, '_> {
 
         // If the last plan reached its work limit, machines that are already waiting or being replaced stay in front.
         // The others follow by name, starting at the cursor and wrapping around.
-        if let Some(cursor) = &self.sim.problem.turn.empty {
+        if let Some(cursor) = &self.sim.input.scan_cursor.removal {
             machines.sort_by_cached_key(|&machine| {
                 let info = self.sim.machine(machine);
                 let is_in_progress = info.is_being_replaced() || info.unneeded_since.is_some();
@@ -269,49 +272,54 @@ impl Selection<'_, '_> {
     }
 
     /// Why the machine is kept even if its pods fit elsewhere.
-    fn find_obstacle(&self, machine: MachineIx, offering: OfferingIx, cause: EndCause) -> Option<Obstacle> {
+    fn find_obstacle(
+        &self,
+        machine: MachineIx,
+        offering: OfferingIx,
+        cause: RemovalCause,
+    ) -> Option<Obstacle> {
         let sim = &*self.sim;
         let info = sim.machine(machine);
 
-        if cause == EndCause::Consolidated && !sim.problem.consolidates(machine) {
+        if cause == RemovalCause::Consolidated && !sim.input.may_consolidate(machine) {
             return Some(Obstacle::AboveThreshold);
         }
         if self.tight_drains.receivers.contains(&machine) {
             return Some(Obstacle::ReceivesPods);
         }
-        if self.counts.is_at_minimum(offering) && !sim.lost[machine] {
+        if self.counts.is_at_minimum(offering) && !sim.is_lost[machine] {
             return Some(Obstacle::Minimum);
         }
 
         // A machine that is not ready, or already has a replacement, is removed whether or not that saves money.
-        if cause == EndCause::Unready || info.is_being_replaced() {
+        if cause == RemovalCause::Unready || info.is_being_replaced() {
             return None;
         }
 
-        let cost_of_moves = sim.problem.policy.cost.of_moves(sim.movable(machine).count());
+        let cost_of_moves = sim.input.policy.cost.hourly_move_cost(sim.movable_pods(machine).count());
         if !info.price.is_zero() && cost_of_moves >= info.price {
-            return Some(Obstacle::NotWorthMoving(Keep::MovesCostMore));
+            return Some(Obstacle::NotWorthMoving(KeepReason::MovesCostMore));
         }
-        info.has_bounced_pods.then_some(Obstacle::NotWorthMoving(Keep::Bounced))
+        info.in_move_backoff.then_some(Obstacle::NotWorthMoving(KeepReason::MoveBackoff))
     }
 }
 
 /// Whether the removal is of a node that has been NotReady for too long. Its pods need no room elsewhere: they are
 /// recreated, and can cause a scale-up, only after the node is deleted.
 fn removes_lost_node(sim: &Simulation<'_>, removal: Removal) -> bool {
-    removal.cause == EndCause::Unready && sim.lost[removal.machine]
+    removal.cause == RemovalCause::Unready && sim.is_lost[removal.machine]
 }
 
 /// The cause that is recorded if the machine is removed without being forced to.
-fn removal_cause(sim: &Simulation<'_>, machine: MachineIx) -> EndCause {
-    if !sim.problem.node(machine).is_some_and(|node| node.ready) {
-        EndCause::Unready
-    } else if sim.pods[machine].iter().all(|pod| pod.role == Role::OfNode) {
+fn removal_cause(sim: &Simulation<'_>, machine: MachineIx) -> RemovalCause {
+    if !sim.input.node(machine).is_some_and(|node| node.ready) {
+        RemovalCause::Unready
+    } else if sim.pods[machine].iter().all(|pod| pod.role == PodRole::DaemonSetOrMirror) {
         // A node with a terminating pod is not idle, because the pod still runs and the drain must wait for it.
-        EndCause::Idle
+        RemovalCause::Idle
     } else if utilization::is_below_threshold(sim, machine) {
-        EndCause::Underused
+        RemovalCause::Underused
     } else {
-        EndCause::Consolidated
+        RemovalCause::Consolidated
     }
 }

@@ -7,10 +7,10 @@
 use super::pool_groups::PoolGroups;
 use crate::fleet::MachineIx;
 use crate::kubernetes::overspend::Overspend;
+use crate::kubernetes::pod_costs::PodCosts;
 use crate::kubernetes::scale_up::has_room;
-use crate::kubernetes::scale_up::probe::Probes;
+use crate::kubernetes::scale_up::template_nodes::TemplateNodes;
 use crate::kubernetes::simulation::Simulation;
-use crate::kubernetes::worth::Worth;
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 use ostler_model::{OfferingIx, SpecIx};
@@ -22,15 +22,15 @@ const SAME_SIZE_PERCENT: i64 = 95;
 /// Returns the current overspend of each machine.
 pub(super) fn update_overspend(
     sim: &mut Simulation<'_>,
-    templates: &mut Probes,
-    pod_costs: &Worth,
+    templates: &mut TemplateNodes,
+    pod_costs: &PodCosts,
     groups: &PoolGroups,
 ) -> Vec<Option<Overspend>> {
-    let input = sim.problem;
+    let input = sim.input;
     let mut prices = TargetPrices { sim, templates, cheaper_offerings: BTreeMap::new() };
 
     let mut overspend = Vec::with_capacity(input.machines.len());
-    for machine in input.each_machine() {
+    for machine in input.machine_indices() {
         let target_price = if groups.has_steady_load(prices.sim, machine) {
             prices.for_current_pods(pod_costs, machine)
         } else {
@@ -44,34 +44,34 @@ pub(super) fn update_overspend(
 /// Computes hourly target prices, in millionths.
 struct TargetPrices<'t, 'a> {
     sim: &'t mut Simulation<'a>,
-    templates: &'t mut Probes,
+    templates: &'t mut TemplateNodes,
     /// A cache of [`cheaper_offerings_of_same_size`].
     cheaper_offerings: BTreeMap<OfferingIx, Vec<OfferingIx>>,
 }
 
 impl TargetPrices<'_, '_> {
     /// What the machine's pods would cost on nodes that are sized for the base load. `None` if a pod's cost is unknown.
-    fn for_current_pods(&mut self, pod_costs: &Worth, machine: MachineIx) -> Option<u64> {
-        let specs: Vec<SpecIx> = self.sim.specs_on(machine).collect();
+    fn for_current_pods(&mut self, pod_costs: &PodCosts, machine: MachineIx) -> Option<u64> {
+        let specs: Vec<SpecIx> = self.sim.movable_specs(machine).collect();
         let base_cost_permille = specs
             .iter()
-            .filter_map(|&spec| Some(self.templates.mix(self.sim, spec)?.lasting_permille))
+            .filter_map(|&spec| Some(self.templates.mix(self.sim, spec)?.base_cost_permille))
             .max()
             .unwrap_or(1000);
-        Some(pod_costs.of_machine(self.sim, machine)?.saturating_mul(base_cost_permille) / 1000)
+        Some(pod_costs.total_on_machine(self.sim, machine)?.saturating_mul(base_cost_permille) / 1000)
     }
 
     /// What the pods that would fill the machine cost on the best instance type. `None` if it is unmanaged or empty.
     fn for_instance_type(&mut self, machine: MachineIx) -> Option<u64> {
         let offering = self.sim.machine(machine).offering?;
-        let specs: Vec<SpecIx> = self.sim.specs_on(machine).collect();
+        let specs: Vec<SpecIx> = self.sim.movable_specs(machine).collect();
         if specs.is_empty() {
             return None;
         }
 
-        let prices_from_mixes = specs
-            .iter()
-            .filter_map(|&spec| self.templates.mix(self.sim, spec)?.worth_when_full.get(&offering).copied());
+        let prices_from_mixes = specs.iter().filter_map(|&spec| {
+            self.templates.mix(self.sim, spec)?.target_price_when_full.get(&offering).copied()
+        });
         if let Some(price) = prices_from_mixes.max() {
             return Some(price);
         }
@@ -83,12 +83,12 @@ impl TargetPrices<'_, '_> {
             .or_insert_with(|| cheaper_offerings_of_same_size(sim, templates, offering));
         let can_run_each_pod = |&other: &OfferingIx| {
             specs.iter().all(|&spec| {
-                templates.suits(sim, spec).has(other)
-                    && has_room(sim.ledger.request(spec), &templates.free[other])
+                templates.matching_offerings(sim, spec).contains(other)
+                    && has_room(sim.cluster.request(spec), &templates.free[other])
             })
         };
         let best = cheaper.iter().copied().find(can_run_each_pod).unwrap_or(offering);
-        Some(sim.problem.offerings[best].price.0)
+        Some(sim.input.offerings[best].price.0)
     }
 }
 
@@ -96,20 +96,20 @@ impl TargetPrices<'_, '_> {
 /// The cheapest comes first.
 fn cheaper_offerings_of_same_size(
     sim: &Simulation<'_>,
-    templates: &Probes,
+    templates: &TemplateNodes,
     current: OfferingIx,
 ) -> Vec<OfferingIx> {
-    let price = |offering: OfferingIx| sim.problem.offerings[offering].price;
+    let price = |offering: OfferingIx| sim.input.offerings[offering].price;
     // CPU and memory are the first two resources.
     let cpu_and_memory = [0, 1].map(|resource| templates.free[current][resource] / 100 * SAME_SIZE_PERCENT);
     let is_better = |&other: &OfferingIx| {
         price(other) < price(current)
             && sim.can_launch(other)
-            && sim.problem.priority(other) >= sim.problem.priority(current)
+            && sim.input.priority(other) >= sim.input.priority(current)
             && has_room(&cpu_and_memory, &templates.free[other][..2])
     };
 
-    let mut cheaper: Vec<OfferingIx> = sim.problem.each_offering().filter(is_better).collect();
+    let mut cheaper: Vec<OfferingIx> = sim.input.offering_indices().filter(is_better).collect();
     cheaper.sort_by_key(|&offering| price(offering));
     cheaper
 }

@@ -21,21 +21,23 @@ impl ProtectedSpreads {
         let spreads = machines
             .iter()
             .filter(|&&machine| !must_be_removed(sim, machine))
-            .flat_map(|&machine| sim.specs_on(machine))
-            .flat_map(|spec| sim.ledger.spreads(spec));
-        Self(spreads.filter(|&spread| sim.ledger.domains(spread) > 1).collect())
+            .flat_map(|&machine| sim.movable_specs(machine))
+            .flat_map(|spec| sim.cluster.spread_counters(spec));
+        Self(spreads.filter(|&spread| sim.cluster.occupied_domains(spread) > 1).collect())
     }
 
     /// The spec's protected constraints whose replicas are now all in one domain, so that the next pod needs another.
     pub(super) fn at_risk(&self, sim: &Simulation<'_>, spec: SpecIx) -> Vec<u32> {
-        let spreads = sim.ledger.spreads(spec);
-        spreads.filter(|spread| self.0.contains(spread) && sim.ledger.domains(*spread) == 1).collect()
+        let spreads = sim.cluster.spread_counters(spec);
+        spreads
+            .filter(|spread| self.0.contains(spread) && sim.cluster.occupied_domains(*spread) == 1)
+            .collect()
     }
 }
 
 /// Whether the spec has a hard topology spread constraint on the hostname label.
 pub(super) fn spreads_over_hosts(sim: &Simulation<'_>, spec: SpecIx) -> bool {
-    let Some(spec) = sim.ledger.spec(spec) else { return false };
+    let Some(spec) = sim.cluster.spec(spec) else { return false };
     spec.spread.iter().any(|constraint| &*constraint.topology == HOSTNAME)
 }
 
@@ -47,13 +49,13 @@ pub(super) fn skew_limiting_machines(
     machines: &[MachineIx],
     others: &[MachineIx],
 ) -> Vec<MachineIx> {
-    let specs = machines.iter().flat_map(|&machine| sim.specs_on(machine));
+    let specs = machines.iter().flat_map(|&machine| sim.movable_specs(machine));
     let specs: BTreeSet<SpecIx> = specs.filter(|&spec| spreads_over_hosts(sim, spec)).collect();
     let limits_skew = |machine: MachineIx, spec: SpecIx| {
         let Some(node) = sim.nodes[machine] else { return false };
-        sim.ledger.static_fit(spec, node)
-            && !sim.ledger.fits(spec, node)
-            && sim.specs_on(machine).all(|other| other != spec)
+        sim.cluster.passes_static_filters(spec, node)
+            && !sim.cluster.fits(spec, node)
+            && sim.movable_specs(machine).all(|other| other != spec)
     };
     others.iter().copied().filter(|&machine| specs.iter().any(|&spec| limits_skew(machine, spec))).collect()
 }
@@ -62,14 +64,15 @@ pub(super) fn skew_limiting_machines(
 /// ready.
 pub(super) fn must_be_removed(sim: &Simulation<'_>, machine: MachineIx) -> bool {
     let info = sim.machine(machine);
-    let exceeds_maximum = info.offering.is_some_and(|offering| sim.supply.exceeded(offering).is_some());
-    info.needs_renewal() || exceeds_maximum || !sim.problem.node(machine).is_some_and(|node| node.ready)
+    let exceeds_maximum =
+        info.offering.is_some_and(|offering| sim.limits.exceeded_maximum(offering).is_some());
+    info.must_be_replaced() || exceeds_maximum || !sim.input.node(machine).is_some_and(|node| node.ready)
 }
 
 /// Whether a pod on the machine has a hard topology spread constraint on a label other than the hostname, such as the
 /// zone.
 pub(super) fn has_zonal_spread(sim: &Simulation<'_>, machine: MachineIx) -> bool {
-    let specs = sim.specs_on(machine).filter_map(|spec| sim.ledger.spec(spec));
+    let specs = sim.movable_specs(machine).filter_map(|spec| sim.cluster.spec(spec));
     specs.flat_map(|spec| &spec.spread).any(|constraint| &*constraint.topology != HOSTNAME)
 }
 
@@ -81,11 +84,11 @@ pub(super) fn pods_may_wait_for_node_deletion(sim: &Simulation<'_>, machine: Mac
 
 /// Whether all pods on the machine can be evicted without waiting for a PodDisruptionBudget or for a surge pod.
 pub(super) fn can_evict_all_at_once(sim: &Simulation<'_>, machine: MachineIx) -> bool {
-    if sim.movable(machine).any(|pod| pod.surges) {
+    if sim.movable_pods(machine).any(|pod| pod.surges) {
         return false;
     }
-    sim.problem.cluster.budgets.iter().all(|pdb| {
-        let specs = sim.budgeted_specs_on(machine).filter_map(|spec| sim.ledger.spec(spec));
+    sim.input.cluster.budgets.iter().all(|pdb| {
+        let specs = sim.specs_subject_to_pdbs(machine).filter_map(|spec| sim.cluster.spec(spec));
         specs.filter(|spec| pdb.covers(spec)).count() <= pdb.allowed as usize
     })
 }

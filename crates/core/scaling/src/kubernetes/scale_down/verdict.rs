@@ -9,10 +9,10 @@ use super::proposal::{Obstacle, PlannedMove, Proposal};
 use super::waiting;
 use crate::decision::Removal;
 use crate::fleet::MachineIx;
-use crate::kubernetes::problem::Keep;
 use crate::kubernetes::scale_down::keep::utilization;
 use crate::kubernetes::simulation::Simulation;
-use ostler_model::EndCause;
+use crate::kubernetes::types::KeepReason;
+use ostler_model::RemovalCause;
 
 /// What scale-down has decided about a machine.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -20,20 +20,20 @@ pub(super) enum Verdict {
     /// No rule keeps the machine, and no pass has decided on it yet.
     Undecided,
     /// A rule keeps the machine, whatever happens to the others.
-    KeptByRule(Keep),
+    KeptByRule(KeepReason),
     /// The machine is needed for a minimum, or moving its pods would not pay off.
-    Needed(Keep),
+    Needed(KeepReason),
     /// The machine cannot simply be removed, usually because its pods fit on no other node. It may still be replaced.
-    Stuck(Keep),
+    Stuck(KeepReason),
     /// The machine can be removed or replaced, but has to wait for the given reason.
-    Unneeded(Keep),
+    Unneeded(KeepReason),
     /// The machine is drained now, or its launch is cancelled.
     Drain,
 }
 
 impl Verdict {
     /// Why the machine is kept. `None` if it is drained, or still undecided.
-    pub(super) const fn reason(&self) -> Option<&Keep> {
+    pub(super) const fn reason(&self) -> Option<&KeepReason> {
         match self {
             Self::KeptByRule(reason)
             | Self::Needed(reason)
@@ -72,18 +72,19 @@ impl<'a> Candidates<'a> {
                     // The pending pods will run next to the moved ones, so the destinations must be kept.
                     for PlannedMove { destination, .. } in moves {
                         if self.machines[destination].verdict == Verdict::Undecided {
-                            self.machines[destination].verdict = Verdict::KeptByRule(Keep::NeededByPending);
+                            self.machines[destination].verdict =
+                                Verdict::KeptByRule(KeepReason::NeededByPending);
                         }
                     }
                 }
                 Proposal::CancelLaunch { machine, waste } => {
                     self.machines[machine].waste = Some(waste);
                     self.machines[machine].verdict = Verdict::Drain;
-                    self.removals.push(Removal { machine, cause: EndCause::PendingIdle });
+                    self.removals.push(Removal { machine, cause: RemovalCause::PendingIdle });
                 }
                 Proposal::Replace { change, quote_input } => {
                     for &machine in &change.remove {
-                        self.machines[machine].verdict = Verdict::Unneeded(Keep::ReplacementComing);
+                        self.machines[machine].verdict = Verdict::Unneeded(KeepReason::AwaitsReplacement);
                     }
                     self.replacements.push(change);
                     if quote_input.is_some() {
@@ -105,7 +106,7 @@ impl<'a> Candidates<'a> {
                     _ => self.machines[machine].forced_removal = Some(cause),
                 },
                 Proposal::ResumeSearchAt(machine) => {
-                    self.scan_cursor.replace.get_or_insert_with(|| sim.machine(machine).name.clone());
+                    self.scan_cursor.replacement.get_or_insert_with(|| sim.machine(machine).name.clone());
                 }
             }
         }
@@ -127,34 +128,37 @@ impl<'a> Candidates<'a> {
 
     fn verdict_for_obstacle(&self, sim: &Simulation<'_>, machine: MachineIx, obstacle: Obstacle) -> Verdict {
         // A pod that may not be evicted is the more useful reason, because it would keep the machine in any case.
-        let blocker_or = |reason: Keep| self.machines[machine].temporary_blocker.clone().unwrap_or(reason);
+        let blocker_or =
+            |reason: KeepReason| self.machines[machine].temporary_blocker.clone().unwrap_or(reason);
 
         match obstacle {
             Obstacle::CannotDrain(error) => {
                 Verdict::Stuck(blocker_or(self.reason_for_error(sim, machine, error)))
             }
-            Obstacle::ReceivesPods => Verdict::Stuck(blocker_or(Keep::TakesPods)),
+            Obstacle::ReceivesPods => Verdict::Stuck(blocker_or(KeepReason::ReceivesPods)),
             Obstacle::AboveThreshold => {
                 Verdict::Stuck(blocker_or(utilization::above_threshold_reason(sim, machine)))
             }
             Obstacle::ReplacementDelayed(reason) => Verdict::Stuck(reason),
-            Obstacle::Minimum if sim.machine(machine).stage.is_coming() => Verdict::KeptByRule(Keep::Min),
-            Obstacle::Minimum => Verdict::Needed(Keep::Min),
+            Obstacle::Minimum if sim.machine(machine).stage.is_starting() => {
+                Verdict::KeptByRule(KeepReason::AtMinimum)
+            }
+            Obstacle::Minimum => Verdict::Needed(KeepReason::AtMinimum),
             Obstacle::NotWorthMoving(reason) => Verdict::Needed(blocker_or(reason)),
         }
     }
 
     /// Translates the failure of a simulated drain into the reason that users see.
-    fn reason_for_error(&self, sim: &Simulation<'_>, machine: MachineIx, error: DrainError) -> Keep {
-        let pod_name = |pod: u32| sim.problem.cluster.pods[pod as usize].name.clone();
+    fn reason_for_error(&self, sim: &Simulation<'_>, machine: MachineIx, error: DrainError) -> KeepReason {
+        let pod_name = |pod: u32| sim.input.cluster.pods[pod as usize].name.clone();
         match error {
             DrainError::Unschedulable { pod, reason } => match self.machines[machine].forced_removal {
-                Some(cause) => Keep::Due { cause, pod: pod_name(pod) },
-                None => Keep::NoPlace { pod: pod_name(pod), why: reason },
+                Some(cause) => KeepReason::Due { cause, pod: pod_name(pod) },
+                None => KeepReason::PodFitsNowhere { pod: pod_name(pod), why: reason },
             },
-            DrainError::CollapsesSpread { pod } => Keep::Spread { pod: pod_name(pod) },
-            DrainError::NoRoomForHeadroom => Keep::Headroom,
-            DrainError::WorkLimit => Keep::NotLookedAt,
+            DrainError::CollapsesSpread { pod } => KeepReason::Spread { pod: pod_name(pod) },
+            DrainError::NoRoomForHeadroom => KeepReason::Headroom,
+            DrainError::WorkLimit => KeepReason::NotExamined,
         }
     }
 
@@ -162,8 +166,8 @@ impl<'a> Candidates<'a> {
     /// with that machine, it is too much work for any plan, and is skipped.
     fn resume_removals_at(&mut self, sim: &Simulation<'_>, machine: MachineIx) {
         let name = &sim.machine(machine).name;
-        if self.scan_cursor.empty.is_none() && sim.problem.turn.empty.as_ref() != Some(name) {
-            self.scan_cursor.empty = Some(name.clone());
+        if self.scan_cursor.removal.is_none() && sim.input.scan_cursor.removal.as_ref() != Some(name) {
+            self.scan_cursor.removal = Some(name.clone());
         }
     }
 }

@@ -7,9 +7,9 @@ use super::candidates::Candidates;
 use super::proposal::PlannedMove;
 use crate::decision::Removal;
 use crate::fleet::MachineIx;
-use crate::kubernetes::problem::{Keep, Waste};
 use crate::kubernetes::simulation::Simulation;
-use ostler_model::{EndCause, Millis, Price, Timestamp};
+use crate::kubernetes::types::{KeepReason, Waste};
+use ostler_model::{Millis, Price, RemovalCause, Timestamp};
 
 /// Computes the start and the end of a machine's wait, if removing or replacing it would save `per_hour`.
 pub(super) fn waste(
@@ -18,7 +18,7 @@ pub(super) fn waste(
     machine: MachineIx,
     per_hour: Price,
 ) -> Waste {
-    let input = sim.problem;
+    let input = sim.input;
     let info = sim.machine(machine);
     let since = info.unneeded_since.unwrap_or(input.now);
 
@@ -28,8 +28,8 @@ pub(super) fn waste(
         return Waste { since, until, per_hour };
     }
 
-    let is_empty = sim.foreign(machine).next().is_none();
-    let unneeded_time = input.unneeded_for(machine, is_empty);
+    let is_empty = sim.workload_pods(machine).next().is_none();
+    let unneeded_time = input.unneeded_time(machine, is_empty);
     let mut until = since + unneeded_time.max(extended_wait(sim, candidates, machine, per_hour));
 
     // The wait is for pods that may come back. If pods of the same apps were just moved after such a wait, and the load
@@ -46,7 +46,7 @@ pub(super) fn waste(
 
 /// When a machine with pods will have been unneeded for the configured `unneeded` time, without any extension.
 pub(super) fn end_of_unneeded_time(sim: &Simulation<'_>, machine: MachineIx) -> Timestamp {
-    sim.machine(machine).unneeded_since.unwrap_or(sim.problem.now) + sim.problem.unneeded_for(machine, false)
+    sim.machine(machine).unneeded_since.unwrap_or(sim.input.now) + sim.input.unneeded_time(machine, false)
 }
 
 /// How long a machine waits while pods are being created and deleted, or zero if the usual wait applies.
@@ -60,20 +60,20 @@ fn extended_wait(
     machine: MachineIx,
     saving: Price,
 ) -> Millis {
-    let input = sim.problem;
-    let unneeded_time = input.unneeded_for(machine, false);
+    let input = sim.input;
+    let unneeded_time = input.unneeded_time(machine, false);
 
     // Without pod deletion costs, a node does not become empty by itself, so a longer wait would only cost money.
     if !input.sets_deletion_costs
         || !candidates.groups.has_new_pods(sim, machine)
-        || !input.consolidates(machine)
+        || !input.may_consolidate(machine)
     {
         return Millis(0);
     }
 
-    let cost_of_pods = candidates.pod_costs.of_machine(sim, machine).unwrap_or(0).min(saving.0);
+    let cost_of_pods = candidates.pod_costs.total_on_machine(sim, machine).unwrap_or(0).min(saving.0);
     let percent = cost_of_pods.saturating_mul(100) / saving.0.max(1);
-    Millis(unneeded_time.0.saturating_mul(input.tuning.longest_wait * percent) / 100)
+    Millis(unneeded_time.0.saturating_mul(input.tuning.wait_factor_max * percent) / 100)
 }
 
 /// Why a machine whose pods all fit elsewhere cannot be drained yet. The caller checks the budgets afterwards.
@@ -83,16 +83,17 @@ pub(super) fn reason_to_delay_drain(
     Removal { machine, cause }: Removal,
     moves: &[PlannedMove],
     waste: Waste,
-) -> Option<Keep> {
+) -> Option<KeepReason> {
     let info = sim.machine(machine);
     let candidate = &candidates.machines[machine];
     let group = candidates.groups.group_of(sim, machine);
 
     // No pod is evicted before its new node is up.
     let awaits_replacement = info.is_being_replaced() && group.has_starting_replacement;
-    if awaits_replacement || moves.iter().any(|pod_move| sim.machine(pod_move.destination).stage.is_coming())
+    if awaits_replacement
+        || moves.iter().any(|pod_move| sim.machine(pod_move.destination).stage.is_starting())
     {
-        return Some(Keep::ReplacementComing);
+        return Some(KeepReason::AwaitsReplacement);
     }
     if candidate.temporary_blocker.is_some() {
         return candidate.temporary_blocker.clone();
@@ -102,7 +103,7 @@ pub(super) fn reason_to_delay_drain(
     // pods only once another is draining.
     if candidate.forced_removal.is_some() {
         if info.is_being_replaced() && group.has_drain_in_transition {
-            return Some(Keep::AwaitsTurn { cause });
+            return Some(KeepReason::AwaitsTurn { cause });
         }
         return None;
     }
@@ -110,7 +111,7 @@ pub(super) fn reason_to_delay_drain(
     // The cooldown after a scale-up does not delay a replaced machine: the new node is its own replacement, and the
     // machine has waited before that was launched.
     if let Some(reason) = &candidates.global_delay
-        && !(info.is_being_replaced() && *reason == Keep::Quiet)
+        && !(info.is_being_replaced() && *reason == KeepReason::Cooldown)
     {
         return Some(reason.clone());
     }
@@ -120,12 +121,12 @@ pub(super) fn reason_to_delay_drain(
 
     // A NotReady node is removed without a drain, so it gets its full time to recover even if it has a replacement.
     let has_waited =
-        waste.until <= sim.problem.now || (info.is_being_replaced() && cause != EndCause::Unready);
+        waste.until <= sim.input.now || (info.is_being_replaced() && cause != RemovalCause::Unready);
     if !has_waited {
-        return Some(Keep::NotLongEnough);
+        return Some(KeepReason::NotLongEnough);
     }
 
     // This removal was simulated on top of the moves from replaced machines, which have not begun yet.
     let depends_on_replacement = group.has_starting_replacement && !moves.is_empty();
-    (depends_on_replacement || group.is_about_to_change(cause)).then_some(Keep::AwaitsTurn { cause })
+    (depends_on_replacement || group.is_about_to_change(cause)).then_some(KeepReason::AwaitsTurn { cause })
 }

@@ -8,14 +8,14 @@
 //! The simulation always holds the most recent attempt. To return to an earlier one, that attempt is run again.
 
 use super::pending::PendingGroup;
-use super::probe::Probes;
+use super::template_nodes::TemplateNodes;
 use super::{constrained, maximums, new_nodes};
 use crate::binpack;
-use crate::binpack::Bits;
-use crate::kubernetes::problem::Place;
-use crate::kubernetes::scheduler::ledger::NodeIx;
+use crate::binpack::BitSet;
+use crate::kubernetes::scheduler::cluster::NodeIx;
 use crate::kubernetes::simulation::{Checkpoint, Simulation};
-use crate::kubernetes::{max_share, purchase};
+use crate::kubernetes::types::PlannedNode;
+use crate::kubernetes::{launch_quote, max_share};
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 use ostler_model::{LaunchCause, Millis, OfferingIx, Price, SpecIx};
@@ -30,7 +30,7 @@ const SHARE_ROUNDS: usize = 24;
 /// the groups of each priority, the highest first.
 pub(super) fn launch_for_pending(
     sim: &mut Simulation<'_>,
-    templates: &mut Probes,
+    templates: &mut TemplateNodes,
     by_priority: &[Vec<PendingGroup>],
     cause: LaunchCause,
 ) -> Vec<PendingGroup> {
@@ -40,7 +40,7 @@ pub(super) fn launch_for_pending(
         return Vec::new();
     }
     let mut search = LaunchSearch {
-        start: sim.mark(),
+        start: sim.checkpoint(),
         cause,
         by_priority,
         caps: BTreeMap::new(),
@@ -56,7 +56,7 @@ pub(super) fn launch_for_pending(
     }
     best = search.repair_spreads(sim, templates, best);
 
-    if sim.opened.len() > search.start.opened {
+    if sim.new_machines.len() > search.start.new_machine_count {
         best = search.try_larger_machines(sim, templates, best);
         best = search.enforce_max_share(sim, templates, best);
         best = search.search_cheaper(sim, templates, best);
@@ -74,7 +74,7 @@ struct LaunchSearch {
     /// How many machines each of these offerings may add. A cap is lifted for pods that fit nowhere else.
     caps: BTreeMap<OfferingIx, u64>,
     /// If set, these offerings are tried first, instead of those of the pods' mix.
-    preferred_offerings: Option<Bits>,
+    preferred_offerings: Option<BitSet>,
     /// How long each step may search for cheaper machines.
     search_time: Millis,
 }
@@ -106,14 +106,14 @@ impl LaunchSearch {
     fn run(
         &self,
         sim: &mut Simulation<'_>,
-        templates: &mut Probes,
+        templates: &mut TemplateNodes,
         steps: Vec<Vec<PendingGroup>>,
     ) -> Attempt {
         self.run_with_machines(sim, templates, steps, &[])
     }
 
     /// Runs the steps of an earlier attempt with the current parameters, and repairs the topology spread.
-    fn rerun(&self, sim: &mut Simulation<'_>, templates: &mut Probes, earlier: &Attempt) -> Attempt {
+    fn rerun(&self, sim: &mut Simulation<'_>, templates: &mut TemplateNodes, earlier: &Attempt) -> Attempt {
         let attempt = self.run(sim, templates, earlier.steps.clone());
         self.repair_spreads(sim, templates, attempt)
     }
@@ -123,7 +123,7 @@ impl LaunchSearch {
     fn try_other_orders(
         &self,
         sim: &mut Simulation<'_>,
-        templates: &mut Probes,
+        templates: &mut TemplateNodes,
         mut best: Attempt,
     ) -> Attempt {
         let mut orders = Vec::new();
@@ -149,7 +149,7 @@ impl LaunchSearch {
     fn try_larger_machines(
         &mut self,
         sim: &mut Simulation<'_>,
-        templates: &mut Probes,
+        templates: &mut TemplateNodes,
         current: Attempt,
     ) -> Attempt {
         if !current.score.is_tight && !self.lost_race_for_limit(sim, templates, &current) {
@@ -184,14 +184,14 @@ impl LaunchSearch {
     fn enforce_max_share(
         &mut self,
         sim: &mut Simulation<'_>,
-        templates: &mut Probes,
+        templates: &mut TemplateNodes,
         current: Attempt,
     ) -> Attempt {
         let mut best_score = current.score.clone();
         let mut best_caps = BTreeMap::new();
         for _ in 0..SHARE_ROUNDS {
             let previous_caps = self.caps.clone();
-            max_share::tighten(sim, self.start.opened, &mut self.caps);
+            max_share::lower_caps(sim, self.start.new_machine_count, &mut self.caps);
             if self.caps == previous_caps {
                 break;
             }
@@ -215,14 +215,15 @@ impl LaunchSearch {
     fn search_cheaper(
         &mut self,
         sim: &mut Simulation<'_>,
-        templates: &mut Probes,
+        templates: &mut TemplateNodes,
         current: Attempt,
     ) -> Attempt {
-        let simple_groups = self.by_priority.iter().flatten().filter(|group| sim.is_plain(group.spec));
-        let simple_pods = simple_groups.map(PendingGroup::left).sum();
-        self.search_time = Millis(purchase::search(sim.problem).0 / current.steps.len() as u64);
+        let simple_groups =
+            self.by_priority.iter().flatten().filter(|group| sim.has_simple_constraints(group.spec));
+        let simple_pods = simple_groups.map(PendingGroup::unplaced_count).sum();
+        self.search_time = Millis(launch_quote::search_time(sim.input).0 / current.steps.len() as u64);
         if self.search_time.0 == 0
-            || !binpack::is_worth_searching(sim.problem.policy.expander.into(), simple_pods)
+            || !binpack::is_worth_searching(sim.input.policy.expander.into(), simple_pods)
         {
             return current;
         }
@@ -237,35 +238,35 @@ impl LaunchSearch {
     fn run_with_machines(
         &self,
         sim: &mut Simulation<'_>,
-        templates: &mut Probes,
+        templates: &mut TemplateNodes,
         steps: Vec<Vec<PendingGroup>>,
         machines: &[OfferingIx],
     ) -> Attempt {
-        sim.back_to(&self.start);
+        sim.revert(&self.start);
         let mut original_maximums = Vec::with_capacity(self.caps.len());
         for (&offering, &cap) in &self.caps {
-            original_maximums.push((offering, sim.supply.cap(offering, cap)));
+            original_maximums.push((offering, sim.limits.cap(offering, cap)));
         }
         for &offering in machines {
-            sim.open(offering, self.cause);
+            sim.add_machine(offering, self.cause);
         }
 
         let mut unplaced = Vec::new();
         for step in &steps {
             let mut groups = step.clone();
             for group in &mut groups {
-                group.among.clone_from(&self.preferred_offerings);
+                group.preferred_offerings.clone_from(&self.preferred_offerings);
             }
-            new_nodes::open(sim, templates, &mut groups, self.cause, Some(self.search_time));
-            unplaced.extend(groups.into_iter().filter(|group| group.left() > 0));
+            new_nodes::add_for_pods(sim, templates, &mut groups, self.cause, Some(self.search_time));
+            unplaced.extend(groups.into_iter().filter(|group| group.unplaced_count() > 0));
         }
 
         // No pod stays pending because of a cap, so try the remaining pods again without the caps.
         if !original_maximums.is_empty() {
             for (offering, max) in original_maximums {
-                sim.supply.uncap(offering, max);
+                sim.limits.set_max(offering, max);
             }
-            new_nodes::open(sim, templates, &mut unplaced, self.cause, Some(Millis(0)));
+            new_nodes::add_for_pods(sim, templates, &mut unplaced, self.cause, Some(Millis(0)));
         }
         self.retry_dependent_pods(sim, templates, &mut unplaced);
 
@@ -277,13 +278,13 @@ impl LaunchSearch {
     fn retry_dependent_pods(
         &self,
         sim: &mut Simulation<'_>,
-        templates: &mut Probes,
+        templates: &mut TemplateNodes,
         unplaced: &mut Vec<PendingGroup>,
     ) {
         loop {
             let before = unplaced_pods(unplaced);
             constrained::add_nodes(sim, templates, unplaced, self.cause, None);
-            unplaced.retain(|group| group.left() > 0);
+            unplaced.retain(|group| group.unplaced_count() > 0);
             if unplaced_pods(unplaced) == before {
                 break;
             }
@@ -291,22 +292,27 @@ impl LaunchSearch {
     }
 
     /// Scores the attempt that the simulation holds.
-    fn score(&self, sim: &mut Simulation<'_>, templates: &mut Probes, unplaced: &[PendingGroup]) -> Score {
+    fn score(
+        &self,
+        sim: &mut Simulation<'_>,
+        templates: &mut TemplateNodes,
+        unplaced: &[PendingGroup],
+    ) -> Score {
         let mut unplaced_by_priority = Vec::with_capacity(self.by_priority.len());
         for groups in &self.by_priority {
             let specs: BTreeSet<SpecIx> = groups.iter().map(|group| group.spec).collect();
             let with_priority = unplaced.iter().filter(|group| specs.contains(&group.spec));
-            unplaced_by_priority.push(with_priority.map(PendingGroup::left).sum());
+            unplaced_by_priority.push(with_priority.map(PendingGroup::unplaced_count).sum());
         }
 
-        let new_machines = &sim.opened[self.start.opened..];
+        let new_machines = &sim.new_machines[self.start.new_machine_count..];
         Score {
             unplaced_by_priority,
-            above_max_share: max_share::excess(sim, &max_share::sizes(sim)),
-            price: new_machines.iter().map(|machine| sim.problem.offerings[machine.offering].price).sum(),
+            above_max_share: max_share::total_excess(sim, &max_share::machine_counts(sim)),
+            price: new_machines.iter().map(|machine| sim.input.offerings[machine.offering].price).sum(),
             is_tight: unplaced.is_empty()
-                && sim.problem.tuning.leaves_room_at_a_maximum
-                && maximums::is_tight(sim, templates, self.start.opened, &self.specs()),
+                && sim.input.tuning.leaves_room_at_a_maximum
+                && maximums::is_tight(sim, templates, self.start.new_machine_count, &self.specs()),
         }
     }
 
@@ -314,20 +320,21 @@ impl LaunchSearch {
     fn lost_race_for_limit(
         &self,
         sim: &mut Simulation<'_>,
-        templates: &mut Probes,
+        templates: &mut TemplateNodes,
         attempt: &Attempt,
     ) -> bool {
         // Pods also compete for machines that are starting, or that were added before this search.
-        let starting = sim.problem.machines.iter().filter(|machine| machine.stage.is_coming());
-        let added_earlier = sim.opened[..self.start.opened].iter().map(|machine| machine.offering);
+        let starting = sim.input.machines.iter().filter(|machine| machine.stage.is_starting());
+        let added_earlier =
+            sim.new_machines[..self.start.new_machine_count].iter().map(|machine| machine.offering);
         let has_upcoming_machine: BTreeSet<OfferingIx> =
             starting.filter_map(|machine| machine.offering).chain(added_earlier).collect();
 
         for group in &attempt.unplaced {
-            for offering in templates.holds(sim, group.spec).iter() {
+            for offering in templates.fitting_offerings(sim, group.spec).iter() {
                 let was_available =
-                    self.start.supply.left(offering) > 0 || has_upcoming_machine.contains(&offering);
-                if was_available && sim.supply.left(offering) == 0 {
+                    self.start.limits.remaining(offering) > 0 || has_upcoming_machine.contains(&offering);
+                if was_available && sim.limits.remaining(offering) == 0 {
                     return true;
                 }
             }
@@ -359,10 +366,10 @@ impl LaunchSearch {
     fn repair_spreads(
         &self,
         sim: &mut Simulation<'_>,
-        templates: &mut Probes,
+        templates: &mut TemplateNodes,
         mut attempt: Attempt,
     ) -> Attempt {
-        if !self.by_priority.iter().flatten().any(|group| sim.ledger.has_required_spread(group.spec)) {
+        if !self.by_priority.iter().flatten().any(|group| sim.cluster.has_required_spread(group.spec)) {
             return attempt;
         }
 
@@ -371,14 +378,14 @@ impl LaunchSearch {
         for _ in 0..SPREAD_ROUNDS {
             let mut used = Vec::new();
             let mut empty = Vec::new();
-            for machine in &sim.opened[self.start.opened..] {
-                if sim.ledger.free(machine.node) == templates.free[machine.offering] {
+            for machine in &sim.new_machines[self.start.new_machine_count..] {
+                if sim.cluster.free(machine.node) == templates.free[machine.offering] {
                     empty.push(machine.offering);
                 } else {
                     used.push(machine.offering);
                 }
             }
-            if empty.is_empty() && spreads_hold(sim, self.start.placed) {
+            if empty.is_empty() && spreads_hold(sim, self.start.placed_count) {
                 return attempt;
             }
 
@@ -388,7 +395,7 @@ impl LaunchSearch {
             attempt = self.run_with_machines(sim, templates, attempt.steps, &used);
         }
 
-        if spreads_hold(sim, self.start.placed) {
+        if spreads_hold(sim, self.start.placed_count) {
             attempt
         } else {
             self.break_cycle(sim, templates, attempt.steps, used_counts)
@@ -400,26 +407,28 @@ impl LaunchSearch {
     fn break_cycle(
         &self,
         sim: &mut Simulation<'_>,
-        templates: &mut Probes,
+        templates: &mut TemplateNodes,
         steps: Vec<Vec<PendingGroup>>,
         caps: BTreeMap<OfferingIx, u64>,
     ) -> Attempt {
         // First cap the offerings whose machines ended up empty, so that the other pods try different ones.
         let attempt = Self { caps, ..self.clone() }.run(sim, templates, steps);
-        if spreads_hold(sim, self.start.placed) {
+        if spreads_hold(sim, self.start.placed_count) {
             return attempt;
         }
 
         // Otherwise place the other pods first, and keep every machine from one round to the next.
         let (with_spread, others) =
-            attempt.steps.concat().into_iter().partition(|group| sim.ledger.has_required_spread(group.spec));
+            attempt.steps.concat().into_iter().partition(|group| sim.cluster.has_required_spread(group.spec));
         let mut attempt = self.run(sim, templates, alloc::vec![others, with_spread]);
         for _ in 0..SPREAD_ROUNDS {
-            if spreads_hold(sim, self.start.placed) {
+            if spreads_hold(sim, self.start.placed_count) {
                 break;
             }
-            let machines: Vec<OfferingIx> =
-                sim.opened[self.start.opened..].iter().map(|machine| machine.offering).collect();
+            let machines: Vec<OfferingIx> = sim.new_machines[self.start.new_machine_count..]
+                .iter()
+                .map(|machine| machine.offering)
+                .collect();
             attempt = self.run_with_machines(sim, templates, attempt.steps, &machines);
         }
         attempt
@@ -427,30 +436,33 @@ impl LaunchSearch {
 }
 
 fn unplaced_pods(groups: &[PendingGroup]) -> u64 {
-    groups.iter().map(PendingGroup::left).sum()
+    groups.iter().map(PendingGroup::unplaced_count).sum()
 }
 
 /// Whether every placed pod with a topology spread constraint still passes the filters, now that all new machines
 /// exist. Checks only the entries of [`Simulation::placed`] from index `first_placed` on.
 pub(super) fn spreads_hold(sim: &mut Simulation<'_>, first_placed: usize) -> bool {
-    let new_nodes: BTreeMap<(OfferingIx, usize), NodeIx> =
-        sim.opened.iter().map(|machine| ((machine.offering, machine.nth), machine.node)).collect();
+    let new_nodes: BTreeMap<(OfferingIx, usize), NodeIx> = sim
+        .new_machines
+        .iter()
+        .map(|machine| ((machine.offering, machine.index_in_offering), machine.node))
+        .collect();
 
     // Pods of one spec on one node need only one check.
-    let pods = &sim.problem.cluster.pods;
-    let placements: BTreeSet<(SpecIx, Place)> = sim.placed[first_placed..]
+    let pods = &sim.input.cluster.pods;
+    let placements: BTreeSet<(SpecIx, PlannedNode)> = sim.placed[first_placed..]
         .iter()
         .map(|&(pod, planned_node)| (pods[pod].spec, planned_node))
-        .filter(|&(spec, _)| sim.ledger.has_required_spread(spec))
+        .filter(|&(spec, _)| sim.cluster.has_required_spread(spec))
         .collect();
 
     for (spec, planned_node) in placements {
         let node = match planned_node {
-            Place::Machine(machine) => sim.nodes[machine],
-            Place::New(offering, index) => new_nodes.get(&(offering, index)).copied(),
+            PlannedNode::Machine(machine) => sim.nodes[machine],
+            PlannedNode::New(offering, index) => new_nodes.get(&(offering, index)).copied(),
         };
         if let Some(node) = node
-            && !sim.ledger.still_fits(spec, node)
+            && !sim.cluster.still_fits(spec, node)
         {
             return false;
         }

@@ -6,7 +6,7 @@
 
 use super::existing_nodes::{MergedGroup, has_room};
 use super::pending::PendingGroup;
-use crate::binpack::{self, Batch, Kind};
+use crate::binpack::{self, Batch, MachineType};
 use crate::kubernetes::simulation::Simulation;
 use alloc::vec::Vec;
 use ostler_model::{LaunchCause, OfferingIx, SpecIx};
@@ -15,32 +15,32 @@ use ostler_model::{LaunchCause, OfferingIx, SpecIx};
 pub(super) fn add_machines(
     sim: &mut Simulation<'_>,
     batches: &[Batch],
-    types: &[Kind],
+    types: &[MachineType],
     merged_groups: &[MergedGroup],
     groups: &mut [PendingGroup],
     cause: LaunchCause,
 ) {
     // Count all machines against the limits first, so that a switch cannot take the quota that a later machine needs.
-    let mut limits = sim.supply.clone();
+    let mut limits = sim.limits.clone();
     for batch in batches {
-        limits.take(batch.kind, batch.count);
+        limits.reserve(batch.machine_type, batch.count);
     }
 
-    let has_preferences = groups.iter().any(|group| sim.ledger.has_preferences(group.spec));
+    let has_preferences = groups.iter().any(|group| sim.cluster.has_preferences(group.spec));
     for batch in batches {
         let alternatives =
             if has_preferences { equivalent_offerings(batch, types, merged_groups) } else { Vec::new() };
         for _ in 0..batch.count {
-            let mut offering = batch.kind;
+            let mut offering = batch.machine_type;
             if !alternatives.is_empty() {
-                limits.give_back(offering, 1);
-                let allowed = alternatives.iter().copied().filter(|&other| limits.left(other) > 0);
+                limits.release(offering, 1);
+                let allowed = alternatives.iter().copied().filter(|&other| limits.remaining(other) > 0);
                 offering = most_preferred(sim, &next_pods(batch, merged_groups, groups), offering, allowed);
-                limits.take(offering, 1);
+                limits.reserve(offering, 1);
             }
 
-            let node = sim.open(offering, cause);
-            for &(merged, count) in &batch.holds {
+            let node = sim.add_machine(offering, cause);
+            for &(merged, count) in &batch.load {
                 merged_groups[merged].place_on(sim, groups, node, count);
             }
         }
@@ -56,28 +56,33 @@ fn most_preferred(
 ) -> OfferingIx {
     core::iter::once(original)
         .chain(alternatives)
-        .min_by_key(|&offering| {
-            sim.ledger.preference_penalty(pods, &sim.problem.offerings[offering].template)
-        })
+        .min_by_key(|&offering| sim.cluster.preference_penalty(pods, &sim.input.offerings[offering].template))
         .unwrap_or(original)
 }
 
 /// The other offerings whose machines hold the batch's pods at the same price.
-fn equivalent_offerings(batch: &Batch, types: &[Kind], merged_groups: &[MergedGroup]) -> Vec<OfferingIx> {
-    let original = &types[batch.kind];
-    let mut total_request = alloc::vec![0; original.has.len()];
-    for &(merged, count) in &batch.holds {
-        for (total, request) in total_request.iter_mut().zip(&merged_groups[merged].requests.ask) {
+fn equivalent_offerings(
+    batch: &Batch,
+    types: &[MachineType],
+    merged_groups: &[MergedGroup],
+) -> Vec<OfferingIx> {
+    let original = &types[batch.machine_type];
+    let mut total_request = alloc::vec![0; original.capacity.len()];
+    for &(merged, count) in &batch.load {
+        for (total, request) in total_request.iter_mut().zip(&merged_groups[merged].requests.request) {
             *total += request * count as i64;
         }
     }
 
     let mut equivalent = Vec::new();
     for (offering, other) in OfferingIx::enumerate(types) {
-        if offering != batch.kind
+        if offering != batch.machine_type
             && binpack::are_interchangeable(original, other)
-            && has_room(&total_request, &other.has)
-            && batch.holds.iter().all(|&(merged, _)| merged_groups[merged].requests.kinds.has(offering))
+            && has_room(&total_request, &other.capacity)
+            && batch
+                .load
+                .iter()
+                .all(|&(merged, _)| merged_groups[merged].requests.allowed_types.contains(offering))
         {
             equivalent.push(offering);
         }
@@ -88,10 +93,10 @@ fn equivalent_offerings(batch: &Batch, types: &[Kind], merged_groups: &[MergedGr
 /// The pods that the next machine of the batch will get, as pairs of a spec and a count.
 fn next_pods(batch: &Batch, merged_groups: &[MergedGroup], groups: &[PendingGroup]) -> Vec<(SpecIx, u64)> {
     let mut pods = Vec::new();
-    for &(merged, mut count) in &batch.holds {
+    for &(merged, mut count) in &batch.load {
         for &member in &merged_groups[merged].members {
             let group = &groups[member];
-            let taken = count.min(group.left());
+            let taken = count.min(group.unplaced_count());
             if taken > 0 {
                 pods.push((group.spec, taken));
                 count -= taken;

@@ -3,12 +3,12 @@
 //! A large node may be kept only by a few pods that cannot be evicted. If its free room served as headroom, one Job
 //! after another would start there, and the node would never become empty. Small spare nodes are then cheaper.
 
-use super::probe::Probes;
+use super::template_nodes::TemplateNodes;
 use crate::fleet::MachineIx;
-use crate::kubernetes::problem::Keep;
-use crate::kubernetes::scale_down::keep::{Facts, Sizes};
+use crate::kubernetes::pod_costs::PodCosts;
+use crate::kubernetes::scale_down::keep::{MachineCounts, RuleContext};
 use crate::kubernetes::simulation::Simulation;
-use crate::kubernetes::worth::Worth;
+use crate::kubernetes::types::KeepReason;
 use alloc::collections::BTreeSet;
 use ostler_model::SpecIx;
 
@@ -16,14 +16,17 @@ use ostler_model::SpecIx;
 /// would cost. `headroom` has pairs of a spec and a count.
 pub(super) fn costlier_than_spares(
     sim: &mut Simulation<'_>,
-    templates: &mut Probes,
+    templates: &mut TemplateNodes,
     headroom: impl Iterator<Item = (SpecIx, u64)>,
 ) -> BTreeSet<MachineIx> {
-    let input = sim.problem;
+    let input = sim.input;
     let mut price_of_spares = 0_u64;
     for (spec, count) in headroom {
-        let cheapest =
-            templates.holds(sim, spec).iter().map(|offering| input.offerings[offering].price.0).min();
+        let cheapest = templates
+            .fitting_offerings(sim, spec)
+            .iter()
+            .map(|offering| input.offerings[offering].price.0)
+            .min();
         price_of_spares = price_of_spares.saturating_add(cheapest.unwrap_or(0).saturating_mul(count));
     }
 
@@ -33,20 +36,20 @@ pub(super) fn costlier_than_spares(
         return machines;
     }
 
-    let pod_costs = Worth::of(sim, templates);
-    let rules = Facts::of(sim, BTreeSet::new());
-    let counts = Sizes::of(sim);
-    for index in input.each_machine() {
+    let pod_costs = PodCosts::new(sim, templates);
+    let rules = RuleContext::new(sim, BTreeSet::new());
+    let counts = MachineCounts::new(sim);
+    for index in input.machine_indices() {
         let machine = sim.machine(index);
-        let keep_reason = rules.keep(index).or_else(|| rules.passing_blocker(index));
-        let is_kept_by_pods = matches!(keep_reason, Some(Keep::Blocked { .. }));
+        let keep_reason = rules.keep_reason(index).or_else(|| rules.temporary_blocker(index));
+        let is_kept_by_pods = matches!(keep_reason, Some(KeepReason::Blocked { .. }));
         let is_above_minimum =
-            machine.offering.is_some_and(|offering| counts.keep_coming(offering).is_none());
+            machine.offering.is_some_and(|offering| counts.keep_reason_with_starting(offering).is_none());
 
         // A machine wastes its price minus what its pods would cost on the cheapest new nodes.
         if is_kept_by_pods
             && is_above_minimum
-            && let Some(cost_of_pods) = pod_costs.of_overpriced(sim, index)
+            && let Some(cost_of_pods) = pod_costs.total_if_overpriced(sim, index)
             && machine.price.0 - cost_of_pods > price_of_spares
         {
             machines.insert(index);

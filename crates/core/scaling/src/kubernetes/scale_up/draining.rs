@@ -6,16 +6,16 @@
 
 use super::existing_nodes::{self, place_one_by_one};
 use super::pending::{PendingGroup, PendingQueue};
-use super::seats::UnclaimedPlacements;
+use super::planned_placements::UnclaimedPlacements;
 use crate::fleet::{MachineIx, Stage};
-use crate::kubernetes::problem::Machine;
-use crate::kubernetes::scheduler::ledger::NodeIx;
-use crate::kubernetes::simulation::{Simulation, What};
+use crate::kubernetes::scheduler::cluster::NodeIx;
+use crate::kubernetes::simulation::{NodeOrigin, Simulation};
+use crate::kubernetes::types::Machine;
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 use core::cmp::Reverse;
 use ostler_model::kube::Pod;
-use ostler_model::{EndCause, SpecIx};
+use ostler_model::{RemovalCause, SpecIx};
 
 /// The simulated outcome of the drains that are in progress.
 #[derive(Debug, Default)]
@@ -49,7 +49,7 @@ impl Drains {
         queue: &mut PendingQueue,
         planned: &mut UnclaimedPlacements,
     ) -> Self {
-        let checkpoint = sim.ledger.mark();
+        let checkpoint = sim.cluster.checkpoint();
         let initially_planned = planned.clone();
         let mut drains = Self::default();
         let mut unplaced = drains.drain_one_by_one(sim, planned);
@@ -59,18 +59,18 @@ impl Drains {
         if !drains.cancelled.is_empty() && unplaced.is_empty() {
             *planned = initially_planned;
             for machine in drains.cancelled {
-                sim.takes[machine] = false;
+                sim.accepts_pods[machine] = false;
             }
             let nodes = existing_nodes::running_and_upcoming(sim);
             for choice in [NodeChoice::AsPlanned, NodeChoice::Fullest(&nodes)] {
-                sim.ledger.back_to(checkpoint);
+                sim.cluster.revert(checkpoint);
                 if let Some(drains) = Self::drain_together(sim, choice) {
                     return drains;
                 }
             }
 
             // Neither way works, so restore the first outcome.
-            sim.ledger.back_to(checkpoint);
+            sim.cluster.revert(checkpoint);
             drains = Self::default();
             unplaced = drains.drain_one_by_one(sim, planned);
         }
@@ -86,16 +86,16 @@ impl Drains {
     fn drain_together(sim: &mut Simulation<'_>, choice: NodeChoice<'_>) -> Option<Self> {
         let mut drains = Self::default();
         let mut pods = Vec::new();
-        for machine in sim.order.clone() {
-            if !sim.machine(machine).stage.is_leaving() {
+        for machine in sim.machines_by_name.clone() {
+            if !sim.machine(machine).stage.is_draining() {
                 continue;
             }
             let Some(node) = sim.nodes[machine] else { continue };
-            sim.ledger.remove_node(node);
+            sim.cluster.remove_node(node);
             drains.continuing.insert(machine, Vec::new());
-            pods.extend(sim.movable(machine).map(|pod| (pod.whole(sim.problem), machine)));
+            pods.extend(sim.movable_pods(machine).map(|pod| (pod.full_pod(sim.input), machine)));
         }
-        pods.sort_by_key(|(pod, _)| Reverse((sim.ledger.request(pod.spec), sim.rank[pod.spec])));
+        pods.sort_by_key(|(pod, _)| Reverse((sim.cluster.request(pod.spec), sim.spec_rank[pod.spec])));
 
         // A pod with a topology spread constraint or an affinity may fit after others have moved, so it is tried again.
         while !pods.is_empty() {
@@ -103,14 +103,14 @@ impl Drains {
             for (pod, machine) in core::mem::take(&mut pods) {
                 match choice.choose(sim, pod) {
                     Some(destination) => {
-                        sim.ledger.place(pod.spec, destination);
+                        sim.cluster.place(pod.spec, destination);
                         drains
                             .continuing
                             .entry(machine)
                             .or_default()
                             .push(MovedPod { spec: pod.spec, destination });
                     }
-                    None if sim.is_plain(pod.spec) => return None,
+                    None if sim.has_simple_constraints(pod.spec) => return None,
                     None => pods.push((pod, machine)),
                 }
             }
@@ -129,23 +129,23 @@ impl Drains {
         planned: &mut UnclaimedPlacements,
     ) -> Vec<SpecIx> {
         let mut all_unplaced = Vec::new();
-        for machine in sim.order.clone() {
-            if !sim.machine(machine).stage.is_leaving() {
+        for machine in sim.machines_by_name.clone() {
+            if !sim.machine(machine).stage.is_draining() {
                 continue;
             }
             let Some(node) = sim.nodes[machine] else { continue };
-            let checkpoint = sim.ledger.mark();
+            let checkpoint = sim.cluster.checkpoint();
             // The node will soon be deleted, so it must not count for topology spread constraints either.
-            sim.ledger.remove_node(node);
+            sim.cluster.remove_node(node);
 
-            let mut pods: Vec<&Pod> = sim.movable(machine).map(|pod| pod.whole(sim.problem)).collect();
-            pods.sort_by_key(|pod| Reverse((sim.ledger.request(pod.spec), sim.rank[pod.spec])));
+            let mut pods: Vec<&Pod> = sim.movable_pods(machine).map(|pod| pod.full_pod(sim.input)).collect();
+            pods.sort_by_key(|pod| Reverse((sim.cluster.request(pod.spec), sim.spec_rank[pod.spec])));
             let mut moved = Vec::new();
             let mut unplaced = Vec::new();
             for pod in pods {
                 match planned_destination(sim, pod).or_else(|| find_destination(sim, pod.spec, planned)) {
                     Some(destination) => {
-                        sim.ledger.place(pod.spec, destination);
+                        sim.cluster.place(pod.spec, destination);
                         moved.push(MovedPod { spec: pod.spec, destination });
                     }
                     None => unplaced.push(pod.spec),
@@ -153,7 +153,7 @@ impl Drains {
             }
 
             if !unplaced.is_empty() && can_cancel(sim, machine) {
-                sim.ledger.back_to(checkpoint);
+                sim.cluster.revert(checkpoint);
                 self.record_cancellation(sim, machine);
             } else {
                 all_unplaced.extend(unplaced);
@@ -165,17 +165,21 @@ impl Drains {
 
     /// Cancels the drains of nodes on which unplaced pods of `groups` fit, and places the pods there.
     pub(super) fn cancel_for_pending(&mut self, sim: &mut Simulation<'_>, groups: &mut [PendingGroup]) {
-        for group in groups.iter_mut().filter(|group| group.left() > 0) {
+        for group in groups.iter_mut().filter(|group| group.unplaced_count() > 0) {
             // Pods that were placed in the meantime may have lowered the skew, so that no drain has to be cancelled.
-            if !self.continuing.is_empty() && sim.ledger.has_required_spread(group.spec) {
+            if !self.continuing.is_empty() && sim.cluster.has_required_spread(group.spec) {
                 place_one_by_one(sim, group, &existing_nodes::running(sim));
             }
 
             // The machines are tried by name, so that the order of the input does not matter.
-            let machines: Vec<MachineIx> =
-                sim.order.iter().copied().filter(|machine| self.continuing.contains_key(machine)).collect();
+            let machines: Vec<MachineIx> = sim
+                .machines_by_name
+                .iter()
+                .copied()
+                .filter(|machine| self.continuing.contains_key(machine))
+                .collect();
             for machine in machines {
-                if group.left() == 0 {
+                if group.unplaced_count() == 0 {
                     break;
                 }
                 self.cancel_if_pod_fits(sim, machine, group);
@@ -185,18 +189,18 @@ impl Drains {
 
     /// Cancels one drain if the node, with its own pods back on it, has room for a pod of the group.
     fn cancel_if_pod_fits(&mut self, sim: &mut Simulation<'_>, machine: MachineIx, group: &mut PendingGroup) {
-        if sim.machine(machine).leaving_for == Some(EndCause::Unready) || !can_cancel(sim, machine) {
+        if sim.machine(machine).drain_cause == Some(RemovalCause::Unready) || !can_cancel(sim, machine) {
             return;
         }
         let Some(node) = sim.nodes[machine] else { return };
 
-        let checkpoint = sim.ledger.mark();
+        let checkpoint = sim.cluster.checkpoint();
         for pod in &self.continuing[&machine] {
-            sim.ledger.unplace(pod.spec, pod.destination);
+            sim.cluster.unplace(pod.spec, pod.destination);
         }
-        sim.ledger.restore_node(node);
-        if !sim.ledger.fits(group.spec, node) {
-            sim.ledger.back_to(checkpoint);
+        sim.cluster.restore_node(node);
+        if !sim.cluster.fits(group.spec, node) {
+            sim.cluster.revert(checkpoint);
             return;
         }
 
@@ -208,14 +212,14 @@ impl Drains {
     /// Records that the machine stays, and lets it accept pods again.
     fn record_cancellation(&mut self, sim: &mut Simulation<'_>, machine: MachineIx) {
         self.cancelled.push(machine);
-        sim.takes[machine] = sim.problem.node(machine).is_some_and(|node| node.ready);
+        sim.accepts_pods[machine] = sim.input.node(machine).is_some_and(|node| node.ready);
     }
 
     /// The existing machines that receive pods from the drains that continue.
     pub(super) fn receivers(&self, sim: &Simulation<'_>) -> BTreeSet<MachineIx> {
         let mut receivers = BTreeSet::new();
         for pod in self.continuing.values().flatten() {
-            if let What::Machine(machine) = sim.what(pod.destination) {
+            if let NodeOrigin::Machine(machine) = sim.origin(pod.destination) {
                 receivers.insert(machine);
             }
         }
@@ -234,8 +238,8 @@ impl NodeChoice<'_> {
         match self {
             Self::AsPlanned => planned_destination(sim, pod),
             Self::Fullest(nodes) => {
-                let fitting = nodes.iter().copied().filter(|&node| sim.ledger.fits(pod.spec, node));
-                fitting.min_by_key(|&node| sim.ledger.free(node))
+                let fitting = nodes.iter().copied().filter(|&node| sim.cluster.fits(pod.spec, node));
+                fitting.min_by_key(|&node| sim.cluster.free(node))
             }
         }
     }
@@ -247,14 +251,14 @@ pub(super) fn is_worth_finishing(sim: &Simulation<'_>, index: MachineIx) -> bool
     // A machine no longer counts as being replaced once its pods only have to terminate, so that case needs its own
     // test.
     let has_evicted_all_pods = machine.stage == Stage::Draining
-        && machine.leaving_for != Some(EndCause::Idle)
-        && sim.movable(index).next().is_none();
+        && machine.drain_cause != Some(RemovalCause::Idle)
+        && sim.movable_pods(index).next().is_none();
     machine.is_being_replaced() || has_evicted_all_pods
 }
 
 /// Whether the drain may be cancelled to make room for pods.
 fn can_cancel(sim: &Simulation<'_>, index: MachineIx) -> bool {
-    if sim.problem.node(index).is_some_and(|node| !node.ready) {
+    if sim.input.node(index).is_some_and(|node| !node.ready) {
         return false;
     }
     if sim.finishes_drains && is_worth_finishing(sim, index) {
@@ -262,16 +266,21 @@ fn can_cancel(sim: &Simulation<'_>, index: MachineIx) -> bool {
     }
 
     let machine = sim.machine(index);
-    match machine.leaving_for {
+    match machine.drain_cause {
         // The drain is past the point where it can be cancelled.
         None => false,
         // A maximum or a change of the configuration requires the removal.
-        Some(EndCause::MaxPerPool | EndCause::MaxTotal | EndCause::Outdated | EndCause::PoolGone) => false,
+        Some(
+            RemovalCause::MaxPerPool
+            | RemovalCause::MaxTotal
+            | RemovalCause::Outdated
+            | RemovalCause::PoolGone,
+        ) => false,
         // With `drain_first`, a pool at its limit drains a node before the replacement exists, so pending pods are
         // expected.
-        Some(EndCause::Consolidated) => {
-            let drains_first = sim.problem.rules(index).is_some_and(|rules| rules.drain_first);
-            !(drains_first && machine.offering.is_some_and(|offering| sim.supply.left(offering) == 0))
+        Some(RemovalCause::Consolidated) => {
+            let drains_first = sim.input.pool_rules(index).is_some_and(|rules| rules.drain_first);
+            !(drains_first && machine.offering.is_some_and(|offering| sim.limits.remaining(offering) == 0))
         }
         Some(_) => true,
     }
@@ -279,37 +288,37 @@ fn can_cancel(sim: &Simulation<'_>, index: MachineIx) -> bool {
 
 /// The node that was planned for the pod when its drain began, if the pod still fits there.
 fn planned_destination(sim: &Simulation<'_>, pod: &Pod) -> Option<NodeIx> {
-    let node = sim.ledger.node(sim.problem.moves.get(&pod.uid)?)?;
-    let accepts_pods = matches!(sim.what(node), What::Machine(machine) if sim.takes[machine]);
-    (accepts_pods && sim.ledger.fits(pod.spec, node)).then_some(node)
+    let node = sim.cluster.node_by_name(sim.input.planned_moves.get(&pod.uid)?)?;
+    let accepts_pods = matches!(sim.origin(node), NodeOrigin::Machine(machine) if sim.accepts_pods[machine]);
+    (accepts_pods && sim.cluster.fits(pod.spec, node)).then_some(node)
 }
 
 /// The kinds of machines that receive evicted pods, the best first.
 const DESTINATION_ORDER: [fn(&Machine) -> bool; 4] = [
-    |machine| machine.stage == Stage::Up && !machine.needs_renewal(),
+    |machine| machine.stage == Stage::Running && !machine.must_be_replaced(),
     // These will be drained soon, so the pod would have to move again.
-    |machine| machine.stage == Stage::Up && machine.needs_renewal(),
+    |machine| machine.stage == Stage::Running && machine.must_be_replaced(),
     // A draining machine accepts pods only if its drain has been cancelled.
-    |machine| machine.stage.is_leaving(),
-    |machine| machine.stage.is_coming(),
+    |machine| machine.stage.is_draining(),
+    |machine| machine.stage.is_starting(),
 ];
 
 /// Finds a node for an evicted pod, by [`DESTINATION_ORDER`] and then by name.
 fn find_destination(sim: &Simulation<'_>, spec: SpecIx, planned: &mut UnclaimedPlacements) -> Option<NodeIx> {
     let machines = DESTINATION_ORDER.into_iter().flat_map(|is_wanted| {
-        sim.order
+        sim.machines_by_name
             .iter()
             .copied()
-            .filter(move |&machine| sim.takes[machine] && is_wanted(sim.machine(machine)))
+            .filter(move |&machine| sim.accepts_pods[machine] && is_wanted(sim.machine(machine)))
     });
     let mut fitting =
-        machines.filter_map(|machine| sim.nodes[machine]).filter(|&node| sim.ledger.fits(spec, node));
+        machines.filter_map(|machine| sim.nodes[machine]).filter(|&node| sim.cluster.fits(spec, node));
     let first = fitting.next()?;
 
     // Among starting machines, use the one that was launched for this pod. The room on the others is meant for other
     // pods.
-    if let What::Machine(machine) = sim.what(first)
-        && sim.machine(machine).stage.is_coming()
+    if let NodeOrigin::Machine(machine) = sim.origin(first)
+        && sim.machine(machine).stage.is_starting()
         && let Some(node) = planned.claim_one(sim, spec)
     {
         return Some(node);
@@ -317,7 +326,11 @@ fn find_destination(sim: &Simulation<'_>, spec: SpecIx, planned: &mut UnclaimedP
 
     // The scheduler avoids putting all replicas with a soft topology spread constraint into one domain.
     for node in core::iter::once(first).chain(fitting) {
-        if !sim.ledger.soft_spreads(spec).any(|counter| sim.ledger.gathers(counter, node)) {
+        if !sim
+            .cluster
+            .soft_spread_counters(spec)
+            .any(|counter| sim.cluster.would_share_one_domain(counter, node))
+        {
             return Some(node);
         }
     }

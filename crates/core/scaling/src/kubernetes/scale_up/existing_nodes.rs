@@ -5,11 +5,11 @@
 //! they are bin-packed together. The fullest nodes are filled first, which lets the emptiest ones be removed.
 
 use super::pending::{PendingGroup, PendingPods};
-use crate::binpack::{self, Bits, ExistingMachine, Group};
+use crate::binpack::{self, BitSet, ExistingMachine, RequestGroup};
 use crate::fleet::Stage;
-use crate::kubernetes::problem::Place;
-use crate::kubernetes::scheduler::ledger::NodeIx;
-use crate::kubernetes::simulation::{Simulation, What};
+use crate::kubernetes::scheduler::cluster::NodeIx;
+use crate::kubernetes::simulation::{NodeOrigin, Simulation};
+use crate::kubernetes::types::PlannedNode;
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 use core::cmp::Reverse;
@@ -17,17 +17,17 @@ use ostler_model::{OfferingIx, PoolIx, SpecIx};
 
 /// Places each nominated pod on its nominated node, where the scheduler has already preempted other pods for it.
 pub(super) fn place_nominated(sim: &mut Simulation<'_>, pending_pods: &PendingPods) {
-    let mut nominations = sim.ledger.nominations().to_vec();
+    let mut nominations = sim.cluster.nominations().to_vec();
     nominations.retain(|nomination| pending_pods.contains(nomination.pod));
     for nomination in nominations {
-        let What::Machine(machine) = sim.what(nomination.node) else { continue };
-        if !sim.takes[machine] {
+        let NodeOrigin::Machine(machine) = sim.origin(nomination.node) else { continue };
+        if !sim.accepts_pods[machine] {
             continue;
         }
         let Some(node) = sim.nodes[machine] else { continue };
-        sim.ledger.withdraw(nomination.pod);
-        sim.ledger.place(nomination.spec, node);
-        sim.placed.push((nomination.pod as usize, Place::Machine(machine)));
+        sim.cluster.withdraw_nomination(nomination.pod);
+        sim.cluster.place(nomination.spec, node);
+        sim.placed.push((nomination.pod as usize, PlannedNode::Machine(machine)));
     }
 }
 
@@ -40,11 +40,11 @@ pub(in crate::kubernetes) fn place(sim: &mut Simulation<'_>, groups: &mut [Pendi
 
     // Bin packing skips nodes with nominated pods, because only the filters account for those pods.
     let with_nominations: Vec<NodeIx> =
-        nodes.iter().copied().filter(|&node| sim.ledger.is_awaited(node)).collect();
+        nodes.iter().copied().filter(|&node| sim.cluster.has_nominations(node)).collect();
     if with_nominations.is_empty() {
         return;
     }
-    for group in groups.iter_mut().filter(|group| group.left() > 0) {
+    for group in groups.iter_mut().filter(|group| group.unplaced_count() > 0) {
         place_one_by_one(sim, group, &with_nominations);
     }
 }
@@ -52,24 +52,30 @@ pub(in crate::kubernetes) fn place(sim: &mut Simulation<'_>, groups: &mut [Pendi
 /// The indices of the groups that cannot be bin-packed: the highest priority first, and then the largest requests.
 fn constrained_groups_in_order(sim: &Simulation<'_>, groups: &[PendingGroup]) -> Vec<usize> {
     let mut order: Vec<usize> = (0..groups.len())
-        .filter(|&index| groups[index].left() > 0 && !sim.is_plain(groups[index].spec))
+        .filter(|&index| {
+            groups[index].unplaced_count() > 0 && !sim.has_simple_constraints(groups[index].spec)
+        })
         .collect();
     order.sort_by_cached_key(|&index| {
         let spec = groups[index].spec;
-        (Reverse(sim.ledger.priority(spec)), Reverse(sim.ledger.request(spec).to_vec()), sim.rank[spec])
+        (
+            Reverse(sim.cluster.priority(spec)),
+            Reverse(sim.cluster.request(spec).to_vec()),
+            sim.spec_rank[spec],
+        )
     });
     order
 }
 
 /// The running nodes that accept pods, the fullest first.
 pub(super) fn running(sim: &Simulation<'_>) -> Vec<NodeIx> {
-    fullest_first(sim, |stage| !stage.is_coming())
+    fullest_first(sim, |stage| !stage.is_starting())
 }
 
 /// The starting nodes, the fullest first, followed by the nodes that this plan has added.
 pub(super) fn upcoming(sim: &Simulation<'_>) -> Vec<NodeIx> {
-    let mut nodes = fullest_first(sim, Stage::is_coming);
-    nodes.extend(sim.opened.iter().map(|machine| machine.node));
+    let mut nodes = fullest_first(sim, Stage::is_starting);
+    nodes.extend(sim.new_machines.iter().map(|machine| machine.node));
     nodes
 }
 
@@ -82,7 +88,7 @@ pub(super) fn running_and_upcoming(sim: &Simulation<'_>) -> Vec<NodeIx> {
 
 /// The nodes that accept pods and are in a wanted stage, sorted by their free CPU and memory, and then by name.
 fn fullest_first(sim: &Simulation<'_>, is_wanted: impl Fn(Stage) -> bool) -> Vec<NodeIx> {
-    let accepting = sim.order.iter().copied().filter(|&machine| sim.takes[machine]);
+    let accepting = sim.machines_by_name.iter().copied().filter(|&machine| sim.accepts_pods[machine]);
     let largest = largest_capacity(sim, accepting.clone().filter_map(|machine| sim.nodes[machine]));
 
     let mut nodes: Vec<NodeIx> = accepting
@@ -100,7 +106,7 @@ pub(in crate::kubernetes) fn largest_capacity(
 ) -> [i64; 2] {
     let mut largest = [1_i64; 2];
     for node in nodes {
-        for (largest, &capacity) in largest.iter_mut().zip(sim.ledger.capacity(node)) {
+        for (largest, &capacity) in largest.iter_mut().zip(sim.cluster.capacity(node)) {
             *largest = (*largest).max(capacity);
         }
     }
@@ -109,21 +115,21 @@ pub(in crate::kubernetes) fn largest_capacity(
 
 /// The free CPU plus the free memory of a node, each as a fraction of `largest`, where `1 << 20` is the whole.
 pub(in crate::kubernetes) fn free_share(sim: &Simulation<'_>, node: NodeIx, largest: [i64; 2]) -> i128 {
-    let amounts = sim.ledger.free(node).iter().zip(largest);
+    let amounts = sim.cluster.free(node).iter().zip(largest);
     amounts.map(|(&free, largest)| (i128::from(free.max(0)) << 20) / i128::from(largest)).sum()
 }
 
 /// A quick test of the node's pool, free resources, labels and taints. Constraints between pods are not checked.
-pub(in crate::kubernetes) fn may_take(sim: &Simulation<'_>, group: &PendingGroup, node: NodeIx) -> bool {
-    sim.is_of(sim.offering_of(node), group.only)
-        && has_room(sim.ledger.request(group.spec), sim.ledger.free(node))
-        && sim.ledger.static_fit(group.spec, node)
+pub(in crate::kubernetes) fn may_fit(sim: &Simulation<'_>, group: &PendingGroup, node: NodeIx) -> bool {
+    sim.is_in_pool(sim.offering_of(node), group.required_pool)
+        && has_room(sim.cluster.request(group.spec), sim.cluster.free(node))
+        && sim.cluster.passes_static_filters(group.spec, node)
 }
 
 /// Places the pods of one group on `nodes`, and checks each pod with all of the scheduler's filters.
 pub(super) fn place_one_by_one(sim: &mut Simulation<'_>, group: &mut PendingGroup, nodes: &[NodeIx]) {
     let mut candidates: Vec<NodeIx> =
-        nodes.iter().copied().filter(|&node| may_take(sim, group, node)).collect();
+        nodes.iter().copied().filter(|&node| may_fit(sim, group, node)).collect();
     if awaits_first_affinity_match(sim, group.spec) {
         sort_by_room_in_domain(sim, group, &mut candidates);
     }
@@ -132,9 +138,9 @@ pub(super) fn place_one_by_one(sim: &mut Simulation<'_>, group: &mut PendingGrou
     // accept a pod after the other domains have caught up.
     let mut position = 0;
     let mut failures_in_a_row = 0;
-    while group.left() > 0 && failures_in_a_row < candidates.len() {
+    while group.unplaced_count() > 0 && failures_in_a_row < candidates.len() {
         let node = candidates[position];
-        if sim.ledger.fits(group.spec, node) {
+        if sim.cluster.fits(group.spec, node) {
             group.place_on(sim, node, 1);
             failures_in_a_row = 0;
         } else {
@@ -147,24 +153,24 @@ pub(super) fn place_one_by_one(sim: &mut Simulation<'_>, group: &mut PendingGrou
 /// Whether the spec has a required pod affinity that no placed pod matches yet. If the pods match their own affinity,
 /// the first one then decides the domain for all of them.
 pub(super) fn awaits_first_affinity_match(sim: &Simulation<'_>, spec: SpecIx) -> bool {
-    let counter = sim.ledger.kind(spec).and_then(|info| info.affinity);
-    counter.is_some_and(|counter| sim.ledger.affinity_counter(counter).is_empty())
+    let counter = sim.cluster.spec_info(spec).and_then(|info| info.affinity);
+    counter.is_some_and(|counter| sim.cluster.affinity_counter(counter).is_empty())
 }
 
 /// Sorts nodes by how many of the group's pods fit in their domain of the first affinity term, the most first. Domains
 /// that hold the whole group count as equal, and keep their order.
 fn sort_by_room_in_domain(sim: &Simulation<'_>, group: &PendingGroup, nodes: &mut [NodeIx]) {
-    let Some(term) = sim.ledger.spec(group.spec).and_then(|spec| spec.affinity.first()) else { return };
-    let domain_of = |node: NodeIx| sim.ledger.label(node, &term.topology);
+    let Some(term) = sim.cluster.spec(group.spec).and_then(|spec| spec.affinity.first()) else { return };
+    let domain_of = |node: NodeIx| sim.cluster.label(node, &term.topology);
 
     let mut room_by_domain: BTreeMap<Option<&str>, u64> = BTreeMap::new();
     for &node in nodes.iter() {
-        let room = how_many_fit(sim.ledger.request(group.spec), sim.ledger.free(node));
+        let room = how_many_fit(sim.cluster.request(group.spec), sim.cluster.free(node));
         *room_by_domain.entry(domain_of(node)).or_default() += room.unwrap_or(0);
     }
     nodes.sort_by_key(|&node| {
         let room = room_by_domain.get(&domain_of(node)).copied().unwrap_or(0);
-        Reverse(room.min(group.left()))
+        Reverse(room.min(group.unplaced_count()))
     });
 }
 
@@ -185,7 +191,7 @@ pub(super) struct MergedGroup {
     /// Indices into the list of pending groups. Never empty.
     pub(super) members: Vec<usize>,
     /// The shared request, and the total number of unplaced pods.
-    pub(super) requests: Group,
+    pub(super) requests: RequestGroup,
 }
 
 /// Everything that decides where a simple pod fits.
@@ -206,7 +212,7 @@ impl MergedGroup {
         mut count: u64,
     ) {
         for &member in &self.members {
-            let taken = count.min(groups[member].left());
+            let taken = count.min(groups[member].unplaced_count());
             if taken > 0 {
                 groups[member].place_on(sim, node, taken);
                 count -= taken;
@@ -220,27 +226,27 @@ impl MergedGroup {
 
 /// Merges the groups that have unplaced simple pods. Other groups are left out.
 pub(super) fn merge_simple(sim: &Simulation<'_>, groups: &[PendingGroup]) -> Vec<MergedGroup> {
-    let rank_of = |index: usize| sim.rank[groups[index].spec.index()];
+    let rank_of = |index: usize| sim.spec_rank[groups[index].spec.index()];
     let mut order: Vec<usize> = (0..groups.len()).collect();
     order.sort_by_key(|&index| (rank_of(index), !groups[index].triggers_scale_up, index));
 
     let mut by_key: BTreeMap<MergeKey, MergedGroup> = BTreeMap::new();
     for index in order {
         let group = &groups[index];
-        if group.left() == 0 || !sim.is_plain(group.spec) {
+        if group.unplaced_count() == 0 || !sim.has_simple_constraints(group.spec) {
             continue;
         }
-        let request = sim.ledger.request(group.spec).to_vec();
+        let request = sim.cluster.request(group.spec).to_vec();
         let key = MergeKey {
             request: request.clone(),
-            constraint_class: sim.ledger.nature(group.spec),
-            required_pool: group.only,
+            constraint_class: sim.cluster.constraint_class(group.spec),
+            required_pool: group.required_pool,
         };
         let merged = by_key.entry(key).or_insert_with(|| MergedGroup {
             members: Vec::new(),
-            requests: Group { ask: request, count: 0, kinds: Bits::default() },
+            requests: RequestGroup { request, count: 0, allowed_types: BitSet::default() },
         });
-        merged.requests.count += group.left();
+        merged.requests.count += group.unplaced_count();
         merged.members.push(index);
     }
 
@@ -259,23 +265,23 @@ pub(super) fn place_simple(sim: &mut Simulation<'_>, groups: &mut [PendingGroup]
 
     // Nodes of one class accept the same groups, so the static filters run once for each class. A node's offering is
     // part of its class only if some group requires a pool.
-    let any_requires_pool = groups.iter().any(|group| group.only.is_some());
+    let any_requires_pool = groups.iter().any(|group| group.required_pool.is_some());
     let mut class_ids: BTreeMap<(u32, Option<OfferingIx>), usize> = BTreeMap::new();
-    let mut accepted_by_class: Vec<Bits<usize>> = Vec::new();
+    let mut accepted_by_class: Vec<BitSet<usize>> = Vec::new();
     let mut machines = Vec::new();
     let mut usable_nodes = Vec::new();
-    for &node in nodes.iter().filter(|&&node| !sim.ledger.is_awaited(node)) {
+    for &node in nodes.iter().filter(|&&node| !sim.cluster.has_nominations(node)) {
         let offering = if any_requires_pool { sim.offering_of(node) } else { None };
         let next_id = accepted_by_class.len();
-        let class = *class_ids.entry((sim.ledger.node_class(node), offering)).or_insert(next_id);
+        let class = *class_ids.entry((sim.cluster.node_class(node), offering)).or_insert(next_id);
         if class == next_id {
             accepted_by_class.push(groups_accepted_by(sim, node, &merged_groups, groups));
         }
-        machines.push(ExistingMachine { free: sim.ledger.free(node).to_vec(), class });
+        machines.push(ExistingMachine { free: sim.cluster.free(node).to_vec(), class });
         usable_nodes.push(node);
     }
 
-    let requests: Vec<Group> = merged_groups.iter().map(|merged| merged.requests.clone()).collect();
+    let requests: Vec<RequestGroup> = merged_groups.iter().map(|merged| merged.requests.clone()).collect();
     let mut unplaced: Vec<u64> = requests.iter().map(|group| group.count).collect();
     for assignment in binpack::fill_existing(&requests, &accepted_by_class, &machines, &mut unplaced) {
         merged_groups[assignment.group].place_on(
@@ -293,13 +299,15 @@ fn groups_accepted_by(
     node: NodeIx,
     merged_groups: &[MergedGroup],
     groups: &[PendingGroup],
-) -> Bits<usize> {
+) -> BitSet<usize> {
     let offering = sim.offering_of(node);
-    let mut accepted = Bits::default();
+    let mut accepted = BitSet::default();
     for (index, merged) in merged_groups.iter().enumerate() {
         let group = &groups[merged.members[0]];
-        if sim.is_of(offering, group.only) && sim.ledger.static_fit(group.spec, node) {
-            accepted.set(index);
+        if sim.is_in_pool(offering, group.required_pool)
+            && sim.cluster.passes_static_filters(group.spec, node)
+        {
+            accepted.insert(index);
         }
     }
     accepted

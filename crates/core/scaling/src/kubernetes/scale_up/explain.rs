@@ -4,9 +4,9 @@
 use super::pending::PendingGroup;
 use super::remedy;
 use crate::decision::Unfit;
-use crate::kubernetes::problem::Unplaced;
-use crate::kubernetes::scheduler::ledger::NodeIx;
+use crate::kubernetes::scheduler::cluster::NodeIx;
 use crate::kubernetes::simulation::Simulation;
+use crate::kubernetes::types::UnplacedPods;
 use alloc::collections::BTreeMap;
 use alloc::format;
 use alloc::string::String;
@@ -28,30 +28,31 @@ struct ExplanationKey {
 
 /// Returns one entry for each group with unplaced pending pods, the highest priority first. Pods that would only become
 /// pending after an eviction or a preemption are not reported.
-pub(super) fn explain_unplaced(sim: &mut Simulation<'_>, groups: &[PendingGroup]) -> Vec<Unplaced> {
-    let mut cache: BTreeMap<ExplanationKey, Unplaced> = BTreeMap::new();
+pub(super) fn explain_unplaced(sim: &mut Simulation<'_>, groups: &[PendingGroup]) -> Vec<UnplacedPods> {
+    let mut cache: BTreeMap<ExplanationKey, UnplacedPods> = BTreeMap::new();
     let mut unplaced = Vec::new();
     for group in groups.iter().filter(|group| group.unplaced_pending_pods() > 0) {
         let spec = group.spec;
-        let is_in_gang = sim.ledger.spec(spec).is_some_and(|spec| spec.group.is_some());
+        let is_in_gang = sim.cluster.spec(spec).is_some_and(|spec| spec.group.is_some());
         let key = ExplanationKey {
-            request: sim.ledger.request(spec).to_vec(),
-            constraint_class: sim.ledger.nature(spec),
-            spec: if sim.is_plain(spec) && !is_in_gang { None } else { Some(spec) },
+            request: sim.cluster.request(spec).to_vec(),
+            constraint_class: sim.cluster.constraint_class(spec),
+            spec: if sim.has_simple_constraints(spec) && !is_in_gang { None } else { Some(spec) },
         };
         let explanation = cache.entry(key).or_insert_with(|| explain_spec(sim, spec));
-        unplaced.push(Unplaced { spec, count: group.unplaced_pending_pods(), ..explanation.clone() });
+        unplaced.push(UnplacedPods { spec, count: group.unplaced_pending_pods(), ..explanation.clone() });
     }
-    unplaced.sort_by_key(|pods| (Reverse(sim.ledger.priority(pods.spec)), sim.rank[pods.spec]));
+    unplaced.sort_by_key(|pods| (Reverse(sim.cluster.priority(pods.spec)), sim.spec_rank[pods.spec]));
     unplaced
 }
 
 /// The reason for each configured offering, and the smallest remedy. The caller fills in the count.
-fn explain_spec(sim: &mut Simulation<'_>, spec: SpecIx) -> Unplaced {
-    let input = sim.problem;
-    let offerings = input.each_offering().filter(|&offering| !input.offerings[offering].gone);
+fn explain_spec(sim: &mut Simulation<'_>, spec: SpecIx) -> UnplacedPods {
+    let input = sim.input;
+    let offerings =
+        input.offering_indices().filter(|&offering| !input.offerings[offering].removed_from_config);
     let reasons = offerings.map(|offering| explain_offering(sim, spec, offering)).collect();
-    Unplaced { spec, count: 0, why: reasons, remedy: remedy::find_smallest(sim, spec) }
+    UnplacedPods { spec, count: 0, reasons, remedy: remedy::find_smallest(sim, spec) }
 }
 
 /// Why no new machine of this offering is launched for the pod. Leaves the simulation unchanged.
@@ -60,11 +61,11 @@ pub(super) fn explain_offering(
     spec: SpecIx,
     offering: OfferingIx,
 ) -> (OfferingId, Unfit) {
-    let option = &sim.problem.offerings[offering];
-    let checkpoint = sim.ledger.mark();
-    let node = sim.ledger.add_node(&option.template);
+    let option = &sim.input.offerings[offering];
+    let checkpoint = sim.cluster.checkpoint();
+    let node = sim.cluster.add_node(&option.template);
 
-    let reason = match sim.ledger.fit(spec, node) {
+    let reason = match sim.cluster.check_fit(spec, node) {
         Ok(()) => launch_blocker(sim, offering),
         // The node is large enough, and runs nothing but DaemonSet pods, so those must have taken the room.
         Err(Unfit::NoRoom { resource, asked, free }) => {
@@ -80,19 +81,19 @@ pub(super) fn explain_offering(
         }
         Err(reason) => reason,
     };
-    sim.ledger.back_to(checkpoint);
+    sim.cluster.revert(checkpoint);
     (option.id.clone(), reason)
 }
 
 /// Names the DaemonSets that request a resource on a node, the largest request first. For example:
 /// `a, b, c and 2 more`.
 fn list_daemon_sets(sim: &Simulation<'_>, node: NodeIx, resource: &str) -> String {
-    let cluster = sim.problem.cluster;
+    let cluster = sim.input.cluster;
     let mut by_request: Vec<(Reverse<Quantity>, &str)> = Vec::new();
-    for daemon_set in &cluster.daemons {
+    for daemon_set in &cluster.daemon_sets {
         let Some(spec) = cluster.spec(daemon_set.spec) else { continue };
         let request = spec.requests.get(resource);
-        if request > Quantity::ZERO && sim.ledger.pods_on(node).any(|(spec, _)| spec == daemon_set.spec) {
+        if request > Quantity::ZERO && sim.cluster.pods_on(node).any(|(spec, _)| spec == daemon_set.spec) {
             by_request.push((Reverse(request), &daemon_set.name));
         }
     }
@@ -107,8 +108,8 @@ fn list_daemon_sets(sim: &Simulation<'_>, node: NodeIx, resource: &str) -> Strin
 
 /// Why an offering that fits the pod launches no machine.
 fn launch_blocker(sim: &Simulation<'_>, offering: OfferingIx) -> Unfit {
-    if sim.problem.offerings[offering].unavailable {
+    if sim.input.offerings[offering].unavailable {
         return Unfit::BackingOff;
     }
-    sim.supply.blocker(offering).unwrap_or(Unfit::Strategy)
+    sim.limits.blocking_limit(offering).unwrap_or(Unfit::Strategy)
 }

@@ -6,8 +6,8 @@
 use super::attempts::spreads_hold;
 use super::pending::PendingPods;
 use super::{Outcome, run_steps};
-use crate::kubernetes::problem::{Problem, Unplaced};
 use crate::kubernetes::simulation::Simulation;
+use crate::kubernetes::types::{ScalingInput, UnplacedPods};
 use alloc::collections::BTreeMap;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -36,7 +36,7 @@ struct Gangs<'a> {
 /// Runs scale-up without the PodGroups that cannot reach their minimum, and reports their pods as unplaced. With
 /// `finishes_drains`, drains that have already caused launches or evictions are never cancelled.
 pub(super) fn run_with_complete_gangs<'a>(
-    input: &'a Problem<'a>,
+    input: &'a ScalingInput<'a>,
     specs_for_headroom: &'a [PodSpec],
     finishes_drains: bool,
 ) -> Outcome<'a> {
@@ -76,9 +76,9 @@ impl<'a> Gangs<'a> {
     }
 
     /// The unplaced pods of the PodGroups that got some nodes in this outcome, but too few to start.
-    fn find_incomplete<'o>(&self, outcome: &'o Outcome<'_>) -> Vec<&'o Unplaced> {
+    fn find_incomplete<'o>(&self, outcome: &'o Outcome<'_>) -> Vec<&'o UnplacedPods> {
         let placed_pods =
-            outcome.sim.placed.iter().map(|&(pod, _)| &self.cluster.pods[pod]).filter(|pod| pod.waits());
+            outcome.sim.placed.iter().map(|&(pod, _)| &self.cluster.pods[pod]).filter(|pod| pod.is_pending());
         let placed_by_gang = count_by_gang(self.cluster, placed_pods);
 
         let mut incomplete = Vec::new();
@@ -104,11 +104,11 @@ impl<'a> Gangs<'a> {
 /// the reasons of those that did not fit.
 fn exclude_gangs(
     cluster: &Cluster,
-    incomplete: &[&Unplaced],
+    incomplete: &[&UnplacedPods],
     pending_pods: &mut PendingPods,
-) -> Vec<Unplaced> {
+) -> Vec<UnplacedPods> {
     let reasons_by_gang: BTreeMap<_, _> =
-        incomplete.iter().map(|pods| (gang_of(cluster, pods.spec), &pods.why)).collect();
+        incomplete.iter().map(|pods| (gang_of(cluster, pods.spec), &pods.reasons)).collect();
 
     let mut excluded_by_spec: BTreeMap<SpecIx, u64> = BTreeMap::new();
     for pod in core::mem::take(&mut pending_pods.pods) {
@@ -122,10 +122,10 @@ fn exclude_gangs(
 
     excluded_by_spec
         .into_iter()
-        .map(|(spec, count)| Unplaced {
+        .map(|(spec, count)| UnplacedPods {
             spec,
             count,
-            why: reasons_by_gang[&gang_of(cluster, spec)].clone(),
+            reasons: reasons_by_gang[&gang_of(cluster, spec)].clone(),
             remedy: None,
         })
         .collect()
@@ -135,7 +135,7 @@ fn exclude_gangs(
 /// on their order, so if that run launches machines, those pods are also placed from scratch, and the better run is
 /// returned.
 fn run_with_best_placements<'a>(
-    input: &'a Problem<'a>,
+    input: &'a ScalingInput<'a>,
     specs_for_headroom: &'a [PodSpec],
     finishes_drains: bool,
     pending_pods: &mut PendingPods,
@@ -143,31 +143,32 @@ fn run_with_best_placements<'a>(
     pending_pods.reuse_spread_placements = true;
     let mut reused = run_once(input, specs_for_headroom, finishes_drains, pending_pods);
 
-    let has_planned_placements = input.machines.iter().any(|machine| !machine.seats.is_empty());
+    let has_planned_placements = input.machines.iter().any(|machine| !machine.planned_placements.is_empty());
     let has_spread = reused
         .sim
         .placed
         .iter()
-        .any(|&(pod, _)| reused.sim.ledger.has_required_spread(input.cluster.pods[pod].spec));
-    if reused.sim.opened.is_empty() || !has_planned_placements || !has_spread {
+        .any(|&(pod, _)| reused.sim.cluster.has_required_spread(input.cluster.pods[pod].spec));
+    if reused.sim.new_machines.is_empty() || !has_planned_placements || !has_spread {
         return reused;
     }
 
     pending_pods.reuse_spread_placements = false;
     let fresh = run_once(input, specs_for_headroom, finishes_drains, pending_pods);
-    let avoids_launches = fresh.sim.opened.is_empty() && fresh.sim.placed.len() >= reused.sim.placed.len();
+    let avoids_launches =
+        fresh.sim.new_machines.is_empty() && fresh.sim.placed.len() >= reused.sim.placed.len();
     // A new machine can add a domain, after which the previous placements exceed the maximum skew.
     if avoids_launches || !spreads_hold(&mut reused.sim, 0) { fresh } else { reused }
 }
 
 /// Runs scale-up in a new simulation.
 fn run_once<'a>(
-    input: &'a Problem<'a>,
+    input: &'a ScalingInput<'a>,
     specs_for_headroom: &'a [PodSpec],
     finishes_drains: bool,
     pending_pods: &PendingPods,
 ) -> Outcome<'a> {
-    let mut sim = Simulation::of(input, specs_for_headroom);
+    let mut sim = Simulation::new(input, specs_for_headroom);
     sim.finishes_drains = finishes_drains;
     let result = run_steps(&mut sim, pending_pods);
     Outcome { sim, result }

@@ -6,14 +6,14 @@
 //! [`kubernetes::headroom`](crate::kubernetes::headroom), which scale-down uses too.
 
 use super::pending::PendingGroup;
-use super::probe::Probes;
-use super::seats::UnclaimedPlacements;
+use super::planned_placements::UnclaimedPlacements;
+use super::template_nodes::TemplateNodes;
 use super::{attempts, existing_nodes, explain};
 use crate::decision::Unfit;
 use crate::fleet::{MachineIx, Stage};
-use crate::kubernetes::headroom::{self, Claim, Hosts, Kept, Source};
-use crate::kubernetes::problem::{Problem, Unplaced};
-use crate::kubernetes::simulation::{Simulation, What};
+use crate::kubernetes::headroom::{self, Claim, ClaimSource, HeadroomNodes, Reservation};
+use crate::kubernetes::simulation::{NodeOrigin, Simulation};
+use crate::kubernetes::types::{ScalingInput, UnplacedPods};
 use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 use ostler_model::kube::{PODS, PodSpec, Toleration};
@@ -23,7 +23,7 @@ use ostler_model::{Quantity, SpecIx};
 /// The headroom that was reserved, and the headroom that could not be.
 #[derive(Default)]
 pub(super) struct ReservedHeadroom {
-    pub(super) reservations: Vec<Kept>,
+    pub(super) reservations: Vec<Reservation>,
     /// Pairs of a position and a number of missing pods. Positions count the cluster's buffers first, and then the
     /// pools' settings. Missing `headroom: auto` is not reported.
     pub(super) missing: Vec<(usize, u32)>,
@@ -31,7 +31,7 @@ pub(super) struct ReservedHeadroom {
 
 /// The specs of the placeholder pods: one for each pool's `headroom` setting, and then those of `headroom: auto`. In
 /// the simulation, their indices follow those of the cluster's specs.
-pub(in crate::kubernetes) fn shapes(input: &Problem<'_>) -> Vec<PodSpec> {
+pub(in crate::kubernetes) fn headroom_specs(input: &ScalingInput<'_>) -> Vec<PodSpec> {
     let mut specs = Vec::new();
     for headroom in &input.policy.headroom {
         // The setting names its pool, so the placeholder tolerates all of the pool's taints.
@@ -51,12 +51,12 @@ pub(in crate::kubernetes) fn shapes(input: &Problem<'_>) -> Vec<PodSpec> {
 }
 
 /// The spec of the placeholder pods for the pool setting with this index.
-fn pool_headroom_spec(input: &Problem<'_>, index: usize) -> SpecIx {
+fn pool_headroom_spec(input: &ScalingInput<'_>, index: usize) -> SpecIx {
     SpecIx::from(input.cluster.specs.len() + index)
 }
 
 /// The placeholder pods of `headroom: auto`, as pairs of a spec and a count.
-pub(super) fn auto_headroom(input: &Problem<'_>) -> impl Iterator<Item = (SpecIx, u64)> {
+pub(super) fn auto_headroom(input: &ScalingInput<'_>) -> impl Iterator<Item = (SpecIx, u64)> {
     let first_spec = input.cluster.specs.len() + input.policy.headroom.len();
     (first_spec..).map(SpecIx::from).zip(input.auto_headroom.iter().map(|&(_, count)| count))
 }
@@ -65,7 +65,7 @@ pub(super) fn auto_headroom(input: &Problem<'_>) -> impl Iterator<Item = (SpecIx
 /// pods that got no node. The free room on `costlier_than_spares` does not count for `headroom: auto`.
 pub(super) fn reserve(
     sim: &mut Simulation<'_>,
-    templates: &mut Probes,
+    templates: &mut TemplateNodes,
     planned: &mut UnclaimedPlacements,
     unplaceable: &[PendingGroup],
     costlier_than_spares: &BTreeSet<MachineIx>,
@@ -83,20 +83,20 @@ pub(super) fn reserve(
     let mut missing = Vec::new();
     for claim in placement.missing {
         let position = match claim.source {
-            Source::Buffer(index) => index,
-            Source::Pool(index) => sim.problem.cluster.headroom.len() + index,
-            Source::Request(_) | Source::Auto(_) => continue,
+            ClaimSource::Buffer(index) => index,
+            ClaimSource::Pool(index) => sim.input.cluster.headroom.len() + index,
+            ClaimSource::Request(_) | ClaimSource::Auto(_) => continue,
         };
-        missing.push((position, u32::try_from(claim.left()).unwrap_or(u32::MAX)));
+        missing.push((position, u32::try_from(claim.unplaced_count()).unwrap_or(u32::MAX)));
     }
     missing.sort_unstable();
-    ReservedHeadroom { reservations: placement.kept, missing }
+    ReservedHeadroom { reservations: placement.reservations, missing }
 }
 
 /// Places placeholder pods on starting and new nodes. The groups that still have unplaced pods stay in the list.
 pub(super) fn launch_for_headroom(
     sim: &mut Simulation<'_>,
-    templates: &mut Probes,
+    templates: &mut TemplateNodes,
     planned: &mut UnclaimedPlacements,
     groups: &mut Vec<PendingGroup>,
 ) {
@@ -107,23 +107,23 @@ pub(super) fn launch_for_headroom(
 /// One claim for each pool setting, each buffer, and each spec of `headroom: auto`.
 fn collect_claims(
     sim: &mut Simulation<'_>,
-    templates: &mut Probes,
+    templates: &mut TemplateNodes,
     unplaceable: &[PendingGroup],
 ) -> Vec<Claim> {
-    let input = sim.problem;
+    let input = sim.input;
     let mut claims = Vec::new();
 
     for (index, headroom) in input.policy.headroom.iter().enumerate() {
         let Some(pool) = find_pool(sim, &headroom.pool) else { continue };
-        let group = PendingGroup::of_others(pool_headroom_spec(input, index), headroom.count.into())
-            .only_in(Some(pool));
-        claims.push(Claim { source: Source::Pool(index), groups: alloc::vec![group] });
+        let group = PendingGroup::from_count(pool_headroom_spec(input, index), headroom.count.into())
+            .with_required_pool(Some(pool));
+        claims.push(Claim { source: ClaimSource::Pool(index), groups: alloc::vec![group] });
     }
 
     for (index, buffer) in input.cluster.headroom.iter().enumerate() {
         if buffer.spec.index() < input.cluster.specs.len() {
-            let group = PendingGroup::of_others(buffer.spec, buffer.count.into());
-            claims.push(Claim { source: Source::Buffer(index), groups: alloc::vec![group] });
+            let group = PendingGroup::from_count(buffer.spec, buffer.count.into());
+            claims.push(Claim { source: ClaimSource::Buffer(index), groups: alloc::vec![group] });
         }
     }
 
@@ -132,8 +132,8 @@ fn collect_claims(
         && !unplaceable.iter().any(|group| is_blocked_by_shared_limit(sim, templates, group))
     {
         for (index, (spec, count)) in auto_headroom(input).enumerate() {
-            let group = PendingGroup::of_others(spec, count);
-            claims.push(Claim { source: Source::Auto(index), groups: alloc::vec![group] });
+            let group = PendingGroup::from_count(spec, count);
+            claims.push(Claim { source: ClaimSource::Auto(index), groups: alloc::vec![group] });
         }
     }
     claims
@@ -141,8 +141,8 @@ fn collect_claims(
 
 /// The pool with this name, or the pool of the offering with this id. `None` if it is not configured.
 fn find_pool(sim: &Simulation<'_>, name: &PoolRef) -> Option<PoolIx> {
-    let offering = OfferingIx::find(&sim.problem.offerings, |option| {
-        !option.gone && name.is_either(&option.id, &option.pool.name)
+    let offering = OfferingIx::find(&sim.input.offerings, |option| {
+        !option.removed_from_config && name.names_offering_or_pool(&option.id, &option.pool.name)
     })?;
     Some(sim.pools.pool_of(offering))
 }
@@ -150,11 +150,11 @@ fn find_pool(sim: &Simulation<'_>, name: &PoolRef) -> Option<PoolIx> {
 /// Whether an offering that fits the group's pods is blocked by a limit that it shares with other offerings.
 fn is_blocked_by_shared_limit(
     sim: &mut Simulation<'_>,
-    templates: &mut Probes,
+    templates: &mut TemplateNodes,
     group: &PendingGroup,
 ) -> bool {
-    let fitting = templates.holds(sim, group.spec);
-    let mut blockers = fitting.iter().filter_map(|offering| sim.supply.blocker(offering));
+    let fitting = templates.fitting_offerings(sim, group.spec);
+    let mut blockers = fitting.iter().filter_map(|offering| sim.limits.blocking_limit(offering));
     blockers.any(|blocker| !matches!(blocker, Unfit::PoolAtMax { .. }))
 }
 
@@ -163,8 +163,8 @@ fn is_blocked_by_shared_limit(
 pub(in crate::kubernetes) fn explain_headroom(
     sim: &mut Simulation<'_>,
     missing: &[(usize, u32)],
-) -> Vec<Unplaced> {
-    let input = sim.problem;
+) -> Vec<UnplacedPods> {
+    let input = sim.input;
     let mut explained = Vec::new();
     for &(position, count) in missing {
         // The first positions belong to buffers.
@@ -177,11 +177,11 @@ pub(in crate::kubernetes) fn explain_headroom(
             .offerings(pool)
             .iter()
             .copied()
-            .filter(|&offering| !input.offerings[offering].gone)
+            .filter(|&offering| !input.offerings[offering].removed_from_config)
             .collect();
         let reasons =
             offerings.into_iter().map(|offering| explain::explain_offering(sim, spec, offering)).collect();
-        explained.push(Unplaced { spec, count: count.into(), why: reasons, remedy: None });
+        explained.push(UnplacedPods { spec, count: count.into(), reasons, remedy: None });
     }
     explained
 }
@@ -190,19 +190,17 @@ pub(in crate::kubernetes) fn explain_headroom(
 pub(super) fn candidate_nodes<'c>(
     sim: &Simulation<'_>,
     costlier_than_spares: &'c BTreeSet<MachineIx>,
-) -> Hosts<'c> {
+) -> HeadroomNodes<'c> {
     // Until the old nodes of a replacement begin to drain, the simulation has not moved their pods. The new nodes then
     // look empty although their room is needed, so they are used last.
-    let awaits_drain =
-        sim.problem.machines.iter().any(|machine| machine.is_being_replaced() && machine.stage == Stage::Up);
+    let awaits_drain = sim
+        .input
+        .machines
+        .iter()
+        .any(|machine| machine.is_being_replaced() && machine.stage == Stage::Running);
     let (last_resort, up) = existing_nodes::running(sim).into_iter().partition(|&node| {
         awaits_drain
-            && matches!(sim.what(node), What::Machine(machine) if sim.machine(machine).replaces_others())
+            && matches!(sim.origin(node), NodeOrigin::Machine(machine) if sim.machine(machine).is_replacement())
     });
-    Hosts {
-        up,
-        last_resort,
-        starting: existing_nodes::upcoming(sim),
-        dearer_than_spares: costlier_than_spares,
-    }
+    HeadroomNodes { up, last_resort, starting: existing_nodes::upcoming(sim), costlier_than_spares }
 }

@@ -3,8 +3,8 @@
 //! are tried.
 
 use super::existing_nodes::how_many_fit;
-use super::probe::Probes;
-use crate::binpack::Bits;
+use super::template_nodes::TemplateNodes;
+use crate::binpack::BitSet;
 use crate::kubernetes::simulation::{Checkpoint, Simulation};
 use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
@@ -17,17 +17,17 @@ use ostler_model::{OfferingIx, SpecIx};
 /// machine but the last. For example, four machines need room for three more pods of each size.
 pub(super) fn is_tight(
     sim: &mut Simulation<'_>,
-    templates: &mut Probes,
+    templates: &mut TemplateNodes,
     first_new: usize,
     specs: &BTreeSet<SpecIx>,
 ) -> bool {
-    let machines = &sim.opened[first_new..];
-    if machines.len() < 2 || machines.iter().all(|machine| sim.supply.left(machine.offering) > 0) {
+    let machines = &sim.new_machines[first_new..];
+    if machines.len() < 2 || machines.iter().all(|machine| sim.limits.remaining(machine.offering) > 0) {
         return false;
     }
 
     // Pods of a single size fill the machines equally well in any order.
-    let requests: BTreeSet<&[i64]> = specs.iter().map(|&spec| sim.ledger.request(spec)).collect();
+    let requests: BTreeSet<&[i64]> = specs.iter().map(|&spec| sim.cluster.request(spec)).collect();
     if requests.len() <= 1 {
         return false;
     }
@@ -35,7 +35,7 @@ pub(super) fn is_tight(
     let has_enough_slack = requests.iter().all(|request| {
         let room = machines
             .iter()
-            .map(|machine| how_many_fit(request, sim.ledger.free(machine.node)).unwrap_or(u64::MAX));
+            .map(|machine| how_many_fit(request, sim.cluster.free(machine.node)).unwrap_or(u64::MAX));
         room.fold(0, u64::saturating_add) >= machines.len() as u64 - 1
     });
     if has_enough_slack {
@@ -43,26 +43,29 @@ pub(super) fn is_tight(
     }
 
     // A pod that is left over is a problem only if every offering that fits it is at a limit.
-    specs.iter().any(|&spec| templates.holds(sim, spec).iter().all(|offering| sim.supply.left(offering) == 0))
+    specs.iter().any(|&spec| {
+        templates.fitting_offerings(sim, spec).iter().all(|offering| sim.limits.remaining(offering) == 0)
+    })
 }
 
 /// Sets of offerings with an increasing minimum size. The first minimum is twice the size of the smallest machine that
 /// was added since `start`. It doubles from set to set, until only the largest offerings remain.
 pub(super) fn larger_offering_sets(
     sim: &Simulation<'_>,
-    templates: &Probes,
+    templates: &TemplateNodes,
     start: &Checkpoint,
-) -> Vec<Bits> {
+) -> Vec<BitSet> {
     let size = |offering: OfferingIx| node_size(templates, offering);
-    let usable = sim.problem.each_offering().filter(|&offering| {
-        let option = &sim.problem.offerings[offering];
-        !option.unavailable && !option.is_last_resort() && start.supply.left(offering) > 0
+    let usable = sim.input.offering_indices().filter(|&offering| {
+        let option = &sim.input.offerings[offering];
+        !option.unavailable && !option.is_last_resort() && start.limits.remaining(offering) > 0
     });
     let largest = usable.clone().map(size).max().unwrap_or(0);
-    let smallest_added = sim.opened[start.opened..].iter().map(|machine| size(machine.offering)).min();
+    let smallest_added =
+        sim.new_machines[start.new_machine_count..].iter().map(|machine| size(machine.offering)).min();
     let Some(mut minimum) = smallest_added else { return Vec::new() };
 
-    let mut sets: Vec<Bits> = Vec::new();
+    let mut sets: Vec<BitSet> = Vec::new();
     while minimum < largest {
         minimum = minimum.saturating_mul(2).min(largest);
         sets.push(usable.clone().filter(|&offering| size(offering) >= minimum).collect());
@@ -72,6 +75,6 @@ pub(super) fn larger_offering_sets(
 }
 
 /// The product of a node's free CPU and memory, so that doubling either one doubles the size.
-fn node_size(templates: &Probes, offering: OfferingIx) -> i128 {
+fn node_size(templates: &TemplateNodes, offering: OfferingIx) -> i128 {
     templates.free[offering].iter().take(2).map(|&free| i128::from(free.max(1))).product()
 }

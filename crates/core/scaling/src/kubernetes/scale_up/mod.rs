@@ -24,57 +24,57 @@ mod headroom;
 mod maximums;
 pub(super) mod new_nodes;
 pub(super) mod pending;
+pub(super) mod planned_placements;
 mod preempt;
-pub(super) mod probe;
 mod provisioning_requests;
 mod remedy;
-pub(super) mod seats;
 mod spot;
+pub(super) mod template_nodes;
 
 pub(super) use existing_nodes::has_room;
-pub(super) use headroom::{explain_headroom, shapes};
+pub(super) use headroom::{explain_headroom, headroom_specs};
 
-use super::headroom::Kept;
-use super::problem::{Problem, Unplaced};
-use super::purchase::Purchase;
+use super::headroom::Reservation;
+use super::launch_quote::QuoteInput;
 use super::simulation::Simulation;
+use super::types::{ScalingInput, UnplacedPods};
 use crate::fleet::MachineIx;
 use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 use draining::Drains;
-use ostler_model::kube::{PodSpec, Provisioning};
+use ostler_model::kube::{PodSpec, ProvisioningStatus};
 use ostler_model::{LaunchCause, Price};
 use pending::{PendingGroup, PendingPods, PendingQueue};
-use probe::Probes;
-use seats::UnclaimedPlacements;
+use planned_placements::UnclaimedPlacements;
+use template_nodes::TemplateNodes;
 
 /// The results of scale-up, apart from the new machines and pod placements, which are in the [`Simulation`].
-pub(super) struct Grown {
+pub(super) struct ScaleUpResult {
     /// Draining machines that stay, because pods need their room.
-    pub(super) stays: Vec<MachineIx>,
+    pub(super) cancelled_drains: Vec<MachineIx>,
     /// Machines that are expected to receive the pods of draining machines.
-    pub(super) promised: BTreeSet<MachineIx>,
+    pub(super) drain_receivers: BTreeSet<MachineIx>,
     /// What is needed to quote the price of the new machines. `None` if none are launched beyond minimums, or without
     /// prices.
-    pub(super) purchase: Option<Purchase>,
+    pub(super) quote_input: Option<QuoteInput>,
     /// Pending pods that fit nowhere, with the reasons.
-    pub(super) unplaced: Vec<Unplaced>,
+    pub(super) unplaced: Vec<UnplacedPods>,
     /// Whether a running pod that will be evicted or preempted fits nowhere.
-    pub(super) displaced: bool,
+    pub(super) has_displaced_pods: bool,
     /// Headroom that could not be provided, as in [`headroom::ReservedHeadroom::missing`].
-    pub(super) headroom_short: Vec<(usize, u32)>,
+    pub(super) missing_headroom: Vec<(usize, u32)>,
     /// The room that is reserved for headroom and for ProvisioningRequests.
-    pub(super) headroom: Vec<Kept>,
+    pub(super) reservations: Vec<Reservation>,
     /// Machines whose free room does not count for `headroom: auto`. See [`costly_nodes`].
-    pub(super) dearer_than_spares: BTreeSet<MachineIx>,
+    pub(super) costlier_than_spares: BTreeSet<MachineIx>,
     /// The status of each ProvisioningRequest of the cluster.
-    pub(super) requests: Vec<Provisioning>,
+    pub(super) provisioning_statuses: Vec<ProvisioningStatus>,
 }
 
 /// One complete run of the algorithm.
 struct Outcome<'a> {
     sim: Simulation<'a>,
-    result: Grown,
+    result: ScaleUpResult,
 }
 
 /// Compares outcomes field by field. The lowest is the best.
@@ -90,11 +90,11 @@ struct OutcomeRank {
 
 impl Outcome<'_> {
     fn rank(&self) -> OutcomeRank {
-        let input = self.sim.problem;
-        let launched = self.sim.opened.iter().map(|machine| &input.offerings[machine.offering]);
-        let kept_prices = self.result.stays.iter().map(|&machine| input.machines[machine].price);
+        let input = self.sim.input;
+        let launched = self.sim.new_machines.iter().map(|machine| &input.offerings[machine.offering]);
+        let kept_prices = self.result.cancelled_drains.iter().map(|&machine| input.machines[machine].price);
         OutcomeRank {
-            has_displaced_pods: self.result.displaced,
+            has_displaced_pods: self.result.has_displaced_pods,
             unplaced_pods: self.result.unplaced.iter().map(|pods| pods.count).sum(),
             uses_last_resort: launched.clone().any(|offering| offering.is_last_resort()),
             price: launched.map(|offering| offering.price).chain(kept_prices).sum(),
@@ -103,15 +103,15 @@ impl Outcome<'_> {
 }
 
 /// Runs scale-up, and returns the simulation with all placements. `specs_for_headroom` comes from [`headroom_specs`].
-pub(super) fn grow_whole<'a>(
-    input: &'a Problem<'a>,
+pub(super) fn run<'a>(
+    input: &'a ScalingInput<'a>,
     specs_for_headroom: &'a [PodSpec],
-) -> (Simulation<'a>, Grown) {
+) -> (Simulation<'a>, ScaleUpResult) {
     let mut best = gangs::run_with_complete_gangs(input, specs_for_headroom, false);
 
     // Pods that need room normally cancel a drain. But if that drain has already caused launches or evictions, it may
     // be cheaper to finish it and to launch machines for those pods.
-    if best.result.stays.iter().any(|&machine| draining::is_worth_finishing(&best.sim, machine)) {
+    if best.result.cancelled_drains.iter().any(|&machine| draining::is_worth_finishing(&best.sim, machine)) {
         let finishing = gangs::run_with_complete_gangs(input, specs_for_headroom, true);
         if finishing.rank() < best.rank() {
             best = finishing;
@@ -121,7 +121,7 @@ pub(super) fn grow_whole<'a>(
 }
 
 /// Runs the steps in the module comment once.
-fn run_steps(sim: &mut Simulation<'_>, pending_pods: &PendingPods) -> Grown {
+fn run_steps(sim: &mut Simulation<'_>, pending_pods: &PendingPods) -> ScaleUpResult {
     existing_nodes::place_nominated(sim, pending_pods);
     let mut queue = PendingQueue::new(sim, pending_pods);
     let mut planned = UnclaimedPlacements::new(sim, pending_pods);
@@ -129,7 +129,7 @@ fn run_steps(sim: &mut Simulation<'_>, pending_pods: &PendingPods) -> Grown {
     // Running pods get room before pending ones. Those that get none join the queue.
     let mut drains = Drains::simulate(sim, &mut queue, &mut planned);
 
-    let mut templates = Probes::of(sim);
+    let mut templates = TemplateNodes::new(sim);
     new_nodes::add_for_minimums(sim);
     planned.claim(sim, &mut queue.all_groups());
 
@@ -147,8 +147,10 @@ fn run_steps(sim: &mut Simulation<'_>, pending_pods: &PendingPods) -> Grown {
         drains.cancel_for_pending(sim, &mut groups);
         preempt::place_by_preemption(sim, &mut groups, &mut queue);
 
-        let (old_enough, young) =
-            groups.into_iter().filter(|group| group.left() > 0).partition(|group| group.triggers_scale_up);
+        let (old_enough, young) = groups
+            .into_iter()
+            .filter(|group| group.unplaced_count() > 0)
+            .partition(|group| group.triggers_scale_up);
         need_new_nodes.push(old_enough);
         too_young.push(young);
     }
@@ -157,7 +159,7 @@ fn run_steps(sim: &mut Simulation<'_>, pending_pods: &PendingPods) -> Grown {
         attempts::launch_for_pending(sim, &mut templates, &need_new_nodes, LaunchCause::Demand);
     // A new machine in one zone may allow pods with a topology spread constraint onto a draining machine in another.
     drains.cancel_for_pending(sim, &mut unplaceable);
-    unplaceable.retain(|group| group.left() > 0);
+    unplaceable.retain(|group| group.unplaced_count() > 0);
 
     // Pods younger than `new_pod_delay` cause no launches, but they may use room on starting and new nodes.
     for mut groups in too_young.into_iter().filter(|groups| !groups.is_empty()) {
@@ -173,24 +175,26 @@ fn run_steps(sim: &mut Simulation<'_>, pending_pods: &PendingPods) -> Grown {
     // Reserved room comes last, so that it never takes room from a real pod.
     let provisioned = provisioning_requests::reserve(sim, &mut templates, &mut planned);
     let costlier_than_spares =
-        costly_nodes::costlier_than_spares(sim, &mut templates, headroom::auto_headroom(sim.problem));
+        costly_nodes::costlier_than_spares(sim, &mut templates, headroom::auto_headroom(sim.input));
     let mut headroom =
         headroom::reserve(sim, &mut templates, &mut planned, &unplaceable, &costlier_than_spares);
     headroom.reservations.extend(provisioned.reservations);
 
-    Grown {
+    ScaleUpResult {
         unplaced: explain::explain_unplaced(sim, &unplaceable),
-        displaced: unplaceable.iter().any(|group| group.left() > group.unplaced_pending_pods()),
-        promised: drains.receivers(sim),
-        purchase: Purchase::of(sim, &mut templates),
-        stays: drains.into_cancelled(),
-        headroom_short: headroom.missing,
-        headroom: headroom.reservations,
-        dearer_than_spares: costlier_than_spares,
-        requests: provisioned.statuses,
+        has_displaced_pods: unplaceable
+            .iter()
+            .any(|group| group.unplaced_count() > group.unplaced_pending_pods()),
+        drain_receivers: drains.receivers(sim),
+        quote_input: QuoteInput::from_new_machines(sim, &mut templates),
+        cancelled_drains: drains.into_cancelled(),
+        missing_headroom: headroom.missing,
+        reservations: headroom.reservations,
+        costlier_than_spares,
+        provisioning_statuses: provisioned.statuses,
     }
 }
 
 fn has_required_affinity(sim: &Simulation<'_>, group: &PendingGroup) -> bool {
-    sim.ledger.spec(group.spec).is_some_and(|spec| !spec.affinity.is_empty())
+    sim.cluster.spec(group.spec).is_some_and(|spec| !spec.affinity.is_empty())
 }

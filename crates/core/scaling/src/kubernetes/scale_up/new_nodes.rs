@@ -5,9 +5,9 @@
 //! the whole workload, and then any offering. [`spot`] repeats all of that if one spot market gets too many nodes.
 
 use super::pending::PendingGroup;
-use super::probe::Probes;
+use super::template_nodes::TemplateNodes;
 use super::{batches, constrained, existing_nodes, spot};
-use crate::binpack::{self, Ask, Bits, Choice, Kind};
+use crate::binpack::{self, BitSet, MachineType, Objective, PackingInput};
 use crate::kubernetes::simulation::Simulation;
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
@@ -16,13 +16,13 @@ use ostler_model::{LaunchCause, Millis, OfferingIx};
 
 /// Adds machines until each available offering has its minimum, as far as the limits allow.
 pub(super) fn add_for_minimums(sim: &mut Simulation<'_>) {
-    for (offering, option) in OfferingIx::enumerate(&sim.problem.offerings) {
+    for (offering, option) in OfferingIx::enumerate(&sim.input.offerings) {
         if option.unavailable {
             continue;
         }
-        let missing = u64::from(option.min).saturating_sub(sim.size_of(offering));
-        for _ in 0..missing.min(sim.supply.left(offering)) {
-            sim.open(offering, LaunchCause::Min);
+        let missing = u64::from(option.min).saturating_sub(sim.machine_count(offering));
+        for _ in 0..missing.min(sim.limits.remaining(offering)) {
+            sim.add_machine(offering, LaunchCause::Min);
         }
     }
 }
@@ -31,28 +31,30 @@ pub(super) fn add_for_minimums(sim: &mut Simulation<'_>) {
 ///
 /// `search_time` limits the search for cheaper machines beyond the first packing. `None` asks only for a quick
 /// estimate.
-pub(in crate::kubernetes) fn open(
+pub(in crate::kubernetes) fn add_for_pods(
     sim: &mut Simulation<'_>,
-    templates: &mut Probes,
+    templates: &mut TemplateNodes,
     groups: &mut [PendingGroup],
     cause: LaunchCause,
     search_time: Option<Millis>,
 ) {
-    let tuning = &sim.problem.tuning;
+    let tuning = &sim.input.tuning;
     // In a growing cluster, pods that arrive a few at a time should not each get the smallest machine.
-    let is_growing = cause == LaunchCause::Demand && sim.problem.is_growing && tuning.expects_growth;
+    let is_growing = cause == LaunchCause::Demand && sim.input.is_growing && tuning.expects_growth;
     // The mix ignores constraints between pods. The search in `constrained` respects them, but ignores future pods.
-    let has_constraints = groups.iter().any(|group| group.left() > 0 && !sim.is_plain(group.spec));
+    let has_constraints =
+        groups.iter().any(|group| group.unplaced_count() > 0 && !sim.has_simple_constraints(group.spec));
     // A few pods in a stable cluster predict nothing about later pods, so they get the cheapest machines that hold
     // them.
-    let has_few_pods = tuning.buys_exactly_for_few_pods
+    let has_few_pods = tuning.launches_exact_fit_for_few_pods
         && cause == LaunchCause::Demand
-        && groups.iter().map(PendingGroup::left).sum::<u64>() <= binpack::EXACT_REQUESTS_MAX;
+        && groups.iter().map(PendingGroup::unplaced_count).sum::<u64>() <= binpack::EXACT_REQUESTS_MAX;
 
     if is_growing || !(has_constraints || has_few_pods) {
-        for group in groups.iter_mut().filter(|group| group.among.is_none()) {
+        for group in groups.iter_mut().filter(|group| group.preferred_offerings.is_none()) {
             if let Some(mix) = templates.mix(sim, group.spec) {
-                group.among = Some(if is_growing { mix.large.clone() } else { mix.offerings.clone() });
+                group.preferred_offerings =
+                    Some(if is_growing { mix.near_best_size.clone() } else { mix.peak_sizes.clone() });
             }
         }
     }
@@ -67,15 +69,15 @@ pub(in crate::kubernetes) fn open(
 /// offerings.
 pub(super) fn add_for_simple_pods(
     sim: &mut Simulation<'_>,
-    templates: &mut Probes,
+    templates: &mut TemplateNodes,
     groups: &mut [PendingGroup],
     cause: LaunchCause,
     search_time: Option<Millis>,
 ) {
-    if groups.iter().any(|group| group.among.is_some()) {
-        let mut preferences: Vec<Option<Bits>> = Vec::with_capacity(groups.len());
+    if groups.iter().any(|group| group.preferred_offerings.is_some()) {
+        let mut preferences: Vec<Option<BitSet>> = Vec::with_capacity(groups.len());
         for group in groups.iter_mut() {
-            preferences.push(group.among.take());
+            preferences.push(group.preferred_offerings.take());
         }
 
         // The priority of a pool outranks a group's preference. So each priority is used up, first with preferred
@@ -86,24 +88,24 @@ pub(super) fn add_for_simple_pods(
                 if let Some(preferred) = preferred {
                     offerings.intersect(preferred);
                 }
-                group.among = Some(offerings);
+                group.preferred_offerings = Some(offerings);
             }
             pack_simple_pods(sim, templates, groups, cause, search_time);
 
             for group in groups.iter_mut() {
-                group.among = Some(tier.clone());
+                group.preferred_offerings = Some(tier.clone());
             }
             pack_simple_pods(sim, templates, groups, cause, search_time);
         }
 
         // The preferred offerings of the lowest priority, or of all pools if priorities do not apply.
         for (group, preferred) in groups.iter_mut().zip(preferences) {
-            group.among = preferred;
+            group.preferred_offerings = preferred;
         }
         pack_simple_pods(sim, templates, groups, cause, search_time);
 
         for group in groups.iter_mut() {
-            group.among = None;
+            group.preferred_offerings = None;
         }
     }
     pack_simple_pods(sim, templates, groups, cause, search_time);
@@ -111,14 +113,14 @@ pub(super) fn add_for_simple_pods(
 
 /// The launchable offerings of each pool priority except the lowest, the highest first. Empty unless the expander is
 /// `priority`.
-fn higher_priority_tiers(sim: &Simulation<'_>) -> Vec<Bits> {
-    if sim.problem.policy.expander != Expander::Priority {
+fn higher_priority_tiers(sim: &Simulation<'_>) -> Vec<BitSet> {
+    if sim.input.policy.expander != Expander::Priority {
         return Vec::new();
     }
 
-    let mut by_priority: BTreeMap<i32, Bits> = BTreeMap::new();
-    for offering in sim.problem.each_offering().filter(|&offering| sim.can_launch(offering)) {
-        by_priority.entry(sim.problem.priority(offering)).or_default().set(offering);
+    let mut by_priority: BTreeMap<i32, BitSet> = BTreeMap::new();
+    for offering in sim.input.offering_indices().filter(|&offering| sim.can_launch(offering)) {
+        by_priority.entry(sim.input.priority(offering)).or_default().insert(offering);
     }
     by_priority.into_values().skip(1).rev().collect()
 }
@@ -127,7 +129,7 @@ fn higher_priority_tiers(sim: &Simulation<'_>) -> Vec<Bits> {
 /// allow.
 fn pack_simple_pods(
     sim: &mut Simulation<'_>,
-    templates: &mut Probes,
+    templates: &mut TemplateNodes,
     groups: &mut [PendingGroup],
     cause: LaunchCause,
     search_time: Option<Millis>,
@@ -141,34 +143,38 @@ fn pack_simple_pods(
     }
     for merged in &mut merged_groups {
         let group = &groups[merged.members[0]];
-        let matching = templates.suits(sim, group.spec).iter();
-        merged.requests.kinds = matching.filter(|&offering| group.allows_offering(sim, offering)).collect();
+        let matching = templates.matching_offerings(sim, group.spec).iter();
+        merged.requests.allowed_types =
+            matching.filter(|&offering| group.allows_offering(sim, offering)).collect();
     }
 
     let requests: Vec<_> = merged_groups.iter().map(|merged| merged.requests.clone()).collect();
-    let types = kinds(sim, templates);
-    let packing = binpack::pack(&Ask {
+    let types = machine_types(sim, templates);
+    let packing = binpack::pack(&PackingInput {
         groups: &requests,
-        kinds: &types,
-        supply: &sim.supply,
-        choice: Choice::from(sim.problem.policy.expander),
-        search: search_time,
+        machine_types: &types,
+        limits: &sim.limits,
+        objective: Objective::from(sim.input.policy.expander),
+        search_time,
     });
     batches::add_machines(sim, &packing.batches, &types, &merged_groups, groups, cause);
 }
 
 /// Describes every offering for [`binpack`], in the same order.
-pub(in crate::kubernetes) fn kinds(sim: &Simulation<'_>, templates: &Probes) -> Vec<Kind> {
-    let mut types = Vec::with_capacity(sim.problem.offerings.len());
-    for (offering, option) in OfferingIx::enumerate(&sim.problem.offerings) {
-        let is_blocked = option.unavailable || sim.supply.reached(offering).is_some();
-        types.push(Kind {
-            has: templates.free[offering].clone(),
+pub(in crate::kubernetes) fn machine_types(
+    sim: &Simulation<'_>,
+    templates: &TemplateNodes,
+) -> Vec<MachineType> {
+    let mut types = Vec::with_capacity(sim.input.offerings.len());
+    for (offering, option) in OfferingIx::enumerate(&sim.input.offerings) {
+        let is_blocked = option.unavailable || sim.limits.reached_weighted_limit(offering).is_some();
+        types.push(MachineType {
+            capacity: templates.free[offering].clone(),
             price: option.price.0,
-            room: if is_blocked { 0 } else { sim.supply.left_in_offering(offering) },
+            max_new: if is_blocked { 0 } else { sim.limits.remaining_in_offering(offering) },
             priority: option.pool.priority,
             is_last_resort: option.is_last_resort(),
-            here: sim.size_of(offering),
+            existing: sim.machine_count(offering),
         });
     }
     types

@@ -1,10 +1,10 @@
 //! Finds the pending pods, and groups them by spec and priority. Scale-up works on these groups instead of single pods,
 //! so that its time depends more on the number of distinct specs than on the number of replicas.
 
-use crate::binpack::Bits;
-use crate::kubernetes::problem::Problem;
-use crate::kubernetes::scheduler::ledger::NodeIx;
+use crate::binpack::BitSet;
+use crate::kubernetes::scheduler::cluster::NodeIx;
 use crate::kubernetes::simulation::Simulation;
+use crate::kubernetes::types::ScalingInput;
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 use core::cmp::Reverse;
@@ -24,38 +24,38 @@ pub(in crate::kubernetes) struct PendingGroup {
     /// False for pods that are younger than `new_pod_delay`.
     pub(in crate::kubernetes) triggers_scale_up: bool,
     /// If set, the pods may only use machines of this pool.
-    pub(in crate::kubernetes) only: Option<PoolIx>,
+    pub(in crate::kubernetes) required_pool: Option<PoolIx>,
     /// If set, new machines come from these offerings, unless none of them can take the pods.
-    pub(in crate::kubernetes) among: Option<Bits>,
+    pub(in crate::kubernetes) preferred_offerings: Option<BitSet>,
 }
 
 impl PendingGroup {
     /// A group of `count` pods that are not pending in the cluster, such as evicted pods or headroom.
-    pub(in crate::kubernetes) const fn of_others(spec: SpecIx, count: u64) -> Self {
+    pub(in crate::kubernetes) const fn from_count(spec: SpecIx, count: u64) -> Self {
         Self {
             spec,
             pods: Vec::new(),
             placed: 0,
             hypothetical: count,
             triggers_scale_up: true,
-            only: None,
-            among: None,
+            required_pool: None,
+            preferred_offerings: None,
         }
     }
 
     /// Restricts the group to one pool. `None` allows all pools.
-    pub(in crate::kubernetes) fn only_in(self, pool: Option<PoolIx>) -> Self {
-        Self { only: pool, ..self }
+    pub(in crate::kubernetes) fn with_required_pool(self, pool: Option<PoolIx>) -> Self {
+        Self { required_pool: pool, ..self }
     }
 
     /// Whether the offering is in the group's required pool and among its preferred offerings.
     pub(super) fn allows_offering(&self, sim: &Simulation<'_>, offering: OfferingIx) -> bool {
-        sim.is_of(Some(offering), self.only)
-            && self.among.as_ref().is_none_or(|offerings| offerings.has(offering))
+        sim.is_in_pool(Some(offering), self.required_pool)
+            && self.preferred_offerings.as_ref().is_none_or(|offerings| offerings.contains(offering))
     }
 
     /// How many pods have no node yet, both real and hypothetical.
-    pub(in crate::kubernetes) fn left(&self) -> u64 {
+    pub(in crate::kubernetes) fn unplaced_count(&self) -> u64 {
         self.unplaced_pending_pods() + self.hypothetical
     }
 
@@ -66,11 +66,11 @@ impl PendingGroup {
 
     /// Places up to `count` pods on a node, without checking that they fit. Real pods go before hypothetical ones.
     pub(super) fn place_on(&mut self, sim: &mut Simulation<'_>, node: NodeIx, count: u64) {
-        let mut count = count.min(self.left());
-        sim.ledger.place_many(self.spec, node, u32::try_from(count).unwrap_or(u32::MAX));
+        let mut count = count.min(self.unplaced_count());
+        sim.cluster.place_many(self.spec, node, u32::try_from(count).unwrap_or(u32::MAX));
 
         // The decision reports where each real pod is expected to run.
-        let planned_node = sim.place(node);
+        let planned_node = sim.planned_node(node);
         while count > 0 && self.placed < self.pods.len() {
             if let Some(planned_node) = planned_node {
                 sim.placed.push((self.pods[self.placed] as usize, planned_node));
@@ -93,14 +93,14 @@ pub(super) struct PendingPods {
 
 impl PendingPods {
     /// Finds the pending pods that Ostler launches nodes for, including those that are still too young.
-    pub(super) fn new(input: &Problem<'_>) -> Self {
+    pub(super) fn new(input: &ScalingInput<'_>) -> Self {
         let mut pods = Vec::new();
         for (index, pod) in input.cluster.pods.iter().enumerate() {
             if pod.node.is_some() || pod.terminating {
                 continue;
             }
             // A DaemonSet pod can only run on the node that it was created for, so a new node would not help.
-            if pod.is_of_node() {
+            if pod.is_daemon_or_mirror() {
                 continue;
             }
             if pod.ignored.is_none()
@@ -118,8 +118,8 @@ impl PendingPods {
 }
 
 /// Whether pods of this spec justify a new node: they are not expendable, and use a scheduler that Ostler plans for.
-pub(super) fn may_scale_up_for(input: &Problem<'_>, spec: &PodSpec) -> bool {
-    !input.policy.is_expendable(spec) && input.policy.follows_scheduler(&spec.scheduler)
+pub(super) fn may_scale_up_for(input: &ScalingInput<'_>, spec: &PodSpec) -> bool {
+    !input.policy.is_expendable(spec) && input.policy.serves_scheduler(&spec.scheduler)
 }
 
 /// Groups of pods, ordered by priority. Preemption adds its victims to lower priorities while a higher one is
@@ -139,7 +139,7 @@ struct GroupKey {
 impl PendingQueue {
     /// Groups the pending pods. Skips those that are already placed on their nominated node.
     pub(super) fn new(sim: &Simulation<'_>, pending_pods: &PendingPods) -> Self {
-        let input = sim.problem;
+        let input = sim.input;
         let cluster = input.cluster;
         let nominated: BTreeSet<u32> = sim.placed.iter().map(|&(pod, _)| pod as u32).collect();
         let mut pods: Vec<u32> =
@@ -148,7 +148,7 @@ impl PendingQueue {
         // The oldest pod of a group is placed first. Names break ties, so that the order of the input does not matter.
         pods.sort_by_key(|&index| {
             let pod: &Pod = &cluster.pods[index as usize];
-            (sim.rank[pod.spec], pod.created_at, &pod.name, &pod.uid)
+            (sim.spec_rank[pod.spec], pod.created_at, &pod.name, &pod.uid)
         });
 
         let mut queue = Self::default();
@@ -172,10 +172,10 @@ impl PendingQueue {
         spec: SpecIx,
         triggers_scale_up: bool,
     ) -> &mut PendingGroup {
-        let groups = self.by_priority.entry(Reverse(sim.ledger.priority(spec))).or_default();
+        let groups = self.by_priority.entry(Reverse(sim.cluster.priority(spec))).or_default();
         groups
-            .entry(GroupKey { spec_rank: sim.rank[spec], triggers_scale_up })
-            .or_insert_with(|| PendingGroup { triggers_scale_up, ..PendingGroup::of_others(spec, 0) })
+            .entry(GroupKey { spec_rank: sim.spec_rank[spec], triggers_scale_up })
+            .or_insert_with(|| PendingGroup { triggers_scale_up, ..PendingGroup::from_count(spec, 0) })
     }
 
     /// All groups, the highest priority first.

@@ -6,7 +6,7 @@
 
 use super::existing_nodes::has_room;
 use super::pending::{PendingGroup, PendingQueue, may_scale_up_for};
-use crate::kubernetes::scheduler::ledger::NodeIx;
+use crate::kubernetes::scheduler::cluster::NodeIx;
 use crate::kubernetes::simulation::Simulation;
 use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
@@ -38,17 +38,18 @@ pub(super) fn place_by_preemption(
     let Some(lowest_priority) = lowest_running_priority(sim) else { return };
     let protected = node_bound_specs(sim);
 
-    for group in groups.iter_mut().filter(|group| group.left() > 0 && group.only.is_none()) {
-        let Some(spec) = sim.ledger.spec(group.spec) else { continue };
+    for group in groups.iter_mut().filter(|group| group.unplaced_count() > 0 && group.required_pool.is_none())
+    {
+        let Some(spec) = sim.cluster.spec(group.spec) else { continue };
         if spec.never_preempts || spec.priority <= lowest_priority {
             continue;
         }
 
-        while group.left() > 0 {
+        while group.unplaced_count() > 0 {
             let Some(preemption) = best_preemption(sim, group.spec, &protected) else { break };
             for &victim in &preemption.victims {
-                sim.ledger.unplace(victim, preemption.node);
-                if sim.ledger.spec(victim).is_some_and(|spec| may_scale_up_for(sim.problem, spec)) {
+                sim.cluster.unplace(victim, preemption.node);
+                if sim.cluster.spec(victim).is_some_and(|spec| may_scale_up_for(sim.input, spec)) {
                     queue.add_evicted(sim, victim);
                 }
             }
@@ -59,16 +60,16 @@ pub(super) fn place_by_preemption(
 
 /// The lowest priority of any bound pod that could move to another node. `None` if there is no such pod.
 fn lowest_running_priority(sim: &Simulation<'_>) -> Option<i32> {
-    let cluster = sim.problem.cluster;
+    let cluster = sim.input.cluster;
     let movable = cluster.pods.iter().filter(|pod| pod.node.is_some() && pod.is_movable());
     movable.filter_map(|pod| cluster.spec(pod.spec)).map(|spec| spec.priority).min()
 }
 
 /// The specs of DaemonSet pods and mirror pods, which are never chosen as victims.
 fn node_bound_specs(sim: &Simulation<'_>) -> BTreeSet<SpecIx> {
-    let cluster = sim.problem.cluster;
-    let specs = cluster.pods.iter().filter(|pod| pod.is_of_node()).map(|pod| pod.spec);
-    specs.chain(cluster.daemons.iter().map(|daemon_set| daemon_set.spec)).collect()
+    let cluster = sim.input.cluster;
+    let specs = cluster.pods.iter().filter(|pod| pod.is_daemon_or_mirror()).map(|pod| pod.spec);
+    specs.chain(cluster.daemon_sets.iter().map(|daemon_set| daemon_set.spec)).collect()
 }
 
 /// The best preemption for one pod among all running nodes. The first node by name wins a tie.
@@ -78,12 +79,12 @@ fn best_preemption(
     protected: &BTreeSet<SpecIx>,
 ) -> Option<Preemption> {
     let mut best: Option<Preemption> = None;
-    for machine in sim.order.clone() {
-        if !sim.takes[machine] || sim.machine(machine).stage.is_coming() {
+    for machine in sim.machines_by_name.clone() {
+        if !sim.accepts_pods[machine] || sim.machine(machine).stage.is_starting() {
             continue;
         }
         let Some(node) = sim.nodes[machine] else { continue };
-        if !sim.ledger.static_fit(spec, node) {
+        if !sim.cluster.passes_static_filters(spec, node) {
             continue;
         }
 
@@ -103,38 +104,38 @@ fn preempt_on_node(
     node: NodeIx,
     protected: &BTreeSet<SpecIx>,
 ) -> Option<Preemption> {
-    let priority = sim.ledger.priority(preemptor);
+    let priority = sim.cluster.priority(preemptor);
     let mut candidates = Vec::new();
-    for (spec, terminating) in sim.ledger.pods_on(node) {
-        if !terminating && !protected.contains(&spec) && sim.ledger.priority(spec) < priority {
+    for (spec, terminating) in sim.cluster.pods_on(node) {
+        if !terminating && !protected.contains(&spec) && sim.cluster.priority(spec) < priority {
             candidates.push(spec);
         }
     }
     if candidates.is_empty() {
         return None;
     }
-    candidates.sort_by_key(|&spec| (Reverse(sim.ledger.priority(spec)), sim.rank[spec]));
+    candidates.sort_by_key(|&spec| (Reverse(sim.cluster.priority(spec)), sim.spec_rank[spec]));
 
     // Adding up the requests is much faster than taking the pods off, and rules out most nodes.
-    let mut free_without_candidates = sim.ledger.free(node).to_vec();
+    let mut free_without_candidates = sim.cluster.free(node).to_vec();
     for &spec in &candidates {
-        for (free, request) in free_without_candidates.iter_mut().zip(sim.ledger.request(spec)) {
+        for (free, request) in free_without_candidates.iter_mut().zip(sim.cluster.request(spec)) {
             *free += request;
         }
     }
-    if !has_room(sim.ledger.request(preemptor), &free_without_candidates) {
+    if !has_room(sim.cluster.request(preemptor), &free_without_candidates) {
         return None;
     }
 
-    let checkpoint = sim.ledger.mark();
+    let checkpoint = sim.cluster.checkpoint();
     for &spec in &candidates {
-        sim.ledger.unplace(spec, node);
+        sim.cluster.unplace(spec, node);
     }
-    if !sim.ledger.fits(preemptor, node) {
-        sim.ledger.back_to(checkpoint);
+    if !sim.cluster.fits(preemptor, node) {
+        sim.cluster.revert(checkpoint);
         return None;
     }
-    sim.ledger.place(preemptor, node);
+    sim.cluster.place(preemptor, node);
 
     // Put the candidates back, the highest priority first.
     let mut victims = Vec::new();
@@ -143,27 +144,27 @@ fn preempt_on_node(
             victims.push(spec);
         }
     }
-    sim.ledger.back_to(checkpoint);
+    sim.cluster.revert(checkpoint);
 
-    let highest_victim_priority = victims.iter().map(|&victim| sim.ledger.priority(victim)).max()?;
+    let highest_victim_priority = victims.iter().map(|&victim| sim.cluster.priority(victim)).max()?;
     Some(Preemption { node, victims, highest_victim_priority })
 }
 
 /// Puts a candidate back on the node if it can run beside the preemptor, which is already there. Returns whether it
 /// can.
 fn try_reprieve(sim: &mut Simulation<'_>, candidate: SpecIx, preemptor: SpecIx, node: NodeIx) -> bool {
-    if !sim.ledger.fits(candidate, node) {
+    if !sim.cluster.fits(candidate, node) {
         return false;
     }
 
     // The preemptor must still fit too. For example, the candidate may count toward its topology spread constraint.
-    let checkpoint = sim.ledger.mark();
-    sim.ledger.place(candidate, node);
-    sim.ledger.unplace(preemptor, node);
-    if !sim.ledger.fits(preemptor, node) {
-        sim.ledger.back_to(checkpoint);
+    let checkpoint = sim.cluster.checkpoint();
+    sim.cluster.place(candidate, node);
+    sim.cluster.unplace(preemptor, node);
+    if !sim.cluster.fits(preemptor, node) {
+        sim.cluster.revert(checkpoint);
         return false;
     }
-    sim.ledger.place(preemptor, node);
+    sim.cluster.place(preemptor, node);
     true
 }

@@ -3,40 +3,42 @@
 
 use super::headroom::{candidate_nodes, launch_for_headroom};
 use super::pending::PendingGroup;
-use super::probe::Probes;
-use super::seats::UnclaimedPlacements;
-use crate::kubernetes::headroom::{self, Claim, Kept, Source};
+use super::planned_placements::UnclaimedPlacements;
+use super::template_nodes::TemplateNodes;
+use crate::kubernetes::headroom::{self, Claim, ClaimSource, Reservation};
 use crate::kubernetes::simulation::Simulation;
 use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
-use ostler_model::kube::{Provisioning, RequestStage};
+use ostler_model::kube::{ProvisioningStatus, RequestStage};
 use ostler_model::{OfferingIx, SpecIx};
 
 /// The outcome for all ProvisioningRequests.
 #[derive(Default)]
 pub(super) struct Provisioned {
-    pub(super) reservations: Vec<Kept>,
+    pub(super) reservations: Vec<Reservation>,
     /// One status for each request of the cluster, in the same order.
-    pub(super) statuses: Vec<Provisioning>,
+    pub(super) statuses: Vec<ProvisioningStatus>,
 }
 
 /// Serves the requests one after another, in the order of the cluster's list.
 pub(super) fn reserve(
     sim: &mut Simulation<'_>,
-    templates: &mut Probes,
+    templates: &mut TemplateNodes,
     planned: &mut UnclaimedPlacements,
 ) -> Provisioned {
-    let cluster = sim.problem.cluster;
+    let cluster = sim.input.cluster;
     let mut provisioned = Provisioned::default();
     for (index, request) in cluster.requests.iter().enumerate() {
         let pod_sets = request.pod_sets.iter().filter(|(spec, _)| spec.index() < cluster.specs.len());
-        let groups = pod_sets.map(|&(spec, count)| PendingGroup::of_others(spec, count.into())).collect();
-        let claim = Claim { source: Source::Request(index), groups };
+        let groups = pod_sets.map(|&(spec, count)| PendingGroup::from_count(spec, count.into())).collect();
+        let claim = Claim { source: ClaimSource::Request(index), groups };
 
         let mut status =
             reserve_one(sim, templates, planned, request.stage, claim, &mut provisioned.reservations);
-        if matches!(status, Provisioning::NoCapacity) && can_never_fit(sim, templates, &request.pod_sets) {
-            status = Provisioning::Impossible;
+        if matches!(status, ProvisioningStatus::NoCapacity)
+            && can_never_fit(sim, templates, &request.pod_sets)
+        {
+            status = ProvisioningStatus::Impossible;
         }
         provisioned.statuses.push(status);
     }
@@ -46,39 +48,43 @@ pub(super) fn reserve(
 /// Places the pods of one request, and appends the room that it keeps to `reservations`.
 fn reserve_one(
     sim: &mut Simulation<'_>,
-    templates: &mut Probes,
+    templates: &mut TemplateNodes,
     planned: &mut UnclaimedPlacements,
     stage: RequestStage,
     claim: Claim,
-    reservations: &mut Vec<Kept>,
-) -> Provisioning {
+    reservations: &mut Vec<Reservation>,
+) -> ProvisioningStatus {
     if stage == RequestStage::Expired {
-        return Provisioning::Expired;
+        return ProvisioningStatus::Expired;
     }
 
-    let checkpoint = sim.mark();
+    let checkpoint = sim.checkpoint();
     let no_machines = BTreeSet::new();
     let nodes = candidate_nodes(sim, &no_machines);
-    let mut status = Provisioning::Provisioned;
+    let mut status = ProvisioningStatus::Provisioned;
     let placement = headroom::place(sim, alloc::vec![claim], &nodes, |sim, overflow| {
         // The running nodes are not enough. Only a request that asks for a scale-up may use starting and new nodes.
         if stage == RequestStage::ScaleUp {
-            status = Provisioning::Launching;
+            status = ProvisioningStatus::Launching;
             launch_for_headroom(sim, templates, planned, overflow);
         }
     });
 
     // A request that is already booked keeps whatever room is left for it.
     if !placement.missing.is_empty() && stage != RequestStage::Booked {
-        sim.back_to(&checkpoint);
-        return Provisioning::NoCapacity;
+        sim.revert(&checkpoint);
+        return ProvisioningStatus::NoCapacity;
     }
-    reservations.extend(placement.kept);
+    reservations.extend(placement.reservations);
     status
 }
 
 /// Whether waiting cannot help, because one pod set exceeds even an otherwise empty cluster at its maximum size.
-fn can_never_fit(sim: &mut Simulation<'_>, templates: &mut Probes, pod_sets: &[(SpecIx, u32)]) -> bool {
+fn can_never_fit(
+    sim: &mut Simulation<'_>,
+    templates: &mut TemplateNodes,
+    pod_sets: &[(SpecIx, u32)],
+) -> bool {
     pod_sets
         .iter()
         .any(|&(spec, count)| max_pods(sim, templates, spec).is_some_and(|max| max < i64::from(count)))
@@ -86,18 +92,18 @@ fn can_never_fit(sim: &mut Simulation<'_>, templates: &mut Probes, pod_sets: &[(
 
 /// An upper bound on the pods of a spec that the cluster could hold without other pods, with every offering at its
 /// maximum. `None` if no bound is known.
-fn max_pods(sim: &mut Simulation<'_>, templates: &mut Probes, spec: SpecIx) -> Option<i64> {
-    if sim.ledger.spec(spec)?.unjudged.is_some() {
+fn max_pods(sim: &mut Simulation<'_>, templates: &mut TemplateNodes, spec: SpecIx) -> Option<i64> {
+    if sim.cluster.spec(spec)?.unsupported.is_some() {
         return None;
     }
-    let input = sim.problem;
-    let matching = templates.suits(sim, spec).clone();
-    let request = sim.ledger.request(spec);
+    let input = sim.input;
+    let matching = templates.matching_offerings(sim, spec).clone();
+    let request = sim.cluster.request(spec);
 
     // Count the nodes that could still be added.
     let mut total = 0_i64;
     for (offering, option) in OfferingIx::enumerate(&input.offerings) {
-        if !matching.has(offering) {
+        if !matching.contains(offering) {
             continue;
         }
         let has_unknown_size = option.template.allocatable.get("cpu").is_zero();
@@ -116,9 +122,13 @@ fn max_pods(sim: &mut Simulation<'_>, templates: &mut Probes, spec: SpecIx) -> O
     // Count the existing nodes. One that is unready, cordoned or draining may only reject the pod for now, so it counts
     // too.
     for node in &input.cluster.nodes {
-        let Some(index) = sim.ledger.node(node.id.as_str()) else { continue };
-        if !node.ready || node.unschedulable || node.draining || sim.ledger.static_fit(spec, index) {
-            total = total.saturating_add(pods_per_node(request, sim.ledger.capacity(index)));
+        let Some(index) = sim.cluster.node_by_name(node.id.as_str()) else { continue };
+        if !node.ready
+            || node.unschedulable
+            || node.draining
+            || sim.cluster.passes_static_filters(spec, index)
+        {
+            total = total.saturating_add(pods_per_node(request, sim.cluster.capacity(index)));
         }
     }
     Some(total)

@@ -3,16 +3,16 @@
 //! For each offering, all obstacles are listed and given an estimated effort. The offering with the lowest total wins.
 
 use crate::decision::Unfit;
-use crate::kubernetes::problem::Remedy;
 use crate::kubernetes::simulation::Simulation;
+use crate::kubernetes::types::Remedy;
 use alloc::vec::Vec;
 use ostler_model::kube::{PODS, PodSpec};
 use ostler_model::{OfferingIx, Quantity, SpecIx};
 
 /// The offering whose obstacles are the easiest to remove. `None` if no change is known to be enough.
 pub(super) fn find_smallest(sim: &mut Simulation<'_>, spec_ix: SpecIx) -> Option<Remedy> {
-    let input = sim.problem;
-    let spec = sim.ledger.spec(spec_ix)?;
+    let input = sim.input;
+    let spec = sim.cluster.spec(spec_ix)?;
     // A PodGroup starts as a whole, so a node for one of its pods is not enough.
     if spec.group.is_some() {
         return None;
@@ -20,7 +20,7 @@ pub(super) fn find_smallest(sim: &mut Simulation<'_>, spec_ix: SpecIx) -> Option
 
     let mut best: Option<(i128, Remedy)> = None;
     for (offering, option) in OfferingIx::enumerate(&input.offerings) {
-        if option.gone {
+        if option.removed_from_config {
             continue;
         }
         let obstacles = list_obstacles(sim, spec_ix, offering);
@@ -35,13 +35,13 @@ pub(super) fn find_smallest(sim: &mut Simulation<'_>, spec_ix: SpecIx) -> Option
 
 /// Everything that keeps the pod off a new node of the offering, and everything that prevents its launch.
 fn list_obstacles(sim: &mut Simulation<'_>, spec: SpecIx, offering: OfferingIx) -> Vec<Unfit> {
-    let option = &sim.problem.offerings[offering];
-    let checkpoint = sim.ledger.mark();
-    let node = sim.ledger.add_node(&option.template);
-    let mut obstacles = sim.ledger.obstacles(spec, node);
-    sim.ledger.back_to(checkpoint);
+    let option = &sim.input.offerings[offering];
+    let checkpoint = sim.cluster.checkpoint();
+    let node = sim.cluster.add_node(&option.template);
+    let mut obstacles = sim.cluster.obstacles(spec, node);
+    sim.cluster.revert(checkpoint);
 
-    obstacles.extend(sim.supply.blockers(offering));
+    obstacles.extend(sim.limits.blocking_limits(offering));
     if option.unavailable {
         obstacles.push(Unfit::BackingOff);
     }

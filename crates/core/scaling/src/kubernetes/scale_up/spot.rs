@@ -7,9 +7,9 @@
 //! 3 nodes, and then at 4.
 
 use super::pending::PendingGroup;
-use super::probe::Probes;
+use super::template_nodes::TemplateNodes;
 use crate::kubernetes::simulation::Simulation;
-use crate::markets::{Cores, Markets};
+use crate::markets::{Cores, SpotMarkets};
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 use ostler_model::OfferingIx;
@@ -25,31 +25,31 @@ const ESTIMATES_MAX: usize = 2;
 /// simulation's limits allow, and place the pods. It may be called several times.
 pub(super) fn diversify<'a>(
     sim: &mut Simulation<'a>,
-    templates: &mut Probes,
+    templates: &mut TemplateNodes,
     groups: &mut [PendingGroup],
-    add_cheapest: impl Fn(&mut Simulation<'a>, &mut Probes, &mut [PendingGroup]),
+    add_cheapest: impl Fn(&mut Simulation<'a>, &mut TemplateNodes, &mut [PendingGroup]),
 ) {
-    if sim.problem.markets.is_empty() {
+    if sim.input.markets.is_empty() {
         add_cheapest(sim, templates, groups);
         return;
     }
 
-    let checkpoint = sim.mark();
+    let checkpoint = sim.checkpoint();
     let initial_groups = groups.to_vec();
     add_cheapest(sim, templates, groups);
-    let mut cheapest = CheapestPlan::new(sim, checkpoint.opened, groups);
+    let mut cheapest = CheapestPlan::new(sim, checkpoint.new_machine_count, groups);
     if !cheapest.machines.keys().any(|&offering| cheapest.markets.is_above_target(offering)) {
         return;
     }
 
     for _ in 0..ESTIMATES_MAX {
-        sim.back_to(&checkpoint);
+        sim.revert(&checkpoint);
         groups.clone_from_slice(&initial_groups);
         let places_all = cheapest.repack_with_caps(sim, templates, groups, &add_cheapest);
 
         // Diversity must not leave pods pending, now or later. If it would, return to the cheapest plan.
-        if !places_all || cheapest.repacking_exhausts_maximum(sim, checkpoint.opened) {
-            sim.back_to(&checkpoint);
+        if !places_all || cheapest.repacking_exhausts_maximum(sim, checkpoint.new_machine_count) {
+            sim.revert(&checkpoint);
             groups.clone_from_slice(&initial_groups);
             add_cheapest(sim, templates, groups);
             return;
@@ -73,7 +73,7 @@ struct CheapestPlan {
     /// The number of new machines of each offering.
     machines: BTreeMap<OfferingIx, u64>,
     /// The markets with the estimated final size of each pool, from which the targets follow.
-    markets: Markets,
+    markets: SpotMarkets,
     /// The number of unplaced pods of each group.
     unplaced: Vec<u64>,
 }
@@ -82,19 +82,19 @@ impl CheapestPlan {
     /// Records the plan that the simulation holds. `first_new` is the index of its first machine in
     /// [`Simulation::new_machines`].
     fn new(sim: &Simulation<'_>, first_new: usize, groups: &[PendingGroup]) -> Self {
-        let unplaced = groups.iter().map(PendingGroup::left).collect();
-        Self { machines: sim.opened_since(first_new), markets: sim.markets(), unplaced }
+        let unplaced = groups.iter().map(PendingGroup::unplaced_count).collect();
+        Self { machines: sim.count_new_machines_from(first_new), markets: sim.markets(), unplaced }
     }
 
     /// Packs the pods under rising caps. Returns whether each group has as many pods placed as in the cheapest plan.
     fn repack_with_caps<'a>(
         &self,
         sim: &mut Simulation<'a>,
-        templates: &mut Probes,
+        templates: &mut TemplateNodes,
         groups: &mut [PendingGroup],
-        add_cheapest: impl Fn(&mut Simulation<'a>, &mut Probes, &mut [PendingGroup]),
+        add_cheapest: impl Fn(&mut Simulation<'a>, &mut TemplateNodes, &mut [PendingGroup]),
     ) -> bool {
-        let first_new = sim.opened.len();
+        let first_new = sim.new_machines.len();
         let gaps = self
             .machines
             .keys()
@@ -107,7 +107,7 @@ impl CheapestPlan {
             let original_maximums = self.apply_caps(sim, first_new, extra_cores);
             add_cheapest(sim, templates, groups);
             for (offering, max) in OfferingIx::enumerate(original_maximums) {
-                sim.supply.uncap(offering, max);
+                sim.limits.set_max(offering, max);
             }
             if self.groups_left_over(groups).next().is_none() {
                 return true;
@@ -128,27 +128,28 @@ impl CheapestPlan {
     /// Whether the additional machines of the repacked plan take more than half of the machines that the pool's maximum
     /// would otherwise leave for later pods.
     fn repacking_exhausts_maximum(&self, sim: &Simulation<'_>, first_new: usize) -> bool {
-        let additional = ((sim.opened.len() - first_new) as u64).saturating_sub(self.machines.values().sum());
+        let additional =
+            ((sim.new_machines.len() - first_new) as u64).saturating_sub(self.machines.values().sum());
         self.machines.keys().any(|&offering| {
-            self.markets.has_limit(offering) && additional > sim.supply.left_in_pool(offering)
+            self.markets.has_limit(offering) && additional > sim.limits.remaining_in_pool(offering)
         })
     }
 
     /// Caps every offering in the simulation's limits, and returns the original maximums by offering.
     fn apply_caps(&self, sim: &mut Simulation<'_>, first_new: usize, extra_cores: Cores) -> Vec<u64> {
         let markets = sim.markets();
-        let added_so_far = sim.opened_since(first_new);
+        let added_so_far = sim.count_new_machines_from(first_new);
 
         let mut original_maximums = Vec::new();
-        for offering in sim.problem.each_offering() {
+        for offering in sim.input.offering_indices() {
             let allowed = if self.is_alternative_market(sim, offering) {
-                markets.room(offering, self.markets.target(offering).saturating_add(extra_cores))
+                markets.machines_allowed(offering, self.markets.target(offering).saturating_add(extra_cores))
             } else {
                 // Other offerings, such as on-demand ones, get no more machines than in the cheapest plan.
                 let in_cheapest_plan = self.machines.get(&offering).copied().unwrap_or(0);
                 in_cheapest_plan.saturating_sub(added_so_far.get(&offering).copied().unwrap_or(0))
             };
-            original_maximums.push(sim.supply.cap(offering, allowed));
+            original_maximums.push(sim.limits.cap(offering, allowed));
         }
         original_maximums
     }
@@ -164,7 +165,7 @@ impl CheapestPlan {
         groups
             .iter()
             .zip(&self.unplaced)
-            .filter(|(group, unplaced)| group.left() > **unplaced)
+            .filter(|(group, unplaced)| group.unplaced_count() > **unplaced)
             .map(|(group, _)| group)
     }
 
@@ -173,18 +174,19 @@ impl CheapestPlan {
     fn next_useful_extra_cores(
         &self,
         sim: &mut Simulation<'_>,
-        templates: &mut Probes,
+        templates: &mut TemplateNodes,
         groups: &[PendingGroup],
         extra_cores: Cores,
     ) -> Option<Cores> {
         let markets = sim.markets();
         let mut smallest = None;
         for group in self.groups_left_over(groups) {
-            for offering in templates.holds(sim, group.spec).iter() {
+            for offering in templates.fitting_offerings(sim, group.spec).iter() {
                 if !self.is_alternative_market(sim, offering) {
                     continue;
                 }
-                let with_another_machine = markets.used(offering).saturating_add(markets.size(offering));
+                let with_another_machine =
+                    markets.market_cores(offering).saturating_add(markets.machine_cores(offering));
                 let needed = with_another_machine.saturating_sub(self.markets.target(offering));
                 if needed > extra_cores && smallest.is_none_or(|smallest| needed < smallest) {
                     smallest = Some(needed);

@@ -4,6 +4,6 @@
 //! filters, and [`predict`] predicts which of the nodes that pass them the scheduler will choose.
 //! `docs/internals/kubernetes-filters.md` lists the versions of kube-scheduler that the model is compared with.
 
+pub mod cluster;
 pub mod fit;
-pub mod ledger;
 pub mod predict;

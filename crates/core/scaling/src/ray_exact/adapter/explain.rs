@@ -3,8 +3,8 @@
 
 use crate::decision::Unfit;
 use crate::fleet::Stage;
-use crate::ray::problem::Problem;
-use crate::supply::Supply;
+use crate::limits::LaunchLimits;
+use crate::ray::types::ScalingInput;
 use alloc::string::ToString;
 use alloc::vec::Vec;
 use ostler_model::{NodeKind, OfferingId, OfferingIx, Shape};
@@ -12,7 +12,7 @@ use ostler_model::{NodeKind, OfferingId, OfferingIx, Shape};
 /// For each offering, the first reason why it cannot serve a request of this shape. `launch_counts` has the number of
 /// machines of each offering that the decision launches.
 pub(super) fn reasons_by_offering(
-    input: &Problem,
+    input: &ScalingInput,
     launch_counts: &[u64],
     shape: &Shape,
 ) -> Vec<(OfferingId, Unfit)> {
@@ -25,24 +25,32 @@ pub(super) fn reasons_by_offering(
 }
 
 /// The maximums, with the head, the workers that Ray counts, and the new machines reserved.
-fn limits_after_launches(input: &Problem, launch_counts: &[u64]) -> Supply {
+fn limits_after_launches(input: &ScalingInput, launch_counts: &[u64]) -> LaunchLimits {
     let mut limits =
-        Supply::new(input.offerings.iter().map(|state| state.offering.max.into()), input.max_machines);
+        LaunchLimits::new(input.offerings.iter().map(|state| state.offering.max.into()), input.max_machines);
 
     // The head counts only toward the cluster's maximum.
-    limits.take(None, 1);
+    limits.reserve(None, 1);
     for machine in &input.machines {
         if machine.stage <= Stage::DrainRequested && machine.kind == NodeKind::Worker {
-            limits.take(OfferingIx::find(&input.offerings, |state| state.offering.id == machine.offering), 1);
+            limits.reserve(
+                OfferingIx::find(&input.offerings, |state| state.offering.id == machine.offering),
+                1,
+            );
         }
     }
     for (offering, &count) in OfferingIx::enumerate(launch_counts) {
-        limits.take(offering, count);
+        limits.reserve(offering, count);
     }
     limits
 }
 
-fn why_not_on_offering(input: &Problem, limits: &Supply, index: OfferingIx, shape: &Shape) -> Unfit {
+fn why_not_on_offering(
+    input: &ScalingInput,
+    limits: &LaunchLimits,
+    index: OfferingIx,
+    shape: &Shape,
+) -> Unfit {
     let state = &input.offerings[index];
     let offering = &state.offering;
 
@@ -61,14 +69,14 @@ fn why_not_on_offering(input: &Problem, limits: &Supply, index: OfferingIx, shap
     if state.backing_off {
         return Unfit::BackingOff;
     }
-    if offering.max == 0 && input.head_pool.as_ref() == Some(&offering.id) {
+    if offering.max == 0 && input.head_offering.as_ref() == Some(&offering.id) {
         return Unfit::HeadPool;
     }
-    if limits.left_in_offering(index) == 0 {
+    if limits.remaining_in_offering(index) == 0 {
         return Unfit::PoolAtMax { max: offering.max };
     }
     if let Some(max) = input.max_machines
-        && limits.left_in_total() == 0
+        && limits.remaining_in_total() == 0
     {
         return Unfit::TotalAtMax { max };
     }

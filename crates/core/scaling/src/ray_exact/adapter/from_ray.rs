@@ -6,16 +6,16 @@ use super::explain::reasons_by_offering;
 use super::to_ray::to_seconds;
 use crate::decision::{Launch, Removal};
 use crate::fleet::{MachineIx, Stage};
-use crate::ray::problem::{Decision, Fault, FaultKind, Keep, Machine, Problem, Unplaced};
+use crate::ray::types::{Decision, Fault, FaultKind, KeepReason, Machine, ScalingInput, Unplaced};
 use crate::ray_exact as ray;
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::string::ToString;
 use alloc::vec::Vec;
-use ostler_model::{EndCause, LaunchCause, NodeKind, OfferingIx, Shape};
+use ostler_model::{LaunchCause, NodeKind, OfferingIx, RemovalCause, Shape};
 
 /// Converts the decision. `memory` is the one that came with it.
 pub(super) fn from_ray_decision(
-    input: &Problem,
+    input: &ScalingInput,
     ray_input: &ray::Input<'_>,
     ray_decision: &ray::Decision,
     memory: &ray::Memory,
@@ -40,15 +40,15 @@ pub(super) fn from_ray_decision(
 }
 
 /// Adds the infeasible demand to `decision`. A gang or a constraint is explained by its first request.
-fn add_unplaced(input: &Problem, ray_decision: &ray::Decision, decision: &mut Decision) {
+fn add_unplaced(input: &ScalingInput, ray_decision: &ray::Decision, decision: &mut Decision) {
     let mut launch_counts = alloc::vec![0; input.offerings.len()];
     for launch in &ray_decision.launches {
-        launch_counts[launch.pool] += launch.count;
+        launch_counts[launch.node_type] += launch.count;
     }
     let unplaced = |index: usize, count: u64, shape: Option<&Shape>| Unplaced {
         index,
         count,
-        why: shape.map(|shape| reasons_by_offering(input, &launch_counts, shape)).unwrap_or_default(),
+        reasons: shape.map(|shape| reasons_by_offering(input, &launch_counts, shape)).unwrap_or_default(),
     };
 
     for infeasible in &ray_decision.infeasible_requests {
@@ -83,7 +83,7 @@ fn launches(ray_decision: &ray::Decision) -> Vec<Launch> {
     // Count every launch toward the minimum at first, and then move those with demand to their cause.
     let mut counts: BTreeMap<(usize, LaunchCause), u64> = BTreeMap::new();
     for launch in &ray_decision.launches {
-        counts.insert((launch.pool, LaunchCause::Min), launch.count);
+        counts.insert((launch.node_type, LaunchCause::Min), launch.count);
     }
     for (offering, cause) in causes_by_node.into_values() {
         // Ray can place demand on a new node that it also terminates. Such a node is not among the launches.
@@ -103,20 +103,24 @@ fn launches(ray_decision: &ray::Decision) -> Vec<Launch> {
 }
 
 /// Ray's terminations of existing machines, each at most once.
-fn removals(input: &Problem, ray_decision: &ray::Decision) -> Vec<Removal> {
+fn removals(input: &ScalingInput, ray_decision: &ray::Decision) -> Vec<Removal> {
     let mut removals: Vec<Removal> = Vec::new();
     for termination in &ray_decision.terminations {
         let Some(machine) = termination.instance.map(MachineIx) else { continue };
         let cause = match termination.cause {
-            ray::Cause::Idle { .. } if termination.state == Some(ray::State::Running) => EndCause::Idle,
+            ray::TerminationCause::Idle { .. }
+                if termination.status == Some(ray::InstanceStatus::Running) =>
+            {
+                RemovalCause::Idle
+            }
             // A machine that is terminated as idle, but is not running, is still starting.
-            ray::Cause::Idle { .. } => EndCause::PendingIdle,
-            ray::Cause::MaxNodesPerPool { .. } => EndCause::MaxPerPool,
-            ray::Cause::MaxNodes { .. } => EndCause::MaxTotal,
-            ray::Cause::Outdated => {
+            ray::TerminationCause::Idle { .. } => RemovalCause::PendingIdle,
+            ray::TerminationCause::MaxNodesPerPool { .. } => RemovalCause::MaxPerPool,
+            ray::TerminationCause::MaxNodes { .. } => RemovalCause::MaxTotal,
+            ray::TerminationCause::Outdated => {
                 let offering = &input.machines[machine].offering;
                 let is_listed = input.offerings.iter().any(|state| state.offering.id == *offering);
-                if is_listed { EndCause::Outdated } else { EndCause::PoolGone }
+                if is_listed { RemovalCause::Outdated } else { RemovalCause::PoolGone }
             }
         };
         if !removals.iter().any(|removal| removal.machine == machine) {
@@ -128,17 +132,17 @@ fn removals(input: &Problem, ray_decision: &ray::Decision) -> Vec<Removal> {
 
 /// For each machine that is not removed, the reason to keep it.
 fn keep_reasons(
-    input: &Problem,
+    input: &ScalingInput,
     ray_input: &ray::Input<'_>,
     ray_decision: &ray::Decision,
     removals: &[Removal],
-) -> Vec<(MachineIx, Keep)> {
-    let mut needs: BTreeMap<usize, Keep> = BTreeMap::new();
+) -> Vec<(MachineIx, KeepReason)> {
+    let mut needs: BTreeMap<usize, KeepReason> = BTreeMap::new();
     for placed in &ray_decision.placed {
         if let ray::NodeRef::Instance(machine) = placed.node {
             let need = match placed.demand {
-                ray::Demand::Constraint(_) => Keep::NeededByFloor,
-                ray::Demand::Request(_) | ray::Demand::Gang(_) => Keep::NeededByDemand,
+                ray::Demand::Constraint(_) => KeepReason::NeededByFloor,
+                ray::Demand::Request(_) | ray::Demand::Gang(_) => KeepReason::NeededByDemand,
             };
             needs.entry(machine).or_insert(need);
         }
@@ -157,37 +161,37 @@ fn keep_reasons(
 }
 
 /// Why Ray keeps a machine. `need` is the reason that follows from the first demand on the machine, if it has any.
-fn keep_reason(ray_input: &ray::Input<'_>, machine: &Machine, need: Option<Keep>) -> Keep {
+fn keep_reason(ray_input: &ray::Input<'_>, machine: &Machine, need: Option<KeepReason>) -> KeepReason {
     if machine.kind == NodeKind::Head {
-        return Keep::Head;
+        return KeepReason::Head;
     }
-    if matches!(machine.stage, Stage::DrainRequested | Stage::Draining | Stage::Ending) {
-        return Keep::Leaving;
+    if matches!(machine.stage, Stage::DrainRequested | Stage::Draining | Stage::Terminating) {
+        return KeepReason::ShuttingDown;
     }
-    if machine.stage.is_coming() {
-        return need.unwrap_or(Keep::Coming);
+    if machine.stage.is_starting() {
+        return need.unwrap_or(KeepReason::Starting);
     }
-    if machine.up.as_ref().is_some_and(|node| node.busy) {
-        return Keep::Busy;
+    if machine.node.as_ref().is_some_and(|node| node.busy) {
+        return KeepReason::Busy;
     }
     if let Some(need) = need {
         return need;
     }
-    let Some(node) = &machine.up else { return Keep::Protected };
+    let Some(node) = &machine.node else { return KeepReason::Protected };
 
-    let node_type = ray_input.pools.iter().find(|node_type| node_type.name == machine.offering.as_str());
+    let node_type = ray_input.node_types.iter().find(|node_type| node_type.name == machine.offering.as_str());
     match node_type.and_then(|node_type| node_type.idle_timeout_s).or(ray_input.idle_timeout_s) {
-        None => Keep::NoTimeout,
+        None => KeepReason::NoTimeout,
         // Ray keeps a node beyond its timeout only for `min_workers`.
-        Some(timeout_s) if to_seconds(node.idle) > timeout_s => Keep::Min,
-        Some(_) => Keep::NotIdleLongEnough,
+        Some(timeout_s) if to_seconds(node.idle) > timeout_s => KeepReason::Min,
+        Some(_) => KeepReason::NotIdleLongEnough,
     }
 }
 
 /// Replaces the index in a fault with a name that users recognize.
-fn convert_fault(input: &Problem, fault: &ray::Fault) -> Fault {
+fn convert_fault(input: &ScalingInput, fault: &ray::Fault) -> Fault {
     let record = match fault.record {
-        ray::Record::Pool(index) => {
+        ray::Record::NodeType(index) => {
             input.offerings.get(index).map(|state| alloc::format!("pool {}", state.offering.id))
         }
         ray::Record::Instance(index) => input.machines.get(index).map(|machine| machine.instance.to_string()),
@@ -201,8 +205,8 @@ fn convert_fault(input: &Problem, fault: &ray::Fault) -> Fault {
     };
     let kind = match fault.code {
         ray::FaultCode::MinAboveMax => FaultKind::MinAboveMax,
-        ray::FaultCode::PoolUnknown => FaultKind::UnknownPool,
-        ray::FaultCode::UsedOutOfRange => FaultKind::AvailableAboveTotal,
+        ray::FaultCode::NodeTypeUnknown => FaultKind::UnknownPool,
+        ray::FaultCode::UtilizationOutOfRange => FaultKind::AvailableAboveTotal,
         ray::FaultCode::AmountInvalid => FaultKind::NegativeAmount,
         ray::FaultCode::ConstraintsTooMany | ray::FaultCode::LabelConflict => FaultKind::Contradiction,
     };

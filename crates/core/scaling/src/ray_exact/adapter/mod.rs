@@ -11,7 +11,7 @@ mod explain;
 mod from_ray;
 mod to_ray;
 
-use crate::ray::problem::{Decision, Problem};
+use crate::ray::types::{Decision, ScalingInput};
 use crate::ray_exact;
 pub(crate) use to_ray::{GangLabels, to_ray_input};
 
@@ -19,7 +19,7 @@ pub(crate) use to_ray::{GangLabels, to_ray_input};
 ///
 /// There is one difference, in the timeout for unneeded starting machines, which is off by default. Ray has a timer for
 /// each machine. Here, each offering has one, which starts when the first of its starting machines becomes unneeded.
-pub fn decide(input: &Problem) -> Decision {
+pub fn decide(input: &ScalingInput) -> Decision {
     let gang_labels = GangLabels::new(input);
     let ray_input = to_ray_input(input, &gang_labels);
     let (ray_decision, memory) = ray_exact::decide(&ray_input, &to_ray::to_ray_memory(input));

@@ -2,7 +2,7 @@
 //! terms. An offering becomes a node type, a machine an instance, and all `request_resources` calls one constraint.
 
 use crate::fleet::Stage;
-use crate::ray::problem::{Machine, OfferingOption, Problem};
+use crate::ray::types::{Machine, OfferingState, ScalingInput};
 use crate::ray_exact as ray;
 use alloc::collections::BTreeMap;
 use alloc::string::{String, ToString};
@@ -19,16 +19,16 @@ const NOW_S: f64 = 1e9;
 pub(crate) struct GangLabels(Vec<String>);
 
 impl GangLabels {
-    pub(crate) fn new(input: &Problem) -> Self {
+    pub(crate) fn new(input: &ScalingInput) -> Self {
         Self(input.gangs.iter().map(|gang| alloc::format!("_PG_{}", gang.id)).collect())
     }
 }
 
 /// Converts the input. Offerings, machines, tasks and gangs keep their indices.
-pub(crate) fn to_ray_input<'a>(input: &'a Problem, gang_labels: &'a GangLabels) -> ray::Input<'a> {
+pub(crate) fn to_ray_input<'a>(input: &'a ScalingInput, gang_labels: &'a GangLabels) -> ray::Input<'a> {
     ray::Input {
-        pools: input.offerings.iter().map(to_node_type).collect(),
-        head_pool: input.head_pool.as_ref().map_or("", |id| id.as_str()),
+        node_types: input.offerings.iter().map(to_node_type).collect(),
+        head_node_type: input.head_offering.as_ref().map_or("", |id| id.as_str()),
         max_nodes: input.max_machines,
         idle_timeout_s: input.idle_timeout.map(to_seconds),
         pending_idle: input
@@ -43,20 +43,20 @@ pub(crate) fn to_ray_input<'a>(input: &'a Problem, gang_labels: &'a GangLabels) 
         gangs: input.gangs.iter().zip(&gang_labels.0).map(|(gang, label)| to_gang(gang, label)).collect(),
         constraint: input.floors.iter().flat_map(|floor| floor.tasks.iter().map(task_to_request)).collect(),
         availabilities: scores_by_node_type(input, |state| state.availability),
-        recoverable_availabilities: scores_by_node_type(input, |state| state.recoverable),
+        recoverable_availabilities: scores_by_node_type(input, |state| state.recoverable_availability),
     }
 }
 
 /// Builds Ray's timers for unneeded starting machines. All starting machines of an offering get the offering's timer.
 #[allow(clippy::float_arithmetic, reason = "Ray counts in float seconds")]
-pub(super) fn to_ray_memory(input: &Problem) -> ray::Memory {
+pub(super) fn to_ray_memory(input: &ScalingInput) -> ray::Memory {
     let mut unneeded_since_s = BTreeMap::new();
     for state in &input.offerings {
         let Some(unneeded_for) = state.pending_unneeded else { continue };
         let starting_count = input
             .machines
             .iter()
-            .filter(|machine| machine.offering == state.offering.id && machine.stage.is_coming())
+            .filter(|machine| machine.offering == state.offering.id && machine.stage.is_starting())
             .count();
         let timers = alloc::vec![NOW_S - to_seconds(unneeded_for); starting_count];
         unneeded_since_s.insert(state.offering.id.to_string(), timers);
@@ -64,11 +64,11 @@ pub(super) fn to_ray_memory(input: &Problem) -> ray::Memory {
     ray::Memory { unneeded_since_s }
 }
 
-fn scores_by_node_type(input: &Problem, score: fn(&OfferingOption) -> Quantity) -> Vec<(&str, f64)> {
+fn scores_by_node_type(input: &ScalingInput, score: fn(&OfferingState) -> Quantity) -> Vec<(&str, f64)> {
     input.offerings.iter().map(|state| (state.offering.id.as_str(), score(state).to_f64())).collect()
 }
 
-fn to_node_type(state: &OfferingOption) -> ray::NodeType<'_> {
+fn to_node_type(state: &OfferingState) -> ray::NodeType<'_> {
     let offering = &state.offering;
     ray::NodeType {
         name: offering.id.as_str(),
@@ -82,7 +82,7 @@ fn to_node_type(state: &OfferingOption) -> ray::NodeType<'_> {
     }
 }
 
-fn to_instance<'a>(input: &'a Problem, machine: &'a Machine) -> ray::Instance<'a> {
+fn to_instance<'a>(input: &'a ScalingInput, machine: &'a Machine) -> ray::Instance<'a> {
     // The input only says whether a machine is outdated. So it gets its offering's hash, or one that matches none.
     let current_hash = input
         .offerings
@@ -91,12 +91,12 @@ fn to_instance<'a>(input: &'a Problem, machine: &'a Machine) -> ray::Instance<'a
         .map_or("", |state| state.offering.launch_hash.as_str());
 
     ray::Instance {
-        pool: machine.offering.as_str(),
-        state: to_instance_status(machine.stage),
-        kind: if machine.kind == NodeKind::Head { ray::Kind::Head } else { ray::Kind::Worker },
+        node_type: machine.offering.as_str(),
+        status: to_instance_status(machine.stage),
+        kind: if machine.kind == NodeKind::Head { ray::NodeKind::Head } else { ray::NodeKind::Worker },
         launch_config_hash: if machine.outdated { "outdated" } else { current_hash },
-        has_ray_node_id: machine.up.is_some(),
-        node: machine.up.as_ref().map(|node| ray::Node {
+        has_ray_node_id: machine.node.is_some(),
+        node: machine.node.as_ref().map(|node| ray::Node {
             idle_ms: i64::try_from(node.idle.0).unwrap_or(i64::MAX),
             total: to_amounts(&node.total),
             available: to_amounts(&node.available),
@@ -107,15 +107,15 @@ fn to_instance<'a>(input: &'a Problem, machine: &'a Machine) -> ray::Instance<'a
     }
 }
 
-const fn to_instance_status(stage: Stage) -> ray::State {
+const fn to_instance_status(stage: Stage) -> ray::InstanceStatus {
     match stage {
-        Stage::Queued => ray::State::Queued,
-        Stage::Requested => ray::State::Requested,
-        Stage::Allocated => ray::State::Allocated,
-        Stage::Installing | Stage::Settling => ray::State::Installing,
-        Stage::Up => ray::State::Running,
-        Stage::DrainRequested => ray::State::StopRequested,
-        Stage::Draining | Stage::Ending => ray::State::Other,
+        Stage::Queued => ray::InstanceStatus::Queued,
+        Stage::Requested => ray::InstanceStatus::Requested,
+        Stage::Allocated => ray::InstanceStatus::Allocated,
+        Stage::Installing | Stage::Settling => ray::InstanceStatus::Installing,
+        Stage::Running => ray::InstanceStatus::Running,
+        Stage::DrainRequested => ray::InstanceStatus::StopRequested,
+        Stage::Draining | Stage::Terminating => ray::InstanceStatus::Other,
     }
 }
 
@@ -126,8 +126,8 @@ fn task_to_request(task: &Task) -> ray::Request<'_> {
 fn to_gang<'a>(gang: &'a Gang, label: &'a str) -> ray::Gang<'a> {
     // Ray's autoscaler knows only the strict strategies.
     let constraints = match gang.strategy {
-        Strategy::StrictPack => alloc::vec![ray::Placement::Affinity(label, "")],
-        Strategy::StrictSpread => alloc::vec![ray::Placement::AntiAffinity(label, "")],
+        Strategy::StrictPack => alloc::vec![ray::PlacementConstraint::Affinity(label, "")],
+        Strategy::StrictSpread => alloc::vec![ray::PlacementConstraint::AntiAffinity(label, "")],
         Strategy::Pack | Strategy::Spread => Vec::new(),
     };
     let bundles =
@@ -135,7 +135,11 @@ fn to_gang<'a>(gang: &'a Gang, label: &'a str) -> ray::Gang<'a> {
     ray::Gang { bundles: bundles.collect(), in_requests_field: true }
 }
 
-fn to_request<'a>(shape: &'a Shape, count: u64, placement: Vec<ray::Placement<'a>>) -> ray::Request<'a> {
+fn to_request<'a>(
+    shape: &'a Shape,
+    count: u64,
+    placement: Vec<ray::PlacementConstraint<'a>>,
+) -> ray::Request<'a> {
     ray::Request {
         resources: to_amounts(&shape.resources),
         count,
@@ -148,8 +152,8 @@ fn to_selector(selector: &Selector) -> ray::Selector<'_> {
     selector.0.iter().map(to_label_constraint).collect()
 }
 
-fn to_label_constraint(term: &Term) -> ray::Rule<'_> {
-    ray::Rule {
+fn to_label_constraint(term: &Term) -> ray::LabelConstraint<'_> {
+    ray::LabelConstraint {
         key: &term.key,
         operator: match term.operator {
             Operator::In => ray::Operator::In,

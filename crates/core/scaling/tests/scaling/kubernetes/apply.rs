@@ -4,8 +4,8 @@ use super::fixture::World;
 use ostler_model::OfferingIx;
 use ostler_scaling::decision::Unfit;
 use ostler_scaling::fleet::MachineIx;
-use ostler_scaling::kubernetes::problem::{Decision, Place};
-use ostler_scaling::kubernetes::scheduler::ledger::Ledger;
+use ostler_scaling::kubernetes::scheduler::cluster::SimulatedCluster;
+use ostler_scaling::kubernetes::types::{Decision, PlannedNode};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write;
 
@@ -27,7 +27,7 @@ pub(crate) fn text(world: &World, decision: &Decision) -> String {
     for removal in &decision.removals {
         writeln!(out, "remove {} as {}", name(removal.machine), word(&removal.cause)).unwrap();
     }
-    for &machine in &decision.stays {
+    for &machine in &decision.cancelled_drains {
         writeln!(out, "{} is to stay", name(machine)).unwrap();
     }
     let leaves: BTreeSet<MachineIx> = decision.removals.iter().map(|removal| removal.machine).collect();
@@ -37,22 +37,22 @@ pub(crate) fn text(world: &World, decision: &Decision) -> String {
     }
     for (place, count) in places(decision) {
         let place = match place {
-            Place::Machine(machine) => name(machine).to_string(),
-            Place::New(of, nth) => format!("new {} {nth}", pool(of)),
+            PlannedNode::Machine(machine) => name(machine).to_string(),
+            PlannedNode::New(of, nth) => format!("new {} {nth}", pool(of)),
         };
         writeln!(out, "{count} pods to {place}").unwrap();
     }
     for unplaced in &decision.unplaced {
         let app = &world.cluster.specs[unplaced.spec].labels["app"];
         writeln!(out, "no place for {} of {app}", unplaced.count).unwrap();
-        for (pool, why) in &unplaced.why {
+        for (pool, why) in &unplaced.reasons {
             writeln!(out, "  {pool}: {}", word(why)).unwrap();
         }
     }
     for answer in &decision.requests {
         writeln!(out, "request: {}", word(answer)).unwrap();
     }
-    for (place, count) in &decision.headroom_short {
+    for (place, count) in &decision.missing_headroom {
         writeln!(out, "headroom {place} lacks {count}").unwrap();
     }
     out
@@ -63,7 +63,7 @@ fn word<T: serde::Serialize>(value: &T) -> String {
     serde_json::to_string(value).expect("words can be written").replace(['"', '{', '}'], "").replace(':', " ")
 }
 
-fn places(decision: &Decision) -> BTreeMap<Place, usize> {
+fn places(decision: &Decision) -> BTreeMap<PlannedNode, usize> {
     let mut places = BTreeMap::new();
     decision.placed.iter().for_each(|&(_, place)| *places.entry(place).or_default() += 1);
     places
@@ -78,14 +78,14 @@ pub(crate) fn apply(world: &World, decision: &Decision) -> World {
         format!("new-{}-{}", world.offerings[pool].id, 100 + made).into()
     };
     let (cluster, machines) = ostler_kube_sim::apply(&world.problem(), decision, name);
-    World { cluster, machines, made, turn: decision.turn.clone(), ..world.clone() }
+    World { cluster, machines, made, turn: decision.scan_cursor.clone(), ..world.clone() }
 }
 
 /// Why the judge does not allow a pod where it is, all others where they are.
 pub(crate) fn why_not(world: &World, name: &str) -> Option<Unfit> {
-    let mut ledger = Ledger::new(&world.cluster, &world.policy);
+    let mut ledger = SimulatedCluster::new(&world.cluster, &world.policy);
     let pod = world.cluster.pods.iter().find(|pod| &*pod.name == name).expect("the pod is there");
-    let node = pod.node.as_ref().and_then(|node| ledger.node(node.as_str()))?;
+    let node = pod.node.as_ref().and_then(|node| ledger.node_by_name(node.as_str()))?;
     assert!(ledger.unplace(pod.spec, node), "{} is on its node", pod.name);
-    ledger.fit(pod.spec, node).err()
+    ledger.check_fit(pod.spec, node).err()
 }

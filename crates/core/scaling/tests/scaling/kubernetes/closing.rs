@@ -3,7 +3,7 @@
 use super::apply::text;
 use super::fixture::World;
 use ostler_scaling::kubernetes::decide;
-use ostler_scaling::kubernetes::problem::Problem;
+use ostler_scaling::kubernetes::types::ScalingInput;
 
 /// The name and the number of taints of each closed node.
 fn closed(world: &World) -> Vec<(&str, usize)> {
@@ -71,7 +71,7 @@ fn pods_that_were_moved_in_vain_keep_only_their_own_node() {
          pods 2 b cpu=1 mem=1 on=n2",
     );
     let mut problem = world.problem();
-    problem.machines[0].has_bounced_pods = true;
+    problem.machines[0].in_move_backoff = true;
     let decision = decide(&problem);
     assert_eq!(text(&world, &decision), "remove n3 as idle\nremove n2 as consolidated\nkeep n1: bounced\n");
 }
@@ -92,7 +92,7 @@ fn mixed(kind: &str) -> World {
 #[test]
 fn a_new_node_suits_the_mix_of_the_cluster_unless_its_pods_are_jobs() {
     let launched = |world: World| {
-        let decision = decide(&Problem { is_growing: true, ..world.problem() });
+        let decision = decide(&ScalingInput { is_growing: true, ..world.problem() });
         world.offerings[decision.launches[0].offering].id.to_string()
     };
     assert_eq!([launched(mixed("")), launched(mixed("job"))], ["large", "lean"]);

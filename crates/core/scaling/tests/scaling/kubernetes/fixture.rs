@@ -12,12 +12,14 @@
 
 use super::fixture_attributes::{Words, ago, cause, label_key, node, of_app, price, spec, taint};
 use ostler_model::kube::{
-    Budget, Cluster, Daemon, DrainBudget, DrainReason, Eviction, Expander, HOSTNAME, Headroom, KubePolicy,
-    Owner, Pod, PoolHeadroom, ProvisioningRequest, Share, WhilePending,
+    Cluster, DaemonSetTemplate, DisruptionBudget, DrainBudget, DrainReason, Eviction, Expander, HOSTNAME,
+    Headroom, KubePolicy, NodeAllowance, Owner, Pod, PoolHeadroom, ProvisioningRequest, WhilePending,
 };
-use ostler_model::{ChangeIx, EndCause, Millis, Pool, PoolKind, Price, SpecIx, Timestamp};
+use ostler_model::{ChangeIx, Millis, Pool, PoolKind, Price, RemovalCause, SpecIx, Timestamp};
 use ostler_scaling::fleet::Stage;
-use ostler_scaling::kubernetes::problem::{Keep, Machine, OfferingOption, Problem, Turn, WORK};
+use ostler_scaling::kubernetes::types::{
+    KeepReason, Machine, OfferingOption, ScalingInput, ScanCursor, WORK_LIMIT,
+};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
@@ -35,19 +37,25 @@ pub(crate) struct World {
     pub(crate) quiet_until: Option<Timestamp>,
     /// Looks at nodes in one plan, and where the turn is.
     pub(crate) work: Option<u64>,
-    pub(crate) turn: Turn,
+    pub(crate) turn: ScanCursor,
     /// Machines that came since it was read.
     pub(crate) made: usize,
 }
 
 impl World {
-    pub(crate) fn problem(&self) -> Problem<'_> {
-        Problem {
+    pub(crate) fn problem(&self) -> ScalingInput<'_> {
+        ScalingInput {
             max_machines: self.max_machines,
-            quiet_until: self.quiet_until,
-            work: self.work.unwrap_or(WORK),
-            turn: self.turn.clone(),
-            ..Problem::new(NOW, &self.cluster, &self.policy, self.offerings.clone(), self.machines.clone())
+            cooldown_until: self.quiet_until,
+            work_limit: self.work.unwrap_or(WORK_LIMIT),
+            scan_cursor: self.turn.clone(),
+            ..ScalingInput::new(
+                NOW,
+                &self.cluster,
+                &self.policy,
+                self.offerings.clone(),
+                self.machines.clone(),
+            )
         }
     }
 
@@ -93,13 +101,13 @@ impl World {
                 kind: if words.text("group").is_some() { PoolKind::Listed } else { PoolKind::Plain },
                 max: words.number("groupmax"),
                 priority: words.number("priority").unwrap_or(0),
-                ..Pool::named(words.text("group").unwrap_or(name))
+                ..Pool::from_name(words.text("group").unwrap_or(name))
             }
             .into(),
             unavailable: words.has("closed") || words.has("gone"),
             recently_failed: words.has("doubtful"),
             is_too_small: false,
-            gone: words.has("gone"),
+            removed_from_config: words.has("gone"),
         });
     }
 
@@ -111,19 +119,19 @@ impl World {
         let stage = match () {
             () if coming => Stage::Allocated,
             () if words.text("leaving").is_some() || words.has("leaving") => Stage::Draining,
-            () if words.has("ending") => Stage::Ending,
-            () => Stage::Up,
+            () if words.has("ending") => Stage::Terminating,
+            () => Stage::Running,
         };
         let mut machine = Machine::new(name.into(), Some(place.into()), stage, None, option.price);
-        machine.leaving_for = words.text("leaving").map(cause);
-        if option.gone {
-            machine.renewal = Some(EndCause::PoolGone);
+        machine.drain_cause = words.text("leaving").map(cause);
+        if option.removed_from_config {
+            machine.forced_replacement = Some(RemovalCause::PoolGone);
         } else if words.has("outdated") {
-            machine.renewal = Some(EndCause::Outdated);
+            machine.forced_replacement = Some(RemovalCause::Outdated);
         }
-        machine.new_in = words.has("replaces").then_some(ChangeIx(0));
-        machine.old_in = words.has("replaced").then_some(ChangeIx(0));
-        machine.keep = words.has("failed").then_some(Keep::DrainFailed);
+        machine.launched_by = words.has("replaces").then_some(ChangeIx(0));
+        machine.replaced_by = words.has("replaced").then_some(ChangeIx(0));
+        machine.keep_reason = words.has("failed").then_some(KeepReason::DrainFailed);
         machine.unneeded_since = words.number("unneeded").map(ago);
         // One that is booting has a node already, which is not ready.
         if !words.has("coming") {
@@ -131,7 +139,7 @@ impl World {
             node.id = name.into();
             node.labels.insert(HOSTNAME.into(), name.into());
             node.unschedulable = words.has("cordoned");
-            node.draining = stage.is_leaving();
+            node.draining = stage.is_draining();
             node.held = words.has("held").then(|| "told to".into());
             // Its kubelet is ready sooner if it is only a taint that holds it back.
             node.ready = !words.has("booting") || words.text("taint").is_some();
@@ -149,7 +157,7 @@ impl World {
 
     /// A node of nobody's pool.
     fn foreign(&mut self, name: &str, words: &Words<'_>) {
-        let mut machine = Machine::new(name.into(), None, Stage::Up, None, Price(0));
+        let mut machine = Machine::new(name.into(), None, Stage::Running, None, Price(0));
         machine.node = Some(self.cluster.nodes.len());
         let mut node = node(name, words);
         node.labels.insert(HOSTNAME.into(), name.into());
@@ -197,12 +205,12 @@ impl World {
 
     fn daemon(&mut self, name: &str, words: &Words<'_>) {
         let spec = self.spec(name, words);
-        self.cluster.daemons.push(Daemon { name: name.into(), spec });
+        self.cluster.daemon_sets.push(DaemonSetTemplate { name: name.into(), spec });
     }
 
     /// `budget web allowed=0`: of the pods of that app.
     fn budget(&mut self, app: &str, words: &Words<'_>) {
-        self.cluster.budgets.push(Budget {
+        self.cluster.budgets.push(DisruptionBudget {
             always_allows_unhealthy: false,
             namespace: "default".into(),
             name: app.into(),
@@ -257,7 +265,7 @@ impl World {
                 "drains" => policy.budgets.push(DrainBudget {
                     within: None,
                     labels: Default::default(),
-                    nodes: Share::Count(number()),
+                    nodes: NodeAllowance::Count(number()),
                     per: words.text("per").map(label_key),
                     reasons: words.text("for").map(reasons).unwrap_or_default(),
                     windows: Vec::new(),
@@ -265,7 +273,7 @@ impl World {
                 "percent" => policy.budgets.push(DrainBudget {
                     within: None,
                     labels: Default::default(),
-                    nodes: Share::Percent(number()),
+                    nodes: NodeAllowance::Percent(number()),
                     per: None,
                     reasons: BTreeSet::new(),
                     windows: Vec::new(),

@@ -3,10 +3,10 @@
 use super::fixture::NOW;
 use ostler_model::kube::{
     AffinityTerm, Field, HOSTNAME, HostPort, KubeNode, LabelSelector, NodeOperator, NodeRequirement,
-    NodeSelector, NodeSelectorTerm, PODS, PodSpec, Preference, Protocol, Spread, Taint, TaintEffect,
-    Toleration, VolumeNeed, ZONE,
+    NodeSelector, NodeSelectorTerm, PODS, PodSpec, Preference, Protocol, Taint, TaintEffect, Toleration,
+    TopologySpread, VolumeConstraint, ZONE,
 };
-use ostler_model::{EndCause, Labels, Millis, Price, Quantity, Resources, Timestamp};
+use ostler_model::{Labels, Millis, Price, Quantity, RemovalCause, Resources, Timestamp};
 use std::sync::Arc;
 
 /// The words of one line.
@@ -79,7 +79,7 @@ pub(crate) fn ago(seconds: u64) -> Timestamp {
     NOW - Millis::secs(seconds)
 }
 
-pub(crate) fn cause(text: &str) -> EndCause {
+pub(crate) fn cause(text: &str) -> RemovalCause {
     serde_json::from_str(&format!("{text:?}")).unwrap_or_else(|_| panic!("no cause {text}"))
 }
 
@@ -136,7 +136,7 @@ pub(crate) fn spec(app: &str, words: &Words<'_>) -> PodSpec {
         let mut next = || parts.next();
         let key = next().expect("spread=key:skew");
         let mut number = || next().map(|text| text.parse().expect("a number"));
-        Spread {
+        TopologySpread {
             topology: label_key(key),
             max_skew: number().expect("a skew"),
             min_domains: number().unwrap_or(0),
@@ -156,9 +156,9 @@ pub(crate) fn spec(app: &str, words: &Words<'_>) -> PodSpec {
         let (driver, name) = text.split_once('/').expect("volume=driver/name");
         let (driver, exclusive) = (driver.into(), false);
         match name.split_once('@') {
-            None => VolumeNeed::Unbound { claim: name.into(), driver, nodes: None, exclusive },
+            None => VolumeConstraint::Unbound { claim: name.into(), driver, nodes: None, exclusive },
             Some((name, zone)) => {
-                VolumeNeed::Bound { volume: name.into(), driver, nodes: Some(in_zone(zone)), exclusive }
+                VolumeConstraint::Bound { volume: name.into(), driver, nodes: Some(in_zone(zone)), exclusive }
             }
         }
     };
@@ -182,7 +182,7 @@ pub(crate) fn spec(app: &str, words: &Words<'_>) -> PodSpec {
         volumes: words.all("volume").map(volume).collect(),
         priority: words.number("priority").unwrap_or(0),
         scheduler: words.text("scheduler").unwrap_or("default-scheduler").into(),
-        unjudged: words.has("unjudged").then(|| "a device claim".into()),
+        unsupported: words.has("unjudged").then(|| "a device claim".into()),
         ..PodSpec::default()
     }
 }

@@ -3,7 +3,7 @@
 use super::apply::{apply, text};
 use super::fixture::World;
 use ostler_scaling::kubernetes::decide;
-use ostler_scaling::kubernetes::problem::Closed;
+use ostler_scaling::kubernetes::types::CloseReason;
 
 /// The pod of `old` fits on `busy`, but the scheduler prefers `spare`.
 fn beside_a_spare(old: &str, close: bool) -> World {
@@ -33,7 +33,7 @@ fn a_spare_node_is_closed_only_while_pods_move() {
     let closed: Vec<_> =
         decision.closed.iter().map(|&(one, why)| (&*world.machines[one].name, why)).collect();
     assert_decides(&world, "remove old");
-    assert_eq!(closed, [("spare", Closed::Spare { rank: 3 })]);
+    assert_eq!(closed, [("spare", CloseReason::Spare { rank: 3 })]);
 
     let next = decide(&apply(&world, &decision).problem());
     assert_eq!((next.launches, next.closed), (vec![], vec![]));

@@ -2,11 +2,11 @@
 
 use super::apply::{apply, why_not};
 use super::fixture::{NOW, World};
-use ostler_model::{EndCause, LaunchCause, NodeId, SpecIx};
+use ostler_model::{LaunchCause, NodeId, RemovalCause, SpecIx};
 use ostler_scaling::fleet::{MachineIx, Stage};
 use ostler_scaling::kubernetes::decide;
-use ostler_scaling::kubernetes::problem::{Decision, Machine, OfferingOption, Place};
-use ostler_scaling::kubernetes::scheduler::ledger::Ledger;
+use ostler_scaling::kubernetes::scheduler::cluster::SimulatedCluster;
+use ostler_scaling::kubernetes::types::{Decision, Machine, OfferingOption, PlannedNode};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Rounds after which a world is at rest: exchanges are one in a plan, and each takes two.
@@ -65,9 +65,9 @@ fn machines_have_one_fate(world: &World, decision: &Decision) {
         };
         let up = |machine: &MachineIx| {
             let machine = &world.machines[*machine];
-            machine.offering == Some(pool.into()) && machine.stage == Stage::Up && !lost(machine)
+            machine.offering == Some(pool.into()) && machine.stage == Stage::Running && !lost(machine)
         };
-        let goes = |cause: EndCause| cause != EndCause::Outdated;
+        let goes = |cause: RemovalCause| cause != RemovalCause::Outdated;
         let leaves = decision.removals.iter().filter(|one| goes(one.cause) && up(&one.machine)).count();
         let all = (0..world.machines.len()).map(MachineIx).filter(up).count();
         let minimums: u64 = world.offerings.iter().map(|pool| u64::from(pool.min)).sum();
@@ -98,10 +98,10 @@ fn places_fit(world: &World, decision: &Decision) {
     let name = |pod: usize| &*world.cluster.pods[pod].name;
     for &(pod, place) in &decision.placed {
         let why = match place {
-            Place::Machine(machine) if world.machines[machine].stage == Stage::Up => {
+            PlannedNode::Machine(machine) if world.machines[machine].stage == Stage::Running => {
                 why_not(&early, name(pod)).and_then(|_| why_not(&late, name(pod)))
             }
-            Place::Machine(_) | Place::New(..) => why_not(&late, name(pod)),
+            PlannedNode::Machine(_) | PlannedNode::New(..) => why_not(&late, name(pod)),
         };
         assert_eq!(why, None, "{} at {place:?}", name(pod));
     }
@@ -125,28 +125,28 @@ fn nothing_that_fits_is_left(world: &World, decision: &Decision) {
     let machines = world.machines.iter().filter_map(|machine| machine.offering);
     machines.for_each(|pool| counts[pool] += 1);
     decision.launches.iter().for_each(|launch| counts[launch.offering] += launch.count);
-    let mut ledger = Ledger::new(&next.cluster, &next.policy);
+    let mut ledger = SimulatedCluster::new(&next.cluster, &next.policy);
     for left in &decision.unplaced {
         let app = &world.cluster.specs[left.spec].labels["app"];
-        for machine in next.machines.iter().filter(|machine| machine.stage == Stage::Up) {
+        for machine in next.machines.iter().filter(|machine| machine.stage == Stage::Running) {
             let at = machine.node.expect("what is up has a node");
-            let node = ledger.node(next.cluster.nodes[at].id.as_str()).expect("the node is there");
+            let node = ledger.node_by_name(next.cluster.nodes[at].id.as_str()).expect("the node is there");
             let takes = next.cluster.nodes[at].ready && ledger.fits(left.spec, node);
             assert!(!takes, "{app} is left and fits on {}", machine.name);
         }
         for (pool, option) in world.offerings.iter().enumerate() {
-            let mark = ledger.mark();
+            let mark = ledger.checkpoint();
             let node = ledger.add_node(&option.template);
             let can_be_had = !option.unavailable && has_room(world, &counts, pool);
             let takes = can_be_had && ledger.fits(left.spec, node);
-            ledger.back_to(mark);
+            ledger.revert(mark);
             assert!(!takes, "{app} is left and fits on one more of {}", option.id);
         }
     }
 }
 
 fn leaves(world: &World) -> bool {
-    world.machines.iter().any(|machine| machine.stage.is_leaving())
+    world.machines.iter().any(|machine| machine.stage.is_draining())
 }
 
 fn has_room(world: &World, counts: &[u64], offering: usize) -> bool {
@@ -162,17 +162,17 @@ fn has_room(world: &World, counts: &[u64], offering: usize) -> bool {
 
 /// With what was launched on its way, booting, or up and not yet used, nothing more is launched.
 fn nothing_is_bought_twice(world: &World, decision: &Decision) {
-    let ends = world.machines.iter().any(|machine| machine.stage > Stage::Up);
+    let ends = world.machines.iter().any(|machine| machine.stage > Stage::Running);
     // Of pods that keep each other away those may come first that were left, and they bring other machines.
     let left = !decision.unplaced.is_empty();
     let used: BTreeSet<&NodeId> = world.cluster.pods.iter().filter_map(|pod| pod.node.as_ref()).collect();
     // Nor does the scheduler choose among empty nodes as was thought.
     let choice = decision.placed.iter().any(|&(_, place)| match place {
-        Place::Machine(machine) => {
+        PlannedNode::Machine(machine) => {
             let node = world.machines[machine].node.map(|at| &world.cluster.nodes[at].id);
             node.is_some_and(|node| !used.contains(node))
         }
-        Place::New(..) => false,
+        PlannedNode::New(..) => false,
     });
     // A machine for room that is kept free is one more place over which pods must lie evenly.
     let headroom = decision.launches.iter().any(|launch| launch.cause == LaunchCause::Headroom);
@@ -180,8 +180,8 @@ fn nothing_is_bought_twice(world: &World, decision: &Decision) {
         return;
     }
     // The scheduler places at once what has a place on nodes that are up.
-    let (launches, seats) = (decision.launches.clone(), decision.seats.clone());
-    let up = apply(world, &Decision { launches, seats, ..only_up(world, decision) });
+    let (launches, seats) = (decision.launches.clone(), decision.planned_placements.clone());
+    let up = apply(world, &Decision { launches, planned_placements: seats, ..only_up(world, decision) });
     let bought: u64 = decision.launches.iter().map(|launch| launch.count).sum();
     let first = up.machines.len() - bought as usize;
     let nodes = up.cluster.nodes.len() - bought as usize;
@@ -205,7 +205,7 @@ fn nothing_is_bought_twice(world: &World, decision: &Decision) {
 
 /// What of the decision happens before any machine has come.
 fn only_up(world: &World, decision: &Decision) -> Decision {
-    let up = |place: &Place| matches!(place, Place::Machine(machine) if world.machines[*machine].stage == Stage::Up);
+    let up = |place: &PlannedNode| matches!(place, PlannedNode::Machine(machine) if world.machines[*machine].stage == Stage::Running);
     let placed = decision.placed.iter().copied().filter(|(_, place)| up(place)).collect();
     Decision { placed, ..Decision::default() }
 }
@@ -218,32 +218,32 @@ fn order_does_not_matter(world: &World, decision: &Decision) {
     let machine = |n: MachineIx| MachineIx(machines - 1 - n.0);
     let mut expected = decision.clone();
     expected.removals.iter_mut().for_each(|one| one.machine = machine(one.machine));
-    expected.stays = expected.stays.iter().map(|&n| machine(n)).collect();
+    expected.cancelled_drains = expected.cancelled_drains.iter().map(|&n| machine(n)).collect();
     expected.unneeded = expected.unneeded.iter().map(|&n| machine(n)).collect();
-    expected.used = expected.used.iter().map(|&n| machine(n)).collect();
+    expected.above_threshold = expected.above_threshold.iter().map(|&n| machine(n)).collect();
     expected.with_headroom = expected.with_headroom.iter().map(|&n| machine(n)).collect();
     expected.overdue.iter_mut().for_each(|one| one.machine = machine(one.machine));
     expected.overdue.sort_by_key(|one| one.machine);
     expected.overspend.iter_mut().for_each(|one| one.0 = machine(one.0));
     expected.waste.iter_mut().for_each(|one| one.0 = machine(one.0));
     expected.kept.iter_mut().for_each(|one| one.0 = machine(one.0));
-    let place = |place: Place| match place {
-        Place::Machine(n) => Place::Machine(machine(n)),
-        new @ Place::New(..) => new,
+    let place = |place: PlannedNode| match place {
+        PlannedNode::Machine(n) => PlannedNode::Machine(machine(n)),
+        new @ PlannedNode::New(..) => new,
     };
     expected.placed = expected.placed.iter().map(|&(pod, at)| (pods - 1 - pod, place(at))).collect();
-    expected.seats.iter_mut().for_each(|one| one.0 = place(one.0));
+    expected.planned_placements.iter_mut().for_each(|one| one.0 = place(one.0));
     expected.closed.iter_mut().for_each(|one| one.0 = machine(one.0));
-    expected.emptying.iter_mut().for_each(|one| *one = machine(*one));
-    expected.seats.sort();
+    expected.emptying_order.iter_mut().for_each(|one| *one = machine(*one));
+    expected.planned_placements.sort();
     expected.closed.sort();
     expected.moved = expected.moved.iter().map(|&(pod, at)| (pods - 1 - pod, machine(at))).collect();
     for one in &mut expected.replacements {
         one.remove.iter_mut().for_each(|old| *old = machine(*old));
     }
-    expected.stays.sort_unstable();
+    expected.cancelled_drains.sort_unstable();
     expected.unneeded.sort_unstable();
-    expected.used.sort_unstable();
+    expected.above_threshold.sort_unstable();
     expected.overspend.sort_by_key(|one| one.0);
     expected.waste.sort_by_key(|one| one.0);
     expected.kept.sort();
@@ -254,7 +254,7 @@ fn order_does_not_matter(world: &World, decision: &Decision) {
     let mut found = other;
     found.unplaced.iter_mut().for_each(|one| turn(&mut one.spec));
     // The specs of headroom follow those of the cluster.
-    found.proof.iter_mut().filter(|(spec, _)| spec.index() < specs).for_each(|(spec, _)| turn(spec));
+    found.dual_prices.iter_mut().filter(|(spec, _)| spec.index() < specs).for_each(|(spec, _)| turn(spec));
     assert_eq!(found, expected);
 }
 
@@ -263,7 +263,7 @@ fn turn(world: &World) -> World {
     let nodes = turned.cluster.nodes.len();
     turned.cluster.nodes.reverse();
     turned.cluster.pods.reverse();
-    turned.cluster.daemons.reverse();
+    turned.cluster.daemon_sets.reverse();
     turned.cluster.budgets.reverse();
     turned.machines.reverse();
     for machine in &mut turned.machines {
@@ -273,7 +273,7 @@ fn turn(world: &World) -> World {
     turned.cluster.specs.reverse();
     let turn = |spec: &mut SpecIx| *spec = SpecIx::from(specs - 1 - spec.index());
     turned.cluster.pods.iter_mut().for_each(|pod| turn(&mut pod.spec));
-    turned.cluster.daemons.iter_mut().for_each(|daemon| turn(&mut daemon.spec));
+    turned.cluster.daemon_sets.iter_mut().for_each(|daemon| turn(&mut daemon.spec));
     turned
         .cluster
         .requests
@@ -289,7 +289,7 @@ fn turn(world: &World) -> World {
 fn comes_to_rest(world: &World, decision: &Decision) {
     let (mut world, mut decision) = (apply(world, decision), decision.clone());
     let evicts = world.cluster.pods.iter().any(|pod| pod.nominated.is_some());
-    if evicts || world.machines.iter().any(|machine| machine.stage != Stage::Up) {
+    if evicts || world.machines.iter().any(|machine| machine.stage != Stage::Running) {
         return;
     }
     for _ in 0..ROUNDS {

@@ -2,9 +2,9 @@
 
 use super::check;
 use expect_test::expect;
-use ostler_model::Total;
+use ostler_model::LimitKind;
 use ostler_scaling::kubernetes::decide;
-use ostler_scaling::supply::Allowance;
+use ostler_scaling::limits::WeightedLimit;
 
 #[test]
 fn a_request_gets_all_of_its_nodes_or_none() {
@@ -30,7 +30,8 @@ fn a_request_above_a_spending_limit_gets_no_node() {
     );
     let launched = |left: i128| {
         let mut problem = world.problem();
-        problem.allowances = vec![Allowance { limit: Total::PerHour, left, each: [1, 1].into() }];
+        problem.allowances =
+            vec![WeightedLimit { limit: LimitKind::PerHour, remaining: left, per_machine: [1, 1].into() }];
         decide(&problem).launches.iter().map(|launch| launch.count).sum::<u64>()
     };
     assert_eq!((launched(3), launched(4)), (0, 4));

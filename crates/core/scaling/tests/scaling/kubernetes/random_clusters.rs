@@ -5,7 +5,7 @@ use super::fixture::World;
 use super::properties;
 use ostler_scaling::fleet::Stage;
 use ostler_scaling::kubernetes::decide;
-use ostler_scaling::kubernetes::scheduler::ledger::Ledger;
+use ostler_scaling::kubernetes::scheduler::cluster::SimulatedCluster;
 use ostler_testkit::Dice;
 use std::fmt::Write;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -99,7 +99,7 @@ fn is_a_world(lines: &[String]) -> bool {
         let there = |name: &str| {
             world.machines.iter().any(|machine| {
                 let node = machine.node.map(|at| &world.cluster.nodes[at]);
-                machine.stage != Stage::Ending && node.is_some_and(|node| node.id.as_str() == name)
+                machine.stage != Stage::Terminating && node.is_some_and(|node| node.id.as_str() == name)
             })
         };
         world.cluster.pods.iter().filter_map(|pod| pod.node.as_ref()).all(|node| there(node.as_str()))
@@ -259,12 +259,12 @@ fn place(dice: &mut Dice, lines: &mut Vec<String>, pods: Vec<String>) {
     let share = dice.below(4);
     let all: Vec<String> = pods.iter().map(|pod| format!("pods 1 {pod}")).collect();
     let world = World::of(&lines.iter().chain(&all).cloned().collect::<Vec<_>>().join("\n"));
-    let mut ledger = Ledger::new(&world.cluster, &world.policy);
+    let mut ledger = SimulatedCluster::new(&world.cluster, &world.policy);
     let nodes: Vec<_> = ledger.nodes().collect();
     let daemon = lines.iter().find_map(|line| line.strip_prefix("daemon ").map(ToString::to_string));
     for (&at, node) in nodes.iter().zip(&world.cluster.nodes) {
-        for spec in world.cluster.daemons.iter().map(|daemon| daemon.spec) {
-            if ledger.wants_daemon(spec, at) && ledger.fits(spec, at) {
+        for spec in world.cluster.daemon_sets.iter().map(|daemon| daemon.spec) {
+            if ledger.is_daemon_set_target(spec, at) && ledger.fits(spec, at) {
                 ledger.place(spec, at);
                 lines.push(format!("pods 1 {} of-node on={}", daemon.clone().unwrap_or_default(), node.id));
             }

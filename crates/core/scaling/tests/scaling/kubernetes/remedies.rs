@@ -3,10 +3,10 @@
 
 use super::fixture::World;
 use ostler_model::SpecIx;
-use ostler_model::kube::{Field, PodSpec, Toleration, VolumeNeed};
+use ostler_model::kube::{Field, PodSpec, Toleration, VolumeConstraint};
 use ostler_scaling::decision::Unfit;
 use ostler_scaling::kubernetes::decide;
-use ostler_scaling::kubernetes::problem::{Elsewhere, Keep, Remedy};
+use ostler_scaling::kubernetes::types::{KeepReason, NoPlaceReason, Remedy};
 use ostler_testkit::Dice;
 
 const PODS: usize = 500;
@@ -55,7 +55,7 @@ fn world(seed: u64) -> World {
     let mut world = World::of(&lines.join("\n"));
     let mut spec = world.cluster.specs[world.cluster.pods.last().unwrap().spec.index()].clone();
     if dice.below(8) == 0 {
-        spec.volumes.push(VolumeNeed::Missing { what: "claim data".into() });
+        spec.volumes.push(VolumeConstraint::Missing { what: "claim data".into() });
     }
     world.cluster.pods.last_mut().unwrap().spec = SpecIx::from(world.cluster.specs.len());
     world.cluster.specs.push(spec);
@@ -87,12 +87,12 @@ fn follow(world: &mut World, Remedy { offering, obstacles }: &Remedy) {
                 spec.soft_anti_affinity = std::mem::take(&mut spec.anti_affinity);
             }
             Unfit::VolumeMissing { .. } => {
-                spec.volumes.retain(|one| !matches!(one, VolumeNeed::Missing { .. }))
+                spec.volumes.retain(|one| !matches!(one, VolumeConstraint::Missing { .. }))
             }
             Unfit::VolumeLimit { .. } => drop(spec.volumes.remove(0)),
             Unfit::VolumePlace { .. } => {
                 for volume in &mut spec.volumes {
-                    if let VolumeNeed::Bound { nodes: Some(nodes), .. } = volume {
+                    if let VolumeConstraint::Bound { nodes: Some(nodes), .. } = volume {
                         let zones = &mut nodes.0[0].requirements[0];
                         let Field::Label(key) = &zones.field else { unreachable!() };
                         zones.values.push(pool.template.labels[key].clone());
@@ -144,13 +144,13 @@ fn a_toleration_is_advised_only_if_it_is_the_smallest_change_that_helps() {
 #[test]
 fn a_node_says_why_its_pod_cannot_move() {
     let cases = [
-        ("pods 1 web cpu=1 select.disk=ssd on=n1", "cpu=1 unsafe", Elsewhere::Unsuitable),
-        ("pods 1 web cpu=3 on=n1", "cpu=2 unsafe", Elsewhere::Full),
-        ("pods 3 web cpu=1 on=n1", "cpu=2 unsafe", Elsewhere::TakenByOthers),
-        ("pods 1 web cpu=1 apart=host:other on=n1", "cpu=1 unsafe", Elsewhere::Affinity),
-        ("pods 1 web cpu=1 volume=ebs/data@a on=n1", "cpu=1 unsafe", Elsewhere::Volume),
-        ("pods 1 web cpu=1 port=80 on=n1", "cpu=1 port=80 unsafe", Elsewhere::Port),
-        ("pods 1 web cpu=1 on=n1", "cpu=1 job age=5", Elsewhere::ShortLived),
+        ("pods 1 web cpu=1 select.disk=ssd on=n1", "cpu=1 unsafe", NoPlaceReason::Unsuitable),
+        ("pods 1 web cpu=3 on=n1", "cpu=2 unsafe", NoPlaceReason::Full),
+        ("pods 3 web cpu=1 on=n1", "cpu=2 unsafe", NoPlaceReason::TakenByOthers),
+        ("pods 1 web cpu=1 apart=host:other on=n1", "cpu=1 unsafe", NoPlaceReason::Affinity),
+        ("pods 1 web cpu=1 volume=ebs/data@a on=n1", "cpu=1 unsafe", NoPlaceReason::Volume),
+        ("pods 1 web cpu=1 port=80 on=n1", "cpu=1 port=80 unsafe", NoPlaceReason::Port),
+        ("pods 1 web cpu=1 on=n1", "cpu=1 job age=5", NoPlaceReason::ShortLived),
     ];
 
     for (own, other, expected) in cases {
@@ -165,7 +165,7 @@ fn a_node_says_why_its_pod_cannot_move() {
         ));
         let (_, keep) = decide(&world.problem()).kept.remove(0);
         assert!(
-            matches!(&keep, Keep::NoPlace { pod, why } if pod.starts_with("web") && *why == Some(expected)),
+            matches!(&keep, KeepReason::PodFitsNowhere { pod, why } if pod.starts_with("web") && *why == Some(expected)),
             "{own}: {keep:?}"
         );
     }

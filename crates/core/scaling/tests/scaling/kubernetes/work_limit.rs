@@ -4,7 +4,7 @@ use super::apply::apply;
 use super::fixture::World;
 use super::properties::hold;
 use ostler_scaling::kubernetes::decide;
-use ostler_scaling::kubernetes::problem::Keep;
+use ostler_scaling::kubernetes::types::KeepReason;
 use std::fmt::Write;
 
 /// Only one of 300 nodes can go: it goes in the first plan, since all are looked at.
@@ -21,7 +21,7 @@ fn every_candidate_is_looked_at() {
     let gone: Vec<&str> =
         decision.removals.iter().map(|removal| &*world.machines[removal.machine].name).collect();
     assert_eq!(gone, ["n290"]);
-    assert!(decision.kept.iter().all(|(_, keep)| *keep != Keep::NotLookedAt));
+    assert!(decision.kept.iter().all(|(_, keep)| *keep != KeepReason::NotExamined));
 }
 
 /// How many of so many full nodes a plan leaves unexamined with this much work. `cpu` is what the pods on each node ask for.
@@ -35,7 +35,7 @@ fn unexamined(nodes: u64, work: u64, cpu: impl Fn(u64) -> Vec<f64>) -> usize {
     }
     let decision = decide(&World::of(&text).problem());
     assert_eq!(decision.kept.len() as u64, nodes);
-    decision.kept.iter().filter(|(_, keep)| *keep == Keep::NotLookedAt).count()
+    decision.kept.iter().filter(|(_, keep)| *keep == KeepReason::NotExamined).count()
 }
 
 /// The nodes of `make bench-kubernetes-idle`. One step for each examines them all, so 10,000 are far within a plan.
@@ -73,7 +73,7 @@ fn hundreds(policy: &str, one: usize, its_pods: &str) -> String {
 fn first_to_go(mut world: World, plans: usize) -> Option<String> {
     for _ in 0..plans {
         let decision = decide(&world.problem());
-        let missed = decision.kept.iter().filter(|(_, keep)| *keep == Keep::NotLookedAt).count();
+        let missed = decision.kept.iter().filter(|(_, keep)| *keep == KeepReason::NotExamined).count();
         assert!(missed >= 250, "{missed} is less than the test is about");
         if let [gone] = &decision.removals[..] {
             return Some(world.machines[gone.machine].name.to_string());

@@ -3,11 +3,12 @@
 use ostler_kube_sim::nodes;
 use ostler_kube_sim::random::Random;
 use ostler_model::kube::{
-    self, ARCH, CAPACITY_TYPE, Daemon, INSTANCE_TYPE, KubeNode, NODE_POOL, Owner, Pod, PodSpec, ZONE,
+    self, ARCH, CAPACITY_TYPE, DaemonSetTemplate, INSTANCE_TYPE, KubeNode, NODE_POOL, Owner, Pod, PodSpec,
+    ZONE,
 };
 use ostler_model::{Labels, Millis, Offering, Pool, Price, Quantity, SpecIx, Timestamp, WorkloadState};
 use ostler_sim::kube::App;
-use ostler_sim::recorded::{History, Reading};
+use ostler_sim::recorded::{History, HistoryBuilder};
 use ostler_wire::changes::{Differ, Kind};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -84,11 +85,11 @@ impl Cluster {
         let offering = Offering {
             labels: usual.iter().chain(labels).map(|&(key, value)| (key.into(), value.into())).collect(),
             resources: resources.into_iter().map(|(name, amount)| (name, Quantity::units(amount))).collect(),
-            ..Offering::only_one_of(Pool::named(pool))
+            ..Offering::from_plain_pool(Pool::from_name(pool))
         };
 
         let template = KubeNode { labels: offering.labels.clone(), ..nodes::template(&offering) };
-        let node = nodes::named(template, &name(self.nodes.len()));
+        let node = nodes::with_name(template, &name(self.nodes.len()));
         self.nodes.push(Object([(second, Some(node))].into()));
         self.nodes.len() - 1
     }
@@ -113,12 +114,12 @@ impl Cluster {
             .flat_map(|node| node.0.keys())
             .chain(self.pods.iter().flat_map(|pod| pod.0.keys()));
         let mut differ = Differ::default();
-        let mut reading = Reading::new("prod".into(), Kind::Kubernetes);
+        let mut reading = HistoryBuilder::new("prod".into(), Kind::Kubernetes);
 
         for second in BTreeSet::from_iter(changes.copied().chain([DAY])) {
             let state =
                 WorkloadState { cluster: Some(Arc::new(self.at(second))), ..WorkloadState::default() };
-            reading.add(differ.observed(START + Millis::secs(second), &state));
+            reading.add(differ.diff_state(START + Millis::secs(second), &state));
         }
         reading.finish().expect("it has frames")
     }
@@ -127,7 +128,7 @@ impl Cluster {
         let mut cluster = kube::Cluster::default();
         let tolerations = vec![kube::Toleration { key: None, value: None, effect: None, compare: None }];
         cluster.specs.push(PodSpec { tolerations, ..App::new("agent", 0, 0, 0).spec });
-        cluster.daemons.push(Daemon { name: "default/agent".into(), spec: SpecIx(0) });
+        cluster.daemon_sets.push(DaemonSetTemplate { name: "default/agent".into(), spec: SpecIx(0) });
 
         let mut pods = Vec::from_iter(self.pods.iter().filter_map(|pod| pod.at(second)));
         for (n, node) in self.nodes.iter().enumerate().filter_map(|(n, node)| Some((n, node.at(second)?))) {

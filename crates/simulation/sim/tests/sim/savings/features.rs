@@ -3,7 +3,7 @@
 use super::cluster::{Cluster, GROUP, Object, ROOM, name};
 use ostler_model::kube::{
     ARCH, CAPACITY_TYPE, Field, HOSTNAME, INSTANCE_TYPE, KubeNode, NodeOperator, NodeRequirement,
-    NodeSelector, NodeSelectorTerm, Pod, PodSpec, Taint, TaintEffect, Toleration, VolumeNeed,
+    NodeSelector, NodeSelectorTerm, Pod, PodSpec, Taint, TaintEffect, Toleration, VolumeConstraint,
 };
 use ostler_sim::kube::App;
 
@@ -136,7 +136,8 @@ fn local_volume(cluster: &mut Cluster) {
         values: vec![name(node).into()],
     };
     let nodes = Some(NodeSelector(vec![NodeSelectorTerm { requirements: vec![on_host] }]));
-    let volume = VolumeNeed::Bound { volume: "data".into(), driver: "".into(), nodes, exclusive: false };
+    let volume =
+        VolumeConstraint::Bound { volume: "data".into(), driver: "".into(), nodes, exclusive: false };
 
     cluster.pod(at + 10, "database", Some(node), ROOM).change(at + 10, |(_, spec)| spec.volumes.push(volume));
 }

@@ -8,7 +8,7 @@ mod features;
 use cluster::{Cluster, DAY, price};
 use features::FEATURES;
 use ostler_savings::Restriction;
-use ostler_sim::recorded::{Detail, History, Outcome, PriceList, Sources, Trial, play};
+use ostler_sim::recorded::{Detail, History, Outcome, PriceList, ReplayCase, SavingsSources, replay};
 
 pub(crate) fn seeds(usual: u64) -> std::ops::Range<u64> {
     0..std::env::var("RECORDINGS").map_or(usual, |text| text.parse().expect("a number"))
@@ -16,13 +16,13 @@ pub(crate) fn seeds(usual: u64) -> std::ops::Range<u64> {
 
 /// The actual side and Ostler's, within all restrictions but `lifted`.
 fn compare(history: &History, lifted: Option<Restriction>) -> [Outcome; 2] {
-    let trial = Trial::as_recorded(history, PriceList { price: &price, catalogue: None });
+    let trial = ReplayCase::as_recorded(history, PriceList { price: &price, catalogue: None });
     let mut kept = trial.restrictions();
     kept.retain(|&one| Some(one) != lifted);
 
-    let mut played = play(&[trial.keeping(&kept)], Detail::Bill, &|_| {});
+    let mut played = replay(&[trial.restricted(&kept)], Detail::Bill, &|_| {});
     assert_eq!(played.fault, None);
-    [trial.actual(), played.outcomes.remove(0)]
+    [trial.actual_outcome(), played.outcomes.remove(0)]
 }
 
 fn mixed(seed: u64) -> (Cluster, Vec<&'static str>) {
@@ -97,7 +97,7 @@ fn spare_nodes_are_found() {
         let saving = actual.amount() - ostler.amount();
         shares.push(saving / one_node / (empty + spread) as f64);
 
-        let sources = Sources::of(&actual, &ostler);
+        let sources = SavingsSources::from_outcomes(&actual, &ostler);
         let nodes =
             [sources.idle_nodes, sources.tighter_packing, sources.other_types].map(|part| part / one_node);
         assert_eq!(ostler.caveat(&actual, &history), None, "{seed}");

@@ -10,7 +10,7 @@ use crate::configuration::{
     CallLimits, Configuration, KubeConnection, KubeRayConfig, OfferingConfig, Overrides, ProviderConfig,
     RayConfig, WorkloadConfig, WorkloadKind,
 };
-use crate::ray::prices::Prices;
+use crate::ray::prices::NodeTypePrices;
 use crate::ray::{self, cluster_file, options};
 use crate::reader::cursor::Cursor;
 use crate::reader::diagnostic::{Code, Diagnostics};
@@ -174,7 +174,7 @@ fn build_configuration(
         .collect();
 
     // Prices from the annotation take precedence over list prices, and those over estimates.
-    let mut prices = Prices::default();
+    let mut prices = NodeTypePrices::default();
     for group in groups.iter().filter(|group| group.selects_spot()) {
         prices.spot.insert(group.group_name.as_str().into());
     }
@@ -196,11 +196,11 @@ fn build_configuration(
             kind: WorkloadKind::Ray(connection),
             policy,
             offerings,
-            expansion: Expansion::of_ray(prices),
+            expansion: Expansion::with_ray_prices(prices),
         }],
         providers: BTreeMap::from([(PROVIDER.into(), ProviderConfig::KubeRay(provider))]),
         call_limits: BTreeMap::from([(PROVIDER.into(), call_limits)]),
-        chosen_sites: [].into(),
+        providers_with_custom_site: [].into(),
         store: service::resolve_store(Settings::read(&defaults), file, &cluster.metadata.name),
         api: service::resolve_api(Settings::read(&defaults), &defaults),
         deadlines: Settings::read(&defaults),
@@ -290,7 +290,7 @@ fn worker_offering(id: &WorkloadId, group: &Group, file: &SourceFile<'_>) -> Opt
         min: min.min(max),
         max,
         resources,
-        ..Offering::only_one_of(Pool {
+        ..Offering::from_plain_pool(Pool {
             idle_timeout: group.idle_timeout_seconds.map(Millis::secs),
             priority: group.priority,
             ..Pool::new(group.group_name.as_str().into(), id.clone(), PROVIDER.into())
@@ -299,5 +299,8 @@ fn worker_offering(id: &WorkloadId, group: &Group, file: &SourceFile<'_>) -> Opt
 }
 
 fn head_offering(id: &WorkloadId, resources: Resources) -> Offering {
-    Offering { resources, ..Offering::only_one_of(Pool::new(HEAD_GROUP.into(), id.clone(), PROVIDER.into())) }
+    Offering {
+        resources,
+        ..Offering::from_plain_pool(Pool::new(HEAD_GROUP.into(), id.clone(), PROVIDER.into()))
+    }
 }

@@ -8,9 +8,9 @@ mod policy;
 mod pool;
 mod values;
 
-pub use values::{write_resources, write_span};
+pub use values::{format_duration, resources_to_json};
 
-use super::{flow, load_scenario};
+use super::{load_scenario, to_flow_yaml};
 use ostler_model::{Millis, Offering, Policy, WorkloadPolicy};
 use serde_json::{Map, Value as Json, json};
 use std::collections::BTreeSet;
@@ -48,14 +48,19 @@ pub fn write_workload(name: &str, policy: &Policy, offerings: &[(Offering, Milli
     let defaults = policy::settings(&defaults, &mut LeftOut::new());
     let settings = remove_defaults(policy::settings(policy, &mut left_out), &defaults).unwrap_or_default();
 
-    let mut text = format!("  {}:\n    kind: {kind}\n", flow(&json!(name)));
+    let mut text = format!("  {}:\n    kind: {kind}\n", to_flow_yaml(&json!(name)));
     for (key, value) in settings.as_object().into_iter().flatten() {
-        let _ = writeln!(text, "    {key}: {}", flow(value));
+        let _ = writeln!(text, "    {key}: {}", to_flow_yaml(value));
     }
     let _ = writeln!(text, "    pools:{}", if offerings.is_empty() { " {}" } else { "" });
     for (offering, boot) in offerings {
         let settings = pool::settings(policy, offering, *boot, &mut left_out);
-        let _ = writeln!(text, "      {}: {}", flow(&json!(offering.id.as_str())), flow(&settings));
+        let _ = writeln!(
+            text,
+            "      {}: {}",
+            to_flow_yaml(&json!(offering.id.as_str())),
+            to_flow_yaml(&settings)
+        );
     }
     WrittenWorkload { text, left_out }
 }

@@ -2,9 +2,11 @@
 //! cannot express is added to `left_out`.
 
 use super::LeftOut;
-use super::values::{add_window, format_timeout, price_to_json, without_empty, write_resources, write_span};
-use ostler_model::kube::{CostPolicy, DrainBudget, DrainRules, KubePolicy, RepairPolicy, Share};
-use ostler_model::{AutoHeadroom, PolarsPolicy, Policy, RayPolicy, Timeouts, Totals, WorkloadPolicy};
+use super::values::{
+    add_window, format_duration, format_timeout, price_to_json, resources_to_json, without_empty,
+};
+use ostler_model::kube::{CostPolicy, DrainBudget, DrainRules, KubePolicy, NodeAllowance, RepairPolicy};
+use ostler_model::{AutoHeadroom, PolarsPolicy, Policy, RayPolicy, Timeouts, WorkloadLimits, WorkloadPolicy};
 use serde_json::{Map, Value as Json, json};
 
 /// All settings of the workload, including those that have their default value.
@@ -30,7 +32,7 @@ pub(super) fn settings(policy: &Policy, left_out: &mut LeftOut) -> Json {
         probes_shortages: _,
         // The time of an installation is part of each pool's `boot`.
         install: _,
-        joining_pools: _,
+        self_joining_offerings: _,
         // These are not settings. They follow from the providers and from `ostler down`.
         ownership: _,
         shutdown: _,
@@ -58,17 +60,17 @@ pub(super) fn settings(policy: &Policy, left_out: &mut LeftOut) -> Json {
                 section["upscaling_speed"] = json!(f64::from(*upscaling_speed_percent) / 100.0);
             }
             section["replace_outdated"] = json!(replace_outdated);
-            section["availability_recovery"] = json!(write_span(*availability_recovery));
-            section["drain_grace"] = json!(write_span(*drain_grace));
+            section["availability_recovery"] = json!(format_duration(*availability_recovery));
+            section["drain_grace"] = json!(format_duration(*drain_grace));
             section["timeouts"] = json!({
-                "request": write_span(request),
+                "request": format_duration(request),
                 "request_retries": request_retries,
-                "allocate": write_span(allocate),
-                "install": write_span(install),
-                "drain_request": write_span(drain_request),
-                "terminate": write_span(terminate),
-                "node_missing": write_span(node_missing),
-                "warn": write_span(warn),
+                "allocate": format_duration(allocate),
+                "install": format_duration(install),
+                "drain_request": format_duration(drain_request),
+                "terminate": format_duration(terminate),
+                "node_missing": format_duration(node_missing),
+                "warn": format_duration(warn),
             });
             section
         }
@@ -76,30 +78,29 @@ pub(super) fn settings(policy: &Policy, left_out: &mut LeftOut) -> Json {
             settings = kubernetes_settings(kube_policy, left_out);
             settings["max_nodes"] = json!(max_workers);
             settings["replace_outdated"] = json!(replace_outdated);
-            settings["drain"] = json!({ "timeout": write_span(*drain_grace) });
-            settings["launch_timeout"] = json!(write_span(request));
-            settings["node_timeout"] = json!(write_span(allocate));
-            settings["terminate_timeout"] = json!(write_span(terminate));
+            settings["drain"] = json!({ "timeout": format_duration(*drain_grace) });
+            settings["launch_timeout"] = json!(format_duration(request));
+            settings["node_timeout"] = json!(format_duration(allocate));
+            settings["terminate_timeout"] = json!(format_duration(terminate));
             &mut settings
         }
         WorkloadPolicy::Polars(polars_policy) => {
             settings = polars_settings(polars_policy, left_out);
             settings["max_workers"] = json!(max_workers);
-            settings["launch_timeout"] = json!(write_span(request));
-            settings["terminate_timeout"] = json!(write_span(terminate));
-            settings["ready"] =
-                json!({ "start_deadline": write_span(allocate), "lost_after": write_span(node_missing) });
+            settings["launch_timeout"] = json!(format_duration(request));
+            settings["terminate_timeout"] = json!(format_duration(terminate));
+            settings["ready"] = json!({ "start_deadline": format_duration(allocate), "lost_after": format_duration(node_missing) });
             &mut settings
         }
     };
     launch_section["max_concurrent_launches"] = json!(max_concurrent_launches);
-    launch_section["launch_backoff"] = json!(write_span(*launch_backoff));
-    launch_section["launch_backoff_max"] = json!(write_span(*launch_backoff_max));
+    launch_section["launch_backoff"] = json!(format_duration(*launch_backoff));
+    launch_section["launch_backoff_max"] = json!(format_duration(*launch_backoff_max));
 
     settings["limits"] = json!(limits.as_ref().map(limits_settings));
     settings["max_spot_share"] = json!(max_spot_share);
     if let Some(AutoHeadroom { used_every }) = *auto_headroom {
-        settings["headroom"] = json!({ "used_every": write_span(used_every) });
+        settings["headroom"] = json!({ "used_every": format_duration(used_every) });
     }
     settings
 }
@@ -109,7 +110,7 @@ fn ray_settings(policy: &RayPolicy, left_out: &mut LeftOut) -> Json {
         scoring,
         idle_timeout,
         pending_idle_timeout,
-        gives_up_unneeded,
+        removes_unneeded_on_join: gives_up_unneeded,
         consolidate,
         conserve_gpu,
         not_taken_after,
@@ -141,13 +142,13 @@ fn ray_settings(policy: &RayPolicy, left_out: &mut LeftOut) -> Json {
             "idle_timeout": format_timeout(*idle_timeout),
             "pending_idle_timeout": pending_idle_timeout,
             "conserve_gpu": conserve_gpu,
-            "not_taken_after": write_span(*not_taken_after),
+            "not_taken_after": format_duration(*not_taken_after),
         },
     })
 }
 
 fn polars_settings(policy: &PolarsPolicy, left_out: &mut LeftOut) -> Json {
-    let PolarsPolicy { blind_pools, shadow } = policy;
+    let PolarsPolicy { untargetable_offerings: blind_pools, shadow } = policy;
     if !blind_pools.is_empty() {
         left_out.insert("that a provider chooses by itself which machine it terminates");
     }
@@ -210,7 +211,7 @@ fn kubernetes_settings(policy: &KubePolicy, left_out: &mut LeftOut) -> Json {
         Some(default) if *unneeded == defaults.unneeded => default,
         _ => *unneeded,
     };
-    let empty = if empty == implied_empty { None } else { Some(write_span(empty)) };
+    let empty = if empty == implied_empty { None } else { Some(format_duration(empty)) };
 
     // Setting `min_saving` at all turns `takes_small_savings` off.
     let min_saving = if *takes_small_savings { None } else { Some(min_saving_percent) };
@@ -222,19 +223,19 @@ fn kubernetes_settings(policy: &KubePolicy, left_out: &mut LeftOut) -> Json {
         "scale_down": {
             "enabled": scale_down,
             "utilization_threshold": utilization_threshold_percent,
-            "unneeded": write_span(*unneeded),
+            "unneeded": format_duration(*unneeded),
             "empty": empty,
             "close": close,
-            "unready": write_span(*unready),
+            "unready": format_duration(*unready),
             "max_unready": max_unready_percent,
             "ok_unready": ok_unready,
-            "delay_after_add": write_span(*delay_after_add),
-            "delay_after_failure": write_span(*delay_after_failure),
+            "delay_after_add": format_duration(*delay_after_add),
+            "delay_after_failure": format_duration(*delay_after_failure),
             "consolidate": consolidate,
             "min_saving": min_saving,
-            "move_cost": write_span(*move_cost),
+            "move_cost": format_duration(*move_cost),
             "while_pending": while_pending,
-            "pending_hold": write_span(*pending_hold),
+            "pending_hold": format_duration(*pending_hold),
             "local_storage": evict_local_storage,
             "empty_dir": evict_empty_dir,
             "deletion_costs": deletion_costs,
@@ -245,27 +246,27 @@ fn kubernetes_settings(policy: &KubePolicy, left_out: &mut LeftOut) -> Json {
         "repair": {
             "devices": devices,
             "conditions": conditions,
-            "after": write_span(*after),
+            "after": format_duration(*after),
             "max_broken": max_broken_percent,
         },
         "schedulers": schedulers,
         "filters_off": filters_off,
         "expendable_below": expendable_below,
-        "new_pod_delay": write_span(*new_pod_delay),
+        "new_pod_delay": format_duration(*new_pod_delay),
         "buy_for_preferences": buy_for_preferences,
-        "node_settle": write_span(*node_settle),
-        "not_taken_retry": write_span(*not_taken_retry),
+        "node_settle": format_duration(*node_settle),
+        "not_taken_retry": format_duration(*not_taken_retry),
     })
 }
 
 fn cost_settings(cost: &CostPolicy) -> Json {
     let CostPolicy { search, per_node, per_interruption, per_move, lifetime, max_share } = cost;
     json!({
-        "search": write_span(*search),
+        "search": format_duration(*search),
         "per_node": price_to_json(*per_node),
         "per_interruption": price_to_json(*per_interruption),
         "per_move": price_to_json(*per_move),
-        "lifetime": write_span(*lifetime),
+        "lifetime": format_duration(*lifetime),
         "max_share": max_share,
     })
 }
@@ -273,8 +274,8 @@ fn cost_settings(cost: &CostPolicy) -> Json {
 fn budget_settings(budget: &DrainBudget, left_out: &mut LeftOut) -> Json {
     let DrainBudget { nodes, per, reasons, windows, within, labels } = budget;
     let nodes = match nodes {
-        Share::Count(count) => json!(count),
-        Share::Percent(percent) => json!(format!("{percent}%")),
+        NodeAllowance::Count(count) => json!(count),
+        NodeAllowance::Percent(percent) => json!(format!("{percent}%")),
     };
     let reasons: Vec<&str> = reasons.iter().map(|reason| reason.name()).collect();
 
@@ -283,7 +284,7 @@ fn budget_settings(budget: &DrainBudget, left_out: &mut LeftOut) -> Json {
         "per": per,
         "labels": labels,
         "reasons": reasons,
-        "within": within.map(write_span),
+        "within": within.map(format_duration),
     });
     if let Some(window) = windows.first() {
         add_window(&mut section, window);
@@ -294,12 +295,12 @@ fn budget_settings(budget: &DrainBudget, left_out: &mut LeftOut) -> Json {
     without_empty(section)
 }
 
-fn limits_settings(limits: &Totals) -> Json {
-    let Totals { resources, per_hour, per_month, reserve } = limits;
+fn limits_settings(limits: &WorkloadLimits) -> Json {
+    let WorkloadLimits { resources, per_hour, per_month, reserve } = limits;
     without_empty(json!({
-        "resources": write_resources(resources),
+        "resources": resources_to_json(resources),
         "per_hour": per_hour.map(price_to_json),
         "per_month": per_month.map(price_to_json),
-        "reserve": write_span(*reserve),
+        "reserve": format_duration(*reserve),
     }))
 }

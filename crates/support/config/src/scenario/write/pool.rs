@@ -2,10 +2,12 @@
 //! apply to it. What a scenario cannot express is added to `left_out`.
 
 use super::LeftOut;
-use super::values::{add_window, format_timeout, price_to_json, without_empty, write_resources, write_span};
-use crate::scenario::Habits;
-use ostler_model::demand::is_special;
-use ostler_model::kube::{NodeTemplate, PoolRules, Taint, Terms};
+use super::values::{
+    add_window, format_duration, format_timeout, price_to_json, resources_to_json, without_empty,
+};
+use crate::scenario::MachineBehaviour;
+use ostler_model::demand::is_reservable;
+use ostler_model::kube::{NodeTemplate, PoolRules, PricingTerms, Taint};
 use ostler_model::{Millis, Offering, Policy, Pool, PoolHeadroom, PoolKind, ScheduledMin};
 use serde_json::{Map, Value as Json, json};
 
@@ -43,12 +45,12 @@ pub(super) fn settings(policy: &Policy, offering: &Offering, boot: Millis, left_
 
     let mut section = json!({
         "provider": provider,
-        "resources": write_resources(resources),
+        "resources": resources_to_json(resources),
         "labels": labels,
         "max": max,
         "instance_type": instance_type,
         "idle_timeout": idle_timeout.map(|timeout| format_timeout(Some(timeout))),
-        "start_timeout": policy.start_timeouts.get(id.as_str()).map(|&timeout| write_span(timeout)),
+        "start_timeout": policy.start_timeouts.get(id.as_str()).map(|&timeout| format_duration(timeout)),
         "schedule": schedule_settings(policy, offering),
     });
     if *min > 0 {
@@ -62,8 +64,8 @@ pub(super) fn settings(policy: &Policy, offering: &Offering, boot: Millis, left_
     if !hourly_price.is_zero() || policy.limits.is_some() {
         section["price"] = price_to_json(*hourly_price);
     }
-    if boot != Habits::default().boot {
-        section["template"] = json!({ "boot": write_span(boot) });
+    if boot != MachineBehaviour::default().boot {
+        section["template"] = json!({ "boot": format_duration(boot) });
     }
     if capacity_type.as_deref() == Some("spot") {
         left_out.insert("which offerings are spot capacity");
@@ -71,23 +73,23 @@ pub(super) fn settings(policy: &Policy, offering: &Offering, boot: Millis, left_
 
     if !limits.0.is_empty() {
         if *kind == PoolKind::Plain {
-            section["limits"] = json!({ "resources": write_resources(limits) });
+            section["limits"] = json!({ "resources": resources_to_json(limits) });
             // The pseudo-resource `nodes` is not valid in `capacity`. It is added again when the scenario is read.
             let declared = capacity.iter().filter(|(name, _)| &***name != "nodes");
             section["capacity"] =
-                write_resources(&declared.map(|(name, amount)| (name.clone(), amount)).collect());
+                resources_to_json(&declared.map(|(name, amount)| (name.clone(), amount)).collect());
         } else {
             left_out.insert("the `limits` of each pool with several offerings");
         }
     }
     for PoolHeadroom { pool, shape, count } in policy.pool_headroom() {
         if pool.as_str() == id.as_str() {
-            section["headroom"] = json!({ "count": count, "shape": write_resources(shape) });
+            section["headroom"] = json!({ "count": count, "shape": resources_to_json(shape) });
         }
     }
 
     if policy.ray().is_some_and(|ray| ray.reserved.contains(name)) {
-        if resources.iter().any(|(name, amount)| is_special(name) && !amount.is_zero()) {
+        if resources.iter().any(|(name, amount)| is_reservable(name) && !amount.is_zero()) {
             section["reserved"] = json!(true);
         } else {
             left_out.insert("`reserved`, for pools without an accelerator or a custom resource");
@@ -126,11 +128,11 @@ fn add_node_template(section: &mut Json, node: &NodeTemplate, left_out: &mut Lef
     section["startup_taints"] = to_strings(startup_taints);
     section["attach_limits"] = json!(attach_limits);
 
-    if *terms != Terms::default() {
-        let Terms { prepaid, interruption_rate, boot_time } = terms;
+    if *terms != PricingTerms::default() {
+        let PricingTerms { prepaid, interruption_rate, boot_time } = terms;
         section["prepaid"] = json!(prepaid);
         section["interruption_rate"] = json!(interruption_rate);
-        section["boot_time"] = json!(write_span(*boot_time));
+        section["boot_time"] = json!(format_duration(*boot_time));
     }
     if !provider_labels.is_empty() {
         left_out.insert("the labels that a provider adds to its nodes");
@@ -154,7 +156,7 @@ fn add_rules(section: &mut Json, rules: &PoolRules, left_out: &mut LeftOut) {
     section["scale_down"] = without_empty(json!({
         "enabled": enabled,
         "utilization_threshold": utilization_threshold_percent,
-        "unneeded": unneeded.map(write_span),
+        "unneeded": unneeded.map(format_duration),
         "consolidate": consolidate,
     }));
     section["rollout_taints"] = json!(rollout_taints);
@@ -162,7 +164,7 @@ fn add_rules(section: &mut Json, rules: &PoolRules, left_out: &mut LeftOut) {
 
     // A suspended pool keeps its nodes, and the settings for replacing nodes are not valid in such a pool.
     if !keep {
-        section["max_age"] = json!(max_age.map(write_span));
+        section["max_age"] = json!(max_age.map(format_duration));
         if *drain_first {
             section["drain_first"] = json!(true);
         }

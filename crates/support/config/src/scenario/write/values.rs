@@ -6,14 +6,14 @@ use ostler_model::{Millis, Price, Quantity, Resources};
 use serde_json::{Value as Json, json};
 
 /// Converts resources to a JSON object such as `{"cpu": 4, "memory": "8Gi"}`.
-pub fn write_resources(resources: &Resources) -> Json {
+pub fn resources_to_json(resources: &Resources) -> Json {
     Json::Object(
         resources.iter().map(|(name, amount)| (name.to_string(), quantity_to_json(name, amount))).collect(),
     )
 }
 
 /// Formats a duration in the largest unit that divides it evenly: two hours are `2h`, and 90 minutes are `90min`.
-pub fn write_span(duration: Millis) -> String {
+pub fn format_duration(duration: Millis) -> String {
     let units = [("d", 86_400_000), ("h", 3_600_000), ("min", 60_000), ("s", 1000), ("ms", 1)];
     for (unit, millis) in units {
         if duration.0 > 0 && duration.0.is_multiple_of(millis) {
@@ -41,7 +41,7 @@ fn quantity_to_json(name: &str, amount: Quantity) -> Json {
 pub(super) fn format_timeout(timeout: Option<Millis>) -> String {
     match timeout {
         None | Some(Millis::NEVER) => "never".to_owned(),
-        Some(timeout) => write_span(timeout),
+        Some(timeout) => format_duration(timeout),
     }
 }
 
@@ -51,11 +51,11 @@ pub(super) fn price_to_json(price: Price) -> Json {
 
 /// Adds the settings of a time window to the section of a disruption budget or a schedule entry.
 pub(super) fn add_window(section: &mut Json, window: &Window) {
-    let Window { days, from, lasts, zone } = window;
+    let Window { days, from, duration: lasts, zone } = window;
     let minutes = from.0 / 60_000;
     section["days"] = days.iter().filter_map(|day| DAYS.get(usize::from(*day))).copied().collect();
     section["from"] = json!(format!("{:02}:{:02}", minutes / 60, minutes % 60));
-    section["lasts"] = json!(write_span(*lasts));
+    section["lasts"] = json!(format_duration(*lasts));
     section["time_zone"] = json!(zone);
 }
 

@@ -1,7 +1,7 @@
 //! Tests of how CSIStorageCapacity limits the nodes for a new volume.
 
 use super::observe;
-use ostler_model::kube::VolumeNeed;
+use ostler_model::kube::VolumeConstraint;
 
 const CLUSTER: &str = r#"
 {kind: CSIDriver, metadata: {name: lvm}, spec: {storageCapacity: true}}
@@ -42,7 +42,9 @@ spec: {containers: [{name: c}], volumes: [{name: v, persistentVolumeClaim: {clai
 
 fn ruled_out(yaml: &str) -> String {
     let cluster = observe(yaml).cluster.expect("a cluster");
-    let [VolumeNeed::Unbound { nodes, .. }] = &cluster.specs[0].volumes[..] else { panic!("{cluster:?}") };
+    let [VolumeConstraint::Unbound { nodes, .. }] = &cluster.specs[0].volumes[..] else {
+        panic!("{cluster:?}")
+    };
     let requirements = nodes.iter().flat_map(|nodes| &nodes.0).flat_map(|term| &term.requirements);
     requirements.flat_map(|one| one.values.clone()).collect::<Vec<_>>().join(" ")
 }

@@ -45,7 +45,7 @@ spec: {containers: [{name: c}], resourceClaims: [{name: card, resourceClaimTempl
 fn devices_of_a_class_are_a_resource() {
     let cluster = observe(CLUSTER).cluster.expect("a cluster");
     assert_eq!(cluster.nodes[0].allocatable.get(GPU), Quantity::units(2));
-    assert_eq!((cluster.specs[0].requests.get(GPU), &cluster.specs[0].unjudged), (Quantity::ONE, &None));
+    assert_eq!((cluster.specs[0].requests.get(GPU), &cluster.specs[0].unsupported), (Quantity::ONE, &None));
 }
 
 #[test]
@@ -69,7 +69,7 @@ fn other_claims_cannot_be_judged() {
         ("nodeName: n1", "allNodes: true", "shared or partitioned"),
     ] {
         let cluster = observe(&CLUSTER.replace(from, to)).cluster.expect("a cluster");
-        let said = cluster.specs[0].unjudged.as_deref().unwrap_or_default();
+        let said = cluster.specs[0].unsupported.as_deref().unwrap_or_default();
         assert!(said.contains(why), "{to}: {said}");
     }
 }
@@ -94,7 +94,10 @@ fn a_class_may_compare_an_attribute_with_a_number() {
         CLUSTER.replace(".type == 'gpu'", ".id == 0").replace("x.io/type: {string: gpu}", "id: {int: 0}");
     let cluster =
         observe(&text.replace("type: {string: nic}", "id: {string: '0'}")).cluster.expect("a cluster");
-    assert_eq!((cluster.nodes[0].allocatable.get(GPU), &cluster.specs[0].unjudged), (Quantity::ONE, &None));
+    assert_eq!(
+        (cluster.nodes[0].allocatable.get(GPU), &cluster.specs[0].unsupported),
+        (Quantity::ONE, &None)
+    );
 }
 
 #[test]
@@ -105,7 +108,7 @@ fn a_pod_follows_an_allocated_claim_to_its_node() {
     let cluster = observe(&shared).cluster.expect("a cluster");
     let spec = &cluster.specs[0];
 
-    assert_eq!((spec.requests.get(GPU), &spec.unjudged), (Quantity::ZERO, &None));
+    assert_eq!((spec.requests.get(GPU), &spec.unsupported), (Quantity::ZERO, &None));
     assert_eq!(spec.node_affinity.as_ref().expect("a node").0[0].requirements[0].values, ["n1".into()]);
     assert_eq!(cluster.installed(&cluster.nodes[0], GPU), Quantity::units(2), "the node has lost no device");
 }

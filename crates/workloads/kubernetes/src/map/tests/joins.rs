@@ -1,7 +1,7 @@
 //! Checks that building states incrementally gives the same results as building each from scratch.
 
 use super::{Facts, NOW};
-use crate::map::{Joiner, Key, PodFacts, Shared, workload_state};
+use crate::map::{Interner, Key, PodFacts, StateBuilder, workload_state};
 use ostler_model::{Millis, NodeId, NodeStatus, Timestamp, WorkloadState};
 use ostler_testkit::Dice;
 use serde_json::{Value, json};
@@ -12,7 +12,7 @@ use std::sync::Arc;
 #[derive(Default)]
 struct World {
     facts: Facts,
-    shared: Shared,
+    shared: Interner,
 }
 
 impl World {
@@ -42,11 +42,11 @@ impl World {
     }
 
     fn put_pod(&mut self, key: Key, object: Value) {
-        let before = self.facts.pods.good.get(&key).cloned();
+        let before = self.facts.pods.parsed.get(&key).cloned();
         self.facts.put(object);
         let now =
-            self.facts.pods.good.get_mut(&key).filter(|now| before.is_none_or(|b| !Arc::ptr_eq(&b, now)));
-        now.into_iter().for_each(|now| *now = self.shared.pod(PodFacts::clone(now)).into());
+            self.facts.pods.parsed.get_mut(&key).filter(|now| before.is_none_or(|b| !Arc::ptr_eq(&b, now)));
+        now.into_iter().for_each(|now| *now = self.shared.intern_pod(PodFacts::clone(now)).into());
     }
 }
 
@@ -168,14 +168,14 @@ fn what_is_kept_changes_nothing() {
 }
 
 fn look_at_a_world(seed: u64, steps: usize) {
-    let (mut random, mut world, mut joiner) = (Dice(seed), World::default(), Joiner::default());
+    let (mut random, mut world, mut joiner) = (Dice(seed), World::default(), StateBuilder::default());
     let (mut idle_since, mut held, mut now) = (BTreeMap::new(), Vec::new(), NOW);
     for step in 0..steps {
         (0..random.below(4)).for_each(|_| world.change(&mut random));
         now = now + Millis(random.below(3) * 4_000);
-        let state = joiner.join(&world.facts, &idle_since, now);
+        let state = joiner.build(&world.facts, &idle_since, now);
         assert_eq!(state, workload_state(&world.facts, &idle_since, now), "seed {seed}, step {step}");
-        let next = joiner.next().unwrap_or(now + Millis::secs(3_600));
+        let next = joiner.next_change_at().unwrap_or(now + Millis::secs(3_600));
         let until_then = workload_state(&world.facts, &idle_since, Timestamp(next.0 - 1));
         assert_eq!(
             timeless(&state),
@@ -210,15 +210,15 @@ fn the_moment_at_which_time_changes_a_look_is_told() {
         json!({"kind": "Pod", "metadata": {"namespace": "a", "name": "p", "creationTimestamp": "2026-01-01T00:10:00Z",
             "annotations": {"ostler.dev/pod-scale-up-delay": delay}}, "spec": {"containers": [{"name": "c"}]}})
     };
-    let (mut facts, mut joiner) = (Facts::default(), Joiner::default());
+    let (mut facts, mut joiner) = (Facts::default(), StateBuilder::default());
     facts.put(yaml("30s"));
     let waits = |state: &WorkloadState| state.cluster.as_ref().expect("a cluster").pods[0].ignored.is_some();
-    assert!(waits(&joiner.join(&facts, &BTreeMap::new(), NOW)));
-    let at: Timestamp = joiner.next().expect("its delay ends");
+    assert!(waits(&joiner.build(&facts, &BTreeMap::new(), NOW)));
+    let at: Timestamp = joiner.next_change_at().expect("its delay ends");
     assert_eq!(at, NOW + Millis::secs(30));
-    assert!(waits(&joiner.join(&facts, &BTreeMap::new(), Timestamp(at.0 - 1))));
-    assert!(!waits(&joiner.join(&facts, &BTreeMap::new(), at)));
-    assert_eq!(joiner.next(), None, "it is over");
+    assert!(waits(&joiner.build(&facts, &BTreeMap::new(), Timestamp(at.0 - 1))));
+    assert!(!waits(&joiner.build(&facts, &BTreeMap::new(), at)));
+    assert_eq!(joiner.next_change_at(), None, "it is over");
 }
 
 #[test]

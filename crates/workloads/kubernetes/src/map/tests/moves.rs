@@ -1,7 +1,7 @@
 //! Tests of the annotations of Ray workers and of pods that request a surge.
 
 use super::*;
-use ostler_model::Motive;
+use ostler_model::DrainMotive;
 use ostler_model::kube::{DrainRules, EvictionBlocker};
 use serde_json::json;
 
@@ -17,7 +17,7 @@ fn object(annotations: Value, mut spec: Value) -> Value {
 fn blockers(annotations: Value) -> [Option<EvictionBlocker>; 2] {
     let state = workload_state(&facts(vec![object(annotations, json!({}))]), &BTreeMap::new(), NOW);
     let pod = &state.cluster.as_ref().expect("a cluster").pods[0];
-    [Motive::Saving, Motive::Renewal]
+    [DrainMotive::Saving, DrainMotive::Renewal]
         .map(|motive| pod.eviction_blocker(&DrainRules::default().for_motive(motive), NOW))
 }
 
@@ -64,11 +64,15 @@ fn a_pod_that_runs_to_completion_may_finish_whoever_owns_it() {
         ("Pod", "Never"),
         ("RayCluster", "Always"),
     ] {
-        for motive in [Motive::Saving, Motive::Renewal, Motive::Order] {
+        for motive in [DrainMotive::Saving, DrainMotive::Renewal, DrainMotive::Mandatory] {
             let found = blocker(kind, restarts, json!({}), usual.for_motive(motive));
             assert_eq!(found, Some(EvictionBlocker::MustComplete), "{kind}");
         }
-        assert_eq!(blocker(kind, restarts, json!({}), usual.for_motive(Motive::Notice)), None, "{kind}");
+        assert_eq!(
+            blocker(kind, restarts, json!({}), usual.for_motive(DrainMotive::Interruption)),
+            None,
+            "{kind}"
+        );
         assert_eq!(
             blocker(kind, restarts, json!({"ostler.dev/safe-to-evict": "true"}), usual),
             None,
@@ -108,7 +112,8 @@ fn volumes_and_affinity_can_block_a_second_pod() {
         (json!({"tolerations": [{"operator": "Exists"}]}), true),
         (json!({"tolerations": [{"operator": "Exists", "effect": "NoExecute"}]}), false),
     ] {
-        let pod = pod(object(json!({}), spec.clone()), Release::NEWEST).expect("a pod").expect("it runs");
+        let pod =
+            parse_pod(object(json!({}), spec.clone()), Release::NEWEST).expect("a pod").expect("it runs");
         assert_eq!(facts.second_pod_blocker(&pod).is_some(), blocks, "{spec}");
     }
 }

@@ -1,9 +1,9 @@
 //! Tests of the conversion of Nodes.
 
 use super::{NOW, check, facts, observe};
-use crate::map::{Facts, Joiner, workload_state};
+use crate::map::{Facts, StateBuilder, workload_state};
 use expect_test::expect;
-use ostler_drain::{Farewell, Settings};
+use ostler_drain::{Settings, TerminationDelays};
 use ostler_model::{Millis, NodeStatus};
 use serde_json::{Value, json};
 
@@ -267,11 +267,14 @@ fn may_end(ready: &str, more: Vec<Value>, after: Millis) -> bool {
             "ostler.dev/excluded-at": "2026-01-01T00:10:00Z"}},
         "spec": {"taints": [{"key": "ostler.dev/drain", "effect": "NoSchedule"}]},
         "status": {"conditions": [{"type": "Ready", "status": ready}]}});
-    let farewell = Farewell { load_balancers: Millis::secs(10), detach: Millis::secs(60) };
+    let farewell = TerminationDelays { load_balancers: Millis::secs(10), detach: Millis::secs(60) };
     let facts = facts([vec![node], more].concat());
     let empty_since = [("n".into(), NOW + Millis::secs(5))].into();
-    let state =
-        Joiner::new(Settings { farewell, ..Settings::default() }).join(&facts, &empty_since, NOW + after);
+    let state = StateBuilder::new(Settings { termination_delays: farewell, ..Settings::default() }).build(
+        &facts,
+        &empty_since,
+        NOW + after,
+    );
     state.nodes[0].status == NodeStatus::Drained
 }
 

@@ -1,6 +1,7 @@
 //! Tests of the conversion of Pods.
 
-use super::{Release, check, pod};
+use super::{Release, check};
+use crate::map::parse_pod;
 use expect_test::expect;
 use ostler_model::kube::{AffinityTerm, LabelSelector};
 
@@ -212,7 +213,7 @@ status:
 /// What a pod counts as, by the rules of a release.
 fn counted(yaml: &str, minor: &str) -> String {
     let object = serde_saphyr::from_str(yaml).expect("YAML");
-    let facts = pod(object, Release::of(minor)).expect("a pod").expect("one that runs");
+    let facts = parse_pod(object, Release::parse(minor)).expect("a pod").expect("one that runs");
     facts.spec.requests.to_string()
 }
 
@@ -275,19 +276,26 @@ spec:
 "#;
     let read = |minor: &str| {
         let object = serde_saphyr::from_str(yaml).expect("YAML");
-        pod(object, Release::of(minor)).expect("a pod").expect("one that waits").spec
+        parse_pod(object, Release::parse(minor)).expect("a pod").expect("one that waits").spec
     };
     let everywhere = |terms: &[AffinityTerm]| -> usize {
         terms.iter().filter(|term| term.namespace_selector == Some(LabelSelector::default())).count()
     };
     let (old, new) = (read("36"), read("37"));
-    assert_eq!((everywhere(&new.affinity), everywhere(&new.anti_affinity), new.avoids.len()), (0, 1, 0));
+    assert_eq!(
+        (everywhere(&new.affinity), everywhere(&new.anti_affinity), new.one_way_anti_affinity.len()),
+        (0, 1, 0)
+    );
     assert_eq!(
         (everywhere(&old.affinity), everywhere(&old.anti_affinity)),
         (1, 1),
         "how others see it is the same"
     );
-    assert_eq!((everywhere(&old.avoids), old.avoids.len()), (1, 1), "what it looks at is not");
+    assert_eq!(
+        (everywhere(&old.one_way_anti_affinity), old.one_way_anti_affinity.len()),
+        (1, 1),
+        "what it looks at is not"
+    );
     assert_eq!(*read("33"), *new, "the fault came with 1.34");
 }
 

@@ -4,10 +4,10 @@
 //! the owner of its claims. Ostler may keep running if it still scales other NodePools.
 
 use super::{Machine, Write, check_permissions, list_machines, metadata, summary, write_all};
-use crate::common::handover::{Halt, Ostler, Outcome, removals, section};
+use crate::common::handover::{HandoverError, OstlerClient, Outcome, removals, section};
 use crate::karpenter::handover::POLL_INTERVAL;
 use crate::karpenter::handover::stop;
-use crate::karpenter::handover::switch::{self, Names, OstlerState, Problems, node_pool_name};
+use crate::karpenter::handover::switch::{self, NodePoolNames, OstlerState, Problems, node_pool_name};
 use kube::ResourceExt;
 use ostler_kube_client::fields::name;
 use ostler_provider_nodeclaims::node_pool::{self, HASH, HASH_VERSION};
@@ -25,10 +25,10 @@ const SETTLE: Duration = Duration::from_secs(2);
 /// A handover to Karpenter that has passed its checks, and has not changed the cluster yet.
 #[expect(missing_debug_implementations, reason = "a client has none")]
 pub struct GiveBack {
-    ostler: Ostler,
+    ostler: OstlerClient,
     pools: NodePools,
     /// The NodePools to give back.
-    selected: Names,
+    selected: NodePoolNames,
     /// Whether all of Ostler's nodes are included, even those that belong to no NodePool.
     takes_all_nodes: bool,
     machines: Vec<Machine>,
@@ -36,7 +36,7 @@ pub struct GiveBack {
 
 /// The nodes on which Ostler's taints and deletion costs can be removed.
 #[derive(Debug)]
-pub enum Released {
+pub enum ReleasedNodes {
     All,
     /// Only the nodes with these names, because Ostler keeps running for the others.
     Only(BTreeSet<String>),
@@ -47,11 +47,11 @@ impl GiveBack {
     ///
     /// # Errors
     /// A permission is missing, there is no such NodePool, or the API server failed.
-    pub async fn prepare(ostler: Ostler, names: &Names) -> Result<Self, Halt> {
+    pub async fn prepare(ostler: OstlerClient, names: &NodePoolNames) -> Result<Self, HandoverError> {
         check_permissions(ostler.client()).await?;
         let pools = switch::read(ostler.client()).await?;
         if pools.0.is_empty() {
-            return Err(Halt::Refused("there is no NodePool that could take over".to_owned()));
+            return Err(HandoverError::Refused("there is no NodePool that could take over".to_owned()));
         }
 
         let selected = switch::select(&pools, names)?;
@@ -96,7 +96,7 @@ impl GiveBack {
     ///
     /// # Errors
     /// The API server failed.
-    pub async fn carry_out(mut self) -> Result<(Outcome, Released), Halt> {
+    pub async fn execute(mut self) -> Result<(Outcome, ReleasedNodes), HandoverError> {
         let client = self.ostler.client().clone();
         let timeout = self.ostler.response_timeout();
         let drifted_before = self.drifted();
@@ -150,20 +150,21 @@ impl GiveBack {
             ),
             restored.advice(),
         ];
-        let released = if ostler_state.is_running { self.wait_until_released().await } else { Released::All };
+        let released =
+            if ostler_state.is_running { self.wait_until_released().await } else { ReleasedNodes::All };
         Ok((Outcome { summary, problems, advice: advice.concat() }, released))
     }
 
     /// Waits until Ostler no longer manages the returned nodes, because it may taint them until its next listing.
     /// Nodes that it still manages after the timeout are left out of the result.
-    async fn wait_until_released(&self) -> Released {
+    async fn wait_until_released(&self) -> ReleasedNodes {
         let selected =
             self.machines.iter().filter(|machine| self.selected.contains(node_pool_name(&machine.claim)));
         let mut nodes: BTreeSet<String> =
             selected.filter_map(|machine| machine.node.as_ref()).map(ResourceExt::name_any).collect();
 
         let deadline = Instant::now() + self.ostler.response_timeout();
-        while let Ok(forecast) = self.ostler.forecast(Names::new()).await {
+        while let Ok(forecast) = self.ostler.forecast(NodePoolNames::new()).await {
             if Instant::now() >= deadline {
                 nodes.retain(|node| !forecast.manages(node));
             }
@@ -172,7 +173,7 @@ impl GiveBack {
             }
             tokio::time::sleep(POLL_INTERVAL).await;
         }
-        Released::Only(nodes)
+        ReleasedNodes::Only(nodes)
     }
 
     /// Ostler's machines outside of the selected NodePools, which have no autoscaler once Ostler has stopped. Those of
@@ -210,7 +211,7 @@ impl GiveBack {
     fn target_node_pool(&self, machine: &Machine) -> Result<&Value, String> {
         let name = node_pool_name(&machine.claim);
         let pool = self.pools.get(name);
-        match (pool, node_pool::objection(pool, &machine.claim.data["spec"]["nodeClassRef"])) {
+        match (pool, node_pool::membership_blocker(pool, &machine.claim.data["spec"]["nodeClassRef"])) {
             (Some(pool), None) => Ok(pool),
             (_, why) => Err(format!(
                 "NodePool {name} {}. Without --in-place, its pods move to other nodes",

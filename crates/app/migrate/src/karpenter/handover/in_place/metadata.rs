@@ -5,8 +5,10 @@
 use crate::karpenter::handover::blocker::OSTLER_DO_NOT_DISRUPT;
 use kube::ResourceExt;
 use ostler_kube_client::fields::name;
-use ostler_kube_client::{MACHINE, SITE, label_value};
-use ostler_model::kube::{Adoption, CONVERTED_FROM, HANDOVER_ANSWER, HANDOVER_QUESTION, NODE_POOL, OWN_POOL};
+use ostler_kube_client::{MACHINE_ANNOTATION, SITE_LABEL, label_value};
+use ostler_model::kube::{
+    Adoption, CONVERTED_FROM, HANDOVER_REQUEST, HANDOVER_RESPONSE, NODE_POOL, OSTLER_POOL_LABEL,
+};
 use ostler_provider::tags;
 use ostler_provider_nodeclaims::claim::{DO_NOT_DISRUPT, REQUESTED_TYPE};
 use ostler_provider_nodeclaims::node_pool::{DO_NOT_REPAIR, annotates_nodes};
@@ -21,7 +23,7 @@ const SCALE_DOWN_DISABLED: &str = "ostler.dev/scale-down-disabled";
 
 /// Whether the object has the label that makes it Ostler's.
 pub(super) fn is_owned_by_ostler(object: &impl ResourceExt) -> bool {
-    object.labels().contains_key(OWN_POOL)
+    object.labels().contains_key(OSTLER_POOL_LABEL)
 }
 
 fn is_set(object: &impl ResourceExt, annotation: &str) -> bool {
@@ -44,9 +46,9 @@ pub(super) fn adopt_patch(
     pool: &Value,
     Adoption { site, workload, offering }: &Adoption,
 ) -> Value {
-    let labels = json!({SITE: site, OWN_POOL: label_value(offering.as_str()), CONVERTED_FROM: name(pool), NODE_POOL: name(pool)});
+    let labels = json!({SITE_LABEL: site, OSTLER_POOL_LABEL: label_value(offering.as_str()), CONVERTED_FROM: name(pool), NODE_POOL: name(pool)});
     let mut annotations = json!({
-        MACHINE: claim, DO_NOT_DISRUPT: "true", DO_NOT_REPAIR: "true",
+        MACHINE_ANNOTATION: claim, DO_NOT_DISRUPT: "true", DO_NOT_REPAIR: "true",
         tags::SITE: site, tags::WORKLOAD: workload, tags::POOL: offering, tags::KIND: "worker",
         tags::INSTANCE: claim, tags::ATTEMPT: "1", tags::TOKEN: claim,
     });
@@ -62,8 +64,9 @@ pub(super) fn adopt_patch(
 /// The patch that gives a claim or its node to a NodePool. The label [`CONVERTED_FROM`] stays, since pods may select
 /// it.
 pub(super) fn release_patch(object: &impl ResourceExt, pool: &Value) -> Value {
-    let labels = json!({SITE: null, OWN_POOL: null, MACHINE: null, NODE_POOL: name(pool)});
-    let mut annotations = json!({MACHINE: null, REQUESTED_TYPE: null, TRANSLATED: null, HANDOVER_QUESTION: null, HANDOVER_ANSWER: null});
+    let labels =
+        json!({SITE_LABEL: null, OSTLER_POOL_LABEL: null, MACHINE_ANNOTATION: null, NODE_POOL: name(pool)});
+    let mut annotations = json!({MACHINE_ANNOTATION: null, REQUESTED_TYPE: null, TRANSLATED: null, HANDOVER_REQUEST: null, HANDOVER_RESPONSE: null});
     for key in object.annotations().keys().filter(|key| key.starts_with(tags::PREFIX)) {
         annotations[key] = Value::Null;
     }

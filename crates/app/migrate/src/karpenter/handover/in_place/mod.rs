@@ -9,7 +9,7 @@ mod metadata;
 mod pod_preview;
 mod take_over;
 
-pub use give_back::{GiveBack, Released};
+pub use give_back::{GiveBack, ReleasedNodes};
 pub use take_over::TakeOver;
 
 use super::old_node::node_name;
@@ -17,9 +17,9 @@ use crate::common::handover::{failed, ignore_not_found};
 use k8s_openapi::api::core::v1::Node;
 use kube::api::{Api, DynamicObject, ListParams, Patch, PatchParams};
 use kube::{Client, ResourceExt};
-use ostler_kube_client::{KubeError, Permission, list_all, require};
-use ostler_model::counted;
-use ostler_provider_nodeclaims::claim::kind;
+use ostler_kube_client::{KubeError, Permission, list_all, require_permissions};
+use ostler_model::pluralize;
+use ostler_provider_nodeclaims::claim::api_resource;
 use serde_json::Value;
 use std::collections::BTreeMap;
 use tokio::task::JoinSet;
@@ -46,17 +46,17 @@ async fn check_permissions(client: &Client) -> Result<(), KubeError> {
         required.extend(["list", "patch"].map(|verb| Permission::new(verb, group, resource, None)));
     }
     required.push(Permission::new("get", "", "nodes", None));
-    require(client, required, "docs/providers/karpenter.md").await
+    require_permissions(client, required, "docs/providers/karpenter.md").await
 }
 
 /// The sentence that tells the user how many nodes were handed over, and how many were not.
 fn summary(new_owner: &str, handed_over: usize, left: usize) -> String {
-    format!("Handed {} over to {new_owner}, {left} left", counted(handed_over, "node"))
+    format!("Handed {} over to {new_owner}, {left} left", pluralize(handed_over, "node"))
 }
 
 /// Lists the NodeClaims that are not being deleted, each with its node.
 async fn list_machines(client: &Client) -> Result<Vec<Machine>, KubeError> {
-    let claims: Api<DynamicObject> = Api::all_with(client.clone(), &kind());
+    let claims: Api<DynamicObject> = Api::all_with(client.clone(), &api_resource());
     let claims = list_all(&claims, ListParams::default()).await.map_err(failed("list the NodeClaims"))?;
     let nodes = list_all(&Api::<Node>::all(client.clone()), ListParams::default())
         .await
@@ -88,7 +88,7 @@ async fn write_all(client: &Client, machines: Vec<Vec<Write>>) -> Result<(), Kub
 async fn write(client: Client, writes: Vec<Write>) -> Result<(), KubeError> {
     for write in writes {
         let (resource, name, patch) = match write {
-            Write::Claim(name, patch) => (kind(), name, patch),
+            Write::Claim(name, patch) => (api_resource(), name, patch),
             Write::Node(name, patch) => (kube::api::ApiResource::erase::<Node>(&()), name, patch),
         };
 

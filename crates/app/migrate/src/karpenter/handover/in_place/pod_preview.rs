@@ -1,12 +1,12 @@
 //! The part of a takeover's preview that is about pods: those for which both Ostler and Karpenter would launch a node,
 //! and those for which neither would (stranded pods).
 
-use crate::common::handover::{Stranded, short_section, stranded_pods};
+use crate::common::handover::{StrandedPods, short_section, stranded_pods};
 use crate::karpenter::handover::karpenter_check::{mismatch, volume_affinities};
 use crate::karpenter::handover::pods::{
     NOT_TERMINATED, controller, controller_name, facts, full_name, must_move,
 };
-use crate::karpenter::handover::switch::Names;
+use crate::karpenter::handover::switch::NodePoolNames;
 use k8s_openapi::api::core::v1::Pod;
 use kube::Client;
 use kube::api::{Api, ListParams};
@@ -22,8 +22,8 @@ use std::collections::BTreeSet;
 pub(super) async fn preview(
     client: &Client,
     pools: &NodePools,
-    ostler_pools: &Names,
-    stranded: &[Stranded],
+    ostler_pools: &NodePoolNames,
+    stranded: &[StrandedPods],
 ) -> Vec<String> {
     let stays_with_karpenter = |pool: &&Value| {
         !ostler_pools.contains(name(pool))

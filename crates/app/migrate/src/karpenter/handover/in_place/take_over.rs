@@ -5,16 +5,16 @@
 
 use super::{Machine, Write, check_permissions, list_machines, metadata, pod_preview, summary, write_all};
 use crate::common::handover::{
-    Coverage, Forecast, Halt, Ostler, Outcome, placement_warning, removals, section,
+    Coverage, Forecast, HandoverError, OstlerClient, Outcome, placement_warning, removals, section,
 };
 use crate::karpenter::handover::POLL_INTERVAL;
-use crate::karpenter::handover::switch::{self, Names, Problems};
+use crate::karpenter::handover::switch::{self, NodePoolNames, Problems};
 use k8s_openapi::api::core::v1::Node;
 use kube::ResourceExt;
 use ostler_kube_client::fields::name;
 use ostler_kube_client::{age, condition, now};
-use ostler_model::kube::{Adoption, NODE_POOL, Prospect};
-use ostler_model::{Millis, counted};
+use ostler_model::kube::{Adoption, NODE_POOL, TakeoverOutcome};
+use ostler_model::{Millis, pluralize};
 use ostler_provider_nodeclaims::origin::NodePools;
 use ostler_provider_nodeclaims::{node_pool, renewal};
 use serde_json::Value;
@@ -27,15 +27,15 @@ const STARTS_WITHIN: Millis = Millis::secs(900);
 /// A takeover that has passed its checks, and has not changed the cluster yet.
 #[expect(missing_debug_implementations, reason = "a client has none")]
 pub struct TakeOver {
-    ostler: Ostler,
+    ostler: OstlerClient,
     /// How long to wait for nodes that cannot be adopted yet.
     timeout: Duration,
     /// All NodePools, as they were before the takeover.
     pools: NodePools,
     /// The NodePools to take over.
-    selected: Names,
+    selected: NodePoolNames,
     /// The NodePools that are skipped because Ostler has no pool for them.
-    unserved: Names,
+    unserved: NodePoolNames,
     machines: Vec<Machine>,
     forecast: Forecast,
     /// When `forecast` was requested.
@@ -62,14 +62,18 @@ impl TakeOver {
     ///
     /// # Errors
     /// A permission is missing, no Ostler would take over, or the API server failed.
-    pub async fn prepare(ostler: Ostler, names: &Names, timeout: Duration) -> Result<Self, Halt> {
+    pub async fn prepare(
+        ostler: OstlerClient,
+        names: &NodePoolNames,
+        timeout: Duration,
+    ) -> Result<Self, HandoverError> {
         check_permissions(ostler.client()).await?;
         let pools = switch::read(ostler.client()).await?;
         let static_pools = pools.names(node_pool::is_static);
         let wanted = &switch::select(&pools, names)? - &static_pools;
         if let Some(name) = names.intersection(&static_pools).next() {
             let why = format!("NodePool {name} is static. Without --in-place, its pods move to other nodes");
-            return Err(Halt::Refused(why));
+            return Err(HandoverError::Refused(why));
         }
 
         // Ostler must have a pool for every named NodePool, and for at least one NodePool in any case. Wait for that,
@@ -83,7 +87,7 @@ impl TakeOver {
             let why = format!(
                 "Ostler has no pool that can launch the nodes of NodePool {name}; see `ostler status`"
             );
-            return Err(Halt::Refused(why));
+            return Err(HandoverError::Refused(why));
         }
 
         let mut takeover = Self {
@@ -162,7 +166,7 @@ impl TakeOver {
         }
 
         let expiry = expiries.into_iter().min().map(|(at, claim)| {
-            let hours = counted((at.since(now()).0 / 3_600_000) as usize, "hour");
+            let hours = pluralize((at.since(now()).0 / 3_600_000) as usize, "hour");
             format!("Karpenter still ends these nodes at their expireAfter, first {claim} in {hours}. Ostler renews them earlier, unless something keeps them.")
         });
         [
@@ -178,7 +182,7 @@ impl TakeOver {
     ///
     /// # Errors
     /// Ostler has stopped responding, or the API server failed.
-    pub async fn carry_out(mut self) -> Result<Outcome, Halt> {
+    pub async fn execute(mut self) -> Result<Outcome, HandoverError> {
         let advice = switch::stop(self.ostler.client(), &self.selected).await?;
         let adopted_count = self.adopt_nodes().await?;
 
@@ -198,7 +202,7 @@ impl TakeOver {
     }
 
     /// Adopts nodes in rounds, until none is left to adopt or the timeout has passed. Returns how many were adopted.
-    async fn adopt_nodes(&mut self) -> Result<usize, Halt> {
+    async fn adopt_nodes(&mut self) -> Result<usize, HandoverError> {
         let deadline = Instant::now() + self.timeout;
         let mut adopted_count = 0;
         loop {
@@ -221,14 +225,14 @@ impl TakeOver {
         }
     }
 
-    async fn update_forecast(&mut self) -> Result<(), Halt> {
+    async fn update_forecast(&mut self) -> Result<(), HandoverError> {
         self.forecast_at = now();
         self.forecast = self.ostler.forecast(self.ostler_pools()).await?;
         Ok(())
     }
 
     /// The NodePools that Ostler scales after the takeover, including those of earlier handovers.
-    fn ostler_pools(&self) -> Names {
+    fn ostler_pools(&self) -> NodePoolNames {
         &self.selected | &self.pools.names(node_pool::is_handed_over)
     }
 
@@ -257,10 +261,10 @@ impl TakeOver {
             return Action::Retry("Karpenter has begun to remove it");
         }
         match self.forecast.nodes.get(node.name_any().as_str()) {
-            Some(Prospect::Managed { adoption: Some(adoption), removal }) => {
+            Some(TakeoverOutcome::Managed { adoption: Some(adoption), removal }) => {
                 Action::Adopt { node, adoption, removal: removal.as_deref() }
             }
-            Some(Prospect::Refused(why)) if self.was_ready_before_forecast(claim) => Action::Skip(why),
+            Some(TakeoverOutcome::Refused(why)) if self.was_ready_before_forecast(claim) => Action::Skip(why),
             _ => Action::Retry("Ostler has not seen its node yet"),
         }
     }

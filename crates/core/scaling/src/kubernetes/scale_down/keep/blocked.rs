@@ -3,11 +3,11 @@
 //! A lasting blocker, such as an old pod with a do-not-evict annotation, keeps its machine outright. A temporary one,
 //! such as a Job's pod or a young pod, only delays the drain, and the machine may count as unneeded in the meantime.
 
-use super::Facts;
+use super::RuleContext;
 use crate::fleet::MachineIx;
-use crate::kubernetes::bound::BoundPod;
-use crate::kubernetes::problem::Keep;
+use crate::kubernetes::bound_pods::BoundPod;
 use crate::kubernetes::simulation::Simulation;
+use crate::kubernetes::types::KeepReason;
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 use ostler_model::SpecIx;
@@ -19,7 +19,7 @@ pub(in crate::kubernetes) struct PdbIndex(Vec<Vec<usize>>);
 
 impl PdbIndex {
     pub(super) fn new(sim: &Simulation<'_>) -> Self {
-        let cluster = sim.problem.cluster;
+        let cluster = sim.input.cluster;
         let mut by_namespace: BTreeMap<&str, Vec<usize>> = BTreeMap::new();
         for (index, pdb) in cluster.budgets.iter().enumerate() {
             by_namespace.entry(&pdb.namespace).or_default().push(index);
@@ -39,11 +39,11 @@ impl PdbIndex {
 }
 
 /// Names the first pod on the machine that is a lasting blocker.
-pub(super) fn keep_reason(context: &Facts<'_, '_>, machine: MachineIx) -> Option<Keep> {
+pub(super) fn keep_reason(context: &RuleContext<'_, '_>, machine: MachineIx) -> Option<KeepReason> {
     let sim = context.sim;
-    for pod in sim.foreign(machine) {
+    for pod in sim.workload_pods(machine) {
         if let Some(reason) = blocking_reason(context, machine, pod)
-            && !is_temporary(sim, machine, pod.whole(sim.problem), &reason)
+            && !is_temporary(sim, machine, pod.full_pod(sim.input), &reason)
         {
             return Some(reason);
         }
@@ -52,51 +52,55 @@ pub(super) fn keep_reason(context: &Facts<'_, '_>, machine: MachineIx) -> Option
 }
 
 /// Names the first pod on the machine that blocks its drain, whether or not that will last.
-pub(super) fn first_blocker(context: &Facts<'_, '_>, machine: MachineIx) -> Option<Keep> {
-    context.sim.foreign(machine).find_map(|pod| blocking_reason(context, machine, pod))
+pub(super) fn first_blocker(context: &RuleContext<'_, '_>, machine: MachineIx) -> Option<KeepReason> {
+    context.sim.workload_pods(machine).find_map(|pod| blocking_reason(context, machine, pod))
 }
 
 /// Whether a pod that blocks the drain for this reason is likely to finish or become evictable soon.
-fn is_temporary(sim: &Simulation<'_>, machine: MachineIx, pod: &Pod, reason: &Keep) -> bool {
+fn is_temporary(sim: &Simulation<'_>, machine: MachineIx, pod: &Pod, reason: &KeepReason) -> bool {
     match reason {
-        Keep::Blocked { by: EvictionBlocker::MustComplete, .. } => true,
+        KeepReason::Blocked { by: EvictionBlocker::MustComplete, .. } => true,
         // The other old machines of the same replacement use up the PDB, one after the other.
-        Keep::Blocked { by: EvictionBlocker::Budget, .. } if sim.machine(machine).is_being_replaced() => true,
-        Keep::Blocked { .. } => sim.problem.is_new(pod),
+        KeepReason::Blocked { by: EvictionBlocker::Budget, .. }
+            if sim.machine(machine).is_being_replaced() =>
+        {
+            true
+        }
+        KeepReason::Blocked { .. } => sim.input.is_young(pod),
         _ => false,
     }
 }
 
 /// Whether every movable pod on the machine that may not be evicted is younger than `cost.lifetime`. PDBs are ignored.
 pub(in crate::kubernetes) fn all_blockers_are_young(sim: &Simulation<'_>, machine: MachineIx) -> bool {
-    sim.movable(machine).all(|pod| pod.blocker.is_none() || sim.problem.is_new(pod.whole(sim.problem)))
+    sim.movable_pods(machine).all(|pod| pod.blocker.is_none() || sim.input.is_young(pod.full_pod(sim.input)))
 }
 
 /// Why the pod blocks a drain of its machine. `None` if it can be moved.
-fn blocking_reason(context: &Facts<'_, '_>, machine: MachineIx, pod: BoundPod) -> Option<Keep> {
-    let input = context.sim.problem;
+fn blocking_reason(context: &RuleContext<'_, '_>, machine: MachineIx, pod: BoundPod) -> Option<KeepReason> {
+    let input = context.sim.input;
 
     // If Ostler cannot simulate the pod's constraints, it cannot tell whether the pod fits elsewhere.
-    if let Some(what) = input.cluster.spec(pod.spec).and_then(|spec| spec.unjudged.clone()) {
-        return Some(Keep::CannotJudge { what });
+    if let Some(what) = input.cluster.spec(pod.spec).and_then(|spec| spec.unsupported.clone()) {
+        return Some(KeepReason::CannotSimulate { what });
     }
 
     let blocker = pod.blocker.or_else(|| pdb_blocker(context, machine, pod))?;
-    Some(Keep::Blocked { pod: pod.whole(input).name.clone(), by: blocker })
+    Some(KeepReason::Blocked { pod: pod.full_pod(input).name.clone(), by: blocker })
 }
 
 /// Why PDBs forbid evicting the pod now.
-fn pdb_blocker(context: &Facts<'_, '_>, machine: MachineIx, pod: BoundPod) -> Option<EvictionBlocker> {
+fn pdb_blocker(context: &RuleContext<'_, '_>, machine: MachineIx, pod: BoundPod) -> Option<EvictionBlocker> {
     // A pod that is moved by a surge is not evicted. Neither are the pods of a node that has been NotReady for too
     // long, and they are the very pods that have used up their PDB.
-    if pod.surges || context.sim.lost[machine] {
+    if pod.surges || context.sim.is_lost[machine] {
         return None;
     }
 
     match *context.pdbs.covering(pod.spec) {
         [] => None,
         [_] if pod.is_exempt_from_budget => None,
-        [pdb] => (context.sim.problem.cluster.budgets[pdb].allowed == 0).then_some(EvictionBlocker::Budget),
+        [pdb] => (context.sim.input.cluster.budgets[pdb].allowed == 0).then_some(EvictionBlocker::Budget),
         // The Eviction API refuses to evict a pod that more than one PDB covers.
         _ => Some(EvictionBlocker::Budgets),
     }

@@ -5,12 +5,12 @@
 
 use super::blocked::PdbIndex;
 use crate::fleet::{MachineIx, Stage};
-use crate::kubernetes::problem::Keep;
 use crate::kubernetes::simulation::Simulation;
+use crate::kubernetes::types::KeepReason;
 use alloc::collections::BTreeMap;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
-use ostler_model::EndCause;
+use ostler_model::RemovalCause;
 use ostler_model::kube::{DrainBudget, DrainReason, EvictionBlocker};
 
 /// A value of the label by which a budget counts nodes separately, such as a zone. `None` if the budget has no such
@@ -48,7 +48,7 @@ struct NodeCounts {
 impl<'a> DrainBudgets<'a> {
     /// Computes what the budgets allow after the drains that are already in progress.
     pub(in crate::kubernetes) fn new(sim: &Simulation<'a>, pdbs: PdbIndex) -> Self {
-        let input = sim.problem;
+        let input = sim.input;
         let active = input.policy.budgets.iter().filter(|config| config.applies_at(input.now));
         let mut budgets = Self {
             budgets: active.map(|config| ActiveBudget::new(sim, config)).collect(),
@@ -56,15 +56,15 @@ impl<'a> DrainBudgets<'a> {
             pdb_disruptions_left: input.cluster.budgets.iter().map(|pdb| pdb.allowed).collect(),
             is_default_budget_used: false,
         };
-        for machine in input.each_machine().filter(|&machine| sim.machine(machine).stage.is_leaving()) {
+        for machine in input.machine_indices().filter(|&machine| sim.machine(machine).stage.is_draining()) {
             budgets.deduct_from_pdbs(sim, machine);
         }
 
         let is_drained = |machine: MachineIx| {
-            sim.machine(machine).stage.is_leaving() || input.node(machine).is_some_and(|node| node.draining)
+            sim.machine(machine).stage.is_draining() || input.node(machine).is_some_and(|node| node.draining)
         };
         budgets.is_default_budget_used = input
-            .each_machine()
+            .machine_indices()
             .any(|machine| is_drained(machine) && budgets.has_default_budget(sim, machine));
         budgets
     }
@@ -72,15 +72,14 @@ impl<'a> DrainBudgets<'a> {
     /// Whether the machine's offering is no longer configured, and no budget limits concurrent drains of it. The budget
     /// of a removed or renamed pool may have been removed with it, so its nodes are drained one at a time by default.
     fn has_default_budget(&self, sim: &Simulation<'a>, machine: MachineIx) -> bool {
-        let offering =
-            sim.machine(machine).offering.and_then(|offering| sim.problem.offerings.get(offering.0));
-        offering.is_some_and(|offering| offering.gone)
-            && !self.has_concurrency_budget(sim, machine, EndCause::PoolGone)
+        let offering = sim.machine(machine).offering.and_then(|offering| sim.input.offerings.get(offering.0));
+        offering.is_some_and(|offering| offering.removed_from_config)
+            && !self.has_concurrency_budget(sim, machine, RemovalCause::PoolGone)
     }
 
     /// Whether a drain of the machine uses the default budget. That of an empty node does not.
     fn needs_default_budget(&self, sim: &Simulation<'a>, machine: MachineIx) -> bool {
-        self.has_default_budget(sim, machine) && sim.foreign(machine).next().is_some()
+        self.has_default_budget(sim, machine) && sim.workload_pods(machine).next().is_some()
     }
 
     /// Whether an active budget limits how many drains like this one may be in progress at once.
@@ -88,7 +87,7 @@ impl<'a> DrainBudgets<'a> {
         &self,
         sim: &Simulation<'a>,
         machine: MachineIx,
-        cause: EndCause,
+        cause: RemovalCause,
     ) -> bool {
         self.budgets
             .iter()
@@ -103,14 +102,15 @@ impl<'a> DrainBudgets<'a> {
             let mut domains: BTreeMap<Domain<'a>, NodeCounts> = BTreeMap::new();
             for machine in counted_machines(sim, config) {
                 let info = sim.machine(machine);
-                let is_draining = info.stage.is_leaving();
+                let is_draining = info.stage.is_draining();
                 let counts = domains.entry(domain_of(sim, config, machine)).or_default();
-                counts.total += u64::from(!is_draining && !info.replaces_others());
+                counts.total += u64::from(!is_draining && !info.is_replacement());
                 counts.disrupted += u64::from(is_draining || info.is_being_replaced());
             }
 
             for (domain, counts) in domains {
-                let allowed = config.nodes.of(counts.total).saturating_sub(counts.disrupted).cast_signed();
+                let allowed =
+                    config.nodes.resolve(counts.total).saturating_sub(counts.disrupted).cast_signed();
                 if let Some(left) = drains_left.get_mut(&domain) {
                     *left = allowed.min(*left);
                 }
@@ -124,8 +124,8 @@ impl<'a> DrainBudgets<'a> {
         &mut self,
         sim: &Simulation<'a>,
         machine: MachineIx,
-        cause: EndCause,
-    ) -> Result<(), Keep> {
+        cause: RemovalCause,
+    ) -> Result<(), KeepReason> {
         self.check_with_pdbs(sim, machine, cause)?;
         self.try_reserve(sim, machine, cause);
         self.deduct_from_pdbs(sim, machine);
@@ -137,30 +137,30 @@ impl<'a> DrainBudgets<'a> {
         &self,
         sim: &Simulation<'a>,
         machine: MachineIx,
-        cause: EndCause,
-    ) -> Result<(), Keep> {
+        cause: RemovalCause,
+    ) -> Result<(), KeepReason> {
         // Drains that need the same PDB run one after the other, or the last ones would time out. The pods of a
         // NotReady node are not evicted, so PDBs do not delay its removal.
         let is_exhausted = |&pdb: &usize| self.pdb_disruptions_left[pdb] == 0;
         let blocked_pod = sim
-            .movable(machine)
+            .movable_pods(machine)
             .filter(|pod| !pod.surges && !pod.is_exempt_from_budget)
             .find(|pod| self.pdbs.covering(pod.spec).iter().any(is_exhausted));
         if let Some(pod) = blocked_pod
-            && cause != EndCause::Unready
+            && cause != RemovalCause::Unready
         {
-            return Err(Keep::Blocked {
-                pod: pod.whole(sim.problem).name.clone(),
+            return Err(KeepReason::Blocked {
+                pod: pod.full_pod(sim.input).name.clone(),
                 by: EvictionBlocker::Budget,
             });
         }
 
-        if self.allows(sim, machine, cause) { Ok(()) } else { Err(Keep::DrainBudget) }
+        if self.allows(sim, machine, cause) { Ok(()) } else { Err(KeepReason::DrainBudget) }
     }
 
     /// Counts each pod of the machine as one disruption in the PDBs that cover it.
     fn deduct_from_pdbs(&mut self, sim: &Simulation<'a>, machine: MachineIx) {
-        for &pdb in sim.budgeted_specs_on(machine).flat_map(|spec| self.pdbs.covering(spec)) {
+        for &pdb in sim.specs_subject_to_pdbs(machine).flat_map(|spec| self.pdbs.covering(spec)) {
             self.pdb_disruptions_left[pdb] = self.pdb_disruptions_left[pdb].saturating_sub(1);
         }
     }
@@ -170,7 +170,7 @@ impl<'a> DrainBudgets<'a> {
         &self,
         sim: &Simulation<'a>,
         machine: MachineIx,
-        cause: EndCause,
+        cause: RemovalCause,
     ) -> bool {
         if self.is_default_budget_used && self.needs_default_budget(sim, machine) {
             return false;
@@ -186,7 +186,7 @@ impl<'a> DrainBudgets<'a> {
         &mut self,
         sim: &Simulation<'a>,
         machine: MachineIx,
-        cause: EndCause,
+        cause: RemovalCause,
     ) -> bool {
         if !self.allows(sim, machine, cause) {
             return false;
@@ -211,7 +211,7 @@ impl<'a> ActiveBudget<'a> {
             let counts = domains.entry(domain_of(sim, config, machine)).or_default();
             counts.total += 1;
             if config.within.is_none()
-                && sim.machine(machine).stage.is_leaving()
+                && sim.machine(machine).stage.is_draining()
                 && (config.covers(DrainReason::Empty) || sim.has_movable_pods(machine))
             {
                 counts.disrupted += 1;
@@ -219,41 +219,43 @@ impl<'a> ActiveBudget<'a> {
         }
 
         // A budget with a period counts the drains that began within it.
-        for drain in sim.problem.disruptions.iter().filter(|drain| config.counts(drain, sim.problem.now)) {
+        for drain in sim.input.recent_disruptions.iter().filter(|drain| config.counts(drain, sim.input.now)) {
             let domain = config.per.as_ref().and_then(|label| drain.labels.get(label));
             domains.entry(domain).or_default().disrupted += 1;
         }
 
         let mut drains_left = BTreeMap::new();
         for (domain, counts) in domains {
-            drains_left
-                .insert(domain, config.nodes.of(counts.total).cast_signed() - counts.disrupted.cast_signed());
+            drains_left.insert(
+                domain,
+                config.nodes.resolve(counts.total).cast_signed() - counts.disrupted.cast_signed(),
+            );
         }
         Self { config, drains_left }
     }
 
     /// Whether the budget limits a drain of the machine for this cause.
-    fn applies_to(&self, sim: &Simulation<'_>, machine: MachineIx, cause: EndCause) -> bool {
+    fn applies_to(&self, sim: &Simulation<'_>, machine: MachineIx, cause: RemovalCause) -> bool {
         self.config.covers(cause.into()) && selects_machine(sim, self.config, machine)
     }
 }
 
 /// The managed machines that are up or draining, and that the budget's labels select.
 fn counted_machines(sim: &Simulation<'_>, config: &DrainBudget) -> impl Iterator<Item = MachineIx> {
-    sim.problem.each_machine().filter(move |&machine| {
+    sim.input.machine_indices().filter(move |&machine| {
         let info = sim.machine(machine);
         info.offering.is_some()
-            && (info.stage == Stage::Up || info.stage.is_leaving())
+            && (info.stage == Stage::Running || info.stage.is_draining())
             && selects_machine(sim, config, machine)
     })
 }
 
 /// Whether the machine's node has the budget's labels. A budget without labels selects every machine.
 fn selects_machine(sim: &Simulation<'_>, config: &DrainBudget, machine: MachineIx) -> bool {
-    config.labels.is_empty() || sim.problem.node(machine).is_some_and(|node| config.selects(&node.labels))
+    config.labels.is_empty() || sim.input.node(machine).is_some_and(|node| config.selects(&node.labels))
 }
 
 fn domain_of<'a>(sim: &Simulation<'a>, config: &DrainBudget, machine: MachineIx) -> Domain<'a> {
     let label = config.per.as_ref()?;
-    sim.problem.node(machine)?.labels.get(label)
+    sim.input.node(machine)?.labels.get(label)
 }

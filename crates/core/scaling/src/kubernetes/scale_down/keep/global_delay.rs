@@ -1,19 +1,19 @@
 //! The conditions that delay scale-down in the whole cluster.
 
-use crate::kubernetes::problem::{Keep, Problem};
+use crate::kubernetes::types::{KeepReason, ScalingInput};
 use ostler_model::kube::WhilePending;
 
 /// Why all replacements, and all removals that are not forced, have to wait. `None` if they may proceed.
-pub(in crate::kubernetes) fn global_delay(input: &Problem<'_>) -> Option<Keep> {
+pub(in crate::kubernetes) fn global_delay(input: &ScalingInput<'_>) -> Option<KeepReason> {
     // With `while_pending: strict`, any pending pod stops scale-down, except a DaemonSet pod or a mirror pod.
     if input.policy.while_pending == WhilePending::Strict {
-        let pending = input.cluster.pods.iter().filter(|pod| pod.waits() && !pod.is_of_node());
+        let pending = input.cluster.pods.iter().filter(|pod| pod.is_pending() && !pod.is_daemon_or_mirror());
         if let Some(pod) = pending.min_by_key(|pod| &pod.name) {
-            return Some(Keep::PendingPod { pod: pod.name.clone() });
+            return Some(KeepReason::PendingPod { pod: pod.name.clone() });
         }
     }
 
     // A cooldown follows a scale-up or a failed drain.
-    let is_cooling_down = input.quiet_until.is_some_and(|until| input.now < until);
-    is_cooling_down.then_some(Keep::Quiet)
+    let is_cooling_down = input.cooldown_until.is_some_and(|until| input.now < until);
+    is_cooling_down.then_some(KeepReason::Cooldown)
 }

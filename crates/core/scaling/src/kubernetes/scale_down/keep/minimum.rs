@@ -5,14 +5,14 @@
 
 use crate::decision::Unfit;
 use crate::fleet::Stage;
-use crate::kubernetes::problem::{Keep, Unplaced};
 use crate::kubernetes::simulation::Simulation;
+use crate::kubernetes::types::{KeepReason, UnplacedPods};
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 use ostler_model::{OfferingIx, PoolIx};
 
 /// The machines that remain after the removals so far, and the minimums. The vectors are indexed by offering.
-pub(in crate::kubernetes) struct Sizes {
+pub(in crate::kubernetes) struct MachineCounts {
     running: Vec<u64>,
     pub(in crate::kubernetes) running_or_starting: Vec<u64>,
     minimums: Vec<u64>,
@@ -22,21 +22,23 @@ pub(in crate::kubernetes) struct Sizes {
     surplus_by_pool: BTreeMap<PoolIx, i64>,
 }
 
-impl Sizes {
-    pub(in crate::kubernetes) fn of(sim: &Simulation<'_>) -> Self {
-        let offerings = &sim.problem.offerings;
+impl MachineCounts {
+    pub(in crate::kubernetes) fn new(sim: &Simulation<'_>) -> Self {
+        let offerings = &sim.input.offerings;
         let mut running = alloc::vec![0; offerings.len()];
         let mut running_or_starting = alloc::vec![0; offerings.len()];
-        for machine in sim.problem.each_machine().filter(|&machine| !sim.lost[machine]) {
+        for machine in sim.input.machine_indices().filter(|&machine| !sim.is_lost[machine]) {
             let info = sim.machine(machine);
             let Some(offering) = info.offering.filter(|&offering| offering.0 < offerings.len()) else {
                 continue;
             };
 
             // While too many nodes are NotReady, none counts as lost, but none may justify removing a ready one either.
-            let is_unready = sim.problem.node(machine).is_some_and(|node| !node.ready);
-            running[offering] += u64::from(info.stage == Stage::Up && !(sim.too_many_unready && is_unready));
-            running_or_starting[offering] += u64::from(info.stage == Stage::Up || info.stage.is_coming());
+            let is_unready = sim.input.node(machine).is_some_and(|node| !node.ready);
+            running[offering] +=
+                u64::from(info.stage == Stage::Running && !(sim.too_many_unready && is_unready));
+            running_or_starting[offering] +=
+                u64::from(info.stage == Stage::Running || info.stage.is_starting());
         }
 
         let mut pools = alloc::vec![None; offerings.len()];
@@ -59,7 +61,7 @@ impl Sizes {
     pub(in crate::kubernetes) fn relax_fixed_size_pools(
         &mut self,
         sim: &Simulation<'_>,
-        pending: &[Unplaced],
+        pending: &[UnplacedPods],
     ) {
         if self.surplus_by_pool.is_empty() {
             return;
@@ -67,20 +69,21 @@ impl Sizes {
 
         let blocked_by_maximum: BTreeSet<_> = pending
             .iter()
-            .flat_map(|pods| &pods.why)
+            .flat_map(|pods| &pods.reasons)
             .filter(|(_, reason)| matches!(reason, Unfit::PoolAtMax { .. } | Unfit::GroupAtMax { .. }))
             .map(|(offering, _)| offering)
             .collect();
 
         let mut pools_to_relax = BTreeSet::new();
-        for (offering, option) in OfferingIx::enumerate(&sim.problem.offerings) {
+        for (offering, option) in OfferingIx::enumerate(&sim.input.offerings) {
             if !blocked_by_maximum.contains(&option.id) {
                 continue;
             }
 
             // Removing a machine helps only if nothing else prevents the launch.
-            let is_launchable =
-                !option.unavailable && option.max > 0 && sim.supply.reached(offering).is_none();
+            let is_launchable = !option.unavailable
+                && option.max > 0
+                && sim.limits.reached_weighted_limit(offering).is_none();
             if is_launchable
                 && option.pool.has_fixed_size()
                 && let Some(pool) = self.pools[offering]
@@ -101,8 +104,11 @@ impl Sizes {
 
     /// Returns [`KeepReason::AtMinimum`] if the offering has no machine beyond its own minimum, counting starting ones
     /// too.
-    pub(in crate::kubernetes) fn keep_coming(&self, offering: OfferingIx) -> Option<Keep> {
-        (self.running_or_starting[offering] <= self.minimums[offering]).then_some(Keep::Min)
+    pub(in crate::kubernetes) fn keep_reason_with_starting(
+        &self,
+        offering: OfferingIx,
+    ) -> Option<KeepReason> {
+        (self.running_or_starting[offering] <= self.minimums[offering]).then_some(KeepReason::AtMinimum)
     }
 
     /// Records the removal of a running machine.

@@ -3,10 +3,10 @@
 //! A pod holds a machine only for the time in the setting `pending_hold`. If kube-scheduler has not bound the pod by
 //! then, it has a reason that Ostler does not know, and the machine may be removed.
 
-use super::Facts;
+use super::RuleContext;
 use crate::fleet::MachineIx;
-use crate::kubernetes::problem::{Keep, Place};
 use crate::kubernetes::simulation::Simulation;
+use crate::kubernetes::types::{KeepReason, PlannedNode};
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 use ostler_model::SpecIx;
@@ -20,12 +20,12 @@ const SPECS_MAX: usize = 100;
 /// indices with their planned nodes.
 pub(in crate::kubernetes) fn machines_awaiting_pods(
     sim: &Simulation<'_>,
-    placed: &[(usize, Place)],
+    placed: &[(usize, PlannedNode)],
 ) -> BTreeSet<MachineIx> {
     let mut machines = BTreeSet::new();
     for &(pod, planned_node) in placed {
-        if let Place::Machine(machine) = planned_node
-            && is_within_pending_hold(sim, &sim.problem.cluster.pods[pod], machine)
+        if let PlannedNode::Machine(machine) = planned_node
+            && is_within_pending_hold(sim, &sim.input.cluster.pods[pod], machine)
         {
             machines.insert(machine);
         }
@@ -33,20 +33,20 @@ pub(in crate::kubernetes) fn machines_awaiting_pods(
     machines
 }
 
-pub(super) fn keep_reason(context: &Facts<'_, '_>, machine: MachineIx) -> Option<Keep> {
-    context.awaiting_pods.contains(&machine).then_some(Keep::NeededByPending)
+pub(super) fn keep_reason(context: &RuleContext<'_, '_>, machine: MachineIx) -> Option<KeepReason> {
+    context.awaiting_pods.contains(&machine).then_some(KeepReason::NeededByPending)
 }
 
 /// The machines that have room for one of the `placed` pending pods, even if it is planned for another machine, since
 /// the scheduler may choose differently. Each comes with a reason that names the pod.
 pub(in crate::kubernetes) fn pending_pod_holds(
     sim: &Simulation<'_>,
-    placed: &[(usize, Place)],
-) -> BTreeMap<MachineIx, Keep> {
+    placed: &[(usize, PlannedNode)],
+) -> BTreeMap<MachineIx, KeepReason> {
     // Of the pods of one spec, the youngest holds a machine the longest. Among equally young ones, take the first name.
     let mut youngest_by_spec: BTreeMap<SpecIx, &Pod> = BTreeMap::new();
     for &(pod, _) in placed {
-        let pod = &sim.problem.cluster.pods[pod];
+        let pod = &sim.input.cluster.pods[pod];
         let youngest = youngest_by_spec.entry(pod.spec).or_insert(pod);
         if pod.created_at > youngest.created_at
             || (pod.created_at == youngest.created_at && pod.name < youngest.name)
@@ -55,17 +55,17 @@ pub(in crate::kubernetes) fn pending_pod_holds(
         }
     }
     let mut pods: Vec<&Pod> = youngest_by_spec.into_values().collect();
-    pods.sort_by_key(|pod| sim.rank[pod.spec]);
+    pods.sort_by_key(|pod| sim.spec_rank[pod.spec]);
     pods.truncate(SPECS_MAX);
 
     let mut holds = BTreeMap::new();
-    for machine in sim.problem.each_machine().filter(|&machine| sim.takes[machine]) {
+    for machine in sim.input.machine_indices().filter(|&machine| sim.accepts_pods[machine]) {
         let Some(node) = sim.nodes[machine] else { continue };
         let pod = pods
             .iter()
-            .find(|pod| is_within_pending_hold(sim, pod, machine) && sim.ledger.fits(pod.spec, node));
+            .find(|pod| is_within_pending_hold(sim, pod, machine) && sim.cluster.fits(pod.spec, node));
         if let Some(pod) = pod {
-            holds.insert(machine, Keep::PendingPod { pod: pod.name.clone() });
+            holds.insert(machine, KeepReason::PendingPod { pod: pod.name.clone() });
         }
     }
     holds
@@ -78,7 +78,7 @@ pub(in crate::kubernetes) fn is_within_pending_hold(
     pod: &Pod,
     machine: MachineIx,
 ) -> bool {
-    let input = sim.problem;
+    let input = sim.input;
     let schedulable_since =
         input.node(machine).map_or(input.now, |node| node.ready_since.max(pod.created_at));
     input.now.since(schedulable_since) < input.policy.pending_hold

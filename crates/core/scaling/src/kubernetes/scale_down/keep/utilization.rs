@@ -6,9 +6,9 @@
 //! pods and expendable pods do not count as requests either.
 
 use crate::fleet::MachineIx;
-use crate::kubernetes::bound::Role;
-use crate::kubernetes::problem::Keep;
+use crate::kubernetes::bound_pods::PodRole;
 use crate::kubernetes::simulation::Simulation;
+use crate::kubernetes::types::KeepReason;
 
 /// Utilization is measured in thousandths of a percent, so that rounding does not affect the comparison with a
 /// threshold.
@@ -18,26 +18,26 @@ pub(in crate::kubernetes) const HUNDRED_PERCENT: u128 = 100_000;
 pub(in crate::kubernetes) fn utilization(sim: &Simulation<'_>, machine: MachineIx) -> u32 {
     let Some(node) = sim.nodes[machine] else { return 0 };
 
-    let mut usable = sim.ledger.capacity(node).to_vec();
+    let mut usable = sim.cluster.capacity(node).to_vec();
     let mut requested = alloc::vec![0_i64; usable.len()];
     for pod in &sim.pods[machine] {
-        let request = sim.ledger.request(pod.spec);
+        let request = sim.cluster.request(pod.spec);
         match pod.role {
-            Role::OfNode => {
+            PodRole::DaemonSetOrMirror => {
                 for (total, &amount) in usable.iter_mut().zip(request) {
                     *total = total.saturating_sub(amount);
                 }
             }
-            Role::Movable => {
+            PodRole::Movable => {
                 for (total, &amount) in requested.iter_mut().zip(request) {
                     *total = total.saturating_add(amount);
                 }
             }
-            Role::Terminating | Role::Expendable => {}
+            PodRole::Terminating | PodRole::Expendable => {}
         }
     }
 
-    let names = sim.ledger.resource_names();
+    let names = sim.cluster.resource_names();
     let mut highest = 0;
     for (resource, (&requested, &usable)) in requested.iter().zip(&usable).enumerate() {
         // CPU and memory are the first two resources. The name of an extended resource has a slash: `nvidia.com/gpu`.
@@ -61,11 +61,11 @@ fn share(requested: i64, usable: i64) -> u128 {
 
 /// The reason for keeping a machine that is not below its threshold, with the utilization rounded up to a whole
 /// percent.
-pub(in crate::kubernetes) fn above_threshold_reason(sim: &Simulation<'_>, machine: MachineIx) -> Keep {
-    Keep::Used { percent: utilization(sim, machine).div_ceil(1000) }
+pub(in crate::kubernetes) fn above_threshold_reason(sim: &Simulation<'_>, machine: MachineIx) -> KeepReason {
+    KeepReason::AboveThreshold { percent: utilization(sim, machine).div_ceil(1000) }
 }
 
 /// Whether the machine's utilization is strictly below the threshold of its pool.
 pub(in crate::kubernetes) fn is_below_threshold(sim: &Simulation<'_>, machine: MachineIx) -> bool {
-    u64::from(utilization(sim, machine)) < u64::from(sim.problem.threshold(machine)) * 1000
+    u64::from(utilization(sim, machine)) < u64::from(sim.input.utilization_threshold(machine)) * 1000
 }

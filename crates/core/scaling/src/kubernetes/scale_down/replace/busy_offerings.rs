@@ -3,14 +3,14 @@
 
 use super::ReplacementSearch;
 use crate::fleet::{MachineIx, Stage};
-use crate::kubernetes::bound::BoundPod;
+use crate::kubernetes::bound_pods::BoundPod;
 use crate::kubernetes::scale_down::candidates::Candidates;
 use crate::kubernetes::scale_down::topology_spread;
 use crate::kubernetes::scale_down::verdict::Verdict;
 use crate::kubernetes::simulation::Simulation;
 use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
-use ostler_model::{ChangeIx, EndCause, OfferingIx, SpecIx};
+use ostler_model::{ChangeIx, OfferingIx, RemovalCause, SpecIx};
 
 /// The offerings whose activity delays replacements.
 #[derive(Default)]
@@ -25,24 +25,25 @@ impl BusyOfferings {
     pub(in crate::kubernetes::scale_down) fn new(sim: &Simulation<'_>, candidates: &Candidates<'_>) -> Self {
         let may_move_pods = |machine: MachineIx| !drain_only_waits_for_termination(sim, machine);
         let unfinished_replacements: BTreeSet<ChangeIx> = sim
-            .problem
-            .each_machine()
+            .input
+            .machine_indices()
             .filter(|&machine| may_move_pods(machine))
-            .filter_map(|machine| sim.machine(machine).old_in)
+            .filter_map(|machine| sim.machine(machine).replaced_by)
             .collect();
 
         let mut busy = Self::default();
-        busy.changing.extend(sim.opened.iter().map(|new_machine| new_machine.offering));
-        for machine in sim.problem.each_machine() {
+        busy.changing.extend(sim.new_machines.iter().map(|new_machine| new_machine.offering));
+        for machine in sim.input.machine_indices() {
             let info = sim.machine(machine);
             let candidate = &candidates.machines[machine];
             let Some(offering) = info.offering else { continue };
 
             let begins_drain = candidate.verdict == Verdict::Drain || info.stage == Stage::DrainRequested;
-            let expects_pods = info.new_in.is_some_and(|change| unfinished_replacements.contains(&change));
-            if info.stage.is_coming() || begins_drain || candidate.pending_pod_hold.is_some() {
+            let expects_pods =
+                info.launched_by.is_some_and(|change| unfinished_replacements.contains(&change));
+            if info.stage.is_starting() || begins_drain || candidate.pending_pod_hold.is_some() {
                 busy.changing.insert(offering);
-            } else if expects_pods || (info.stage.is_leaving() && may_move_pods(machine)) {
+            } else if expects_pods || (info.stage.is_draining() && may_move_pods(machine)) {
                 busy.moving_pods.insert(offering);
             }
         }
@@ -57,13 +58,15 @@ fn drain_only_waits_for_termination(sim: &Simulation<'_>, machine: MachineIx) ->
         return false;
     }
 
-    let input = sim.problem;
+    let input = sim.input;
     let spec = |pod: BoundPod| &input.cluster.specs[pod.spec];
     let waits_for_terminating_pod = |pod: BoundPod| {
         let mut others = sim.pods[machine].iter().copied();
-        others.any(|other| pod.whole(input).waits_for_the_end_of(spec(pod), other.whole(input), spec(other)))
+        others.any(|other| {
+            pod.full_pod(input).may_wait_for_termination_of(spec(pod), other.full_pod(input), spec(other))
+        })
     };
-    if !sim.movable(machine).all(waits_for_terminating_pod) {
+    if !sim.movable_pods(machine).all(waits_for_terminating_pod) {
         return false;
     }
 
@@ -74,7 +77,7 @@ fn drain_only_waits_for_termination(sim: &Simulation<'_>, machine: MachineIx) ->
 
 impl ReplacementSearch<'_, '_> {
     /// Whether the machine's offering is busy, or one on which any of its pods could run.
-    pub(super) fn depends_on_busy_offering(&mut self, machine: MachineIx, cause: EndCause) -> bool {
+    pub(super) fn depends_on_busy_offering(&mut self, machine: MachineIx, cause: RemovalCause) -> bool {
         let info = self.sim.machine(machine);
 
         // A machine that may be replaced in parallel does not wait for other drains, unless it has a part in one.
@@ -82,10 +85,12 @@ impl ReplacementSearch<'_, '_> {
             info.is_being_replaced() || self.finder.drains.receivers.contains(&machine);
         let waits_for_drains = is_in_another_change || !self.may_replace_in_parallel(machine, cause);
 
-        let specs: Vec<SpecIx> = self.sim.specs_on(machine).collect();
+        let specs: Vec<SpecIx> = self.sim.movable_specs(machine).collect();
         let mut is_relevant = |&offering: &OfferingIx| {
             info.offering == Some(offering)
-                || specs.iter().any(|&spec| self.finder.templates.suits(self.sim, spec).has(offering))
+                || specs
+                    .iter()
+                    .any(|&spec| self.finder.templates.matching_offerings(self.sim, spec).contains(offering))
         };
         self.busy.changing.iter().any(&mut is_relevant)
             || (waits_for_drains && self.busy.moving_pods.iter().any(is_relevant))

@@ -8,19 +8,19 @@ use super::finder::{Finder, Replacement, SearchOptions};
 use super::{BusyOfferings, ReplacementSearch, SINGLE_MACHINES_MAX};
 use crate::decision::{Removal, Unfit};
 use crate::fleet::MachineIx;
-use crate::kubernetes::problem::{Change, Unplaced};
 use crate::kubernetes::scale_down::candidates::Candidates;
 use crate::kubernetes::scale_down::drain_simulator::{DrainSimulator, PendingPods, place_first_fit};
 use crate::kubernetes::scale_down::headroom_tracker::HeadroomTracker;
-use crate::kubernetes::scale_down::keep::Sizes;
+use crate::kubernetes::scale_down::keep::MachineCounts;
 use crate::kubernetes::scale_down::proposal::Proposal;
 use crate::kubernetes::scale_down::verdict::Verdict;
-use crate::kubernetes::scale_up::probe::Probes;
-use crate::kubernetes::scale_up::{Grown, has_room};
+use crate::kubernetes::scale_up::template_nodes::TemplateNodes;
+use crate::kubernetes::scale_up::{ScaleUpResult, has_room};
 use crate::kubernetes::simulation::Simulation;
+use crate::kubernetes::types::{Change, UnplacedPods};
 use alloc::vec::Vec;
 use core::cmp::Reverse;
-use ostler_model::{EndCause, SpecIx};
+use ostler_model::{RemovalCause, SpecIx};
 
 /// How many machines with an affinity target are tried individually.
 const TARGET_MACHINES_MAX: usize = 8;
@@ -28,11 +28,11 @@ const TARGET_MACHINES_MAX: usize = 8;
 /// Proposes at most one change that makes room for pending pods next to their affinity target.
 pub(in crate::kubernetes::scale_down) fn propose<'a>(
     sim: &mut Simulation<'a>,
-    templates: &mut Probes,
+    templates: &mut TemplateNodes,
     headroom: &mut HeadroomTracker,
-    counts: &Sizes,
+    counts: &MachineCounts,
     candidates: &Candidates<'a>,
-    scale_up: &Grown,
+    scale_up: &ScaleUpResult,
 ) -> Option<Proposal> {
     let dependents: Vec<_> = scale_up.unplaced.iter().filter(|pods| is_blocked_by_affinity(pods)).collect();
     if dependents.is_empty() {
@@ -58,13 +58,17 @@ pub(in crate::kubernetes::scale_down) fn propose<'a>(
 
 /// Whether a required affinity keeps the pods off a new node of some offering. Pods that a new node would accept are
 /// pending only because of a limit.
-fn is_blocked_by_affinity(pods: &Unplaced) -> bool {
-    pods.why.iter().any(|(_, reason)| matches!(reason, Unfit::Affinity { .. }))
+fn is_blocked_by_affinity(pods: &UnplacedPods) -> bool {
+    pods.reasons.iter().any(|(_, reason)| matches!(reason, Unfit::Affinity { .. }))
 }
 
 impl ReplacementSearch<'_, '_> {
     /// The change after which the most of the pending pods fit, and among those the cheapest.
-    fn find_room_for_dependents(&mut self, pods: &Unplaced, counts: &Sizes) -> Option<Replacement> {
+    fn find_room_for_dependents(
+        &mut self,
+        pods: &UnplacedPods,
+        counts: &MachineCounts,
+    ) -> Option<Replacement> {
         let pending = PendingPods { spec: pods.spec, count: usize::try_from(pods.count).ok()? };
         let full_machines = self.full_machines_with_target(pending.spec, counts);
 
@@ -98,7 +102,7 @@ impl ReplacementSearch<'_, '_> {
 
             // The scheduler does not know the plan, and may put the target on a new machine only if that is larger than
             // the pods need. So try every size.
-            if self.sim.problem.tuning.tries_each_offering_for_a_leader {
+            if self.sim.input.tuning.tries_each_offering_for_affinity_target {
                 replacements.extend(self.one_replacement_per_offering(machine, pending.spec));
             }
         }
@@ -123,7 +127,7 @@ impl ReplacementSearch<'_, '_> {
         Replacement { change, options, .. }: &Replacement,
     ) -> Option<Proposal> {
         let machine = change.remove[0];
-        let cause = EndCause::Consolidated;
+        let cause = RemovalCause::Consolidated;
         let drains = &mut *self.finder.drains;
 
         let trial = drains.try_change(self.sim, change).ok()?;
@@ -137,32 +141,38 @@ impl ReplacementSearch<'_, '_> {
             place_first_fit(self.sim, &Vec::from_iter(trial.destinations()), pending);
         }
         let moves = drains.commit(self.sim, trial);
-        self.sim.takes[machine] = false;
+        self.sim.accepts_pods[machine] = false;
         Some(Proposal::MakeRoom { removal: Removal { machine, cause }, moves })
     }
 
     /// The machines that run an affinity target of `dependent`, have no room for that pod, and may be replaced now.
     /// They are in the order of removal.
-    fn full_machines_with_target(&mut self, dependent: SpecIx, counts: &Sizes) -> Vec<MachineIx> {
+    fn full_machines_with_target(&mut self, dependent: SpecIx, counts: &MachineCounts) -> Vec<MachineIx> {
         let sim = &*self.sim;
         let may_be_replaced = |&machine: &MachineIx| {
             let info = sim.machine(machine);
             let candidate = &self.candidates.machines[machine];
             candidate.verdict == Verdict::Undecided
                 && candidate.temporary_blocker.is_none()
-                && !info.needs_renewal()
+                && !info.must_be_replaced()
                 && info.offering.is_some_and(|offering| !counts.is_at_minimum(offering))
                 && self.is_replaceable(machine)
         };
         let has_target_but_no_room = |&machine: &MachineIx| {
-            sim.specs_on(machine).any(|spec| sim.ledger.follows(dependent, spec))
+            sim.movable_specs(machine).any(|spec| sim.cluster.has_affinity_to(dependent, spec))
                 && sim.nodes[machine]
-                    .is_some_and(|node| !has_room(sim.ledger.request(dependent), sim.ledger.free(node)))
+                    .is_some_and(|node| !has_room(sim.cluster.request(dependent), sim.cluster.free(node)))
         };
 
-        let mut machines: Vec<MachineIx> =
-            sim.order.iter().copied().filter(may_be_replaced).filter(has_target_but_no_room).collect();
-        machines.retain(|&machine| self.reason_to_delay_launch(machine, EndCause::Consolidated).is_none());
+        let mut machines: Vec<MachineIx> = sim
+            .machines_by_name
+            .iter()
+            .copied()
+            .filter(may_be_replaced)
+            .filter(has_target_but_no_room)
+            .collect();
+        machines
+            .retain(|&machine| self.reason_to_delay_launch(machine, RemovalCause::Consolidated).is_none());
         machines.sort_by_cached_key(|&machine| self.candidates.removal_order(self.sim, machine));
         machines
     }
@@ -171,7 +181,7 @@ impl ReplacementSearch<'_, '_> {
     fn one_replacement_per_offering(&mut self, machine: MachineIx, spec: SpecIx) -> Vec<Replacement> {
         let options = SearchOptions::keeping_priority(self.sim, &[machine]);
         let mut replacements = Vec::new();
-        for offering in self.finder.templates.holds(self.sim, spec).iter() {
+        for offering in self.finder.templates.fitting_offerings(self.sim, spec).iter() {
             if options.allows(self.sim, offering) {
                 let change = Change { remove: alloc::vec![machine], add: alloc::vec![(offering, 1)] };
                 replacements.push(Replacement { change, options, is_from_search: false });

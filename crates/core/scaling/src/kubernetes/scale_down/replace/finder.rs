@@ -6,9 +6,8 @@
 //! 3. If that leaves a pod without a node, [`Finder::with_extra_machine`] adds a machine, and the caller checks again.
 
 use crate::fleet::MachineIx;
-use crate::kubernetes::mix::{Load, NodeSizes, needs_hosts};
-use crate::kubernetes::problem::Change;
-use crate::kubernetes::purchase::Purchase;
+use crate::kubernetes::launch_quote::QuoteInput;
+use crate::kubernetes::mix::{Load, NodeSizes, needs_separate_hosts};
 use crate::kubernetes::scale_down::candidates::Candidates;
 use crate::kubernetes::scale_down::drain_simulator::{
     Demand, DrainError, DrainFailure, DrainSimulator, PendingPods,
@@ -17,9 +16,10 @@ use crate::kubernetes::scale_down::headroom_tracker::is_worthwhile_after_restori
 use crate::kubernetes::scale_down::topology_spread;
 use crate::kubernetes::scale_up::new_nodes;
 use crate::kubernetes::scale_up::pending::PendingGroup;
-use crate::kubernetes::scale_up::probe::Probes;
-use crate::kubernetes::scheduler::predict::score::Score;
+use crate::kubernetes::scale_up::template_nodes::TemplateNodes;
+use crate::kubernetes::scheduler::predict::score::ScoreFn;
 use crate::kubernetes::simulation::Simulation;
+use crate::kubernetes::types::Change;
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 use ostler_model::{LaunchCause, Millis, OfferingIx, Price, SpecIx};
@@ -56,20 +56,20 @@ impl SearchOptions {
     /// Options that allow no pool with a lower priority than any of the `old` machines has. With the `priority`
     /// expander, a preferred pool is never given up for another, however cheap that is.
     pub(super) fn keeping_priority(sim: &Simulation<'_>, old: &[MachineIx]) -> Self {
-        let min_priority = old.iter().filter_map(|&machine| sim.problem.priority_of(machine)).max();
+        let min_priority = old.iter().filter_map(|&machine| sim.input.machine_priority(machine)).max();
         Self { min_priority, ..Self::default() }
     }
 
     /// Whether a replacement may launch a machine of this offering.
     pub(super) fn allows(&self, sim: &Simulation<'_>, offering: OfferingIx) -> bool {
-        sim.can_launch(offering) && Some(sim.problem.priority(offering)) >= self.min_priority
+        sim.can_launch(offering) && Some(sim.input.priority(offering)) >= self.min_priority
     }
 }
 
 /// Searches for replacements, and checks them. Each search or check leaves the simulation as it found it.
 pub(super) struct Finder<'m> {
     pub(super) drains: &'m mut DrainSimulator,
-    pub(super) templates: &'m mut Probes,
+    pub(super) templates: &'m mut TemplateNodes,
 }
 
 impl Finder<'_> {
@@ -91,7 +91,7 @@ impl Finder<'_> {
         &mut self,
         sim: &mut Simulation<'_>,
         replacement: &Replacement,
-    ) -> Option<Purchase> {
+    ) -> Option<QuoteInput> {
         if !replacement.is_from_search {
             return None;
         }
@@ -102,7 +102,7 @@ impl Finder<'_> {
             &replacement.change.remove,
             replacement.options,
             |_| true,
-            |sim, templates| quote_input = Purchase::of(sim, templates),
+            |sim, templates| quote_input = QuoteInput::from_new_machines(sim, templates),
         );
         quote_input
     }
@@ -114,7 +114,7 @@ impl Finder<'_> {
         old: &[MachineIx],
         options: SearchOptions,
         is_promising: impl Fn(&[Demand]) -> bool,
-        inspect: impl FnOnce(&mut Simulation<'_>, &mut Probes),
+        inspect: impl FnOnce(&mut Simulation<'_>, &mut TemplateNodes),
     ) -> Option<Replacement> {
         // The old nodes still count as topology domains if a zone must be kept, or if their pods cannot stay pending
         // until the nodes are deleted.
@@ -127,22 +127,22 @@ impl Finder<'_> {
 
         // The bin packing must not count the old machines as remaining. With `drain_first`, it gets their room under
         // the limits.
-        let first_new = sim.opened.len();
+        let first_new = sim.new_machines.len();
         let accepted_pods: Vec<MachineIx> =
-            old.iter().copied().filter(|&machine| sim.takes[machine]).collect();
+            old.iter().copied().filter(|&machine| sim.accepts_pods[machine]).collect();
         for &machine in old {
-            sim.takes[machine] = false;
-            sim.supply.give_back(sim.machine(machine).offering, options.drain_first.into());
+            sim.accepts_pods[machine] = false;
+            sim.limits.release(sim.machine(machine).offering, options.drain_first.into());
         }
 
         let is_placed =
             !leftover.is_empty() && is_promising(&leftover) && self.add_machines(sim, &leftover, options);
-        let new_machines = sim.opened_since(first_new);
+        let new_machines = sim.count_new_machines_from(first_new);
         inspect(sim, self.templates);
 
         self.drains.undo(sim, trial);
         for machine in accepted_pods {
-            sim.takes[machine] = true;
+            sim.accepts_pods[machine] = true;
         }
 
         let change = Change { remove: old.to_vec(), add: new_machines.into_iter().collect() };
@@ -156,7 +156,7 @@ impl Finder<'_> {
         sim: &mut Simulation<'_>,
         candidates: &Candidates<'_>,
         replacement: &Replacement,
-        scores: impl IntoIterator<Item = Score>,
+        scores: impl IntoIterator<Item = ScoreFn>,
     ) -> Option<DrainFailure> {
         let mut change = replacement.change.clone();
         change.remove.sort_by_cached_key(|&machine| candidates.removal_order(sim, machine));
@@ -192,21 +192,22 @@ impl Finder<'_> {
         spec: SpecIx,
         budget: Price,
     ) -> Option<Replacement> {
-        let offerings = &sim.problem.offerings;
+        let offerings = &sim.input.offerings;
         let price = |offering: OfferingIx| offerings[offering].price.0;
         let planned = &replacement.change.add;
 
-        let old_topology = self.templates.topology[sim.machine(old).offering?];
+        let old_topology = self.templates.topology_class[sim.machine(old).offering?];
         let mix_offerings =
-            self.templates.mix(sim, spec).map(|mix| mix.with(replacement.options.sizes).clone());
-        let can_hold_pod = self.templates.holds(sim, spec);
-        let peak_node_price = self.templates.mix(sim, spec).and_then(|mix| mix.large.iter().map(price).min());
+            self.templates.mix(sim, spec).map(|mix| mix.offerings_for(replacement.options.sizes).clone());
+        let can_hold_pod = self.templates.fitting_offerings(sim, spec);
+        let peak_node_price =
+            self.templates.mix(sim, spec).and_then(|mix| mix.near_best_size.iter().map(price).min());
         let is_suitable = |&offering: &OfferingIx| {
-            mix_offerings.as_ref().is_none_or(|mix| mix.has(offering))
-                && self.templates.topology[offering] == old_topology
+            mix_offerings.as_ref().is_none_or(|mix| mix.contains(offering))
+                && self.templates.topology_class[offering] == old_topology
                 && replacement.options.allows(sim, offering)
                 && !offerings[offering].price.is_zero()
-                && sim.supply.allows(planned.iter().copied().chain([(offering, 1)]))
+                && sim.limits.allows(planned.iter().copied().chain([(offering, 1)]))
         };
 
         let highest_planned_price = planned.iter().map(|&(offering, _)| price(offering)).max().unwrap_or(0);
@@ -216,7 +217,7 @@ impl Finder<'_> {
         let markets = replacement.change.markets_after(sim);
         let is_on_spot = planned.iter().any(|&(offering, _)| markets.has_limit(offering));
         let extra = can_hold_pod.iter().filter(is_suitable).min_by_key(|&offering| {
-            let overfills_market = markets.room(offering, markets.share(offering)) == 0;
+            let overfills_market = markets.machines_allowed(offering, markets.share(offering)) == 0;
             let leaves_spot = is_on_spot && !markets.has_limit(offering);
             (leaves_spot, is_on_spot && overfills_market, price(offering).abs_diff(ideal_price))
         })?;
@@ -233,26 +234,33 @@ impl Finder<'_> {
         let mut groups: Vec<PendingGroup> = demand
             .chunk_by(|a, b| a == b)
             .map(|equal| {
-                PendingGroup::of_others(equal[0].spec, equal.len() as u64).only_in(equal[0].required_pool)
+                PendingGroup::from_count(equal[0].spec, equal.len() as u64)
+                    .with_required_pool(equal[0].required_pool)
             })
             .collect();
 
         // Offerings are ruled out by capping their launch limit at zero, which the caller reverts.
-        for offering in sim.problem.each_offering() {
-            if Some(sim.problem.priority(offering)) < options.min_priority {
-                sim.supply.cap(offering, 0);
+        for offering in sim.input.offering_indices() {
+            if Some(sim.input.priority(offering)) < options.min_priority {
+                sim.limits.cap(offering, 0);
             }
         }
         self.restrict_to_mix_offerings(sim, &mut groups, options.sizes);
         if options.single_offering {
             let chosen = self.cheapest_single_offering(sim, &groups);
-            for offering in sim.problem.each_offering().filter(|&offering| Some(offering) != chosen) {
-                sim.supply.cap(offering, 0);
+            for offering in sim.input.offering_indices().filter(|&offering| Some(offering) != chosen) {
+                sim.limits.cap(offering, 0);
             }
         }
 
-        new_nodes::open(sim, self.templates, &mut groups, LaunchCause::Replacement, options.search_time);
-        groups.iter().all(|group| group.left() == 0)
+        new_nodes::add_for_pods(
+            sim,
+            self.templates,
+            &mut groups,
+            LaunchCause::Replacement,
+            options.search_time,
+        );
+        groups.iter().all(|group| group.unplaced_count() == 0)
     }
 
     /// Makes each group of pods use the offerings of its [mix](crate::kubernetes::mix) that have the given sizes.
@@ -263,27 +271,29 @@ impl Finder<'_> {
         sizes: NodeSizes,
     ) {
         for group in groups.iter_mut() {
-            group.among = self.templates.mix(sim, group.spec).map(|mix| mix.with(sizes).clone());
+            group.preferred_offerings =
+                self.templates.mix(sim, group.spec).map(|mix| mix.offerings_for(sizes).clone());
         }
 
         // Pods that need a host each have no mix. But if they are in the minority, their nodes fill up with the other
         // pods. So they use the mix of the largest group, with smaller sizes allowed too.
         let (with_mix, without_mix): (Vec<_>, Vec<_>) =
-            groups.iter_mut().partition(|group| group.among.is_some());
-        let count_pods = |groups: &[&mut PendingGroup]| groups.iter().map(|group| group.left()).sum::<u64>();
+            groups.iter_mut().partition(|group| group.preferred_offerings.is_some());
+        let count_pods =
+            |groups: &[&mut PendingGroup]| groups.iter().map(|group| group.unplaced_count()).sum::<u64>();
         if count_pods(&with_mix) <= count_pods(&without_mix) {
             return;
         }
-        let Some(largest) = with_mix.iter().max_by_key(|group| group.left()) else { return };
+        let Some(largest) = with_mix.iter().max_by_key(|group| group.unplaced_count()) else { return };
         let Some(mix) = self.templates.mix(sim, largest.spec) else { return };
 
-        let price = |offering: OfferingIx| sim.problem.offerings[offering].price;
-        let highest_price = mix.with(sizes).iter().map(price).max();
+        let price = |offering: OfferingIx| sim.input.offerings[offering].price;
+        let highest_price = mix.offerings_for(sizes).iter().map(price).max();
         for group in without_mix {
-            if sim.ledger.spec(group.spec).is_some_and(needs_hosts) {
+            if sim.cluster.spec(group.spec).is_some_and(needs_separate_hosts) {
                 let offerings =
                     mix.all_sizes.iter().filter(|&offering| Some(price(offering)) <= highest_price);
-                group.among = Some(offerings.collect());
+                group.preferred_offerings = Some(offerings.collect());
             }
         }
     }
@@ -296,22 +306,23 @@ impl Finder<'_> {
         groups: &[PendingGroup],
     ) -> Option<OfferingIx> {
         let preferred: Vec<_> =
-            groups.iter().map(|group| self.templates.preferred(sim, group.spec)).collect();
-        let requests = groups.iter().map(|group| (sim.ledger.request(group.spec), u128::from(group.left())));
-        let load = Load::of(requests.clone());
+            groups.iter().map(|group| self.templates.preferred_offerings(sim, group.spec)).collect();
+        let requests =
+            groups.iter().map(|group| (sim.cluster.request(group.spec), u128::from(group.unplaced_count())));
+        let load = Load::from_requests(requests.clone());
 
         let rate = |offering: OfferingIx| {
-            let option = &sim.problem.offerings[offering];
+            let option = &sim.input.offerings[offering];
             let free = &self.templates.free[offering];
             let machine_count = load.whole_nodes(free);
             let fits = |request: &[i64]| request.iter().zip(free).all(|(amount, free)| amount <= free);
-            let is_suitable = machine_count <= sim.supply.left(offering).into()
+            let is_suitable = machine_count <= sim.limits.remaining(offering).into()
                 && !(option.is_last_resort() || option.unavailable)
-                && preferred.iter().all(|offerings| offerings.has(offering))
+                && preferred.iter().all(|offerings| offerings.contains(offering))
                 && requests.clone().all(|(request, _)| fits(request));
             is_suitable.then(|| (machine_count * u128::from(option.price.0), machine_count, offering))
         };
-        let (.., offering) = sim.problem.each_offering().filter_map(rate).min()?;
+        let (.., offering) = sim.input.offering_indices().filter_map(rate).min()?;
         Some(offering)
     }
 }

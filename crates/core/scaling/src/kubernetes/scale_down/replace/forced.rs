@@ -8,12 +8,12 @@ use super::finder::{Replacement, SearchOptions};
 use super::{BATCH_SIZE_MAX, ReplacementSearch, SINGLE_MACHINES_MAX};
 use crate::decision::Removal;
 use crate::fleet::MachineIx;
-use crate::kubernetes::problem::Keep;
 use crate::kubernetes::scale_down::drain_simulator::DrainError;
 use crate::kubernetes::scale_down::proposal::{Obstacle, Proposal};
-use crate::kubernetes::scheduler::predict::score::{self, Score};
+use crate::kubernetes::scheduler::predict::score::{self, ScoreFn};
+use crate::kubernetes::types::KeepReason;
 use alloc::vec::Vec;
-use ostler_model::{EndCause, Millis, Price};
+use ostler_model::{Millis, Price, RemovalCause};
 
 impl ReplacementSearch<'_, '_> {
     /// Returns a replacement for some of the `stuck` machines that must be removed, and adds a proposal with the reason
@@ -40,7 +40,7 @@ impl ReplacementSearch<'_, '_> {
         let mut allowed = Vec::new();
         for Removal { machine, cause } in ready {
             if self.may_replace_in_parallel(machine, cause) && !budgets.allows(self.sim, machine, cause) {
-                proposals.push(delayed(machine, Keep::DrainBudget));
+                proposals.push(delayed(machine, KeepReason::DrainBudget));
             } else {
                 allowed.push(Removal { machine, cause });
             }
@@ -64,9 +64,9 @@ impl ReplacementSearch<'_, '_> {
     }
 
     /// Whether the machine may be replaced while other drains are in progress. That takes a configured drain budget.
-    pub(super) fn may_replace_in_parallel(&self, machine: MachineIx, cause: EndCause) -> bool {
-        matches!(cause, EndCause::Outdated | EndCause::Expired | EndCause::PoolGone)
-            && !self.sim.problem.rules(machine).is_some_and(|rules| rules.drain_first)
+    pub(super) fn may_replace_in_parallel(&self, machine: MachineIx, cause: RemovalCause) -> bool {
+        matches!(cause, RemovalCause::Outdated | RemovalCause::Expired | RemovalCause::PoolGone)
+            && !self.sim.input.pool_rules(machine).is_some_and(|rules| rules.drain_first)
             && self.candidates.budgets.has_concurrency_budget(self.sim, machine, cause)
     }
 
@@ -90,7 +90,7 @@ impl ReplacementSearch<'_, '_> {
 
             // Keeping the spot markets within their shares matters more than the price.
             let best = replacements.into_iter().min_by_key(|Replacement { change, .. }| {
-                (change.markets_after(self.sim).excess(), change.price_increase(self.sim))
+                (change.markets_after(self.sim).excess_cores(), change.price_increase(self.sim))
             });
             if best.is_some() {
                 return best;
@@ -112,12 +112,12 @@ impl ReplacementSearch<'_, '_> {
                 self.sim,
                 self.candidates,
                 &replacement,
-                [score::scheduler as Score],
+                [score::default_scheduler as ScoreFn],
             );
             let Some(failure) = failure else { return Some(replacement) };
             let DrainError::Unschedulable { pod, .. } = failure.error else { return None };
 
-            let spec = self.sim.problem.cluster.pods[pod as usize].spec;
+            let spec = self.sim.input.cluster.pods[pod as usize].spec;
             replacement = self.finder.with_extra_machine(
                 self.sim,
                 &replacement,
@@ -132,7 +132,8 @@ impl ReplacementSearch<'_, '_> {
     /// Finds a feasible replacement for one machine.
     fn replace_single(&mut self, Removal { machine, cause }: Removal) -> Option<Replacement> {
         // If the machine's offering is above a maximum or no longer configured, a pool of any priority may be used.
-        let keeps_priority = matches!(cause, EndCause::Outdated | EndCause::Expired | EndCause::Broken);
+        let keeps_priority =
+            matches!(cause, RemovalCause::Outdated | RemovalCause::Expired | RemovalCause::Broken);
         let mut options = if keeps_priority {
             SearchOptions::keeping_priority(self.sim, &[machine])
         } else {
@@ -153,6 +154,6 @@ impl ReplacementSearch<'_, '_> {
 }
 
 /// The proposal for a machine whose replacement has to wait.
-const fn delayed(machine: MachineIx, reason: Keep) -> Proposal {
+const fn delayed(machine: MachineIx, reason: KeepReason) -> Proposal {
     Proposal::Keep { machine, obstacle: Obstacle::ReplacementDelayed(reason) }
 }

@@ -27,16 +27,16 @@ use super::topology_spread;
 use super::verdict::Verdict;
 use crate::decision::Removal;
 use crate::fleet::{MachineIx, Stage};
-use crate::kubernetes::problem::{Keep, Unplaced};
-use crate::kubernetes::scale_up::Grown;
-use crate::kubernetes::scale_up::probe::Probes;
-use crate::kubernetes::scheduler::predict::score::{self, Score};
+use crate::kubernetes::scale_up::ScaleUpResult;
+use crate::kubernetes::scale_up::template_nodes::TemplateNodes;
+use crate::kubernetes::scheduler::predict::score::{self, ScoreFn};
 use crate::kubernetes::simulation::Simulation;
+use crate::kubernetes::types::{KeepReason, UnplacedPods};
 use alloc::boxed::Box;
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 use finder::{Finder, Replacement, SearchOptions};
-use ostler_model::{EndCause, Millis, OfferingIx};
+use ostler_model::{Millis, OfferingIx, RemovalCause};
 
 pub(super) use busy_offerings::BusyOfferings;
 
@@ -54,7 +54,7 @@ pub(super) fn stuck_machines_by_group(
     let group_id = |machine: MachineIx| candidates.groups.group_id(sim, machine);
     let is_stuck = |&machine: &MachineIx| matches!(candidates.machines[machine].verdict, Verdict::Stuck(_));
 
-    let mut stuck: Vec<MachineIx> = sim.problem.each_machine().filter(is_stuck).collect();
+    let mut stuck: Vec<MachineIx> = sim.input.machine_indices().filter(is_stuck).collect();
     for replacement in &candidates.replacements {
         stuck.retain(|&machine| group_id(machine) != group_id(replacement.remove[0]));
     }
@@ -71,11 +71,11 @@ pub(super) fn stuck_machines_by_group(
 /// cannot begin yet.
 pub(super) fn propose<'a>(
     sim: &mut Simulation<'a>,
-    templates: &mut Probes,
+    templates: &mut TemplateNodes,
     drains: &mut DrainSimulator,
     busy: &mut BusyOfferings,
     candidates: &Candidates<'a>,
-    scale_up: &Grown,
+    scale_up: &ScaleUpResult,
     stuck: &[MachineIx],
 ) -> Vec<Proposal> {
     let mut search = ReplacementSearch { sim, candidates, finder: Finder { drains, templates }, busy };
@@ -99,7 +99,7 @@ impl ReplacementSearch<'_, '_> {
     fn choose_replacement(
         &mut self,
         stuck: &[MachineIx],
-        pending: &[Unplaced],
+        pending: &[UnplacedPods],
         proposals: &mut Vec<Proposal>,
     ) -> Option<Replacement> {
         // Machines with a pod that blocks their drain are tried separately, so that they do not delay the others.
@@ -126,7 +126,8 @@ impl ReplacementSearch<'_, '_> {
         // Nothing is launched yet. The evicted pods will be pending, so scale-up launches machines in a later plan.
         if replacement.options.drain_first {
             let machine = replacement.change.remove[0];
-            let cause = self.candidates.machines[machine].forced_removal.unwrap_or(EndCause::Consolidated);
+            let cause =
+                self.candidates.machines[machine].forced_removal.unwrap_or(RemovalCause::Consolidated);
             return Proposal::MakeRoom { removal: Removal { machine, cause }, moves: Vec::new() };
         }
 
@@ -134,14 +135,14 @@ impl ReplacementSearch<'_, '_> {
 
         // The searches in other pool groups share the cluster-wide limits.
         for &(offering, count) in &replacement.change.add {
-            self.sim.supply.take(offering, count);
+            self.sim.limits.reserve(offering, count);
             self.busy.changing.insert(offering);
         }
         Proposal::Replace { change: replacement.change, quote_input }
     }
 
     /// Why the replacement of a machine cannot be launched yet.
-    fn reason_to_delay_launch(&mut self, machine: MachineIx, cause: EndCause) -> Option<Keep> {
+    fn reason_to_delay_launch(&mut self, machine: MachineIx, cause: RemovalCause) -> Option<KeepReason> {
         // The new machine would be idle while a pod blocks the drain. But if Jobs keep arriving on a tainted node, only
         // a new node can empty it. On a node that stays untainted, arriving Jobs prove nothing.
         let candidate = &self.candidates.machines[machine];
@@ -157,7 +158,7 @@ impl ReplacementSearch<'_, '_> {
             return Some(global_delay.clone());
         }
         if !self.candidates.budgets.allows(self.sim, machine, cause) {
-            return Some(Keep::DrainBudget);
+            return Some(KeepReason::DrainBudget);
         }
 
         // Nodes that are starting or draining change which replacement is best.
@@ -167,7 +168,7 @@ impl ReplacementSearch<'_, '_> {
             || self.depends_on_busy_offering(machine, cause)
             || self.awaits_evicted_pods(machine)
         {
-            return Some(Keep::AwaitsTurn { cause });
+            return Some(KeepReason::AwaitsTurn { cause });
         }
         None
     }
@@ -177,8 +178,8 @@ impl ReplacementSearch<'_, '_> {
     fn awaits_evicted_pods(&self, machine: MachineIx) -> bool {
         let sim = &*self.sim;
         let has_pods_to_evict =
-            |other: MachineIx| sim.machine(other).stage.is_leaving() && sim.has_movable_pods(other);
-        self.finder.drains.receivers.contains(&machine) && sim.problem.each_machine().any(has_pods_to_evict)
+            |other: MachineIx| sim.machine(other).stage.is_draining() && sim.has_movable_pods(other);
+        self.finder.drains.receivers.contains(&machine) && sim.input.machine_indices().any(has_pods_to_evict)
     }
 
     /// Looks for a machine of an offering at its maximum that can be drained first, so that new machines can hold both
@@ -186,13 +187,13 @@ impl ReplacementSearch<'_, '_> {
     fn find_swap_for_pending_pod(
         &mut self,
         machines: &[MachineIx],
-        pending: &[Unplaced],
+        pending: &[UnplacedPods],
     ) -> Option<Replacement> {
         let mut attempts = Vec::new();
         for pods in pending {
             for &machine in machines {
                 if self.may_swap(machine)
-                    && self.reason_to_delay_launch(machine, EndCause::Consolidated).is_none()
+                    && self.reason_to_delay_launch(machine, RemovalCause::Consolidated).is_none()
                 {
                     attempts.push((machine, pods.spec));
                 }
@@ -209,7 +210,7 @@ impl ReplacementSearch<'_, '_> {
             let Some(replacement) = self.find_feasible_replacement(machine, options) else { continue };
 
             // A working machine is not given up for an offering of last resort.
-            let offerings = &self.sim.problem.offerings;
+            let offerings = &self.sim.input.offerings;
             if replacement.change.add.iter().all(|&(offering, _)| !offerings[offering].is_last_resort()) {
                 return Some(replacement);
             }
@@ -224,8 +225,12 @@ impl ReplacementSearch<'_, '_> {
         options: SearchOptions,
     ) -> Option<Replacement> {
         let replacement = self.finder.cheapest(self.sim, &[machine], options, |_| true)?;
-        let failure =
-            self.finder.first_failure(self.sim, self.candidates, &replacement, [score::scheduler as Score]);
+        let failure = self.finder.first_failure(
+            self.sim,
+            self.candidates,
+            &replacement,
+            [score::default_scheduler as ScoreFn],
+        );
         failure.is_none().then_some(replacement)
     }
 
@@ -235,14 +240,14 @@ impl ReplacementSearch<'_, '_> {
         let sim = &*self.sim;
         // If a limit is exceeded, removing the machine would not make room for a new one.
         let is_exactly_at_limit = |offering: OfferingIx| {
-            sim.supply.left(offering) == 0
-                && sim.supply.exceeded(offering).is_none()
-                && !sim.supply.is_overdrawn(offering)
+            sim.limits.remaining(offering) == 0
+                && sim.limits.exceeded_maximum(offering).is_none()
+                && !sim.limits.exceeds_weighted_limit(offering)
         };
-        sim.problem.rules(machine).is_some_and(|rules| rules.drain_first)
+        sim.input.pool_rules(machine).is_some_and(|rules| rules.drain_first)
             && self.candidates.machines[machine].temporary_blocker.is_none()
             && sim.machine(machine).offering.is_some_and(is_exactly_at_limit)
-            && sim.problem.machines.iter().all(|other| other.stage != Stage::Ending)
+            && sim.input.machines.iter().all(|other| other.stage != Stage::Terminating)
             && !self.has_drain_in_same_group(machine)
             && topology_spread::can_evict_all_at_once(sim, machine)
     }
@@ -256,21 +261,22 @@ impl ReplacementSearch<'_, '_> {
     /// Whether any machine in the same pool group is draining.
     fn has_drain_in_same_group(&self, machine: MachineIx) -> bool {
         let group_id = |machine: MachineIx| self.candidates.groups.group_id(self.sim, machine);
-        let mut others = self.sim.problem.each_machine();
-        others.any(|other| self.sim.machine(other).stage.is_leaving() && group_id(other) == group_id(machine))
+        let mut others = self.sim.input.machine_indices();
+        others
+            .any(|other| self.sim.machine(other).stage.is_draining() && group_id(other) == group_id(machine))
     }
 }
 
 /// Whether the machine runs several pods of one controller, and no other node runs any.
 fn has_all_replicas_of_an_app(sim: &Simulation<'_>, machine: MachineIx) -> bool {
     let mut replicas_by_owner: BTreeMap<_, usize> = BTreeMap::new();
-    for pod in sim.movable(machine) {
-        if let Some(owner) = &pod.whole(sim.problem).owner {
+    for pod in sim.movable_pods(machine) {
+        if let Some(owner) = &pod.full_pod(sim.input).owner {
             *replicas_by_owner.entry(&owner.uid).or_default() += 1;
         }
     }
 
-    let running = sim.problem.cluster.pods.iter().filter(|pod| pod.is_movable() && pod.node.is_some());
+    let running = sim.input.cluster.pods.iter().filter(|pod| pod.is_movable() && pod.node.is_some());
     for (uid, on_machine) in replicas_by_owner {
         let replicas =
             running.clone().filter(|pod| pod.owner.as_ref().is_some_and(|owner| owner.uid == *uid));
@@ -284,9 +290,12 @@ fn has_all_replicas_of_an_app(sim: &Simulation<'_>, machine: MachineIx) -> bool 
 /// Whether the machine runs Jobs, and all of them were created after it became unneeded and was tainted. Then they fit
 /// on no other node, and more will arrive until there is one.
 fn keeps_receiving_jobs(sim: &Simulation<'_>, machine: MachineIx) -> bool {
-    let input = sim.problem;
+    let input = sim.input;
     let Some(unneeded_since) = sim.machine(machine).unneeded_since else { return false };
-    let mut jobs =
-        sim.movable(machine).map(|pod| pod.whole(input)).filter(|pod| input.must_complete(pod)).peekable();
+    let mut jobs = sim
+        .movable_pods(machine)
+        .map(|pod| pod.full_pod(input))
+        .filter(|pod| input.must_complete(pod))
+        .peekable();
     input.policy.close && jobs.peek().is_some() && jobs.all(|job| job.created_at > unneeded_since)
 }

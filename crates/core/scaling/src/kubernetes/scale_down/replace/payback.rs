@@ -7,8 +7,8 @@
 use super::ReplacementSearch;
 use crate::fleet::MachineIx;
 use crate::kubernetes::mix::Load;
-use crate::kubernetes::problem::Change;
 use crate::kubernetes::tuning::SMALL_SAVING_PERCENT;
+use crate::kubernetes::types::Change;
 use alloc::vec::Vec;
 use ostler_model::{OfferingIx, Price};
 
@@ -25,10 +25,10 @@ impl ReplacementSearch<'_, '_> {
     /// Whether the machine's overspend has reached this percentage of its move cost, and has been accumulating for at
     /// least the `unneeded` time.
     fn overspend_has_reached(&self, machine: MachineIx, percent: u32) -> bool {
-        let input = self.sim.problem;
+        let input = self.sim.input;
         let Some(overspend) = self.candidates.machines[machine].overspend else { return false };
         overspend.has_reached(percent, input.now)
-            && input.now.since(overspend.since) >= input.unneeded_for(machine, false)
+            && input.now.since(overspend.since) >= input.unneeded_time(machine, false)
     }
 
     /// Whether the machines have overspent as a set: one of them fully, and those that have nearly overspent make up at
@@ -76,7 +76,7 @@ impl ReplacementSearch<'_, '_> {
 
     /// The percentage of the old price that a replacement must save.
     pub(super) fn min_saving_percent(&self, have_overspent: bool) -> u32 {
-        let policy = self.sim.problem.policy;
+        let policy = self.sim.input.policy;
         if have_overspent && policy.takes_small_savings {
             SMALL_SAVING_PERCENT
         } else {
@@ -101,8 +101,8 @@ impl ReplacementSearch<'_, '_> {
     /// Whether the change would save [`SMALL_SAVING_PERCENT`] even if both the old and the new machines were full.
     fn has_better_types(&self, change: &Change) -> bool {
         let sim = &*self.sim;
-        let specs = change.remove.iter().flat_map(|&machine| sim.specs_on(machine));
-        let load = Load::of(specs.map(|spec| (sim.ledger.request(spec), 1)));
+        let specs = change.remove.iter().flat_map(|&machine| sim.movable_specs(machine));
+        let load = Load::from_requests(specs.map(|spec| (sim.cluster.request(spec), 1)));
         let old: Vec<_> = change.old_offerings(sim).map(|offering| (offering, 1)).collect();
 
         self.cost_when_full(&load, &change.add) * 100
@@ -111,13 +111,13 @@ impl ReplacementSearch<'_, '_> {
 
     /// [`Load::cost_when_full`] for a list of offerings, each with a number of machines, taken as one large machine.
     fn cost_when_full(&self, load: &Load, machines: &[(OfferingIx, u64)]) -> u128 {
-        let mut total_free = alloc::vec![0_i64; self.sim.ledger.resource_names().len()];
+        let mut total_free = alloc::vec![0_i64; self.sim.cluster.resource_names().len()];
         for &(offering, count) in machines {
             for (total, free) in total_free.iter_mut().zip(&self.finder.templates.free[offering]) {
                 *total = total.saturating_add(free.saturating_mul(count.cast_signed()));
             }
         }
 
-        load.cost_when_full(&total_free, self.sim.problem.price_of(machines))
+        load.cost_when_full(&total_free, self.sim.input.total_price(machines))
     }
 }

@@ -9,18 +9,18 @@
 use super::finder::{Replacement, SearchOptions};
 use super::{BATCH_SIZE_MAX, ReplacementSearch, SINGLE_MACHINES_MAX};
 use crate::fleet::MachineIx;
+use crate::kubernetes::launch_quote;
 use crate::kubernetes::mix::NodeSizes;
-use crate::kubernetes::problem::{Change, Keep};
-use crate::kubernetes::purchase;
 use crate::kubernetes::scale_down::drain_simulator::{Demand, DrainError, DrainFailure};
 use crate::kubernetes::scale_down::keep;
 use crate::kubernetes::scale_down::proposal::Proposal;
 use crate::kubernetes::scale_down::{topology_spread, waiting};
-use crate::kubernetes::scheduler::predict::score::{self, Score};
+use crate::kubernetes::scheduler::predict::score::{self, ScoreFn};
+use crate::kubernetes::types::{Change, KeepReason};
 use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 use core::cmp::Reverse;
-use ostler_model::{EndCause, Millis, Price};
+use ostler_model::{Millis, Price, RemovalCause};
 
 /// For how many of the most promising replacements the drains are simulated pod by pod.
 const FINALISTS_MAX: usize = 20;
@@ -34,7 +34,7 @@ impl ReplacementSearch<'_, '_> {
         proposals: &mut Vec<Proposal>,
     ) -> Option<Replacement> {
         machines
-            .retain(|&machine| self.is_replaceable(machine) && !self.sim.machine(machine).has_bounced_pods);
+            .retain(|&machine| self.is_replaceable(machine) && !self.sim.machine(machine).in_move_backoff);
         let wasteful: Vec<MachineIx> =
             machines.iter().copied().filter(|&machine| self.is_wasteful(machine)).collect();
 
@@ -44,7 +44,7 @@ impl ReplacementSearch<'_, '_> {
         let ready = self.propose_waits(&estimate.change, proposals);
 
         // If all of its machines are ready, the estimate competes with the result of the full search.
-        let search_time = Some(purchase::search(self.sim.problem));
+        let search_time = Some(launch_quote::search_time(self.sim.input));
         let mut replacements = Vec::from_iter(self.cheaper_machines_for(&ready, search_time));
         if ready == estimate.change.remove {
             replacements.push(estimate);
@@ -149,7 +149,7 @@ impl ReplacementSearch<'_, '_> {
         let max_efficiency = u64::from(100 - self.min_saving_percent(false)) * 1_000;
         // The cost of pods is unknown while their pools are full, although `drain_first` can make room there.
         self.candidates.machines[machine].efficiency <= max_efficiency
-            || self.candidates.pod_costs.of_machine(self.sim, machine).is_none()
+            || self.candidates.pod_costs.total_on_machine(self.sim, machine).is_none()
     }
 
     /// Whether the machine may be considered for a replacement that is not forced.
@@ -163,7 +163,7 @@ impl ReplacementSearch<'_, '_> {
             || candidate.expects_pods
             || sim.machine(machine).is_being_replaced();
         !is_in_another_change
-            && sim.problem.consolidates(machine)
+            && sim.input.may_consolidate(machine)
             && keep::all_blockers_are_young(sim, machine)
     }
 
@@ -192,16 +192,19 @@ impl ReplacementSearch<'_, '_> {
                 waste.until = waste.until.min(end);
             }
 
-            let reason = if self.sim.problem.now < waste.until {
-                self.candidates.machines[machine].temporary_blocker.clone().unwrap_or(Keep::NotLongEnough)
-            } else if let Some(reason) = self.reason_to_delay_launch(machine, EndCause::Consolidated) {
+            let reason = if self.sim.input.now < waste.until {
+                self.candidates.machines[machine]
+                    .temporary_blocker
+                    .clone()
+                    .unwrap_or(KeepReason::NotLongEnough)
+            } else if let Some(reason) = self.reason_to_delay_launch(machine, RemovalCause::Consolidated) {
                 reason
-            } else if budgets.try_reserve(self.sim, machine, EndCause::Consolidated) {
+            } else if budgets.try_reserve(self.sim, machine, RemovalCause::Consolidated) {
                 // This reason remains only if no replacement begins for the ready machines.
                 ready.push(machine);
-                Keep::NotLongEnough
+                KeepReason::NotLongEnough
             } else {
-                Keep::DrainBudget
+                KeepReason::DrainBudget
             };
             proposals.push(Proposal::Wait { machine, reason, waste: Some(waste) });
         }
@@ -228,7 +231,7 @@ impl ReplacementSearch<'_, '_> {
         // Skip the search if the pods' own costs already rule out the saving. That test does not apply to several
         // machines that have overspent, since they may get larger nodes than those costs assume.
         let cost = |demand: &Demand| {
-            u128::from(self.candidates.pod_costs.of_pod(demand.spec, options.min_priority).unwrap_or(0))
+            u128::from(self.candidates.pod_costs.pod_cost(demand.spec, options.min_priority).unwrap_or(0))
         };
         let may_get_larger_nodes = have_overspent && old.len() > 1;
         let is_promising = |leftover: &[Demand]| {
@@ -276,7 +279,7 @@ impl ReplacementSearch<'_, '_> {
         mut replacement: Replacement,
         saving_to_beat: Option<Price>,
     ) -> Option<Replacement> {
-        for _ in 0..=self.sim.problem.tuning.most_added_machines {
+        for _ in 0..=self.sim.input.tuning.added_machines_max {
             let change = &replacement.change;
             if !self.saves_enough(change) || Some(change.saving(self.sim)) <= saving_to_beat {
                 return None;
@@ -288,7 +291,7 @@ impl ReplacementSearch<'_, '_> {
             let DrainError::Unschedulable { pod, .. } = failure.error else { return None };
 
             // Only where all sizes are allowed may the extra machine be made smaller to preserve the saving.
-            let spec = self.sim.problem.cluster.pods[pod as usize].spec;
+            let spec = self.sim.input.cluster.pods[pod as usize].spec;
             let allows_small_nodes = replacement.options.sizes == NodeSizes::All;
             let budget = if allows_small_nodes { self.saving_above_minimum(change) } else { Price(u64::MAX) };
             replacement =
@@ -300,9 +303,9 @@ impl ReplacementSearch<'_, '_> {
     /// Simulates the drains with the model of the scheduler, and with deviations from that model. A replacement must
     /// not depend on luck, since one that fails has still cost a launch.
     fn first_failure_with_deviations(&mut self, replacement: &Replacement) -> Option<DrainFailure> {
-        let deviations: &[Score] =
-            if self.sim.problem.tuning.allows_for_deviations { &score::DEVIATIONS } else { &[] };
-        let scores = core::iter::once(score::scheduler as Score).chain(deviations.iter().copied());
+        let deviations: &[ScoreFn] =
+            if self.sim.input.tuning.allows_for_deviations { &score::DEVIATIONS } else { &[] };
+        let scores = core::iter::once(score::default_scheduler as ScoreFn).chain(deviations.iter().copied());
         self.finder.first_failure(self.sim, self.candidates, replacement, scores)
     }
 
@@ -312,7 +315,7 @@ impl ReplacementSearch<'_, '_> {
         let sim = &*self.sim;
 
         // A machine that costs no more than the cheapest offering cannot have a cheaper replacement.
-        let configured = sim.problem.offerings.iter().filter(|offering| !offering.gone);
+        let configured = sim.input.offerings.iter().filter(|offering| !offering.removed_from_config);
         let lowest_price = configured.map(|offering| offering.price).min();
         let mut machines = machines.to_vec();
         machines.retain(|&machine| Some(sim.machine(machine).price) > lowest_price);
@@ -320,7 +323,7 @@ impl ReplacementSearch<'_, '_> {
         // Half of the attempts go to the least efficient machines. The other machines take turns by name, starting at
         // the cursor and wrapping around.
         if machines.len() > SINGLE_MACHINES_MAX {
-            let cursor = sim.problem.turn.replace.as_ref();
+            let cursor = sim.input.scan_cursor.replacement.as_ref();
             let others = &mut machines[SINGLE_MACHINES_MAX / 2..];
             others.sort_by_key(|&machine| {
                 let name = &sim.machine(machine).name;

@@ -1,17 +1,17 @@
 //! Checks what a replacement does to the [spot markets](crate::markets). Ostler spreads spot nodes over several markets
 //! to limit the effect of interruptions, and a replacement that saves money must not undo that.
 
-use crate::kubernetes::problem::Change;
 use crate::kubernetes::simulation::Simulation;
-use crate::markets::{self, Cores, Markets};
+use crate::kubernetes::types::Change;
+use crate::markets::{self, Cores, SpotMarkets};
 
 impl Change {
     /// The spot markets as they would be after the change.
-    pub(super) fn markets_after(&self, sim: &Simulation<'_>) -> Markets {
+    pub(super) fn markets_after(&self, sim: &Simulation<'_>) -> SpotMarkets {
         let mut markets = sim.markets();
 
         // A machine that is draining or already being replaced is not counted in the markets.
-        let counted = self.remove.iter().filter(|&&machine| sim.stays(machine));
+        let counted = self.remove.iter().filter(|&&machine| sim.remains(machine));
         for offering in counted.filter_map(|&machine| sim.machine(machine).offering) {
             markets.remove(offering, 1);
         }
@@ -27,27 +27,29 @@ impl Change {
         let before = sim.markets();
         let after = self.markets_after(sim);
         let old_spot_offerings = self.old_offerings(sim).filter(|&old| before.has_limit(old));
-        let Some(largest_old_market) = old_spot_offerings.map(|old| before.used(old)).max() else {
+        let Some(largest_old_market) = old_spot_offerings.map(|old| before.market_cores(old)).max() else {
             return false;
         };
 
-        self.add.iter().any(|&(new, _)| after.is_above_share(new) && after.used(new) > largest_old_market)
+        self.add
+            .iter()
+            .any(|&(new, _)| after.is_above_share(new) && after.market_cores(new) > largest_old_market)
     }
 
     /// Whether the change only exchanges spot types, removes less than `percent` of the cores, and has an old price
     /// within the price ceiling of the new machines. The provider may have chosen the old types because they are
     /// interrupted less often, and could choose them again for the new launch.
     pub(super) fn only_chases_spot_prices(&self, sim: &Simulation<'_>, percent: u32) -> bool {
-        let markets = &sim.problem.markets;
+        let markets = &sim.input.markets;
         let new_offerings = self.add.iter().map(|&(offering, _)| offering);
         if !self.old_offerings(sim).chain(new_offerings).all(|offering| markets.has_limit(offering)) {
             return false;
         }
 
-        let old_cores: Cores = self.old_offerings(sim).map(|old| markets.size(old)).sum();
+        let old_cores: Cores = self.old_offerings(sim).map(|old| markets.machine_cores(old)).sum();
         let new_cores: Cores =
-            self.add.iter().map(|&(new, count)| markets.size(new) * Cores::from(count)).sum();
+            self.add.iter().map(|&(new, count)| markets.machine_cores(new) * Cores::from(count)).sum();
         new_cores * 100 > old_cores * Cores::from(100 - percent)
-            && self.old_price(sim) <= markets::ceiling(sim.problem.price_of(&self.add))
+            && self.old_price(sim) <= markets::price_ceiling(sim.input.total_price(&self.add))
     }
 }

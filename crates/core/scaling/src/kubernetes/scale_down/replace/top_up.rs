@@ -4,9 +4,9 @@
 use super::ReplacementSearch;
 use super::finder::{Replacement, SearchOptions};
 use crate::fleet::MachineIx;
-use crate::kubernetes::problem::Change;
+use crate::kubernetes::types::Change;
 use alloc::vec::Vec;
-use ostler_model::{ChangeIx, EndCause, Millis, Price};
+use ostler_model::{ChangeIx, Millis, Price, RemovalCause};
 
 impl ReplacementSearch<'_, '_> {
     /// Finds further machines for the first replacement in progress that has `stuck` old machines, if it still saves
@@ -18,8 +18,9 @@ impl ReplacementSearch<'_, '_> {
             .copied()
             .filter(|&machine| self.unforced_replacement_of(machine) == Some(change))
             .collect();
-        let budgets_allow =
-            |&machine: &MachineIx| self.candidates.budgets.allows(self.sim, machine, EndCause::Consolidated);
+        let budgets_allow = |&machine: &MachineIx| {
+            self.candidates.budgets.allows(self.sim, machine, RemovalCause::Consolidated)
+        };
         if self.can_make_progress(change, &old) || !old.iter().all(budgets_allow) {
             return None;
         }
@@ -48,16 +49,16 @@ impl ReplacementSearch<'_, '_> {
         if self.candidates.machines[machine].forced_removal.is_some() {
             return None;
         }
-        self.sim.machine(machine).old_in
+        self.sim.machine(machine).replaced_by
     }
 
     /// Whether the replacement still has new machines that are starting, or old ones that are not `stuck`. How much
     /// room is missing shows only after that.
     fn can_make_progress(&self, change: ChangeIx, stuck: &[MachineIx]) -> bool {
-        self.sim.problem.each_machine().any(|machine| {
+        self.sim.input.machine_indices().any(|machine| {
             let info = self.sim.machine(machine);
-            (info.new_in == Some(change) && info.stage.is_coming())
-                || (info.old_in == Some(change) && !stuck.contains(&machine))
+            (info.launched_by == Some(change) && info.stage.is_starting())
+                || (info.replaced_by == Some(change) && !stuck.contains(&machine))
         })
     }
 
@@ -65,8 +66,8 @@ impl ReplacementSearch<'_, '_> {
     fn price_of_unused_machines(&self, change: ChangeIx) -> Price {
         let sim = &*self.sim;
         let is_unused = |&machine: &MachineIx| {
-            sim.machine(machine).new_in == Some(change) && !sim.has_movable_pods(machine)
+            sim.machine(machine).launched_by == Some(change) && !sim.has_movable_pods(machine)
         };
-        sim.problem.each_machine().filter(is_unused).map(|machine| sim.machine(machine).price).sum()
+        sim.input.machine_indices().filter(is_unused).map(|machine| sim.machine(machine).price).sum()
     }
 }

@@ -4,12 +4,12 @@
 //! For each app, this finds the offerings and existing nodes that could run it, the apps that it has an affinity to,
 //! and the number of domains that its topology spread constraints could have.
 
-use crate::binpack::Bits;
+use crate::binpack::BitSet;
 use crate::kubernetes::scale_up::existing_nodes::{self, has_room};
 use crate::kubernetes::scale_up::pending::PendingGroup;
-use crate::kubernetes::scale_up::probe::Probes;
+use crate::kubernetes::scale_up::template_nodes::TemplateNodes;
+use crate::kubernetes::scheduler::cluster::NodeIx;
 use crate::kubernetes::scheduler::fit::is_exclusive;
-use crate::kubernetes::scheduler::ledger::NodeIx;
 use crate::kubernetes::simulation::Simulation;
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
@@ -38,9 +38,9 @@ pub(super) struct App {
     /// The number of pods to place.
     pub(super) count: u64,
     /// The offerings whose empty node could run one of the pods.
-    pub(super) offerings: Bits,
+    pub(super) offerings: BitSet,
     /// The offerings that new nodes should have if possible, usually those of the pods' mix.
-    pub(super) preferred_offerings: Option<Bits>,
+    pub(super) preferred_offerings: Option<BitSet>,
     /// The running, starting and new nodes that had room for one of the pods when the search began.
     pub(super) existing_nodes: Vec<NodeIx>,
     /// The other apps that have a required affinity to this one.
@@ -69,8 +69,8 @@ pub(super) struct Demand {
 impl Tier {
     pub(super) fn new(sim: &Simulation<'_>, offering: OfferingIx) -> Self {
         Self {
-            is_last_resort: sim.problem.offerings[offering].is_last_resort(),
-            priority: Reverse(sim.problem.priority(offering)),
+            is_last_resort: sim.input.offerings[offering].is_last_resort(),
+            priority: Reverse(sim.input.priority(offering)),
         }
     }
 }
@@ -78,32 +78,40 @@ impl Tier {
 impl Site {
     /// The cheapest offering of the site that can run a pod of the app.
     pub(super) fn cheapest_for(&self, app: &App) -> Option<OfferingIx> {
-        self.offerings.iter().copied().find(|&offering| app.offerings.has(offering))
+        self.offerings.iter().copied().find(|&offering| app.offerings.contains(offering))
     }
 }
 
 impl App {
     /// Fills in what depends only on the group. [`Demand::new`] adds the rest.
-    fn new(sim: &mut Simulation<'_>, templates: &mut Probes, group: &PendingGroup, nodes: &[NodeIx]) -> Self {
+    fn new(
+        sim: &mut Simulation<'_>,
+        templates: &mut TemplateNodes,
+        group: &PendingGroup,
+        nodes: &[NodeIx],
+    ) -> Self {
         let spec = group.spec;
-        let fitting = templates.holds(sim, spec);
+        let fitting = templates.fitting_offerings(sim, spec);
         let existing_nodes = nodes.iter().copied().filter(|&node| {
-            has_room(sim.ledger.request(spec), sim.ledger.free(node))
-                && sim.is_of(sim.offering_of(node), group.only)
-                && sim.ledger.static_fit(spec, node)
+            has_room(sim.cluster.request(spec), sim.cluster.free(node))
+                && sim.is_in_pool(sim.offering_of(node), group.required_pool)
+                && sim.cluster.passes_static_filters(spec, node)
         });
         Self {
             spec,
-            count: group.left(),
-            offerings: fitting.iter().filter(|&offering| sim.is_of(Some(offering), group.only)).collect(),
-            preferred_offerings: group.among.clone(),
+            count: group.unplaced_count(),
+            offerings: fitting
+                .iter()
+                .filter(|&offering| sim.is_in_pool(Some(offering), group.required_pool))
+                .collect(),
+            preferred_offerings: group.preferred_offerings.clone(),
             existing_nodes: existing_nodes.collect(),
             dependents: Vec::new(),
             affinity_targets: Vec::new(),
             possible_domains: Vec::new(),
-            is_simple: sim.is_plain(spec),
+            is_simple: sim.has_simple_constraints(spec),
             may_fit_later: sim
-                .ledger
+                .cluster
                 .spec(spec)
                 .is_some_and(|spec| !spec.spread.is_empty() || !spec.affinity.is_empty()),
         }
@@ -117,7 +125,7 @@ impl App {
 impl Demand {
     pub(super) fn new(
         sim: &mut Simulation<'_>,
-        templates: &mut Probes,
+        templates: &mut TemplateNodes,
         groups: &[PendingGroup],
         cause: LaunchCause,
     ) -> Self {
@@ -135,16 +143,16 @@ impl Demand {
 
     /// Removes the offerings that an app cannot use, because its volume is in another zone or a DaemonSet has its host
     /// port.
-    fn filter_by_volumes_and_ports(&mut self, sim: &mut Simulation<'_>, templates: &mut Probes) {
+    fn filter_by_volumes_and_ports(&mut self, sim: &mut Simulation<'_>, templates: &mut TemplateNodes) {
         let mut uncached = Vec::new();
         for app in &mut self.apps {
-            let Some(spec) = sim.ledger.spec(app.spec) else { continue };
+            let Some(spec) = sim.cluster.spec(app.spec) else { continue };
             if spec.volumes.is_empty() && spec.ports.is_empty() {
                 continue;
             }
             match templates.volume_and_port_cache.get(&app.spec) {
                 Some(passing) => app.offerings.intersect(passing),
-                None => uncached.push((app, <Bits>::default())),
+                None => uncached.push((app, <BitSet>::default())),
             }
         }
         if uncached.is_empty() {
@@ -152,21 +160,21 @@ impl Demand {
         }
 
         // Adding a node is slow, so each offering's node is added once for all apps.
-        let checkpoint = sim.ledger.mark();
-        for (offering, option) in OfferingIx::enumerate(&sim.problem.offerings) {
-            let node = sim.ledger.add_node(&option.template);
+        let checkpoint = sim.cluster.checkpoint();
+        for (offering, option) in OfferingIx::enumerate(&sim.input.offerings) {
+            let node = sim.cluster.add_node(&option.template);
             for (app, passing) in &mut uncached {
-                if sim.ledger.fits_ignoring_topology(app.spec, node) {
-                    passing.set(offering);
+                if sim.cluster.fits_ignoring_topology(app.spec, node) {
+                    passing.insert(offering);
                 }
             }
-            sim.ledger.back_to(checkpoint);
+            sim.cluster.revert(checkpoint);
         }
 
         for (app, passing) in uncached {
             app.offerings.intersect(&passing);
             // The result for a `ReadWriteOncePod` volume depends on which pods are placed, so it cannot be cached.
-            if !sim.ledger.spec(app.spec).is_some_and(|spec| spec.volumes.iter().any(is_exclusive)) {
+            if !sim.cluster.spec(app.spec).is_some_and(|spec| spec.volumes.iter().any(is_exclusive)) {
                 templates.volume_and_port_cache.insert(app.spec, passing);
             }
         }
@@ -182,7 +190,7 @@ impl Demand {
 
             for target in 0..self.apps.len() {
                 let target_app = &mut self.apps[target];
-                if target_app.spec != spec && sim.ledger.follows(spec, target_app.spec) {
+                if target_app.spec != spec && sim.cluster.has_affinity_to(spec, target_app.spec) {
                     target_app.dependents.push(dependent);
                     target_app.is_simple = false;
                     self.apps[dependent].affinity_targets.push(target);
@@ -196,25 +204,25 @@ impl Demand {
     fn count_possible_domains(&mut self, sim: &mut Simulation<'_>, cause: LaunchCause) {
         // A replacement keeps the domains that its pods have, and adds none.
         let sites = if cause == LaunchCause::Replacement { &[] } else { &self.sites[..] };
-        let checkpoint = sim.ledger.mark();
+        let checkpoint = sim.cluster.checkpoint();
         for app in &mut self.apps {
-            let Some(spec) = sim.ledger.spec(app.spec) else { continue };
+            let Some(spec) = sim.cluster.spec(app.spec) else { continue };
             if spec.spread.is_empty() {
                 continue;
             }
 
             // Add one node for each usable site, and let the simulated cluster count the domains.
             for offering in sites.iter().filter_map(|site| site.cheapest_for(app)) {
-                let option = &sim.problem.offerings[offering];
+                let option = &sim.input.offerings[offering];
                 if !option.is_last_resort() {
-                    sim.ledger.add_node(&option.template);
+                    sim.cluster.add_node(&option.template);
                 }
             }
-            for (constraint, domains) in spec.spread.iter().zip(sim.ledger.domains_with_nodes(app.spec)) {
+            for (constraint, domains) in spec.spread.iter().zip(sim.cluster.domains_with_nodes(app.spec)) {
                 let is_over_hosts = &*constraint.topology == HOSTNAME;
                 app.possible_domains.push(if is_over_hosts { None } else { Some(domains) });
             }
-            sim.ledger.back_to(checkpoint);
+            sim.cluster.revert(checkpoint);
         }
     }
 
@@ -226,13 +234,13 @@ impl Demand {
             let app = &self.apps[index];
             let usable_sites = self.sites.iter().filter_map(|site| site.cheapest_for(app)).count();
             (
-                Reverse(sim.ledger.priority(app.spec)),
+                Reverse(sim.cluster.priority(app.spec)),
                 Reverse(app.is_spread_over_hosts()),
                 usable_sites,
                 app.is_simple,
                 app.offerings.len(),
-                Reverse(sim.ledger.request(app.spec)),
-                sim.rank[app.spec],
+                Reverse(sim.cluster.request(app.spec)),
+                sim.spec_rank[app.spec],
             )
         });
         order
@@ -240,25 +248,28 @@ impl Demand {
 }
 
 /// Groups the offerings that are available and below their limits. The sites are sorted by tier.
-fn group_into_sites(sim: &Simulation<'_>, templates: &Probes, costs: &[u64]) -> Vec<Site> {
-    let input = sim.problem;
+fn group_into_sites(sim: &Simulation<'_>, templates: &TemplateNodes, costs: &[u64]) -> Vec<Site> {
+    let input = sim.input;
     let mut offerings: Vec<OfferingIx> = input
-        .each_offering()
-        .filter(|&offering| !input.offerings[offering].unavailable && sim.supply.left(offering) > 0)
+        .offering_indices()
+        .filter(|&offering| !input.offerings[offering].unavailable && sim.limits.remaining(offering) > 0)
         .collect();
     offerings.sort_by_key(|&offering| costs[offering]);
 
     let mut sites: BTreeMap<(Tier, OfferingIx), Vec<OfferingIx>> = BTreeMap::new();
     for offering in offerings {
-        sites.entry((Tier::new(sim, offering), templates.topology[offering])).or_default().push(offering);
+        sites
+            .entry((Tier::new(sim, offering), templates.topology_class[offering]))
+            .or_default()
+            .push(offering);
     }
     sites.into_iter().map(|((tier, _), offerings)| Site { tier, offerings }).collect()
 }
 
 /// The price of each offering. With the expander `least-waste`, or without any prices, the size takes its place.
-fn offering_costs(sim: &Simulation<'_>, templates: &Probes) -> Vec<u64> {
-    let offerings = &sim.problem.offerings;
-    if sim.problem.policy.expander != Expander::LeastWaste
+fn offering_costs(sim: &Simulation<'_>, templates: &TemplateNodes) -> Vec<u64> {
+    let offerings = &sim.input.offerings;
+    if sim.input.policy.expander != Expander::LeastWaste
         && offerings.iter().any(|offering| !offering.price.is_zero())
     {
         return offerings.iter().map(|offering| offering.price.0).collect();

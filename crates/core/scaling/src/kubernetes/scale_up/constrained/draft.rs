@@ -5,12 +5,12 @@
 //! A finished draft becomes a [`NodePlan`], which can be applied to the simulation.
 
 use super::demand::Demand;
-use crate::binpack::Bits;
+use crate::binpack::BitSet;
 use crate::kubernetes::scale_up::has_room;
 use crate::kubernetes::scale_up::pending::PendingGroup;
-use crate::kubernetes::scheduler::ledger::{Mark, NodeIx};
+use crate::kubernetes::scheduler::cluster::{ClusterCheckpoint, NodeIx};
 use crate::kubernetes::simulation::Simulation;
-use crate::supply::Supply;
+use crate::limits::LaunchLimits;
 use alloc::vec::Vec;
 use ostler_model::{LaunchCause, OfferingIx, SpecIx};
 
@@ -20,7 +20,7 @@ pub(super) struct DraftNode {
     /// An index into [`Demand::sites`].
     pub(super) site: usize,
     /// The offerings that all of the node's pods accept, whether or not they are large enough for all pods together.
-    pub(super) allowed_offerings: Bits,
+    pub(super) allowed_offerings: BitSet,
     /// The node's current offering, as an index into the offerings of its site. A higher index costs at least as much.
     pub(super) size: usize,
     /// Represents the node in the simulated cluster, for topology spread constraints, affinities and ports. It keeps
@@ -46,7 +46,7 @@ struct Step {
     app: usize,
     node: NodeIx,
     /// The simulated cluster before the placement.
-    checkpoint: Mark,
+    checkpoint: ClusterCheckpoint,
     /// `None` if the pod went to an existing node.
     change: Option<NodeChange>,
 }
@@ -66,9 +66,9 @@ pub(super) struct Draft<'d> {
     /// The number of nodes in each site, including existing ones.
     pub(super) nodes_per_site: Vec<u64>,
     /// The launch limits, with the draft's nodes counted.
-    pub(super) limits: Supply,
+    pub(super) limits: LaunchLimits,
     /// The simulated cluster before the draft.
-    start: Mark,
+    start: ClusterCheckpoint,
     steps: Vec<Step>,
 }
 
@@ -77,14 +77,14 @@ impl<'d> Draft<'d> {
         let nodes_per_site = demand
             .sites
             .iter()
-            .map(|site| site.offerings.iter().map(|&offering| sim.size_of(offering)).sum());
+            .map(|site| site.offerings.iter().map(|&offering| sim.machine_count(offering)).sum());
         Self {
             demand,
             nodes: Vec::new(),
             unplaced: demand.apps.iter().map(|app| app.count).collect(),
             nodes_per_site: nodes_per_site.collect(),
-            limits: sim.supply.clone(),
-            start: sim.ledger.mark(),
+            limits: sim.limits.clone(),
+            start: sim.cluster.checkpoint(),
             steps: Vec::new(),
         }
     }
@@ -109,7 +109,9 @@ impl<'d> Draft<'d> {
             if self.demand.costs[offering] > max_cost {
                 break;
             }
-            if !self.demand.apps[app].offerings.has(offering) || !node.allowed_offerings.has(offering) {
+            if !self.demand.apps[app].offerings.contains(offering)
+                || !node.allowed_offerings.contains(offering)
+            {
                 continue;
             }
             let mut amounts = node.requested.iter().zip(request).zip(&self.demand.free[offering]);
@@ -130,11 +132,11 @@ impl<'d> Draft<'d> {
         sim: &mut Simulation<'_>,
         site: usize,
         size: usize,
-        allowed_offerings: Bits,
+        allowed_offerings: BitSet,
     ) -> usize {
         let offering = self.demand.sites[site].offerings[size];
-        let node = sim.ledger.add_node(&sim.problem.offerings[offering].template);
-        self.limits.take(offering, 1);
+        let node = sim.cluster.add_node(&sim.input.offerings[offering].template);
+        self.limits.reserve(offering, 1);
         self.nodes_per_site[site] += 1;
         let requested = alloc::vec![0; self.demand.free[offering].len()];
         self.nodes.push(DraftNode { site, allowed_offerings, size, node, requested });
@@ -144,7 +146,7 @@ impl<'d> Draft<'d> {
     /// Places one pod of an app, without checking that it fits.
     pub(super) fn place(&mut self, sim: &mut Simulation<'_>, app_index: usize, destination: Destination) {
         let app = &self.demand.apps[app_index];
-        let checkpoint = sim.ledger.mark();
+        let checkpoint = sim.cluster.checkpoint();
         let (node, change) = match destination {
             Destination::Existing(node) => (node, None),
             Destination::Drafted { index, size } => {
@@ -165,20 +167,21 @@ impl<'d> Draft<'d> {
         if let Some(change) = &change {
             let draft_node = &mut self.nodes[change.index];
             draft_node.allowed_offerings.intersect(&app.offerings);
-            for (requested, additional) in draft_node.requested.iter_mut().zip(sim.ledger.request(app.spec)) {
+            for (requested, additional) in draft_node.requested.iter_mut().zip(sim.cluster.request(app.spec))
+            {
                 *requested += additional;
             }
         }
-        sim.ledger.place(app.spec, node);
+        sim.cluster.place(app.spec, node);
         self.unplaced[app_index] -= 1;
         self.steps.push(Step { app: app_index, node, checkpoint, change });
     }
 
     /// Changes the offering of a node, and updates the launch limits.
     fn resize(&mut self, index: usize, size: usize) {
-        self.limits.give_back(self.offering_of(&self.nodes[index]), 1);
+        self.limits.release(self.offering_of(&self.nodes[index]), 1);
         self.nodes[index].size = size;
-        self.limits.take(self.offering_of(&self.nodes[index]), 1);
+        self.limits.reserve(self.offering_of(&self.nodes[index]), 1);
     }
 
     pub(super) fn placed_count(&self) -> usize {
@@ -188,7 +191,7 @@ impl<'d> Draft<'d> {
     /// Undoes the latest placements, until only `placed_count` pods are placed.
     pub(super) fn revert(&mut self, sim: &mut Simulation<'_>, placed_count: usize) {
         for step in self.steps.split_off(placed_count).into_iter().rev() {
-            sim.ledger.back_to(step.checkpoint);
+            sim.cluster.revert(step.checkpoint);
             self.unplaced[step.app] += 1;
 
             let Some(NodeChange { index, previous }) = step.change else { continue };
@@ -197,7 +200,7 @@ impl<'d> Draft<'d> {
                 self.nodes[index] = previous;
             } else {
                 let node = self.nodes.remove(index);
-                self.limits.give_back(self.offering_of(&node), 1);
+                self.limits.release(self.offering_of(&node), 1);
                 self.nodes_per_site[node.site] -= 1;
             }
         }
@@ -212,10 +215,10 @@ impl<'d> Draft<'d> {
                 pods_by_node[change.index].push((self.demand.apps[step.app].spec, 1));
             }
         }
-        sim.ledger.back_to(self.start);
+        sim.cluster.revert(self.start);
 
         let mut machine_counts: Vec<u64> =
-            sim.problem.each_offering().map(|offering| sim.size_of(offering)).collect();
+            sim.input.offering_indices().map(|offering| sim.machine_count(offering)).collect();
         let mut nodes = Vec::new();
         for (index, pods) in pods_by_node.iter().enumerate().filter(|(_, pods)| !pods.is_empty()) {
             let size = self.final_size(sim, index, pods, &machine_counts);
@@ -246,11 +249,11 @@ impl<'d> Draft<'d> {
             if costs[offering] > costs[current] {
                 break;
             }
-            if node.allowed_offerings.has(offering)
+            if node.allowed_offerings.contains(offering)
                 && has_room(&node.requested, &free[offering])
                 && limits_allow_swap(&mut self.limits, current, offering)
             {
-                let penalty = sim.ledger.preference_penalty(pods, &sim.problem.offerings[offering].template);
+                let penalty = sim.cluster.preference_penalty(pods, &sim.input.offerings[offering].template);
                 let rank = (costs[offering], penalty, machine_counts[offering]);
                 if best_rank.is_none_or(|best_rank| rank < best_rank) {
                     best_size = size;
@@ -263,10 +266,10 @@ impl<'d> Draft<'d> {
 }
 
 /// Whether the limits allow a machine of `new` instead of one of `old`. Leaves `limits` unchanged.
-fn limits_allow_swap(limits: &mut Supply, old: OfferingIx, new: OfferingIx) -> bool {
-    limits.give_back(old, 1);
-    let is_allowed = limits.left(new) > 0;
-    limits.take(old, 1);
+fn limits_allow_swap(limits: &mut LaunchLimits, old: OfferingIx, new: OfferingIx) -> bool {
+    limits.release(old, 1);
+    let is_allowed = limits.remaining(new) > 0;
+    limits.reserve(old, 1);
     is_allowed
 }
 
@@ -291,7 +294,7 @@ impl NodePlan {
         // All machines are added before any pod, because the scheduler will see them all.
         let mut added_nodes = Vec::with_capacity(self.nodes.len());
         for &(offering, _) in &self.nodes {
-            added_nodes.push(sim.open(offering, cause));
+            added_nodes.push(sim.add_machine(offering, cause));
         }
 
         let mut remaining = Vec::with_capacity(self.pods.len());
@@ -308,7 +311,7 @@ impl NodePlan {
             let before = placed.len();
             for (app, node) in core::mem::take(&mut remaining) {
                 let group = &mut groups[app];
-                if sim.ledger.fits(group.spec, node) {
+                if sim.cluster.fits(group.spec, node) {
                     group.place_on(sim, node, 1);
                     placed.push((group.spec, node));
                 } else {

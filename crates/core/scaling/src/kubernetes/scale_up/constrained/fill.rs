@@ -11,8 +11,8 @@
 use super::demand::{App, Demand};
 use super::draft::{Destination, Draft, NodePlan};
 use crate::kubernetes::scale_up::existing_nodes::{awaits_first_affinity_match, how_many_fit};
+use crate::kubernetes::scheduler::cluster::NodeIx;
 use crate::kubernetes::scheduler::fit::AssumedDomains;
-use crate::kubernetes::scheduler::ledger::NodeIx;
 use crate::kubernetes::simulation::Simulation;
 use alloc::vec::Vec;
 use ostler_model::OfferingIx;
@@ -187,7 +187,7 @@ impl<'f, 'a> Filler<'f, 'a> {
         self.target_stack.push(app_index);
         for &dependent in &app.dependents {
             // Apps with an affinity to each other are all placed together with their very first pod.
-            let is_mutual = self.sim.ledger.follows(app.spec, self.demand.apps[dependent].spec);
+            let is_mutual = self.sim.cluster.has_affinity_to(app.spec, self.demand.apps[dependent].spec);
             if !self.target_stack.contains(&dependent) && (is_first_replica || !is_mutual) {
                 placed_all &= self.place_pods(dependent, self.share_per_target(dependent));
             }
@@ -304,7 +304,7 @@ impl<'f, 'a> Filler<'f, 'a> {
     /// How the draft's node at `index` could take one more pod of the app, at a cost of at most `max_cost`.
     fn growth_for_pod(&mut self, app: usize, index: usize, max_cost: u64) -> Option<Growth> {
         *self.work_left = self.work_left.saturating_sub(1);
-        let request = self.sim.ledger.request(self.demand.apps[app].spec);
+        let request = self.sim.cluster.request(self.demand.apps[app].spec);
         let size = self.draft.size_with_pod(index, app, request, max_cost)?;
 
         let node = &self.draft.nodes[index];
@@ -320,12 +320,14 @@ impl<'f, 'a> Filler<'f, 'a> {
     fn new_node_options(&mut self, app_index: usize, use_preferred: bool) -> Vec<NewNode> {
         *self.work_left = self.work_left.saturating_sub(self.demand.costs.len() as u64);
         let app = &self.demand.apps[app_index];
-        let request = self.sim.ledger.request(app.spec);
+        let request = self.sim.cluster.request(app.spec);
         let unplaced_pods: u64 = self.draft.unplaced.iter().sum();
-        let is_usable =
-            |offering: OfferingIx| app.offerings.has(offering) && self.draft.limits.left(offering) > 0;
+        let is_usable = |offering: OfferingIx| {
+            app.offerings.contains(offering) && self.draft.limits.remaining(offering) > 0
+        };
         let is_preferred = |offering: OfferingIx| {
-            use_preferred && app.preferred_offerings.as_ref().is_some_and(|preferred| preferred.has(offering))
+            use_preferred
+                && app.preferred_offerings.as_ref().is_some_and(|preferred| preferred.contains(offering))
         };
 
         let mut ranked = Vec::new();
@@ -348,8 +350,8 @@ impl<'f, 'a> Filler<'f, 'a> {
                     lowest_cost_per_pod.min(self.cost_per_pod(request, larger, unplaced_pods));
             }
 
-            let template = &self.sim.problem.offerings[offering].template;
-            let penalty = self.sim.ledger.preference_penalty(&[(app.spec, 1)], template);
+            let template = &self.sim.input.offerings[offering].template;
+            let penalty = self.sim.cluster.preference_penalty(&[(app.spec, 1)], template);
             let existing_nodes = self.draft.nodes_per_site[site_index];
             let rank = (!preferred_only, site.tier, lowest_cost_per_pod, penalty, existing_nodes, offering);
             let destination = Destination::New { site: site_index, size, preferred_only };
@@ -372,20 +374,24 @@ impl<'f, 'a> Filler<'f, 'a> {
     }
 
     fn passes_inter_pod_filters(&self, app: usize, node: NodeIx) -> bool {
-        self.sim.ledger.passes_inter_pod_filters(self.demand.apps[app].spec, node, &self.assumed_domains[app])
+        self.sim.cluster.passes_inter_pod_filters(
+            self.demand.apps[app].spec,
+            node,
+            &self.assumed_domains[app],
+        )
     }
 
     /// Whether the pod fits on an existing node, both now and with the domains that are expected to get nodes.
     fn fits_on_existing(&self, app: usize, node: NodeIx) -> bool {
-        self.sim.ledger.fits(self.demand.apps[app].spec, node) && self.passes_inter_pod_filters(app, node)
+        self.sim.cluster.fits(self.demand.apps[app].spec, node) && self.passes_inter_pod_filters(app, node)
     }
 
     /// Whether the other pods would allow this one on a new node of the offering. Leaves the simulation unchanged.
     fn fits_on_new(&mut self, app: usize, offering: OfferingIx) -> bool {
-        let checkpoint = self.sim.ledger.mark();
-        let node = self.sim.ledger.add_node(&self.sim.problem.offerings[offering].template);
+        let checkpoint = self.sim.cluster.checkpoint();
+        let node = self.sim.cluster.add_node(&self.sim.input.offerings[offering].template);
         let fits = self.passes_inter_pod_filters(app, node);
-        self.sim.ledger.back_to(checkpoint);
+        self.sim.cluster.revert(checkpoint);
         fits
     }
 }

@@ -4,8 +4,8 @@
 //! machine. But if its affinity target is on a full node, no machine helps, and the pod is *stranded*.
 
 use super::demand::{App, Demand};
-use crate::kubernetes::scheduler::ledger::NodeIx;
-use crate::kubernetes::scheduler::predict::{Feasible, Order, PodMove, Variant, predict, score};
+use crate::kubernetes::scheduler::cluster::NodeIx;
+use crate::kubernetes::scheduler::predict::{FeasibleNode, Order, PodMove, Variant, predict, score};
 use crate::kubernetes::simulation::Simulation;
 use alloc::vec::Vec;
 use core::convert::Infallible;
@@ -31,30 +31,33 @@ pub(super) fn predict_leftovers(
     offerings: &[OfferingIx],
     pod_counts: &[u64],
 ) -> Leftovers {
-    let start = sim.ledger.mark();
+    let start = sim.cluster.checkpoint();
     let mut new_nodes: Vec<NodeIx> = Vec::with_capacity(offerings.len());
     for &offering in offerings {
-        new_nodes.push(sim.ledger.add_node(&sim.problem.offerings[offering].template));
+        new_nodes.push(sim.cluster.add_node(&sim.input.offerings[offering].template));
     }
-    let with_empty_nodes = sim.ledger.mark();
+    let with_empty_nodes = sim.cluster.checkpoint();
 
     let mut app_of_pod: Vec<&App> = Vec::new();
     for (app, &count) in demand.apps.iter().zip(pod_counts) {
         app_of_pod.extend(core::iter::repeat_n(app, count as usize));
     }
     let pods: Vec<_> = app_of_pod.iter().map(|app| PodMove { spec: app.spec, from: None }).collect();
-    let list_feasible = |sim: &Simulation<'_>, pod: usize, feasible: &mut Vec<Feasible>| {
+    let list_feasible = |sim: &Simulation<'_>, pod: usize, feasible: &mut Vec<FeasibleNode>| {
         let app = app_of_pod[pod];
         let nodes = app.existing_nodes.iter().chain(&new_nodes).rev();
         feasible.extend(
-            nodes.filter(|&&node| sim.ledger.fits(app.spec, node)).map(|&node| Feasible { node, taints: 0 }),
+            nodes
+                .filter(|&&node| sim.cluster.fits(app.spec, node))
+                .map(|&node| FeasibleNode { node, taints: 0 }),
         );
         Ok::<(), Infallible>(())
     };
 
     let mut leftovers = Leftovers::default();
     for order in ORDERS {
-        let Ok(chosen_nodes) = predict(sim, &pods, Variant { order, score: score::scheduler }, list_feasible);
+        let Ok(chosen_nodes) =
+            predict(sim, &pods, Variant { order, score: score::default_scheduler }, list_feasible);
         for (app, node) in app_of_pod.iter().zip(chosen_nodes) {
             if node.is_some() {
                 continue;
@@ -64,10 +67,10 @@ pub(super) fn predict_leftovers(
                 None => leftovers.strands_pod = true,
             }
         }
-        sim.ledger.back_to(with_empty_nodes);
+        sim.cluster.revert(with_empty_nodes);
     }
 
-    sim.ledger.back_to(start);
+    sim.cluster.revert(start);
     leftovers
 }
 
@@ -77,11 +80,11 @@ fn cost_of_extra_machine(sim: &mut Simulation<'_>, demand: &Demand, app: &App) -
         demand.sites.iter().filter_map(|site| site.cheapest_for(app)).collect();
     offerings.sort_by_key(|&offering| demand.costs[offering]);
 
-    let checkpoint = sim.ledger.mark();
+    let checkpoint = sim.cluster.checkpoint();
     for offering in offerings {
-        let node = sim.ledger.add_node(&sim.problem.offerings[offering].template);
-        let fits = sim.ledger.fits(app.spec, node);
-        sim.ledger.back_to(checkpoint);
+        let node = sim.cluster.add_node(&sim.input.offerings[offering].template);
+        let fits = sim.cluster.fits(app.spec, node);
+        sim.cluster.revert(checkpoint);
         if fits {
             return Some(demand.costs[offering]);
         }

@@ -15,7 +15,7 @@ mod leftovers;
 
 use super::new_nodes;
 use super::pending::PendingGroup;
-use super::probe::Probes;
+use super::template_nodes::TemplateNodes;
 use crate::kubernetes::simulation::Simulation;
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
@@ -42,12 +42,12 @@ const FINALISTS_MAX: usize = 12;
 /// than bin-packing them afterwards. Without a `search_time`, the result is only a quick estimate.
 pub(super) fn add_nodes(
     sim: &mut Simulation<'_>,
-    templates: &mut Probes,
+    templates: &mut TemplateNodes,
     groups: &mut [PendingGroup],
     cause: LaunchCause,
     search_time: Option<Millis>,
 ) {
-    if groups.iter().all(|group| group.left() == 0 || sim.is_plain(group.spec)) {
+    if groups.iter().all(|group| group.unplaced_count() == 0 || sim.has_simple_constraints(group.spec)) {
         return;
     }
 
@@ -71,7 +71,7 @@ pub(super) fn add_nodes(
 /// The state of the search. Every method leaves the simulation as it found it.
 struct Search<'s, 'a> {
     sim: &'s mut Simulation<'a>,
-    templates: &'s mut Probes,
+    templates: &'s mut TemplateNodes,
     groups: &'s [PendingGroup],
     demand: &'s Demand,
     cause: LaunchCause,
@@ -191,7 +191,7 @@ impl Search<'_, '_> {
         let mut largest_first = options.clone();
         largest_first
             .app_order
-            .sort_by_key(|&app| Reverse(self.sim.ledger.request(self.demand.apps[app].spec)));
+            .sort_by_key(|&app| Reverse(self.sim.cluster.request(self.demand.apps[app].spec)));
         variants.push(DraftOptions { grows_largest_node: true, ..largest_first.clone() });
         if largest_first.app_order != options.app_order {
             variants.push(largest_first);
@@ -229,12 +229,12 @@ impl Search<'_, '_> {
             return candidates.swap_remove(0);
         }
 
-        let tuning = &self.sim.problem.tuning;
+        let tuning = &self.sim.input.tuning;
         let mut best = FinalistRank { strands_pod: true, cost: u128::MAX, index: 0 };
         for (index, candidate) in candidates[..finalists].iter().enumerate() {
             // A small premium may be paid for fewer leftover pods, and a larger one only to avoid stranding a pod.
             let is_expensive = candidate.score.exceeds_cost(cheapest, tuning.premium_percent);
-            let is_too_expensive = candidate.score.exceeds_cost(cheapest, tuning.follower_premium_percent);
+            let is_too_expensive = candidate.score.exceeds_cost(cheapest, tuning.dependent_premium_percent);
             if is_too_expensive || (is_expensive && !best.strands_pod) {
                 break;
             }
@@ -289,7 +289,7 @@ impl Search<'_, '_> {
     /// Three quarters of the cost of the most expensive node that has a cheaper alternative. `None` if no node has one,
     /// or if the expander wants large nodes.
     fn next_lower_cap(&self, candidate: &Candidate) -> Option<u64> {
-        if self.sim.problem.policy.expander == Expander::MostPods {
+        if self.sim.input.policy.expander == Expander::MostPods {
             return None;
         }
 
@@ -328,20 +328,22 @@ impl Search<'_, '_> {
 
         // Apply the plan on trial. The remaining simple pods are packed too, so that all candidates cover the same
         // pods.
-        let checkpoint = self.sim.mark();
+        let checkpoint = self.sim.checkpoint();
         let mut groups = self.groups.to_vec();
         let placed = plan.apply(self.sim, &mut groups, self.cause);
         new_nodes::add_for_simple_pods(self.sim, self.templates, &mut groups, self.cause, None);
 
         let is_rejected = placed.len() < plan.pods.len()
             || placed.iter().any(|&(spec, node)| {
-                self.sim.ledger.has_required_spread(spec) && !self.sim.ledger.still_fits(spec, node)
+                self.sim.cluster.has_required_spread(spec) && !self.sim.cluster.still_fits(spec, node)
             });
-        let unplaced: Vec<u64> = groups.iter().map(PendingGroup::left).collect();
-        let mut offerings: Vec<OfferingIx> =
-            self.sim.opened[checkpoint.opened..].iter().map(|machine| machine.offering).collect();
+        let unplaced: Vec<u64> = groups.iter().map(PendingGroup::unplaced_count).collect();
+        let mut offerings: Vec<OfferingIx> = self.sim.new_machines[checkpoint.new_machine_count..]
+            .iter()
+            .map(|machine| machine.offering)
+            .collect();
         offerings.sort_unstable();
-        self.sim.back_to(&checkpoint);
+        self.sim.revert(&checkpoint);
 
         let score = Score {
             is_rejected,

@@ -2,7 +2,7 @@
 //! and the anti-affinity of the pods that are already placed.
 
 use super::{FilterContext, FilterResult, Rejection};
-use crate::kubernetes::scheduler::ledger::NO_DOMAIN;
+use crate::kubernetes::scheduler::cluster::NO_DOMAIN;
 
 pub(super) fn check(context: &FilterContext<'_, '_>) -> FilterResult {
     check_affinity(context)?;

@@ -3,13 +3,18 @@
 
 use super::{Rejection, node_affinity, taints};
 use crate::decision::Unfit;
-use crate::kubernetes::scheduler::ledger::{Ledger, NodeIx, column_unit};
+use crate::kubernetes::scheduler::cluster::{NodeIx, SimulatedCluster, column_unit};
 use alloc::string::{String, ToString};
-use ostler_model::kube::{PodSpec, VolumeNeed};
+use ostler_model::kube::{PodSpec, VolumeConstraint};
 use ostler_model::{Quantity, SpecIx};
 
 /// Looks up the details of a rejection. The cluster must not have changed since the filter ran.
-pub(super) fn describe(cluster: &Ledger<'_>, spec_ix: SpecIx, node: NodeIx, rejection: Rejection) -> Unfit {
+pub(super) fn describe(
+    cluster: &SimulatedCluster<'_>,
+    spec_ix: SpecIx,
+    node: NodeIx,
+    rejection: Rejection,
+) -> Unfit {
     let Some(spec) = cluster.spec(spec_ix) else {
         return Unfit::CannotJudge { what: "a pod whose spec is not known".into() };
     };
@@ -17,7 +22,7 @@ pub(super) fn describe(cluster: &Ledger<'_>, spec_ix: SpecIx, node: NodeIx, reje
         Rejection::UnknownSpec => Unfit::CannotJudge { what: "a pod whose spec is not known".into() },
         Rejection::UnknownNode => Unfit::CannotJudge { what: "a node that is not there".into() },
         Rejection::UnsupportedSpec => {
-            Unfit::CannotJudge { what: spec.unjudged.as_deref().unwrap_or_default().into() }
+            Unfit::CannotJudge { what: spec.unsupported.as_deref().unwrap_or_default().into() }
         }
         Rejection::Unschedulable => Unfit::Unschedulable,
         Rejection::Taint => Unfit::Taint { taint: untolerated_taint(cluster, spec, node) },
@@ -50,13 +55,13 @@ pub(super) fn describe(cluster: &Ledger<'_>, spec_ix: SpecIx, node: NodeIx, reje
 }
 
 /// The first taint of the node that the pod does not tolerate.
-fn untolerated_taint(cluster: &Ledger<'_>, spec: &PodSpec, node: NodeIx) -> String {
+fn untolerated_taint(cluster: &SimulatedCluster<'_>, spec: &PodSpec, node: NodeIx) -> String {
     let taint = cluster.get_node(node).and_then(|node| taints::first_untolerated(&node.object.taints, spec));
     taint.map(ToString::to_string).unwrap_or_default()
 }
 
 /// The first feature that the pod requires and the node does not declare.
-fn missing_feature(cluster: &Ledger<'_>, spec: &PodSpec, node: NodeIx) -> String {
+fn missing_feature(cluster: &SimulatedCluster<'_>, spec: &PodSpec, node: NodeIx) -> String {
     let declared = cluster.get_node(node).map(|node| &node.object.features);
     let missing =
         spec.features.iter().find(|feature| declared.is_none_or(|declared| !declared.contains(*feature)));
@@ -64,7 +69,7 @@ fn missing_feature(cluster: &Ledger<'_>, spec: &PodSpec, node: NodeIx) -> String
 }
 
 /// Distinguishes a pod that exceeds the node's allocatable from one that only exceeds what other pods leave free.
-fn describe_shortage(cluster: &Ledger<'_>, spec: SpecIx, node: NodeIx, column: usize) -> Unfit {
+fn describe_shortage(cluster: &SimulatedCluster<'_>, spec: SpecIx, node: NodeIx, column: usize) -> Unfit {
     let requested = quantity(cluster, cluster.request(spec), column);
     let allocatable = quantity(cluster, cluster.capacity(node), column);
     if requested > allocatable {
@@ -75,7 +80,7 @@ fn describe_shortage(cluster: &Ledger<'_>, spec: SpecIx, node: NodeIx, column: u
 }
 
 /// An [`Unfit::NoRoom`] with the pod's request and the node's free amount of the resource in `column`.
-pub(super) fn no_room(cluster: &Ledger<'_>, spec: SpecIx, node: NodeIx, column: usize) -> Unfit {
+pub(super) fn no_room(cluster: &SimulatedCluster<'_>, spec: SpecIx, node: NodeIx, column: usize) -> Unfit {
     Unfit::NoRoom {
         resource: resource_name(cluster, column).into(),
         asked: quantity(cluster, cluster.request(spec), column),
@@ -83,12 +88,12 @@ pub(super) fn no_room(cluster: &Ledger<'_>, spec: SpecIx, node: NodeIx, column: 
     }
 }
 
-fn resource_name<'c>(cluster: &'c Ledger<'_>, column: usize) -> &'c str {
+fn resource_name<'c>(cluster: &'c SimulatedCluster<'_>, column: usize) -> &'c str {
     cluster.resource_names().get(column).map_or("", |name| name)
 }
 
 /// Converts one column of a row of resources back to a [`Quantity`].
-fn quantity(cluster: &Ledger<'_>, row: &[i64], column: usize) -> Quantity {
+fn quantity(cluster: &SimulatedCluster<'_>, row: &[i64], column: usize) -> Quantity {
     let value = row.get(column).copied().unwrap_or(0);
     Quantity::ten_thousandths(i128::from(value) * column_unit(resource_name(cluster, column)))
 }
@@ -96,9 +101,11 @@ fn quantity(cluster: &Ledger<'_>, row: &[i64], column: usize) -> Quantity {
 /// The name of the pod's volume at `index`, or of its claim if that is unbound, or of the object that is missing.
 fn volume_name(spec: &PodSpec, index: usize) -> String {
     match spec.volumes.get(index) {
-        Some(VolumeNeed::Bound { volume, .. } | VolumeNeed::Zone { volume, .. }) => volume.to_string(),
-        Some(VolumeNeed::Unbound { claim, .. }) => claim.to_string(),
-        Some(VolumeNeed::Missing { what }) => what.to_string(),
+        Some(VolumeConstraint::Bound { volume, .. } | VolumeConstraint::Zone { volume, .. }) => {
+            volume.to_string()
+        }
+        Some(VolumeConstraint::Unbound { claim, .. }) => claim.to_string(),
+        Some(VolumeConstraint::Missing { what }) => what.to_string(),
         None => String::new(),
     }
 }
@@ -106,7 +113,9 @@ fn volume_name(spec: &PodSpec, index: usize) -> String {
 /// The CSI driver of the pod's volume at `index`.
 fn driver_name(spec: &PodSpec, index: usize) -> String {
     match spec.volumes.get(index) {
-        Some(VolumeNeed::Bound { driver, .. } | VolumeNeed::Unbound { driver, .. }) => driver.to_string(),
+        Some(VolumeConstraint::Bound { driver, .. } | VolumeConstraint::Unbound { driver, .. }) => {
+            driver.to_string()
+        }
         _ => String::new(),
     }
 }

@@ -17,16 +17,16 @@ pub(in crate::kubernetes) use volumes::is_exclusive;
 
 pub(in crate::kubernetes) use spread::AssumedDomains;
 
-use super::ledger::{Ledger, Node, NodeIx, SpecInfo};
+use super::cluster::{Node, NodeIx, SimulatedCluster, SpecInfo};
 use crate::decision::Unfit;
-use crate::kubernetes::problem::Elsewhere;
+use crate::kubernetes::types::NoPlaceReason;
 use ostler_model::SpecIx;
 use ostler_model::kube::{Filter, PodSpec};
 
 /// The pod and the node that the filters examine.
 #[derive(Clone, Copy)]
 struct FilterContext<'c, 'a> {
-    cluster: &'c Ledger<'a>,
+    cluster: &'c SimulatedCluster<'a>,
     spec: &'a PodSpec,
     spec_ix: SpecIx,
     info: &'c SpecInfo,
@@ -34,7 +34,7 @@ struct FilterContext<'c, 'a> {
     node_ix: NodeIx,
     /// Whether pods of equal or higher priority that are nominated to the node count as if they ran there.
     with_nominated: bool,
-    /// Whether the anti-affinity terms of [`PodSpec::avoids`] are checked.
+    /// Whether the anti-affinity terms of [`PodSpec::one_way_anti_affinity`] are checked.
     with_avoids: bool,
 }
 
@@ -68,10 +68,10 @@ enum Rejection {
 
 type FilterResult = Result<(), Rejection>;
 
-impl<'a> Ledger<'a> {
+impl<'a> SimulatedCluster<'a> {
     /// Checks a pod against a node, and returns the reason of the first filter that rejects the node. The time depends
     /// only on the pod's own constraints, and only an error allocates.
-    pub fn fit(&self, spec: SpecIx, node: NodeIx) -> Result<(), Unfit> {
+    pub fn check_fit(&self, spec: SpecIx, node: NodeIx) -> Result<(), Unfit> {
         self.run_filters(spec, node).map_err(|rejection| explain::describe(self, spec, node, rejection))
     }
 
@@ -80,7 +80,7 @@ impl<'a> Ledger<'a> {
         self.run_filters(spec, node).is_ok()
     }
 
-    /// Whether the node satisfies the pod's anti-affinity terms in [`PodSpec::avoids`].
+    /// Whether the node satisfies the pod's anti-affinity terms in [`PodSpec::one_way_anti_affinity`].
     pub(in crate::kubernetes) fn satisfies_avoids(&self, spec: SpecIx, node: NodeIx) -> bool {
         !self.is_enabled(Filter::InterPodAffinity)
             || self.filter_context(spec, node).is_ok_and(|context| affinity::check_avoids(&context).is_ok())
@@ -117,37 +117,37 @@ impl<'a> Ledger<'a> {
     }
 
     /// The category of the first filter that rejects the node, or `None` if the pod fits.
-    pub(in crate::kubernetes) fn why_not_beside_others(
+    pub(in crate::kubernetes) fn rejection_category(
         &self,
         spec: SpecIx,
         node: NodeIx,
-    ) -> Option<Elsewhere> {
+    ) -> Option<NoPlaceReason> {
         Some(match self.run_filters(spec, node).err()? {
-            Rejection::Spread(_) => Elsewhere::Spread,
-            Rejection::Affinity(_) | Rejection::AntiAffinity(_) => Elsewhere::Affinity,
+            Rejection::Spread(_) => NoPlaceReason::Spread,
+            Rejection::Affinity(_) | Rejection::AntiAffinity(_) => NoPlaceReason::Affinity,
             Rejection::VolumeMissing(_)
             | Rejection::VolumeInUse(_)
             | Rejection::VolumeLimit(_)
-            | Rejection::VolumeTopology(_) => Elsewhere::Volume,
-            Rejection::Port(_) => Elsewhere::Port,
-            Rejection::Resource(_) => Elsewhere::Full,
-            _ => Elsewhere::Unsuitable,
+            | Rejection::VolumeTopology(_) => NoPlaceReason::Volume,
+            Rejection::Port(_) => NoPlaceReason::Port,
+            Rejection::Resource(_) => NoPlaceReason::Full,
+            _ => NoPlaceReason::Unsuitable,
         })
     }
 
     /// Whether a pod that is already on the node would pass the filters if it were scheduled last. Changes nothing.
     pub(in crate::kubernetes) fn still_fits(&mut self, spec: SpecIx, node: NodeIx) -> bool {
-        let checkpoint = self.mark();
+        let checkpoint = self.checkpoint();
         let fits = self.unplace(spec, node) && self.fits(spec, node);
-        self.back_to(checkpoint);
+        self.revert(checkpoint);
         fits
     }
 
     /// Whether the node's labels, taints, cordon and features allow the pod, whatever else runs on the node. The
     /// results are cached.
-    pub fn static_fit(&self, spec: SpecIx, node: NodeIx) -> bool {
+    pub fn passes_static_filters(&self, spec: SpecIx, node: NodeIx) -> bool {
         self.filter_context(spec, node).is_ok_and(|context| {
-            context.spec.unjudged.is_none()
+            context.spec.unsupported.is_none()
                 && context.check_cordon_taints_and_labels().is_ok()
                 && context.check_features().is_ok()
         })
@@ -155,9 +155,9 @@ impl<'a> Ledger<'a> {
 
     /// Looks up the pod and the node, and counts one check.
     fn filter_context(&self, spec_ix: SpecIx, node_ix: NodeIx) -> Result<FilterContext<'_, 'a>, Rejection> {
-        self.checks.set(self.checks.get() + 1);
+        self.fit_checks.set(self.fit_checks.get() + 1);
         let spec = self.spec(spec_ix).ok_or(Rejection::UnknownSpec)?;
-        let info = self.kind(spec_ix).ok_or(Rejection::UnknownSpec)?;
+        let info = self.spec_info(spec_ix).ok_or(Rejection::UnknownSpec)?;
         let node = self.get_node(node_ix).ok_or(Rejection::UnknownNode)?;
         Ok(FilterContext {
             cluster: self,
@@ -215,7 +215,7 @@ impl<'c> FilterContext<'c, '_> {
 
     /// Rejects every node for a pod with a requirement that Ostler cannot evaluate.
     fn check_supported(&self) -> FilterResult {
-        if self.spec.unjudged.is_some() { Err(Rejection::UnsupportedSpec) } else { Ok(()) }
+        if self.spec.unsupported.is_some() { Err(Rejection::UnsupportedSpec) } else { Ok(()) }
     }
 
     /// The filters NodeUnschedulable, TaintToleration and NodeAffinity.
@@ -263,6 +263,6 @@ impl<'c> FilterContext<'c, '_> {
             .filter(move |nomination| {
                 cluster.spec(nomination.spec).is_some_and(|spec| spec.priority >= priority)
             })
-            .filter_map(move |nomination| Some((nomination.spec, cluster.kind(nomination.spec)?)))
+            .filter_map(move |nomination| Some((nomination.spec, cluster.spec_info(nomination.spec)?)))
     }
 }

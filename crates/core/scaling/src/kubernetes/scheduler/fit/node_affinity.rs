@@ -11,13 +11,13 @@ use ostler_model::kube::{
 const LISTED_VALUES_MAX: usize = 5;
 
 /// The parts of a node that a node selector can match.
-pub trait Place {
+pub trait SelectableNode {
     fn label(&self, key: &str) -> Option<&str>;
     /// The node's name. If this is `None`, as for the node affinity of a volume, valid `matchFields` always match.
     fn name(&self) -> Option<&str>;
 }
 
-impl Place for KubeNode {
+impl SelectableNode for KubeNode {
     fn label(&self, key: &str) -> Option<&str> {
         self.labels.get(key).map(|value| &**value)
     }
@@ -28,14 +28,14 @@ impl Place for KubeNode {
 }
 
 /// Whether the node matches the pod's node selector and required node affinity.
-pub fn allows(spec: &PodSpec, node: &impl Place) -> bool {
+pub fn allows(spec: &PodSpec, node: &impl SelectableNode) -> bool {
     spec.node_selector.iter().all(|(key, value)| node.label(key) == Some(value))
         && spec.node_affinity.as_ref().is_none_or(|selector| matches(selector, node))
 }
 
 /// Whether the node matches at least one term of the selector.
-pub fn matches(selector: &NodeSelector, node: &impl Place) -> bool {
-    selector.0.iter().any(|term| term_holds(term, node))
+pub fn matches(selector: &NodeSelector, node: &impl SelectableNode) -> bool {
+    selector.0.iter().any(|term| term_matches(term, node))
 }
 
 /// A requirement of a pod that a node does not meet.
@@ -48,7 +48,7 @@ pub(super) struct UnmetLabel<'s> {
 }
 
 /// Lists the entries of the node selector and the node affinity requirements that the node fails.
-pub(super) fn unmet_labels<'s>(spec: &'s PodSpec, node: &impl Place) -> Vec<UnmetLabel<'s>> {
+pub(super) fn unmet_labels<'s>(spec: &'s PodSpec, node: &impl SelectableNode) -> Vec<UnmetLabel<'s>> {
     let mut unmet = Vec::new();
     for (key, value) in &spec.node_selector {
         if node.label(key) != Some(value) {
@@ -84,13 +84,13 @@ fn describe_requirement(requirement: &NodeRequirement) -> UnmetLabel<'_> {
 
 /// Whether the node meets all requirements of the term. An empty term, or one with an invalid requirement, matches no
 /// node.
-pub fn term_holds(term: &NodeSelectorTerm, node: &impl Place) -> bool {
+pub fn term_matches(term: &NodeSelectorTerm, node: &impl SelectableNode) -> bool {
     !term.requirements.is_empty()
         && term.requirements.iter().all(|requirement| evaluate(requirement, node) == Some(true))
 }
 
 /// Whether the node meets the requirement. `None` if the requirement is invalid, such as `In` without values.
-fn evaluate(requirement: &NodeRequirement, node: &impl Place) -> Option<bool> {
+fn evaluate(requirement: &NodeRequirement, node: &impl SelectableNode) -> Option<bool> {
     let values = &requirement.values[..];
     let key = match &requirement.field {
         Field::Label(key) => key,
@@ -123,7 +123,7 @@ fn is_valid_label_value(text: &str) -> bool {
 }
 
 /// Evaluates a requirement on `metadata.name`. `None` unless it is `In` or `NotIn` with exactly one value.
-fn evaluate_name(requirement: &NodeRequirement, node: &impl Place) -> Option<bool> {
+fn evaluate_name(requirement: &NodeRequirement, node: &impl SelectableNode) -> Option<bool> {
     let [value] = &requirement.values[..] else { return None };
     match requirement.operator {
         NodeOperator::In => Some(node.name().is_none_or(|name| name == &**value)),

@@ -3,11 +3,11 @@
 
 use super::{FilterContext, FilterResult, affinity, explain, node_affinity, ports, spread, taints, volumes};
 use crate::decision::Unfit;
-use crate::kubernetes::scheduler::ledger::{Ledger, NodeIx};
+use crate::kubernetes::scheduler::cluster::{NodeIx, SimulatedCluster};
 use alloc::string::ToString;
 use alloc::vec::Vec;
 use ostler_model::SpecIx;
-use ostler_model::kube::{Filter, VolumeNeed};
+use ostler_model::kube::{Filter, VolumeConstraint};
 
 type Check = fn(&FilterContext<'_, '_>) -> FilterResult;
 
@@ -24,7 +24,7 @@ const FIRST_REJECTION_ONLY: [(Filter, Check); 5] = [
 const UNCONDITIONAL: [Check; 3] =
     [|context| context.check_supported(), volumes::check_topology, |context| context.check_features()];
 
-impl Ledger<'_> {
+impl SimulatedCluster<'_> {
     /// All reasons why the pod does not fit on the node. The list is empty if the pod fits. A shortage of a resource is
     /// always an [`Unfit::NoRoom`], even if the pod exceeds the whole node.
     pub(in crate::kubernetes) fn obstacles(&self, spec: SpecIx, node: NodeIx) -> Vec<Unfit> {
@@ -61,7 +61,7 @@ impl FilterContext<'_, '_> {
         }
 
         let missing = self.spec.volumes.iter().filter_map(|need| match need {
-            VolumeNeed::Missing { what } => Some(Unfit::VolumeMissing { what: what.to_string() }),
+            VolumeConstraint::Missing { what } => Some(Unfit::VolumeMissing { what: what.to_string() }),
             _ => None,
         });
         missing.collect()

@@ -1,7 +1,7 @@
 //! kube-scheduler's NodeResourcesFit filter: the node must have enough of each resource that the pod requests.
 
 use super::{FilterContext, FilterResult, Rejection};
-use crate::kubernetes::scheduler::ledger::PODS_COLUMN;
+use crate::kubernetes::scheduler::cluster::PODS_COLUMN;
 
 /// Rejects the node for the first resource of which too little is free. A resource that the pod does not request is
 /// ignored, even if the node has overcommitted it.

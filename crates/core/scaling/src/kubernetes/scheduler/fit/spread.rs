@@ -2,8 +2,8 @@
 //! matching pods than the domain with the fewest.
 
 use super::{FilterContext, FilterResult, Rejection};
-use crate::kubernetes::scheduler::ledger::{NO_DOMAIN, SpreadUse};
-use ostler_model::kube::Spread;
+use crate::kubernetes::scheduler::cluster::{NO_DOMAIN, SpreadUse};
+use ostler_model::kube::TopologySpread;
 
 /// What scale-up assumes about the domains of one constraint while it is still adding nodes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -37,7 +37,7 @@ pub(super) fn check(context: &FilterContext<'_, '_>, assumed: &[AssumedDomains])
 /// Whether one constraint allows the pod on the node. A node without the topology label never does.
 fn is_within_max_skew(
     context: &FilterContext<'_, '_>,
-    constraint: &Spread,
+    constraint: &TopologySpread,
     spread: SpreadUse,
     min_domains: u32,
 ) -> bool {
@@ -63,7 +63,11 @@ fn is_within_max_skew(
 }
 
 /// The number of pods that are nominated to the node and match the constraint's selector.
-fn count_nominated_matches(context: &FilterContext<'_, '_>, constraint: &Spread, counter: u32) -> u32 {
+fn count_nominated_matches(
+    context: &FilterContext<'_, '_>,
+    constraint: &TopologySpread,
+    counter: u32,
+) -> u32 {
     // In kube-scheduler, an empty selector matches no placed pod, but every nominated pod of the namespace.
     let has_empty_selector = constraint
         .selector

@@ -19,7 +19,7 @@ pub(super) fn untolerated<'t>(taints: &'t [Taint], spec: &PodSpec) -> impl Itera
 }
 
 /// Whether the pod may be scheduled on a cordoned node.
-pub fn bears_cordon(spec: &PodSpec) -> bool {
+pub fn tolerates_cordon(spec: &PodSpec) -> bool {
     is_tolerated(&spec.tolerations, UNSCHEDULABLE_TAINT, "", TaintEffect::NoSchedule)
 }
 

@@ -1,13 +1,14 @@
 //! kube-scheduler's filters for volumes: VolumeRestrictions, NodeVolumeLimits, VolumeBinding and VolumeZone.
 
 use super::{FilterContext, FilterResult, Rejection};
+use crate::kubernetes::scheduler::cluster::LabelsOnly;
 use crate::kubernetes::scheduler::fit::node_affinity::matches;
-use crate::kubernetes::scheduler::ledger::LabelsOnly;
-use ostler_model::kube::{Filter, VolumeNeed};
+use ostler_model::kube::{Filter, VolumeConstraint};
 
 /// Rejects every node if the pod waits for something that no node provides, such as a claim that does not exist.
 pub(super) fn check_none_missing(context: &FilterContext<'_, '_>) -> FilterResult {
-    let missing = context.spec.volumes.iter().position(|need| matches!(need, VolumeNeed::Missing { .. }));
+    let missing =
+        context.spec.volumes.iter().position(|need| matches!(need, VolumeConstraint::Missing { .. }));
     let Some(index) = missing else { return Ok(()) };
 
     // Any one of the volume filters is enough to keep the pod pending.
@@ -20,8 +21,11 @@ pub(super) fn check_none_missing(context: &FilterContext<'_, '_>) -> FilterResul
 }
 
 /// Whether only one pod in the cluster may use the volume (`ReadWriteOncePod`).
-pub(in crate::kubernetes) const fn is_exclusive(need: &VolumeNeed) -> bool {
-    matches!(need, VolumeNeed::Bound { exclusive: true, .. } | VolumeNeed::Unbound { exclusive: true, .. })
+pub(in crate::kubernetes) const fn is_exclusive(need: &VolumeConstraint) -> bool {
+    matches!(
+        need,
+        VolumeConstraint::Bound { exclusive: true, .. } | VolumeConstraint::Unbound { exclusive: true, .. }
+    )
 }
 
 /// VolumeRestrictions: no pod on any node may already use one of the pod's exclusive volumes.
@@ -101,8 +105,8 @@ pub(super) fn check_topology(context: &FilterContext<'_, '_>) -> FilterResult {
         for (index, need) in needs.iter().enumerate() {
             let is_reachable = match need {
                 // kube-scheduler ignores `matchFields` in the node affinity of a bound volume.
-                VolumeNeed::Bound { nodes: Some(nodes), .. } => matches(nodes, &labels_only),
-                VolumeNeed::Unbound { nodes: Some(nodes), .. } => matches(nodes, context.node),
+                VolumeConstraint::Bound { nodes: Some(nodes), .. } => matches(nodes, &labels_only),
+                VolumeConstraint::Unbound { nodes: Some(nodes), .. } => matches(nodes, context.node),
                 _ => true,
             };
             if !is_reachable {
@@ -113,7 +117,7 @@ pub(super) fn check_topology(context: &FilterContext<'_, '_>) -> FilterResult {
 
     if context.is_enabled(Filter::VolumeZone) {
         for (index, need) in needs.iter().enumerate() {
-            if let VolumeNeed::Zone { nodes, .. } = need
+            if let VolumeConstraint::Zone { nodes, .. } = need
                 && !matches(nodes, &labels_only)
             {
                 return Err(Rejection::VolumeTopology(index));

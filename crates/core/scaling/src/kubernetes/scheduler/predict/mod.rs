@@ -5,18 +5,18 @@
 
 pub(in crate::kubernetes) mod score;
 
-use super::ledger::{Ledger, NodeIx};
+use super::cluster::{NodeIx, SimulatedCluster};
 use crate::kubernetes::simulation::Simulation;
 use alloc::{collections::BTreeMap, vec::Vec};
 use core::cmp::Reverse;
 use ostler_model::SpecIx;
-use score::Score;
+use score::ScoreFn;
 
 /// One way in which the scheduler may behave.
 #[derive(Clone, Copy)]
 pub(in crate::kubernetes) struct Variant {
     pub(in crate::kubernetes) order: Order,
-    pub(in crate::kubernetes) score: Score,
+    pub(in crate::kubernetes) score: ScoreFn,
 }
 
 /// The order in which pods reach the scheduler.
@@ -39,7 +39,7 @@ pub(in crate::kubernetes) struct PodMove {
 
 /// A node that passes the scheduler's filters for a pod.
 #[derive(Debug, Clone, Copy)]
-pub struct Feasible {
+pub struct FeasibleNode {
     pub node: NodeIx,
     /// The number of `PreferNoSchedule` taints on the node. These outweigh all other scores.
     pub taints: usize,
@@ -54,7 +54,7 @@ pub(in crate::kubernetes) fn predict<E>(
     sim: &mut Simulation<'_>,
     pods: &[PodMove],
     variant: Variant,
-    mut filter: impl FnMut(&Simulation<'_>, usize, &mut Vec<Feasible>) -> Result<(), E>,
+    mut filter: impl FnMut(&Simulation<'_>, usize, &mut Vec<FeasibleNode>) -> Result<(), E>,
 ) -> Result<Vec<Option<NodeIx>>, E> {
     let mut queue = variant.order.queue(pods);
     let mut chosen_nodes = alloc::vec![None; pods.len()];
@@ -65,14 +65,14 @@ pub(in crate::kubernetes) fn predict<E>(
         let pending_before = queue.len();
         for (index, PodMove { spec, from }) in core::mem::take(&mut queue) {
             if let Some(node) = from {
-                sim.ledger.unplace(spec, node);
+                sim.cluster.unplace(spec, node);
             }
 
             feasible.clear();
             filter(sim, index, &mut feasible)?;
-            chosen_nodes[index] = best(&sim.ledger, spec, &feasible, variant.score);
+            chosen_nodes[index] = best_node(&sim.cluster, spec, &feasible, variant.score);
             if let Some(node) = chosen_nodes[index] {
-                sim.ledger.place(spec, node);
+                sim.cluster.place(spec, node);
             } else {
                 queue.push((index, PodMove { spec, from: None }));
             }
@@ -84,16 +84,16 @@ pub(in crate::kubernetes) fn predict<E>(
 }
 
 /// The node that the scheduler will most likely choose. `make oracle-kube` compares this with its real choice.
-pub fn likely_node(cluster: &Ledger<'_>, spec: SpecIx, nodes: &[Feasible]) -> Option<NodeIx> {
-    best(cluster, spec, nodes, score::scheduler)
+pub fn likely_node(cluster: &SimulatedCluster<'_>, spec: SpecIx, nodes: &[FeasibleNode]) -> Option<NodeIx> {
+    best_node(cluster, spec, nodes, score::default_scheduler)
 }
 
 /// The node with the highest score among those with the fewest `PreferNoSchedule` taints. The first node wins a tie.
-pub(in crate::kubernetes) fn best(
-    cluster: &Ledger<'_>,
+pub(in crate::kubernetes) fn best_node(
+    cluster: &SimulatedCluster<'_>,
     spec: SpecIx,
-    nodes: &[Feasible],
-    score: Score,
+    nodes: &[FeasibleNode],
+    score: ScoreFn,
 ) -> Option<NodeIx> {
     let fewest_taints = nodes.iter().map(|feasible| feasible.taints).min()?;
     let candidates =

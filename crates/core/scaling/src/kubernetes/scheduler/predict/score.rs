@@ -1,12 +1,12 @@
 //! Functions that score a feasible node for a pod: a model of kube-scheduler's default scoring, random deviations from
 //! that model, and an ideal best fit. Amounts are fractions of the node's capacity, where `1 << 20` is the whole node.
 
-use crate::kubernetes::scheduler::ledger::{Ledger, NodeIx};
+use crate::kubernetes::scheduler::cluster::{NodeIx, SimulatedCluster};
 use ostler_model::SpecIx;
 use ostler_model::kube::HOSTNAME;
 
 /// Scores a node for a pod. The highest score wins.
-pub(in crate::kubernetes) type Score = fn(&Ledger<'_>, SpecIx, NodeIx) -> i64;
+pub(in crate::kubernetes) type ScoreFn = fn(&SimulatedCluster<'_>, SpecIx, NodeIx) -> i64;
 
 /// CPU and memory as fractions of a node's capacity.
 #[derive(Clone, Copy)]
@@ -38,7 +38,7 @@ fn fraction(amount: i64, capacity: i64) -> i64 {
 
 /// The best case for packing: prefers the node whose free CPU and memory have the same ratio as the pod's requests. The
 /// score is the squared cosine of the angle between the two vectors.
-pub(in crate::kubernetes) fn tightest(cluster: &Ledger<'_>, spec: SpecIx, node: NodeIx) -> i64 {
+pub(in crate::kubernetes) fn best_fit(cluster: &SimulatedCluster<'_>, spec: SpecIx, node: NodeIx) -> i64 {
     let capacity = cluster.capacity(node);
     let request = Fractions::new(cluster.request(spec), capacity);
     let free = Fractions::new(cluster.free(node), capacity);
@@ -47,7 +47,11 @@ pub(in crate::kubernetes) fn tightest(cluster: &Ledger<'_>, spec: SpecIx, node: 
 
 /// Models kube-scheduler's default profile: prefers the node with the fewest replicas of the pod, and then the
 /// emptiest.
-pub(in crate::kubernetes) fn scheduler(cluster: &Ledger<'_>, spec: SpecIx, node: NodeIx) -> i64 {
+pub(in crate::kubernetes) fn default_scheduler(
+    cluster: &SimulatedCluster<'_>,
+    spec: SpecIx,
+    node: NodeIx,
+) -> i64 {
     let replicas = if is_spread_over_hosts(cluster, spec) {
         cluster.pods_on(node).filter(|&(other, _)| other == spec).count() as i64
     } else {
@@ -58,7 +62,7 @@ pub(in crate::kubernetes) fn scheduler(cluster: &Ledger<'_>, spec: SpecIx, node:
 
 /// Whether the scheduler spreads the pod's replicas over hosts. The default topology spread constraints do so, but a
 /// pod's own constraints replace them.
-fn is_spread_over_hosts(cluster: &Ledger<'_>, spec: SpecIx) -> bool {
+fn is_spread_over_hosts(cluster: &SimulatedCluster<'_>, spec: SpecIx) -> bool {
     let Some(spec) = cluster.spec(spec) else { return true };
     let uses_defaults = spec.spread.is_empty() && spec.soft_spread.is_empty();
     uses_defaults || spec.spread.iter().chain(&spec.soft_spread).any(|spread| &*spread.topology == HOSTNAME)
@@ -66,12 +70,12 @@ fn is_spread_over_hosts(cluster: &Ledger<'_>, spec: SpecIx) -> bool {
 
 /// Scores with noise, to test whether a plan survives a scheduler that deviates from the model. The real scheduler also
 /// weighs zones and images, and breaks ties at random.
-pub(in crate::kubernetes) const DEVIATIONS: [Score; 4] =
+pub(in crate::kubernetes) const DEVIATIONS: [ScoreFn; 4] =
     [with_noise::<1>, with_noise::<2>, with_noise::<3>, with_noise::<4>];
 
 /// [`least_allocated`], plus or minus up to half a node. The noise is a hash of the requested and free amounts, so the
 /// same cluster always gives the same plan.
-fn with_noise<const SEED: i64>(cluster: &Ledger<'_>, spec: SpecIx, node: NodeIx) -> i64 {
+fn with_noise<const SEED: i64>(cluster: &SimulatedCluster<'_>, spec: SpecIx, node: NodeIx) -> i64 {
     let mut hash = SEED;
     for &amount in cluster.request(spec).iter().take(2).chain(cluster.free(node).iter().take(2)) {
         hash = (hash.rotate_left(29) ^ amount).wrapping_mul(0x5851_f42d_4c95_7f2d);
@@ -80,7 +84,7 @@ fn with_noise<const SEED: i64>(cluster: &Ledger<'_>, spec: SpecIx, node: NodeIx)
 }
 
 /// The fraction of the node that stays free with the pod, plus a bonus if the pod balances the use of CPU and memory.
-fn least_allocated(cluster: &Ledger<'_>, spec: SpecIx, node: NodeIx) -> i64 {
+fn least_allocated(cluster: &SimulatedCluster<'_>, spec: SpecIx, node: NodeIx) -> i64 {
     let capacity = cluster.capacity(node);
     let request = Fractions::new(cluster.request(spec), capacity);
     let before = Fractions::new(cluster.free(node), capacity);

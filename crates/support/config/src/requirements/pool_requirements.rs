@@ -1,0 +1,550 @@
+//! The analyzed `requirements` of one pool, and how to build an offering from each instance type that meets them.
+//!
+//! Requirements on the instance type, zone and capacity type become a query of the catalogue. Those on custom labels
+//! become variants if they list a few values, and otherwise open labels or requirements that are passed on to
+//! Karpenter.
+
+use super::labels::{TypeLabels, ZONE_ID};
+use super::open_labels::{self, OpenLabels};
+use crate::configuration::{OfferingConfig, WorkloadConfig};
+use crate::hash::launch_hash;
+use crate::providers::ProviderConfig;
+use crate::providers::aws::{self, AwsTemplate};
+use crate::reader::cursor::Cursor;
+use crate::reader::diagnostic::Code;
+use crate::reader::settings::Settings;
+use crate::reader::value::NodeResources;
+use ostler_catalogue::{
+    AWS_LABEL_DOMAINS, CAPACITY_TYPE, CapacityType, Catalogue, Identity, NodeClass, Operator, PricedType,
+    Prices, Requirement, ResourceModel, VARIANTS_MAX, Wish, is_instance_type_label, listed_values,
+};
+use ostler_model::kube::{
+    ARCH, DeviceClasses, EFA, INSTANCE_TYPE, OS, OSTLER_POOL_LABEL, WINDOWS_ADDRESS, ZONE, label_value,
+};
+use ostler_model::{Labels, Offering, OfferingId, Pool, Quantity, Resources};
+use serde_json::{Value as Json, json};
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+/// The API groups of the node classes that launch EC2 instance types, or that can simulate any type (KWOK).
+const EC2_CLASS_GROUPS: [&str; 3] = [AWS_LABEL_DOMAINS[0], AWS_LABEL_DOMAINS[1], "karpenter.kwok.sh"];
+/// The prefixes of the labels that a cloud sets, and whose values Ostler does not know.
+const CLOUD_LABEL_PREFIXES: [&str; 5] = [
+    "eks.amazonaws.com/",
+    "kubernetes.azure.com/",
+    "topology.k8s.aws/",
+    "topology.kubernetes.io/",
+    "karpenter.",
+];
+
+/// A pool with `requirements`, prepared for expansion into offerings.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) struct PoolRequirements {
+    /// The query that selects the pool's instance types from the catalogue.
+    pub(super) query: Wish,
+    /// The provider's catalogue, without live prices.
+    pub(super) catalogue: Catalogue,
+    /// The requirements on instance types that the catalogue cannot evaluate.
+    pub(super) undecided: Vec<Requirement>,
+    /// The requirements on other labels that give no variant. They are passed on to Karpenter, which can evaluate them.
+    pub(super) passed_on: Vec<Requirement>,
+    /// Each combination of values of the custom labels gets its own offerings. The string is the suffix of their ids.
+    pub(super) variants: Vec<(String, Labels)>,
+    /// The custom labels whose values are chosen by pods.
+    pub(super) open_labels: OpenLabels,
+    /// Whether the pool comes from a NodePool, through `follow_node_pools`.
+    pub(super) is_followed: bool,
+    /// How many `nvidia.com/gpu` the device plugin advertises for each physical GPU.
+    time_slices: u32,
+    labels: TypeLabels,
+    launcher: Launcher,
+}
+
+/// What launches the machines of a pool. Each launcher needs different fields in the template of an offering.
+#[derive(Debug, Clone, PartialEq, Eq)]
+enum Launcher {
+    /// The `nodeclaims` provider.
+    Karpenter,
+    /// The `aws` provider.
+    Ec2 { subnets: Vec<String> },
+    /// The `kwok` provider, or a provider of the simulator.
+    Simulated,
+}
+
+impl PoolRequirements {
+    /// Analyzes the `requirements` of the pool at `cursor`. `placeholder` is the pool's offering before the expansion.
+    pub(super) fn new(
+        mut requirements: Vec<Requirement>,
+        placeholder: &OfferingConfig,
+        cursor: &Cursor<'_>,
+        workload: &WorkloadConfig,
+        provider: &ProviderConfig,
+        catalogue: Catalogue,
+    ) -> Self {
+        // A pool label such as `kubernetes.io/arch: arm64` restricts the instance types like a requirement.
+        for (key, value) in placeholder.offering.labels.iter() {
+            if varies_by_offering(key) {
+                requirements.push(Requirement::new(key, Operator::In, [&**value]));
+            }
+        }
+        let launcher = Launcher::new(provider, &cursor.key("template"), &mut requirements);
+        let is_kubernetes = workload.policy.kubernetes().is_some();
+        let node_class = &placeholder.template["node_class"];
+        let class_group = node_class["group"].as_str();
+        let catalogue = Catalogue {
+            is_ec2: class_group.is_none_or(|group| EC2_CLASS_GROUPS.contains(&group)),
+            ..catalogue
+        };
+
+        // Open labels need a launcher that can set labels on a Kubernetes node.
+        let CustomLabels { variants, passed_on } =
+            expand_custom_labels(&requirements, &placeholder.offering.labels);
+        let open = if is_kubernetes && !launcher.is_ec2() {
+            OpenLabels(
+                passed_on.iter().filter(|requirement| is_custom_label(&requirement.key)).cloned().collect(),
+            )
+        } else {
+            OpenLabels::default()
+        };
+        let time_slices = read_time_slices(&cursor.key("time_slices"));
+
+        let labels = if !is_kubernetes {
+            TypeLabels::default()
+        } else if launcher.is_ec2() {
+            TypeLabels::for_kubelet()
+        } else {
+            let domain =
+                class_group.filter(|group| AWS_LABEL_DOMAINS.contains(group)).unwrap_or(AWS_LABEL_DOMAINS[0]);
+            let aws_domain = if catalogue.is_ec2 { Some(domain) } else { None };
+            TypeLabels::for_karpenter(aws_domain, &requirements).with_node_class(node_class)
+        };
+
+        let is_followed = placeholder.template["node_pool"]["followed"] == true;
+        let query = Wish {
+            preferences: default_preferences(&requirements, &launcher, is_kubernetes),
+            requirements,
+            shape: if is_kubernetes { read_node_shape(cursor) } else { ResourceModel::Worker },
+            // A followed pool keeps the types that exceed its limits, so that a pending pod can report the limit as its
+            // reason.
+            limits: if is_followed { Resources::default() } else { placeholder.offering.pool.limits.clone() },
+            // On EC2 without subnets, the launch template determines the zone.
+            by_zone: is_kubernetes && launcher != Launcher::Ec2 { subnets: Vec::new() },
+            ..Wish::default()
+        };
+        let undecided = catalogue.undecided(&query).into_iter().cloned().collect();
+        Self {
+            query,
+            catalogue,
+            undecided,
+            passed_on,
+            variants,
+            open_labels: open,
+            is_followed,
+            time_slices,
+            labels,
+            launcher,
+        }
+    }
+
+    /// The configured subnets of a pool of the `aws` provider. Empty for other providers.
+    pub(super) fn subnets(&self) -> &[String] {
+        if let Launcher::Ec2 { subnets } = &self.launcher { subnets } else { &[] }
+    }
+
+    /// The catalogue query, narrowed to the zones of the pool's subnets and the architectures of its node class's
+    /// images.
+    pub(super) fn narrowed_query(&self, live: &Prices, class: &NodeClass) -> Wish {
+        let mut query = Wish { reach: self.subnet_zones(live), ..self.query.clone() };
+        // Only a preference: a requirement would also remove the nodes whose image is no longer in the node class.
+        if !class.architectures.is_empty() {
+            let architectures = class.architectures.iter().map(String::as_str);
+            query.preferences.push(Requirement::new(ARCH, Operator::In, architectures));
+        }
+        query
+    }
+
+    /// The zones for an instance type if neither the requirements nor the prices name any. An empty name leaves the
+    /// choice to Karpenter. `template` is that of the pool.
+    pub(super) fn default_zones(
+        &self,
+        template: &Json,
+        class: &NodeClass,
+        cluster_zones: &BTreeSet<String>,
+    ) -> BTreeSet<String> {
+        // Only Karpenter evaluates the requirements in the template, so a zone chosen here could contradict them.
+        let mut template_requirements = template["requirements"].as_array().into_iter().flatten();
+        if self.launcher != Launcher::Karpenter
+            || template_requirements
+                .any(|requirement| requirement["key"] == ZONE || requirement["key"] == ZONE_ID)
+        {
+            return BTreeSet::new();
+        }
+
+        // The zones of the node class are unknown, and the cluster may use only some of them. So also let Karpenter
+        // choose.
+        if class.zones.is_empty() {
+            return cluster_zones.iter().cloned().chain([String::new()]).collect();
+        }
+
+        let is_allowed =
+            |id: &String| ostler_catalogue::requirements_allow(&self.query.requirements, ZONE_ID, id);
+        class.zones.iter().filter(|&zone| class.zone_ids.get(zone).is_none_or(is_allowed)).cloned().collect()
+    }
+
+    /// The zones of the pool's subnets. `None` until the provider has reported any.
+    fn subnet_zones(&self, live: &Prices) -> Option<BTreeSet<String>> {
+        let zones: BTreeSet<String> =
+            self.subnets().iter().filter_map(|subnet| live.subnets.get(subnet).cloned()).collect();
+        (!zones.is_empty()).then_some(zones)
+    }
+
+    /// Builds what all offerings of one instance type share. `placeholder` is the pool's offering before the expansion.
+    pub(super) fn base_offering(
+        &self,
+        pool: &Arc<Pool>,
+        placeholder: &OfferingConfig,
+        priced_type: &PricedType,
+        device_classes: &DeviceClasses,
+    ) -> OfferingConfig {
+        let mut config = placeholder.clone();
+        let offering = &mut config.offering;
+        offering.instance_type.clone_from(&priced_type.identity.instance_type);
+        offering.resources = priced_type.resources.clone();
+        offering.labels.extend(self.labels.required(&priced_type.machine));
+
+        offering.min = 0;
+        offering.pool = pool.clone();
+
+        // Only Kubernetes offerings have a node template. For Ray and Polars, the pool's own `resources` take
+        // precedence.
+        let Some(node) = &mut offering.node else {
+            offering.resources.overwrite(&placeholder.offering.resources);
+            return config;
+        };
+
+        // A simulated node has only the labels that its launch requests.
+        let expected = if self.launcher == Launcher::Simulated {
+            &mut offering.labels
+        } else {
+            &mut node.provider_labels
+        };
+        expected.extend(self.labels.expected(&priced_type.machine));
+        offering.capacity = priced_type.machine.capacity();
+        crate::kubernetes::count_as_a_node(offering);
+        offering.labels.extend(self.open_labels.defaults());
+        offering.resources.overwrite(&self.extended_resources(
+            priced_type,
+            device_classes,
+            &placeholder.offering,
+        ));
+        config
+    }
+
+    /// The resources that drivers in the cluster advertise for the hardware, except for those that the pool declares.
+    fn extended_resources(
+        &self,
+        priced_type: &PricedType,
+        device_classes: &DeviceClasses,
+        pool: &Offering,
+    ) -> Resources {
+        const GPU: &str = "nvidia.com/gpu";
+        let hardware = &priced_type.resources;
+
+        // A DRA device class has as many devices as the resource that it corresponds to.
+        let mut extended: Vec<(&str, Quantity)> =
+            device_classes.iter().map(|(class, resource)| (&**class, hardware.get(resource))).collect();
+        if self.time_slices > 1 {
+            extended.push((GPU, hardware.get(GPU).times(self.time_slices.into())));
+        }
+
+        // Each Windows pod on EKS requests a private IP address as a resource.
+        let is_windows = !ostler_catalogue::requirements_allow(&self.query.requirements, OS, "linux")
+            || pool.labels.get(OS).is_some_and(|os| &**os == "windows");
+        if is_windows && let Some(count) = priced_type.machine.windows_addresses() {
+            extended.push((WINDOWS_ADDRESS, Quantity::units(count.into())));
+        }
+
+        extended
+            .into_iter()
+            .filter(|(name, amount)| !amount.is_zero() && !pool.resources.0.contains_key(*name))
+            .collect()
+    }
+
+    /// Builds the offering for one zone, capacity type and variant. `base` is what all offerings of its instance type
+    /// share.
+    pub(super) fn build_offering(
+        &self,
+        base: &OfferingConfig,
+        id: OfferingId,
+        priced_type: &PricedType,
+        variant_labels: &Labels,
+        live: &Prices,
+        class: &NodeClass,
+    ) -> OfferingConfig {
+        let mut config = base.clone();
+        self.fill_template(&mut config.template, &priced_type.identity, live);
+
+        // The hash omits everything from the catalogue, because a change there must not make machines outdated.
+        let offering = &mut config.offering;
+        offering.launch_hash = launch_hash(&json!([offering.launch_hash, variant_labels]));
+        offering
+            .labels
+            .extend(variant_labels.clone().into_iter().chain(self.market_labels(&priced_type.identity)));
+        offering.price = priced_type.priced.price;
+
+        offering.is_sold_out = !priced_type.is_sold;
+        offering.capacity_type = Some(priced_type.identity.capacity.name().into());
+
+        let Some(node) = &mut offering.node else { return with_id(config, id) };
+        if priced_type.identity.capacity != CapacityType::Spot {
+            node.terms.interruption_rate = 0;
+        }
+        if let Some(zone_id) = class.zone_ids.get(&priced_type.identity.zone) {
+            node.provider_labels.insert(ZONE_ID.into(), zone_id.as_str().into());
+        }
+        with_id(config, id)
+    }
+
+    /// A copy of an offering with Elastic Fabric Adapters. `None` if its instance type has none, its launcher cannot
+    /// request them, or it already has them. The copy costs a millionth more, so that it is chosen only for pods that
+    /// request them.
+    pub(super) fn with_efa(
+        &self,
+        plain: &OfferingConfig,
+        priced_type: &PricedType,
+    ) -> Option<OfferingConfig> {
+        let efas = Quantity::units(priced_type.machine.efas().into());
+        let can_request = self.query.shape != ResourceModel::Worker && !self.launcher.is_ec2();
+        if efas.is_zero() || !can_request || plain.offering.resources.0.contains_key(EFA) {
+            return None;
+        }
+
+        let mut config = plain.clone();
+        config.offering.price.0 = plain.offering.price.0.saturating_add(1);
+        config.offering.resources.0.insert(EFA.into(), efas);
+        config.offering.capacity.0.insert(EFA.into(), efas);
+        Some(with_id(config, OfferingId::new(format!("{}+efa", plain.offering.id))))
+    }
+
+    /// The labels for the zone and the capacity type of an offering.
+    fn market_labels(&self, Identity { capacity, zone, .. }: &Identity) -> Labels {
+        let mut labels = Labels::new();
+        labels.insert(ZONE.into(), zone.as_str().into());
+        // Without Karpenter, nothing sets the capacity type label on a node.
+        if !self.launcher.is_ec2() {
+            labels.insert(CAPACITY_TYPE.into(), capacity.name().into());
+        }
+        labels.retain(|_, value| !value.is_empty());
+        labels
+    }
+
+    /// Adds to the template what the provider needs for a launch, besides the offering's labels and instance type.
+    fn fill_template(&self, template: &mut Json, identity: &Identity, live: &Prices) {
+        if !template.is_object() {
+            *template = json!({});
+        }
+        let zone = &identity.zone;
+        match &self.launcher {
+            Launcher::Karpenter => {
+                // Karpenter must evaluate what Ostler has not, including the zone if the offering leaves it open.
+                let mut delegated: Vec<&Requirement> = self.undecided.iter().chain(&self.passed_on).collect();
+                if zone.is_empty() {
+                    delegated
+                        .extend(self.query.requirements.iter().filter(|requirement| requirement.key == ZONE));
+                }
+
+                let mut requirements = template["requirements"].as_array().cloned().unwrap_or_default();
+                for Requirement { key, operator, values } in delegated {
+                    requirements.push(json!({"key": key, "operator": operator.name(), "values": values}));
+                }
+                template["requirements"] = Json::Array(requirements);
+            }
+            Launcher::Ec2 { subnets } => {
+                template["capacity_types"] = json!([identity.capacity.name()]);
+                if !zone.is_empty() {
+                    // Keep the subnets in that zone, and those whose zone is not known yet.
+                    let may_be_in_zone = |subnet: &&String| {
+                        live.subnets.get(*subnet).is_none_or(|subnet_zone| subnet_zone == zone)
+                    };
+                    template["subnets"] = subnets.iter().filter(may_be_in_zone).cloned().collect();
+                    if !template["parameters"].is_object() {
+                        template["parameters"] = json!({});
+                    }
+                    template["parameters"]["Placement.AvailabilityZone"] = zone.as_str().into();
+                }
+            }
+            Launcher::Simulated => {}
+        }
+    }
+}
+
+impl Launcher {
+    /// The launcher for a provider. For `aws`, this also adds the `requirements` that follow from its launch settings.
+    fn new(provider: &ProviderConfig, template: &Cursor<'_>, requirements: &mut Vec<Requirement>) -> Self {
+        let provider_launch = match provider {
+            ProviderConfig::Aws(config) => &config.template,
+            ProviderConfig::NodeClaims(_) => return Self::Karpenter,
+            _ => return Self::Simulated,
+        };
+        let pool_launch = <AwsTemplate as Settings>::read(template).launch;
+
+        // `capacity_types` applies unless a requirement already selects the capacity type.
+        let capacity_types = if pool_launch.capacity_types.is_empty() {
+            &provider_launch.capacity_types
+        } else {
+            &pool_launch.capacity_types
+        };
+        if !capacity_types.is_empty()
+            && requirements.iter().all(|requirement| requirement.key != CAPACITY_TYPE)
+        {
+            let names = capacity_types.iter().map(|capacity_type| {
+                if *capacity_type == aws::CapacityType::Spot { "spot" } else { "on-demand" }
+            });
+            requirements.push(Requirement::new(CAPACITY_TYPE, Operator::In, names));
+        }
+
+        // The `aws` provider launches only spot and on-demand instances.
+        if ostler_catalogue::requirements_allow(requirements, CAPACITY_TYPE, "reserved")
+            && requirements.iter().any(|requirement| requirement.key == CAPACITY_TYPE)
+        {
+            requirements.push(Requirement::new(CAPACITY_TYPE, Operator::NotIn, ["reserved"]));
+        }
+
+        let subnets = if pool_launch.subnets.is_empty() {
+            provider_launch.subnets.clone()
+        } else {
+            pool_launch.subnets
+        };
+        Self::Ec2 { subnets }
+    }
+
+    fn is_ec2(&self) -> bool {
+        matches!(self, Self::Ec2 { .. })
+    }
+}
+
+/// A copy of an offering with these values of open labels. It costs a millionth more, so that it is chosen only for
+/// pods that select them.
+pub(super) fn with_open_labels(plain: &OfferingConfig, labels: &Labels) -> OfferingConfig {
+    let mut config = plain.clone();
+    config.offering.price.0 = plain.offering.price.0.saturating_add(1);
+    config.offering.labels.extend(labels.clone());
+    with_id(config, OfferingId::new(format!("{}{}", plain.offering.id, open_labels::id_suffix(labels))))
+}
+
+/// Whether a label is the user's own, as opposed to one that a cloud or the kubelet sets.
+fn is_custom_label(key: &str) -> bool {
+    let kubelet_prefixes =
+        ["kubernetes.io/", "node.kubernetes.io/", "beta.kubernetes.io/", "failure-domain.", "topology."];
+    !CLOUD_LABEL_PREFIXES.iter().chain(&kubelet_prefixes).any(|prefix| key.starts_with(prefix))
+}
+
+/// Sets the id of an offering, and the node label that repeats it.
+fn with_id(mut config: OfferingConfig, id: OfferingId) -> OfferingConfig {
+    if let Some(node) = &mut config.offering.node
+        && node.provider_labels.contains_key(OSTLER_POOL_LABEL)
+    {
+        node.provider_labels.insert(OSTLER_POOL_LABEL.into(), label_value(id.as_str()).into());
+    }
+    config.offering.id = id;
+    config
+}
+
+/// Whether the value of a label follows from an offering's instance type, zone or capacity type.
+fn varies_by_offering(key: &str) -> bool {
+    is_instance_type_label(key) || [ZONE, CAPACITY_TYPE].contains(&key)
+}
+
+fn read_time_slices(cursor: &Cursor<'_>) -> u32 {
+    let slices = cursor.read_if_set::<u32>().unwrap_or(1);
+    if slices == 0 {
+        cursor.error(Code::OutOfRange, format!("{cursor} must be at least 1"), "");
+    }
+    slices
+}
+
+/// Reads the settings of a Kubernetes pool that determine the allocatable resources of each instance type.
+fn read_node_shape(pool: &Cursor<'_>) -> ResourceModel {
+    ResourceModel::Node {
+        fixed: pool.key("resources").read_if_set::<NodeResources>().unwrap_or_default().0,
+        local_disks: pool.key("local_disks").read_if_set().unwrap_or_default(),
+        kubelet: super::kubelet::read(&pool.key("kubelet")),
+    }
+}
+
+/// Preferences that avoid unsuitable instance types, unless the requirements explicitly list such types.
+fn default_preferences(
+    requirements: &[Requirement],
+    launcher: &Launcher,
+    is_kubernetes: bool,
+) -> Vec<Requirement> {
+    let is_listed = |key_suffix: &str| {
+        requirements
+            .iter()
+            .any(|requirement| requirement.key.ends_with(key_suffix) && requirement.operator == Operator::In)
+    };
+    let mut preferences = Vec::new();
+
+    // A machine image boots on only one architecture, so assume amd64.
+    let has_one_image = !is_kubernetes || launcher.is_ec2();
+    if has_one_image && !is_listed(ARCH) {
+        preferences.push(Requirement::new(ARCH, Operator::In, ["amd64"]));
+    }
+
+    // Ray and Polars workers compute all the time, so burstable types (`t3` and so on) would throttle them.
+    if !is_kubernetes && !["/instance-category", "/instance-family", INSTANCE_TYPE].into_iter().any(is_listed)
+    {
+        preferences.push(Requirement::new(
+            &format!("{}/instance-category", AWS_LABEL_DOMAINS[0]),
+            Operator::NotIn,
+            ["t"],
+        ));
+    }
+    preferences
+}
+
+/// The result of [`expand_custom_labels`].
+struct CustomLabels {
+    /// Each combination of label values, with the suffix that it adds to the id of an offering.
+    variants: Vec<(String, Labels)>,
+    /// The requirements that could not be turned into variants.
+    passed_on: Vec<Requirement>,
+}
+
+/// Builds a variant for each combination of the values that the requirements list. For example, `team In [red, blue]`
+/// gives the variants `+red` and `+blue`. Labels that vary by offering, or that the pool has `declared`, are skipped.
+fn expand_custom_labels(requirements: &[Requirement], declared: &Labels) -> CustomLabels {
+    let mut variants = vec![(String::new(), Labels::new())];
+    let mut passed_on = Vec::new();
+    let keys: BTreeSet<&str> = requirements.iter().map(|requirement| &*requirement.key).collect();
+    for key in keys {
+        if varies_by_offering(key) || declared.contains_key(key) {
+            continue;
+        }
+
+        // Ostler cannot choose the value of a label that the cloud sets. If Linux is allowed, it is the only OS used.
+        let is_cloud_label = CLOUD_LABEL_PREFIXES.iter().any(|prefix| key.starts_with(prefix));
+        let mut values =
+            if is_cloud_label { Vec::new() } else { listed_values(requirements, key).unwrap_or_default() };
+        if key == OS && values.contains(&"linux") {
+            values = vec!["linux"];
+        }
+        if values.is_empty() || variants.len() * values.len() > VARIANTS_MAX {
+            passed_on.extend(requirements.iter().filter(|requirement| requirement.key == key).cloned());
+            continue;
+        }
+
+        // A label with a single value does not distinguish variants, so it adds nothing to their suffix.
+        let mut combined = Vec::new();
+        for (suffix, labels) in &variants {
+            for &value in &values {
+                let mut labels = labels.clone();
+                labels.insert(key.into(), value.into());
+                let suffix = if values.len() > 1 { format!("{suffix}+{value}") } else { suffix.clone() };
+                combined.push((suffix, labels));
+            }
+        }
+        variants = combined;
+    }
+    CustomLabels { variants, passed_on }
+}
