@@ -13,7 +13,7 @@ use ostler_model::{LimitKind, OfferingIx, PoolIx, Pools, RemovalCause};
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LaunchLimits {
     offerings: Vec<OfferingLimit>,
-    /// The maximum of each pool. `None` for a plain pool, which is limited only by the maximum of its one offering.
+    /// The maximum of each pool. `None` for a *plain* pool, which is a single offering and has only that one's maximum.
     pools: Vec<Option<Counter>>,
     /// The maximum of the whole cluster.
     total: Counter,

@@ -162,6 +162,7 @@ impl CapacityBound {
     }
 }
 
+/// The state of the depth-first search.
 struct Search<'a> {
     groups: &'a [RequestGroup],
     bins: &'a [Bin],
@@ -248,8 +249,8 @@ impl<'a> Search<'a> {
             self.fill(bin, &branch.state.pending, &mut next_counts, group + 1);
             self.stack.push((branch.clone(), next_counts));
         } else if let BinSource::Offering { .. } = self.bins[bin].source {
-            // The last option is to use no further machine of the bin. Existing machines are free, so are never
-            // skipped.
+            // The last option is to use no further machine of the bin. Existing machines cost nothing, so they are
+            // never skipped.
             let mut skipping = branch.clone();
             skipping.state.bin_position += 1;
             self.visit(skipping);

@@ -21,12 +21,11 @@ pub(super) fn use_cheapest_types(packer: &Packer<'_>, limits: &mut LaunchLimits,
         }
 
         let requested = total_request(packer, &batch.load);
-        let cheaper =
-            by_price.iter().copied().take_while(|&type_ix| packer.types[type_ix].price < current.price).find(
-                |&type_ix| {
-                    limits.remaining(type_ix) > 0 && holds_load(packer, type_ix, &batch.load, &requested)
-                },
-            );
+        let mut cheaper_types =
+            by_price.iter().copied().take_while(|&type_ix| packer.types[type_ix].price < current.price);
+        let cheaper = cheaper_types.find(|&type_ix| {
+            limits.remaining(type_ix) > 0 && holds_load(packer, type_ix, &batch.load, &requested)
+        });
         let Some(cheaper) = cheaper else {
             index += 1;
             continue;

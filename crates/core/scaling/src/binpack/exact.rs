@@ -42,6 +42,7 @@ struct Cost {
     price: u128,
 }
 
+/// The state of the branch-and-bound search.
 struct Search<'s, 'a> {
     packer: &'s Packer<'a>,
     /// The group of each request, the most valuable first. Requests of one group are adjacent.
@@ -50,6 +51,7 @@ struct Search<'s, 'a> {
     types_by_request: Vec<Vec<OfferingIx>>,
     machines: Vec<Machine>,
     steps_left: u32,
+    /// The best complete branch so far.
     best: Option<(Cost, Vec<Machine>)>,
 }
 

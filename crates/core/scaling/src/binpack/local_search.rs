@@ -69,6 +69,7 @@ pub(super) fn add_machines(packer: &Packer<'_>, limits: &mut LaunchLimits, packi
         return best.packing;
     }
 
+    // Let the other heuristics compete. If the limits leave requests over, also try the smallest requests first.
     for heuristic in &HEURISTICS[1..] {
         best.replace_if_better(packer, Candidate::from_greedy(packer, limits, &packing, heuristic));
     }
@@ -76,6 +77,7 @@ pub(super) fn add_machines(packer: &Packer<'_>, limits: &mut LaunchLimits, packi
         best.replace_if_better(packer, Candidate::from_greedy(packer, limits, &packing, &SMALLEST_FIRST));
     }
 
+    // For a few requests, the exact search may find a better packing.
     if let Some(exact) = exact::search(packer, limits, &packing)
         && is_better(packer, &exact.packing, &best.packing)
     {
@@ -83,6 +85,7 @@ pub(super) fn add_machines(packer: &Packer<'_>, limits: &mut LaunchLimits, packi
         return exact.packing;
     }
 
+    // Repack an ever smaller share of the least efficient machines.
     for percent in REPACKED_PERCENT {
         let mut repacked = best.clone();
         remove_worst_machines(packer, &packer.values, &mut repacked.limits, &mut repacked.packing, percent);

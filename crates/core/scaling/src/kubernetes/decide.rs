@@ -88,8 +88,8 @@ fn count_launches(sim: &Simulation<'_>) -> Vec<Launch> {
 /// Scale-down removes an outdated machine even if its offering is at its minimum, so a new one is launched at once.
 fn restore_minimums(sim: &mut Simulation<'_>, decision: &mut Decision) {
     let input = sim.input;
-    for (offering, option) in OfferingIx::enumerate(&input.offerings) {
-        if option.unavailable {
+    for (offering, offering_info) in OfferingIx::enumerate(&input.offerings) {
+        if offering_info.unavailable {
             continue;
         }
 
@@ -98,7 +98,7 @@ fn restore_minimums(sim: &mut Simulation<'_>, decision: &mut Decision) {
             input.machines[removal.machine].offering == Some(offering) && !sim.is_lost[removal.machine]
         };
         let removed = decision.removals.iter().filter(lowers_count).count() as u64;
-        let missing = (u64::from(option.min) + removed).saturating_sub(sim.machine_count(offering));
+        let missing = (u64::from(offering_info.min) + removed).saturating_sub(sim.machine_count(offering));
         let count = missing.min(sim.limits.remaining(offering));
         if removed == 0 || count == 0 {
             continue;

@@ -61,8 +61,8 @@ pub(super) struct Reservation {
 /// The nodes that may hold headroom.
 pub(super) struct HeadroomNodes<'h> {
     /// The running nodes that are tried first.
-    pub(super) up: Vec<NodeIx>,
-    /// Running nodes that get only the headroom for which the nodes in `up` have no room.
+    pub(super) running: Vec<NodeIx>,
+    /// Running nodes that get only the headroom for which the nodes in `running` have no room.
     pub(super) last_resort: Vec<NodeIx>,
     /// Starting nodes. [`place`] considers them when it orders the claims, but leaves filling them to its caller.
     pub(super) starting: Vec<NodeIx>,
@@ -87,7 +87,7 @@ pub(super) fn place<'a>(
     mut overflow: impl FnMut(&mut Simulation<'a>, &mut Vec<PendingGroup>),
 ) -> HeadroomPlacement {
     let mut placement = HeadroomPlacement::default();
-    let mut nodes = [&hosts.up[..], &hosts.last_resort, &hosts.starting].concat();
+    let mut nodes = [&hosts.running[..], &hosts.last_resort, &hosts.starting].concat();
 
     // ProvisioningRequests are answered one after the other, so their order is fixed.
     let (requests, others): (Vec<_>, Vec<_>) = claims.into_iter().partition(Claim::is_provisioning_request);
@@ -218,7 +218,7 @@ impl HeadroomNodes<'_> {
         };
 
         let mut order = Vec::new();
-        for nodes in [&self.up, &self.last_resort] {
+        for nodes in [&self.running, &self.last_resort] {
             let mut nodes: Vec<NodeIx> = nodes.iter().copied().filter(can_hold).collect();
             let largest = existing_nodes::largest_capacity(sim, nodes.iter().copied());
             nodes.sort_by_cached_key(|&node| {

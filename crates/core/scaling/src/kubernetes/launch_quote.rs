@@ -16,8 +16,8 @@ use ostler_model::{LaunchCause, Millis, OfferingIx, SpecIx};
 pub(super) struct QuoteInput {
     /// The pods, grouped by their requests and suitable offerings. Each group comes with one of its specs.
     groups: Vec<(SpecIx, RequestGroup)>,
-    /// The bin type of each offering.
-    bin_types: Vec<MachineType>,
+    /// Each offering as the bin packer sees it.
+    machine_types: Vec<MachineType>,
     /// The launch limits before the new machines are counted.
     limits: LaunchLimits,
     /// The new machines, each with the pods that it holds.
@@ -35,21 +35,23 @@ impl QuoteInput {
         }
 
         // Any other solution could use the room under the limits that the new machines take.
-        let mut bin_types = new_nodes::machine_types(sim, templates);
+        let mut machine_types = new_nodes::machine_types(sim, templates);
         let mut limits = sim.limits.clone();
         for machine in &new_machines {
             limits.release(machine.offering, 1);
         }
-        for (offering, bin_type) in OfferingIx::enumerate(&mut bin_types) {
+        for (offering, machine_type) in OfferingIx::enumerate(&mut machine_types) {
             let is_unavailable = sim.input.offerings[offering].unavailable;
-            bin_type.max_new = if is_unavailable { 0 } else { limits.remaining_in_offering(offering) };
+            machine_type.max_new = if is_unavailable { 0 } else { limits.remaining_in_offering(offering) };
 
             // DaemonSet pods may overcommit a resource. A pod that requests none of that resource still fits.
-            for free in &mut bin_type.capacity {
+            for free in &mut machine_type.capacity {
                 *free = (*free).max(0);
             }
         }
 
+        // Describe the pods of each new machine as counts of groups. DaemonSet pods are already deducted from the
+        // capacities.
         let daemon_specs: BTreeSet<SpecIx> =
             sim.input.cluster.daemon_sets.iter().map(|daemon| daemon.spec).collect();
         let mut groups = Vec::new();
@@ -89,7 +91,7 @@ impl QuoteInput {
                 load: pods_by_group.into_iter().collect(),
             });
         }
-        Some(Self { groups, bin_types, limits, machines })
+        Some(Self { groups, machine_types, limits, machines })
     }
 
     /// Computes the quote, and writes it to the decision together with the values that prove its lower bound.
@@ -101,7 +103,7 @@ impl QuoteInput {
 
         let packing_input = PackingInput {
             groups: &groups,
-            machine_types: &self.bin_types,
+            machine_types: &self.machine_types,
             limits: &self.limits,
             objective: Objective::Cost,
             search_time: Some(search_time(input)),

@@ -182,6 +182,14 @@ pub(super) fn needs_separate_hosts(spec: &PodSpec) -> bool {
             .any(|(key, selector)| &**key == HOSTNAME && selector.as_ref().is_some_and(selects_itself))
 }
 
+/// How well pods are assumed to fill a node.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Fill {
+    Complete,
+    /// The room for half an average pod stays unused, because the next pod does not fit into it.
+    WithGap,
+}
+
 /// The total requests of a set of pods.
 #[derive(Default)]
 pub(super) struct Load {
@@ -206,21 +214,20 @@ impl Load {
 
     /// How many nodes with these free resources the scheduler needs for the load.
     pub(super) fn whole_nodes(&self, free: &[i64]) -> u128 {
-        self.fractional_nodes(free, true).div_ceil(WHOLE_NODE)
+        self.fractional_nodes(free, Fill::WithGap).div_ceil(WHOLE_NODE)
     }
 
     /// What the load would cost on completely filled nodes with these free resources and this price. The result is
     /// scaled by [`WHOLE_NODE`], and is meant only for comparisons.
     pub(super) fn cost_when_full(&self, free: &[i64], price: Price) -> u128 {
-        self.fractional_nodes(free, false) * u128::from(price.0)
+        self.fractional_nodes(free, Fill::Complete) * u128::from(price.0)
     }
 
-    /// How many nodes the scarcest resource needs, in units of [`WHOLE_NODE`], but at most one for each pod. With
-    /// `with_gap`, the room for half an average pod stays unused on each node.
-    fn fractional_nodes(&self, free: &[i64], with_gap: bool) -> u128 {
+    /// How many nodes the scarcest resource needs, in units of [`WHOLE_NODE`], but at most one for each pod.
+    fn fractional_nodes(&self, free: &[i64], fill: Fill) -> u128 {
         let mut nodes = 0;
         for (&total, &free) in self.totals.iter().zip(free) {
-            let gap = if with_gap { total / self.pod_count.max(1) / 2 } else { 0 };
+            let gap = if fill == Fill::WithGap { total / self.pod_count.max(1) / 2 } else { 0 };
             let usable = u128::from(free.max(0).unsigned_abs()).saturating_sub(gap).max(1);
             nodes = nodes.max((total * WHOLE_NODE).div_ceil(usable));
         }
@@ -279,9 +286,10 @@ impl PodClass<'_, '_> {
             best_per_zone.push(best);
         }
 
+        // An average shape is meaningful only if the pods fill several nodes, with many pods on each.
         let best = best_per_zone.into_iter().min()?.offering;
         let load = self.load(best);
-        let nodes = load.fractional_nodes(&self.templates.free[best], true);
+        let nodes = load.fractional_nodes(&self.templates.free[best], Fill::WithGap);
         let is_mixed =
             nodes >= NODES_MIN * WHOLE_NODE && load.pod_count * WHOLE_NODE >= PODS_PER_NODE_MIN * nodes;
         (is_mixed && self.price(best) > 0).then_some((mix, best))
@@ -290,7 +298,7 @@ impl PodClass<'_, '_> {
     /// Estimates the cost of all pods on one offering. A pod that is too large for it gets a machine of its own, at the
     /// price in `price_alone`.
     fn estimate(&self, offering: OfferingIx, price_alone: &BTreeMap<SpecIx, u128>) -> Estimate {
-        let nodes = self.load(offering).fractional_nodes(&self.templates.free[offering], true);
+        let nodes = self.load(offering).fractional_nodes(&self.templates.free[offering], Fill::WithGap);
         let mut cost = (nodes + self.nodes_kept_by_unevictable_pods(nodes)) * self.price(offering);
         for (spec, count) in self.pods {
             if !self.fits(*spec, offering) {
@@ -351,6 +359,8 @@ impl PodClass<'_, '_> {
 
         for &(price, cost, offering) in &by_price {
             let is_as_good_as = |other_cost: u128| cost * 100 <= other_cost * (100 + TOLERANCE_PERCENT);
+
+            // A peak uses offerings of up to 1.5 times the best size. From two thirds of it, they count as near.
             if is_as_good_as(cost_on_best) && price <= self.price(best) * 3 / 2 {
                 mix.peak_sizes.insert(offering);
                 if price >= self.price(best) * 2 / 3 {
@@ -372,6 +382,7 @@ impl PodClass<'_, '_> {
                 }
             }
 
+            // Scale-down compares the price of each existing node with its target price.
             if self.sim.machine_count(offering) > 0 {
                 let is_good_enough = cost * u128::from(100 - SMALL_SAVING_PERCENT) <= cost_on_best * 100;
                 let target_price = if is_good_enough { price } else { price * cost_on_base / cost };

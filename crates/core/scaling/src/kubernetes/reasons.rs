@@ -56,7 +56,7 @@ pub enum KeepReason {
         #[serde(default, skip_serializing_if = "Option::is_none")]
         why: Option<NoPlaceReason>,
     },
-    /// Without the node, all replicas with a soft topology spread constraint would be in one domain.
+    /// Without the node, all replicas with a topology spread constraint would be in one domain.
     Spread {
         /// One of the replicas.
         pod: Arc<str>,
@@ -103,7 +103,7 @@ pub enum KeepReason {
     },
     /// The machine was launched to replace others that have not been removed yet.
     Replacing,
-    /// The node will be removed once the machine that is to run its pods is up.
+    /// The node will be removed once the machine that is to run its pods has started.
     #[serde(rename = "replacement_coming")]
     AwaitsReplacement,
     /// This plan reached its work limit before it examined the node. A later plan will examine it.

@@ -30,7 +30,7 @@ pub(super) struct Simulation<'a> {
     pub(super) too_many_unready: bool,
     /// Whether scale-up lets a drain that is worth finishing continue, instead of cancelling it to make room for pods.
     pub(super) finishes_drains: bool,
-    /// For each machine, whether pods may be placed on it: it is up and ready, or starting.
+    /// For each machine, whether pods may be placed on it: it is running and ready, or starting.
     pub(super) accepts_pods: Vec<bool>,
     /// All machines, sorted by name, so that results do not depend on the order of the input.
     pub(super) machines_by_name: Vec<MachineIx>,
@@ -42,7 +42,7 @@ pub(super) struct Simulation<'a> {
     pub(super) new_machines: Vec<NewMachine>,
     /// For each offering, how many machines are to be launched.
     new_per_offering: Vec<usize>,
-    /// For each offering, how many machines are up or starting. Lost machines do not count.
+    /// For each offering, how many machines are running or starting. Lost machines do not count.
     existing_per_offering: Vec<usize>,
     /// How many more machines the maximums and limits allow.
     pub(super) limits: LaunchLimits,
@@ -147,8 +147,7 @@ impl<'a> Simulation<'a> {
 
             match info.stage {
                 Stage::Running => {
-                    // A node that is still marked by a cancelled drain accepts pods too, as the mark is about to be
-                    // removed.
+                    // A node whose drain was cancelled accepts pods too, although it is still marked as draining.
                     self.accepts_pods[machine] = input.node(machine).is_some_and(|node| node.ready);
                 }
                 Stage::DrainRequested | Stage::Draining => {}
@@ -170,11 +169,12 @@ impl<'a> Simulation<'a> {
         if let Some(node) = self.nodes[machine].take() {
             self.cluster.remove_node(node);
         }
-        let Some(option) = info.offering.and_then(|offering| self.input.offerings.get(offering.0)) else {
+        let Some(offering_info) = info.offering.and_then(|offering| self.input.offerings.get(offering.0))
+        else {
             return;
         };
 
-        let node = self.cluster.add_node(&option.template);
+        let node = self.cluster.add_node(&offering_info.template);
         for pod in self.workload_pods(machine).collect::<Vec<_>>() {
             self.cluster.place(pod.spec, node);
         }
@@ -210,11 +210,11 @@ impl<'a> Simulation<'a> {
     /// Adds a machine to be launched, and counts it against the launch limits. Returns its simulated node.
     pub(super) fn add_machine(&mut self, offering: OfferingIx, cause: LaunchCause) -> NodeIx {
         let node = self.cluster.add_node(&self.input.offerings[offering].template);
-        let nth = self.new_per_offering[offering];
+        let index_in_offering = self.new_per_offering[offering];
         self.new_per_offering[offering] += 1;
         self.origins.truncate(node.0 as usize);
         self.origins.push(NodeOrigin::New(self.new_machines.len()));
-        self.new_machines.push(NewMachine { offering, index_in_offering: nth, node, cause });
+        self.new_machines.push(NewMachine { offering, index_in_offering, node, cause });
         self.limits.reserve(offering, 1);
         node
     }
@@ -249,7 +249,7 @@ impl<'a> Simulation<'a> {
         self.placed.truncate(checkpoint.placed_count);
     }
 
-    /// How many machines of the offering are up, starting or to be launched. Lost machines do not count.
+    /// How many machines of the offering are running, starting or to be launched. Lost machines do not count.
     pub(super) fn machine_count(&self, offering: OfferingIx) -> u64 {
         (self.existing_per_offering[offering] + self.new_per_offering[offering]) as u64
     }
@@ -276,16 +276,17 @@ impl<'a> Simulation<'a> {
 
     /// Whether the limits allow another machine of the offering, and it is neither unavailable nor a last resort.
     pub(super) fn can_launch(&self, offering: OfferingIx) -> bool {
-        let option = &self.input.offerings[offering];
-        !option.unavailable && !option.is_last_resort() && self.limits.remaining(offering) > 0
+        let offering_info = &self.input.offerings[offering];
+        !offering_info.unavailable && !offering_info.is_last_resort() && self.limits.remaining(offering) > 0
     }
 
     /// Whether the offering and its pool would both meet their minimums if each offering had `count` machines.
     pub(super) fn meets_minimums(&self, offering: OfferingIx, count: impl Fn(OfferingIx) -> u64) -> bool {
-        let option = &self.input.offerings[offering];
+        let offering_info = &self.input.offerings[offering];
         let in_pool = self.pools.offerings(self.pools.pool_of(offering)).iter().copied();
-        count(offering) >= option.min.into()
-            && (option.pool.min == 0 || in_pool.map(count).sum::<u64>() >= option.pool.min.into())
+        count(offering) >= offering_info.min.into()
+            && (offering_info.pool.min == 0
+                || in_pool.map(count).sum::<u64>() >= offering_info.pool.min.into())
     }
 
     /// How a decision refers to a simulated node. `None` if the node belongs to no machine.

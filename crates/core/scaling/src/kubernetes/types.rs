@@ -184,6 +184,12 @@ impl<'a> ScalingInput<'a> {
         offering.map_or(self.policy.unneeded, |offering| self.policy.unneeded_for(&offering.id, is_empty))
     }
 
+    /// The [unneeded time](Self::unneeded_time) that applies to the machine while it is not empty.
+    pub(super) fn unneeded_time_with_pods(&self, machine: MachineIx) -> Millis {
+        let is_empty = false;
+        self.unneeded_time(machine, is_empty)
+    }
+
     /// The machine's Kubernetes node. `None` if it has not registered one.
     pub(super) fn node(&self, machine: MachineIx) -> Option<&'a KubeNode> {
         self.cluster.nodes.get(self.machines[machine].node?)

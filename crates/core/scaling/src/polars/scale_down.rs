@@ -2,7 +2,7 @@
 //!
 //! With each request, the scheduler reports which workers are running a query, and that is accurate only at that
 //! moment. So a running worker is removed only if the scheduler names it, or has just requested fewer workers. A change
-//! of a limit, an offering or a probe since then does not remove it.
+//! of a limit, an offering or the readiness probe since then does not remove it.
 
 use super::bounds::min_workers;
 use super::{Decision, ScalingInput, Worker, launch_limits, retained_by_offering, retained_count};

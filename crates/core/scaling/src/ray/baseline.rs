@@ -68,6 +68,7 @@ pub(super) fn offerings_chosen_by_priority(
         .collect()
 }
 
+/// Runs Ray's scheduler on the retained machines, and converts its decision to a plan. `None` as for [`plan`].
 fn run_ray_scheduler(ctx: &Context<'_>, fleet: &Rc<RetainedFleet>, priorities: Priorities) -> Option<Plan> {
     let gang_labels = GangLabels::new(ctx.input);
     let mut ray_input = adapter::to_ray_input(ctx.input, &gang_labels);
@@ -127,6 +128,7 @@ fn run_ray_scheduler(ctx: &Context<'_>, fleet: &Rc<RetainedFleet>, priorities: P
     Some(plan)
 }
 
+/// An instance of the offering whose launch is decided, but has not been requested yet.
 fn queued_instance<'a>(ctx: &Context<'a>, offering: OfferingIx) -> Instance<'a> {
     Instance {
         node_type: ctx.input.offerings[offering].offering.id.as_str(),
@@ -151,14 +153,16 @@ fn record_placements(
     let mut counted_pack_nodes = BTreeSet::new();
 
     for placed in &decision.placed {
-        if let (Demand::Gang(gang), NodeRef::New(node, _)) = (placed.demand, placed.node)
+        // Count each new node of a PACK group with accelerators once.
+        if let Demand::Gang(gang) = placed.demand
+            && let NodeRef::New(node, _) = placed.node
             && ctx.pack_accelerator_mask(gang) != 0
             && counted_pack_nodes.insert((gang, node))
         {
             *plan.pack_group_nodes.entry(gang).or_default() += 1;
         }
 
-        // Ray's decision does not say which bundle of a gang was placed, so all of its requests count.
+        // Ray's decision does not say which bundle of a placement group (gang) was placed, so all of them count.
         let (cause, pending) = match placed.demand {
             Demand::Request(task) => (LaunchCause::Demand, ctx.first_alternative(DemandId::task(task))),
             Demand::Gang(gang) => (LaunchCause::Gang, ctx.first_alternative(DemandId::gang(gang))),
@@ -168,6 +172,7 @@ fn record_placements(
         };
         let requests: Vec<usize> = pending.iter().map(|pending| pending.request).collect();
 
+        // Add the requests to their new node, or mark their existing machine as needed.
         let label_class = match placed.node {
             NodeRef::New(number, offering) => {
                 let node = new_nodes.entry(number).or_insert_with(|| NewNode {
@@ -198,6 +203,7 @@ fn record_placements(
             }
         };
 
+        // Count the preferred label selectors that the node does not match.
         let skipped =
             requests.iter().filter_map(|&request| ctx.selector_rank(request, label_class)).max().unwrap_or(0);
         plan.skipped_selectors =

@@ -36,10 +36,12 @@ pub(super) fn find(ctx: &Context<'_>, allowed: AllowedPlans) -> Plan {
         return scored;
     }
 
+    // Ray's own plan is the baseline. If there is none, the plan by score takes its place.
     let use_ray = can_run_ray_scheduler(ctx, &scored);
     let ray_plan = if use_ray { baseline::plan(ctx, &fleet) } else { None };
     let baseline = ray_plan.unwrap_or_else(|| scored.clone());
 
+    // Collect the candidates, and drop those that are worse than the baseline.
     let starting = starting::machines_by_offering(ctx, &fleet);
     let has_starting = starting.iter().any(|machines| !machines.is_empty());
     let mut plans: Vec<Plan> = Vec::new();
@@ -59,6 +61,7 @@ pub(super) fn find(ctx: &Context<'_>, allowed: AllowedPlans) -> Plan {
     }
     plans.retain(|plan| plan.places_all_of(&baseline) && !launches_needless_extra(ctx, plan, &baseline));
 
+    // Choose the best candidate, and search for a way to place what it leaves pending.
     let priority_offerings =
         if use_ray { baseline::offerings_chosen_by_priority(ctx, &fleet, &baseline) } else { Vec::new() };
     let unavoidable_waste = unavoidable_accelerator_waste(ctx, &plans);
@@ -97,7 +100,7 @@ fn unavoidable_accelerator_waste(ctx: &Context<'_>, plans: &[Plan]) -> u128 {
     let accelerator_spend = |plan: &Plan| {
         plan.launches
             .iter()
-            .filter(|&(&(offering, _), _)| ctx.wastes_accelerators(offering, 0))
+            .filter(|&(&(offering, _), _)| ctx.has_conserved_accelerators(offering))
             .map(|(&(offering, _), &count)| u128::from(ctx.cost(offering)) * u128::from(count))
             .fold(0, u128::saturating_add)
     };
@@ -138,9 +141,11 @@ struct Objectives {
     wasted_accelerator_cost: u128,
     /// Launches that wait for a terminating machine, or that use an unreliable offering.
     last_resort_launches: u64,
+    /// How many preferred label selectors are skipped in favour of a fallback.
     skipped_selectors: u64,
     /// Machines that the baseline chooses by `priority`, and that the plan replaces with ones of a lower priority.
     ignored_priorities: u64,
+    /// New machines with a custom resource that nothing on them requests.
     machines_wasting_custom: u64,
     /// PACK groups with accelerators that the plan puts on more new nodes than the baseline does.
     pack_groups_split_more: usize,
@@ -150,6 +155,7 @@ struct Objectives {
     /// The new nodes of all PACK groups with accelerators.
     pack_group_nodes: u64,
     price: u128,
+    /// The total size of the new machines, which decides if prices are equal or missing.
     size: i128,
 }
 

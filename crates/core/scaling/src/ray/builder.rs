@@ -74,11 +74,11 @@ pub(super) fn build_plan(
             // During a shortage, only placing gangs one by one takes the refused launches into account.
             if ctx.has_gangs_during_shortage() || !builder.try_place_gangs_with_tasks() {
                 gang::place_gangs(&mut builder, |gang| !needs_separate_placement(ctx, gang));
-                builder.place_tasks(Vec::new());
+                builder.place_tasks();
             }
         }
         Heuristic::TasksFirst => {
-            builder.place_tasks(Vec::new());
+            builder.place_tasks();
             gang::place_gangs(&mut builder, |_| true);
         }
         Heuristic::Score | Heuristic::GangsFirst(_) => {
@@ -86,7 +86,7 @@ pub(super) fn build_plan(
                 |gang: usize| heuristic == Heuristic::GangsFirst(ctx.input.gangs[gang].strategy);
             gang::place_gangs(&mut builder, comes_first);
             gang::place_gangs(&mut builder, |gang| !comes_first(gang));
-            builder.place_tasks(Vec::new());
+            builder.place_tasks();
         }
     }
     builder.finish()
@@ -193,8 +193,13 @@ impl<'c, 'a> PlanBuilder<'c, 'a> {
         }
     }
 
+    /// Places as many tasks as possible, and records the others as unplaced.
+    fn place_tasks(&mut self) {
+        self.place_tasks_and_bundles(Vec::new());
+    }
+
     /// Places the tasks together with `gang_bundles`, and returns whether everything was placed.
-    fn place_tasks(&mut self, gang_bundles: Vec<PendingRequest>) -> bool {
+    fn place_tasks_and_bundles(&mut self, gang_bundles: Vec<PendingRequest>) -> bool {
         let ctx = self.ctx;
 
         // When bin packing, requests that need special machines come first, and the others fill the room beside them.
@@ -233,7 +238,7 @@ impl<'c, 'a> PlanBuilder<'c, 'a> {
             .copied()
             .collect();
 
-        let is_all_placed = self.place_tasks(bundles);
+        let is_all_placed = self.place_tasks_and_bundles(bundles);
         if !is_all_placed {
             self.plan = checkpoint;
         }

@@ -71,9 +71,9 @@ pub(super) enum FillOrder {
 /// Which capacity of a machine [`group_machines`] treats as free.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum CapacityView {
-    /// The free capacity, for tasks and gangs.
+    /// The free capacity, for tasks and placement groups.
     Free,
-    /// The total capacity, for floors.
+    /// The total capacity, for `request_resources` calls (floors).
     Total,
     /// The free capacity, but full machines are included too, because they can still hold a floor.
     FreeIncludingFull,
@@ -176,6 +176,7 @@ pub(super) fn group_machines(
     is_retained: &[bool],
     view: CapacityView,
 ) -> Vec<MachineGroup> {
+    // Machines are interchangeable if they have the same spec, fill order and free capacity.
     let mut members_by_key: BTreeMap<(usize, FillOrder, &[i128]), Vec<usize>> = BTreeMap::new();
     for &machine in &ctx.machines_by_id {
         if !is_retained[machine] {
@@ -197,6 +198,7 @@ pub(super) fn group_machines(
         }
     }
 
+    // Order the groups and their members by instance id, so that the order of the input does not matter.
     let mut id_rank = alloc::vec![0; ctx.machines_by_id.len()];
     for (rank, &machine) in ctx.machines_by_id.iter().enumerate() {
         id_rank[machine] = rank;

@@ -25,6 +25,8 @@ pub(super) fn move_floors_to_cheaper_machines(
     if !current.needed_by.contains(&NeededBy::Floor) {
         return current;
     }
+
+    // Find the machines that would be removed if no floor needed them, and the prices of those that one does need.
     let unused = removable_above_minimum(ctx, &current, |machine| {
         current.needed_by[machine] != NeededBy::Demand && is_unused_past_timeout(ctx, machine)
     });
@@ -36,6 +38,7 @@ pub(super) fn move_floors_to_cheaper_machines(
     let cheapest = ctx.offerings().map(|offering| ctx.cost(offering)).min().unwrap_or(0);
 
     for threshold in prices.into_iter().rev().filter(|&price| price > cheapest).take(PRICE_THRESHOLDS_MAX) {
+        // Plan without the unused machines that cost at least this much.
         let expensive: Vec<usize> =
             unused.iter().copied().filter(|&machine| known_cost(ctx, machine) >= threshold).collect();
         let Some(mut plan) = best_plan::find_without(ctx, allowed, &expensive) else { continue };
@@ -44,6 +47,7 @@ pub(super) fn move_floors_to_cheaper_machines(
             continue;
         }
 
+        // Moving a floor from one spot market to another saves nothing in the end.
         let replaced = expensive
             .iter()
             .filter(|&&machine| {
@@ -79,7 +83,7 @@ pub(super) fn move_floors_to_cheaper_machines(
 /// expensive.
 fn known_cost(ctx: &Context<'_>, machine: usize) -> u64 {
     match ctx.offering_of[machine] {
-        Some(offering) if ctx.has_prices || ctx.wastes_accelerators(offering, 0) => ctx.cost(offering),
+        Some(offering) if ctx.has_prices || ctx.has_conserved_accelerators(offering) => ctx.cost(offering),
         _ => 0,
     }
 }

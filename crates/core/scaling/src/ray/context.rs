@@ -247,14 +247,20 @@ impl<'a> Context<'a> {
         }
     }
 
+    /// Whether the offering's machines have any accelerator, and `conserve_gpu` is on.
+    pub(super) fn has_conserved_accelerators(&self, offering: OfferingIx) -> bool {
+        let requested_mask = 0;
+        self.wastes_accelerators(offering, requested_mask)
+    }
+
     /// The resources whose machines should be left to the work that requests them.
     fn conserved_mask(&self) -> u128 {
         let accelerators = if self.input.conserve_gpu { self.resources.accelerator_mask } else { 0 };
         self.resources.custom_mask | accelerators
     }
 
-    /// Whether the request fits an offering that has no [conserved](Self::conserved_mask) resource beyond those that it
-    /// requests. Always false with [`SoftPreferences::Ignore`], so that no custom resource counts as wasted.
+    /// Whether the request fits a *plain* offering: one with no [conserved](Self::conserved_mask) resource beyond those
+    /// that it requests. Always false with [`SoftPreferences::Ignore`], so that no custom resource counts as wasted.
     fn has_plain_offering(&self, request: &Request) -> bool {
         if self.soft_preferences == SoftPreferences::Ignore {
             return false;
@@ -268,7 +274,7 @@ impl<'a> Context<'a> {
         })
     }
 
-    /// The indices of all offerings, including former ones.
+    /// The indices of all offerings, including those that are no longer configured.
     pub(super) fn offerings(&self) -> impl Iterator<Item = OfferingIx> + Clone + use<> {
         (0..self.templates.len()).map(OfferingIx)
     }
@@ -320,7 +326,7 @@ impl<'a> Context<'a> {
     }
 
     /// Whether a new machine of the offering has a custom resource that its work does not request, although all of
-    /// that work would fit on plain offerings.
+    /// that work would fit on [plain offerings](Self::has_plain_offering).
     pub(super) fn wastes_custom_resource(
         &self,
         offering: OfferingIx,

@@ -48,7 +48,9 @@ fn reasons_by_offering(ctx: &Context<'_>, plan: &Plan, demand: DemandId) -> Vec<
             reason = Some(Unfit::BackingOff);
         } else if is_gang && reason.is_none() && plan.is_unplaced(demand) {
             // Each bundle fits on its own, so the gang needs more machines than some limit allows. Find the limit that
-            // is reached before every bundle has a machine.
+            // is reached before every bundle has a machine. The gang could combine all offerings that get here, so
+            // their machines stay reserved. For example, 5 bundles, two offerings with a maximum of 3, and a cluster
+            // with a maximum of 4: the second offering reports the cluster's maximum, which is the real obstacle.
             limits.reserve_up_to(offering, ctx.input.gangs[demand.index].size().saturating_sub(1));
             reason = blocking_limit(ctx, &limits, offering);
         }

@@ -18,7 +18,7 @@ pub(super) struct PendingRequest {
     pub(super) count: u64,
     /// The kind of demand that the requests belong to.
     pub(super) cause: LaunchCause,
-    /// The requests' gang, if each of its bundles must be on a different machine.
+    /// The index of the requests' placement group (gang), if each of its bundles must be on a different machine.
     pub(super) spread_gang: Option<usize>,
 }
 
@@ -146,7 +146,7 @@ pub(super) fn fill_machine(
     }
 }
 
-/// Whether selectors, reservations and STRICT_SPREAD allow the request on machines of this label class.
+/// Whether label selectors, reserved pools and STRICT_SPREAD allow the request on machines of this label class.
 pub(super) fn labels_allow(ctx: &Context<'_>, pending: &PendingRequest, label_class: usize) -> bool {
     ctx.selector_rank(pending.request, label_class).is_some()
         && pending.spread_gang.is_none_or(|gang| !ctx.label_classes[label_class].spread_gangs.contains(&gang))

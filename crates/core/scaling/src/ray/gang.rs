@@ -44,11 +44,13 @@ fn difficulty(gang: &Gang) -> (u64, u64) {
     (if is_strict { gang.size() } else { 0 }, gang.size())
 }
 
+/// Commits the gang to the plan if all of its bundles fit, and otherwise records it as unplaced.
 fn place_gang(builder: &mut PlanBuilder<'_, '_>, gang: usize) {
     let ctx = builder.ctx;
     let mut limits = limits_for_gangs(builder);
 
     if let Some(GangPlacement { batch, placement }) = try_place_gang(builder, gang, Some(&limits)) {
+        // Plans are compared by the number of new nodes that a PACK group with accelerators is split over.
         if ctx.pack_accelerator_mask(gang) != 0 {
             let existing_nodes = placement
                 .on_groups
@@ -186,6 +188,7 @@ fn try_place_gang(
     feasible.min_by_key(|found| (!found.placement.on_new.is_empty(), found.placement.launch_cost(ctx)))
 }
 
+/// Places one list of bundles according to the gang's strategy. `None` unless all of them fit.
 fn try_place_alternative(
     builder: &PlanBuilder<'_, '_>,
     gang: usize,
@@ -210,7 +213,7 @@ fn try_place_alternative(
     }
 }
 
-/// Returns `None` unless every bundle is placed.
+/// Computes a placement of the bundles without changing the plan. `None` unless every bundle is placed.
 fn try_place_bundles(
     builder: &PlanBuilder<'_, '_>,
     bundles: impl Iterator<Item = PendingRequest>,
@@ -249,6 +252,7 @@ fn reduce_node_count(
             break;
         }
 
+        // The offerings with this many accelerators become a last resort, as the smaller ones already are.
         for offering in ctx.offerings().filter(|&offering| accelerators(offering) == too_small) {
             prefer_larger.mark_last_resort(offering, u64::MAX);
         }

@@ -170,8 +170,8 @@ fn find_hosts(ctx: &Context<'_>, plan: &Plan) -> Vec<Host> {
     hosts
 }
 
-/// Subtracts the tasks and gangs that `plan` places from the hosts that it needs for them. `request_resources` calls
-/// are skipped, because they use no capacity.
+/// Subtracts the tasks and placement groups that `plan` places from the hosts that it needs for them.
+/// `request_resources` calls are skipped, because they use no capacity.
 fn subtract_pending_work(ctx: &Context<'_>, plan: &Plan, hosts: &mut [Host]) {
     let work = plan.placed_requests(ctx).into_iter().filter(|pending| pending.cause != LaunchCause::Floor);
     for mut pending in RequestBatch::new(ctx, work).pending {
@@ -244,14 +244,14 @@ impl HeadroomBatch {
             limits.reserve(offering, count);
         }
 
-        let mut why = Vec::new();
+        let mut reasons = Vec::new();
         for (offering, state) in OfferingIx::enumerate(ctx.input.configured_offerings()) {
             if self.accepts(ctx, Some(offering)) {
                 let reason = why_not_on_offering(ctx, &limits, offering, pending.request)?;
-                why.push((state.offering.id.clone(), reason));
+                reasons.push((state.offering.id.clone(), reason));
             }
         }
-        Some(Unplaced { index, count: pending.count, reasons: why })
+        Some(Unplaced { index, count: pending.count, reasons })
     }
 }
 

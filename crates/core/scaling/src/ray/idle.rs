@@ -90,7 +90,7 @@ impl IdleReview {
             keep_reasons[machine] = None;
         }
 
-        // Remove running machines whose idle timeout has passed. `keep_reason` has marked those as `Min`.
+        // Remove running machines whose idle timeout has passed. `keep_reason` has given those `KeepReason::Min`.
         let mut expired: Vec<usize> = machines
             .iter()
             .copied()
@@ -143,7 +143,7 @@ fn can_cancel(ctx: &Context<'_>, machine: usize) -> bool {
     }
 }
 
-/// Why a machine would be kept. A machine whose idle timeout has passed gets [`KeepReason::AtMinimum`], because only its
+/// Why a machine would be kept. A machine whose idle timeout has passed gets [`KeepReason::Min`], because only its
 /// offering's minimum can still keep it.
 fn keep_reason(ctx: &Context<'_>, plan: &Plan, index: usize) -> KeepReason {
     let machine = &ctx.input.machines[index];

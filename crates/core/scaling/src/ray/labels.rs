@@ -15,7 +15,7 @@ use ostler_model::{Labels, Strategy};
 pub(super) struct LabelClass {
     /// For each selector list, the position of the first selector that the labels match, if any.
     first_match: Vec<Option<u32>>,
-    /// The STRICT_SPREAD gangs that already have a bundle on the machine.
+    /// The indices of the STRICT_SPREAD placement groups (gangs) that already have a bundle on the machine.
     pub(super) spread_gangs: Vec<usize>,
     /// If this mask is not 0, the machine is reserved for requests that need one of these resources.
     reserved_mask: u128,

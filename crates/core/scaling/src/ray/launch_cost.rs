@@ -133,7 +133,7 @@ impl LaunchCost {
         let quick_packing =
             binpack::pack(&binpack::PackingInput { search_time: Some(Millis(0)), ..packing_input });
         if quick_packing.unplaced_count() == 0 {
-            let proven = binpack::quote(&packing_input, quick_packing.batches).0;
+            let (proven, _dual_prices) = binpack::quote(&packing_input, quick_packing.batches);
             quote.bound = proven.bound;
             quote.caveat = proven.caveat;
         }

@@ -26,8 +26,8 @@ struct Proposal {
 
 /// The machines to remove now, so that the next round can place more than `plan`. `None` if no removal helps.
 ///
-/// If the better plan depends on an offering that was refused before, this may add a probe launch to `plan`, and the
-/// list may be empty.
+/// If the better plan depends on an offering that the provider refused before, a single launch (a probe) tests it
+/// first. That launch may be added to `plan`, and the list may then be empty.
 pub(super) fn find_early_removals(
     ctx: &mut Context<'_>,
     allowed: AllowedPlans,
@@ -36,6 +36,7 @@ pub(super) fn find_early_removals(
     // There is nothing to gain unless the plan falls short of something.
     plan.shortfalls().next()?;
 
+    // Nodes that accept no work are removed first, and then those that the plan needs the least.
     let mut idle = removable_above_minimum(ctx, plan, |machine| may_remove_early(ctx, plan, machine));
     idle.sort_by_key(|&machine| (!ctx.input.machines[machine].takes_no_work(), plan.needed_by[machine]));
 
@@ -175,13 +176,12 @@ fn is_improvement(plan: &Plan, current: &Plan, removed: &[usize]) -> bool {
     let replaces_floor_machines =
         removed.iter().any(|&machine| current.needed_by[machine] == NeededBy::Floor);
     let shortfall = |plan: &Plan| {
-        plan.shortfalls()
-            .map(
-                |(demand, count)| {
-                    if replaces_floor_machines && demand.cause == LaunchCause::Floor { 1 } else { count }
-                },
-            )
-            .fold(0, u64::saturating_add)
+        let mut total: u64 = 0;
+        for (demand, count) in plan.shortfalls() {
+            let counts_as_one = replaces_floor_machines && demand.cause == LaunchCause::Floor;
+            total = total.saturating_add(if counts_as_one { 1 } else { count });
+        }
+        total
     };
     shortfall(plan) < shortfall(current) && plan.places_all_of(current)
 }

@@ -121,6 +121,7 @@ fn input_after(input: &ScalingInput, decision: &Decision) -> ScalingInput {
 
 /// Decides with the [`SoftPreferences`], unless ignoring them serves the same demand for less than half the price.
 fn decide_within_price_factor(input: &ScalingInput, allowed: AllowedPlans) -> Decision {
+    // The preferences concern only custom resources and terminating machines. Without either, one decision is enough.
     let ctx = Context::new(input, SoftPreferences::Honour);
     let preferences_matter = ctx.resources.custom_mask != 0
         || input.machines.iter().any(|machine| machine.stage == Stage::Terminating);
@@ -147,9 +148,10 @@ fn launch_price(input: &ScalingInput, decision: &Decision) -> Price {
 /// Runs the steps that the module's documentation lists, and converts the final plan to a [`Decision`].
 fn decide_once(mut ctx: Context<'_>, allowed: AllowedPlans) -> Decision {
     let FinalPlan { mut plan, idle, missing_headroom } = plan_until_no_idle_removals(&mut ctx, allowed);
-    let headroom_short = headroom::launch_missing(&ctx, &mut plan, missing_headroom);
-    let mut decision = Decision { unmet_headroom: headroom_short, ..Decision::default() };
+    let unmet_headroom = headroom::launch_missing(&ctx, &mut plan, missing_headroom);
+    let mut decision = Decision { unmet_headroom, ..Decision::default() };
 
+    // A gang's launches are withheld while it waits for a machine of an offering that the provider refused before.
     for (&(offering, cause), &planned) in &plan.launches {
         let mut count = planned;
         if cause == LaunchCause::Gang
@@ -194,6 +196,7 @@ fn plan_until_no_idle_removals(ctx: &mut Context<'_>, allowed: AllowedPlans) -> 
         let mut plan = consolidate::move_floors_to_cheaper_machines(ctx, allowed, plan);
         let missing_headroom = headroom::keep_machines(ctx, &mut plan);
 
+        // Machines are removed before their idle timeout only if none has reached it.
         let mut idle = idle::review(ctx, &plan);
         if idle.removals.is_empty()
             && let Some(early_removals) = make_room::find_early_removals(ctx, allowed, &mut plan)

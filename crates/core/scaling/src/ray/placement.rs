@@ -1,8 +1,9 @@
 //! Places one batch of requests, without changing the simulated cluster.
 //!
-//! The requests go to running machines first, then to starting ones, and the rest to new machines. New machines use
-//! room that is a last resort only if the other room is not enough. If greedy placement leaves requests over, a
-//! backtracking search tries to find another mix of new machines that holds them all.
+//! The requests go to running machines first, then to starting ones, and the rest to new machines. Some room under the
+//! limits is a *last resort*, because terminating machines still occupy it or its offering is unreliable. That room is
+//! used only if the rest is not enough. If greedy placement leaves requests over, a backtracking search tries to find
+//! another mix of new machines that holds them all.
 
 use super::builder::Heuristic;
 use super::cluster::{FillOrder, MachineGroup, SimulatedCluster};
@@ -26,8 +27,8 @@ pub(super) struct Assignment<Target = usize> {
 }
 
 impl Assignment<OfferingIx> {
-    /// The cause that the launch is reported with. `request_resources` or a gang takes precedence over tasks, because
-    /// its machines are launched all at once.
+    /// The cause that the launch is reported with. `request_resources` or a placement group takes precedence over
+    /// tasks, because its machines are launched all at once.
     pub(super) fn launch_cause(&self, batch: &RequestBatch) -> LaunchCause {
         batch.causes(&self.load).min().unwrap_or(LaunchCause::Demand)
     }
@@ -179,7 +180,7 @@ pub(super) fn place_on_new_machines(
     let mut launches = Vec::new();
     // Downsizing can free room under a limit, so repeat until a round launches nothing.
     while !batch.is_all_placed() {
-        // The bin packer cannot keep the bundles of a spread gang apart.
+        // The bin packer cannot keep the bundles of a placement group on separate machines.
         let use_bin_packer = heuristic == Heuristic::BinPacking
             && batch.pending.iter().all(|pending| pending.spread_gang.is_none());
         let chosen = if use_bin_packer {

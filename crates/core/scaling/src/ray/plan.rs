@@ -46,7 +46,7 @@ pub(super) struct Plan {
     pub(super) needed_by: Vec<NeededBy>,
     /// The demand that stays pending: the requests of its first alternative, with the counts that were not placed.
     pub(super) unplaced: BTreeMap<DemandId, Vec<PendingRequest>>,
-    /// The gangs that wait until a provider launches a machine of an offering that it refused before.
+    /// The placement groups (gangs) that wait until a provider launches an offering that it refused before.
     pub(super) gangs_awaiting_probe: Vec<usize>,
     /// The other machines of `gangs_awaiting_probe`, by offering. They are part of `launches`, but are not
     /// requested yet.

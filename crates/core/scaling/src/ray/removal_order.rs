@@ -77,6 +77,7 @@ pub(super) fn choose_excess(
     let excess = usize::try_from(excess).unwrap_or(usize::MAX);
     let mut counts: Vec<u64> = ctx.offerings().map(|offering| fleet.count(ctx, offering)).collect();
 
+    // Make four passes: over the machines that are not busy and then the busy ones, each first within the minimums.
     let mut chosen: Vec<usize> = Vec::new();
     for busy in [false, true] {
         for respect_minimum in [true, false] {

@@ -49,6 +49,7 @@ impl RetainedFleet {
             limits: limits.with_weighted_limits(&input.weighted_limits),
         };
 
+        // Leave out the machines that can run nothing, and those that are already being removed.
         for (index, machine) in input.machines.iter().enumerate() {
             let is_running = machine.stage == Stage::Running && machine.node.is_some();
             if !is_running && !machine.stage.is_starting() {
@@ -59,6 +60,7 @@ impl RetainedFleet {
             fleet.exclude(ctx, removal.machine.0);
         }
 
+        // Remove the machines that the configuration does not allow.
         fleet.remove_outdated(ctx);
         for offering in ctx.offerings() {
             fleet.remove_excess(
@@ -75,6 +77,8 @@ impl RetainedFleet {
         if input.head_offering.is_some() && !(0..input.machines.len()).any(|machine| ctx.is_head(machine)) {
             fleet.limits.reserve(None, 1);
         }
+
+        // An offering that is backing off launches nothing, and an unreliable one only as a last resort.
         for (offering, state) in OfferingIx::enumerate(&input.offerings) {
             if state.backing_off {
                 fleet.limits.cap(offering, 0);

@@ -81,8 +81,9 @@ fn replan_with(
 
 /// Places all of `batch` on `groups` and on new machines. `None` if the search finds no way within its budget.
 ///
-/// To the search, a machine has three sets of dimensions: its free amounts, for tasks and gangs; its total amounts, for
-/// `request_resources`; and one unit for each STRICT_SPREAD gang, so that it receives at most one bundle of that gang.
+/// To the search, a machine has three sets of dimensions: its free amounts, for tasks and placement groups (gangs); its
+/// total amounts, for `request_resources`; and one unit for each STRICT_SPREAD gang, so that it receives at most one
+/// bundle of that gang.
 pub(super) fn place_all(
     ctx: &Context<'_>,
     groups: &[MachineGroup],
@@ -97,6 +98,7 @@ pub(super) fn place_all(
     let request_groups: Vec<RequestGroup> =
         active.iter().map(|(_, pending)| request_group(ctx, pending, &active)).collect();
 
+    // There is one bin for each group of existing machines, followed by one for each offering.
     let bin = |source, spec: &MachineSpec, free: &[i128]| Bin {
         source,
         free: [free, &spec.total, &[1; REQUEST_GROUPS_MAX][..active.len()]].concat(),
@@ -114,6 +116,7 @@ pub(super) fn place_all(
     let machines = find_cheapest_packing(&request_groups, &bins, limits, &mut steps_left);
     ctx.search_steps_left.set(steps_left);
 
+    // Translate the search's bins and request groups back.
     let mut placement = Placement::default();
     for machine in machines? {
         let positions = active.iter().map(|&(position, _)| position);

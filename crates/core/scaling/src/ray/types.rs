@@ -39,9 +39,9 @@ pub struct ScalingInput {
     pub machines: Vec<Machine>,
     /// Pending tasks and actors, each of which can be placed on its own.
     pub tasks: Vec<Task>,
-    /// Pending placement groups, each of which is placed completely or not at all.
+    /// Pending placement groups (gangs), each of which is placed completely or not at all.
     pub gangs: Vec<Gang>,
-    /// The `request_resources` calls: capacity that must exist, whether it is in use or not.
+    /// The `request_resources` calls (floors): capacity that must exist, whether it is in use or not.
     pub floors: Vec<Floor>,
     /// Capacity to keep free for future work.
     pub headroom: Vec<Headroom>,
@@ -148,7 +148,7 @@ pub struct RunningNode {
 impl Machine {
     /// Whether the machine's node is running, but has no capacity for work.
     pub fn takes_no_work(&self) -> bool {
-        self.node.as_ref().is_some_and(|up| up.total.0.is_empty())
+        self.node.as_ref().is_some_and(|node| node.total.0.is_empty())
     }
 }
 

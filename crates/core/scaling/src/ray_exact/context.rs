@@ -176,7 +176,7 @@ impl<'i, 'a> ScheduleContext<'i, 'a> {
             _ => {
                 is_head = false;
                 status = NodeStatus::ToTerminate(TerminationCause::Outdated);
-                [self.empty_state(node_type, false); 2]
+                [self.empty_state(node_type, is_head); 2]
             }
         };
 
@@ -194,14 +194,15 @@ impl<'i, 'a> ScheduleContext<'i, 'a> {
 
     /// Creates an empty node to launch, without adding it to the context.
     pub(super) fn node_to_launch(&mut self, node_type: u32) -> SchedulingNode {
+        let is_head = false;
         SchedulingNode {
             node_type,
             instance: None,
             instance_status: None,
-            is_head: false,
+            is_head,
             idle_ms: 0,
             status: NodeStatus::ToLaunch,
-            states: [self.empty_state(node_type, false); 2],
+            states: [self.empty_state(node_type, is_head); 2],
         }
     }
 
@@ -231,7 +232,8 @@ impl<'i, 'a> ScheduleContext<'i, 'a> {
         let mut resources = Vec::new();
         score_class::list_resources(&self.catalog, &config.resources, &config.resources, &mut resources);
         let class = ScoreClass::new(&self.catalog, &resources, self.type_ranks[node_type as usize]);
-        let class = self.states.add_class(class, false);
+        let is_running = false;
+        let class = self.states.add_class(class, is_running);
 
         let labels = self.catalog.labels.intern_node_labels(config.labels.iter());
         let free = self.intern_free(&config.resources);

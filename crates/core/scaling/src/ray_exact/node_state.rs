@@ -88,7 +88,8 @@ impl NodeStateTable {
     ) -> u32 {
         let key_id = self.running_class_keys.intern(key) as usize;
         if key_id == self.running_class_by_key.len() {
-            let class = self.add_class(build_class(), true);
+            let is_running = true;
+            let class = self.add_class(build_class(), is_running);
             self.running_class_by_key.push(class);
         }
         self.running_class_by_key[key_id]
@@ -110,6 +111,7 @@ impl NodeStateTable {
     pub(super) fn intern(&mut self, state: NodeState) -> u32 {
         let id = self.state_ids.intern(state);
         if id as usize == self.states.len() {
+            // Nodes that are not running are equivalent whatever their placed shapes, so those are masked out.
             let placed_shapes =
                 if self.is_running_class[state.class as usize] { state.placed_shapes } else { u32::MAX };
             self.states.push(state);

@@ -2,8 +2,9 @@
 //! aside, then the next best, until nothing more can be placed. Existing nodes come first, then new ones.
 //!
 //! Ray evaluates every node again after each choice. This module gets the same result with far fewer evaluations.
-//! Equivalent nodes form a [`NodeGroup`], of which only the first is evaluated. A group's load and score stay valid as
-//! long as each run still has as many pending requests as the load contains, so it is evaluated again only after that.
+//! Equivalent nodes form a [`NodeGroup`], of which only the first is evaluated, and identical requests form a
+//! [`RequestRun`]. A group's *load* is the requests that it would receive. Its score stays valid as long as each run
+//! still has as many pending requests as the load contains, so the group is evaluated again only after that.
 
 use alloc::collections::BinaryHeap;
 use alloc::vec::Vec;
@@ -58,6 +59,7 @@ pub(super) fn try_schedule(
     })
 }
 
+/// The state of one call of [`try_schedule`].
 struct Scheduler<'c, 'i, 'a, 'r> {
     ctx: &'c mut ScheduleContext<'i, 'a>,
     source: RequestSource,
@@ -149,6 +151,7 @@ impl<'c, 'i, 'a, 'r> Scheduler<'c, 'i, 'a, 'r> {
         }
     }
 
+    /// Fills the nodes of the context's list, the best score first, and builds the new node list from them.
     fn schedule_on_existing_nodes(&mut self) -> Result<(), Vec<Fault>> {
         let (candidates, exhausted) = self.split_off_exhausted();
         let next_in_group = self.group_equivalent_nodes(&candidates);
@@ -222,6 +225,7 @@ impl<'c, 'i, 'a, 'r> Scheduler<'c, 'i, 'a, 'r> {
         next_in_group
     }
 
+    /// Adds nodes for the remaining requests, the type with the best score first, as far as the maximums allow.
     fn schedule_on_new_nodes(&mut self) -> Result<(), Vec<Fault>> {
         let max_nodes = self.ctx.input.max_nodes;
         let mut allowed = self.ctx.launches_allowed_by_type();

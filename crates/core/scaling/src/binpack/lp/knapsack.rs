@@ -216,7 +216,11 @@ impl<'a> Knapsack<'a> {
         }
         branch.items.retain(|item| item.max_count > 0 || item.row.is_some());
 
-        let index = if margin > 0.0 { branch.choose_item()? } else { return None };
+        let can_improve = margin > 0.0;
+        if !can_improve {
+            return None;
+        }
+        let index = branch.choose_item()?;
         let item = branch.items[index];
         let count = ((item.count + 1.0 - EPSILON) as i64).clamp(1, item.max_count);
         let mut sibling = Box::new(branch.clone());

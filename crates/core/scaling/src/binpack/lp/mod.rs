@@ -82,7 +82,8 @@ pub(crate) fn quote(input: &PackingInput<'_>, batches: Vec<Batch>) -> (Quote, Ve
     let limits = input.effective_limits();
     let mut budget = WorkBudget::new(input);
     let all_unplaced = Packing::without_machines(input);
-    let mut lp = Relaxation::new(&packer, &limits, &packing.batches, 0.0, &mut budget);
+    let fee_per_machine = 0.0;
+    let mut lp = Relaxation::new(&packer, &limits, &packing.batches, fee_per_machine, &mut budget);
 
     // The real price that a cost of 1 in the linear program stands for.
     let rates = packer

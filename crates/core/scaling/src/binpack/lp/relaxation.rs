@@ -36,6 +36,7 @@ struct Priced {
     max_value_per_cost: f64,
 }
 
+/// The master problem with the patterns that are known so far, and the best lower bound.
 pub(super) struct Relaxation<'a> {
     packer: &'a Packer<'a>,
     /// The machine types for which patterns are generated.
@@ -89,7 +90,8 @@ impl<'a> Relaxation<'a> {
         // The values of the greedy algorithm are a good first guess for the duals.
         let one = f64::from(1 << dual_prices::VALUE_FRACTION_BITS);
         let initial_duals = packer.values.iter().map(|&value| value as f64 / one / price_unit).collect();
-        relaxation.price_all_types(initial_duals, 0, budget);
+        let branches = 0;
+        relaxation.price_all_types(initial_duals, branches, budget);
         relaxation
     }
 

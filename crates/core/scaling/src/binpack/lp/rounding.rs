@@ -60,6 +60,7 @@ pub(in crate::binpack) fn improve(
             values = lp.feasible_duals.iter().map(|dual| (dual * 1e12) as i64).collect();
         }
 
+        // Dive: fix some machines of the fractional solution at a time, while the bound leaves room for a saving.
         loop {
             let reachable =
                 (cost(&partial) + lp.lower_bound() * lp.price_unit).max(lower_bound * (1.0 + GAP));
@@ -68,6 +69,7 @@ pub(in crate::binpack) fn improve(
                 break;
             }
 
+            // Complete a copy greedily, and keep it if it beats the best packing.
             let mut completed = partial.clone();
             let mut completed_limits = partial_limits.clone();
             for (unplaced, unplaceable) in completed.unplaced.iter_mut().zip(&unplaceable) {

@@ -24,6 +24,7 @@ pub(super) fn propose(
         return Vec::new();
     }
 
+    // A cooldown, or a pending pod that holds any machine, delays all cancellations but those of queued launches.
     let is_delayed = candidates.global_delay.is_some()
         || candidates.machines.iter().any(|candidate| candidate.pending_pod_hold.is_some());
     let mut proposals = Vec::new();
@@ -33,7 +34,7 @@ pub(super) fn propose(
         if !info.stage.is_starting() || !is_unneeded(sim, machine) {
             continue;
         }
-        if counts.keep_reason_with_starting(offering).is_some() {
+        if !counts.is_above_minimum_with_starting(offering) {
             proposals.push(Proposal::Keep { machine, obstacle: Obstacle::Minimum });
             continue;
         }

@@ -18,6 +18,7 @@ use crate::kubernetes::scale_down::keep::drain_budgets::DrainBudgets;
 use crate::kubernetes::scale_down::keep::{self, RuleContext, utilization};
 use crate::kubernetes::scale_up::ScaleUpResult;
 use crate::kubernetes::scale_up::template_nodes::TemplateNodes;
+use crate::kubernetes::scheduler::cluster::PreferenceLoss;
 use crate::kubernetes::simulation::Simulation;
 use crate::kubernetes::types::{
     Change, CloseReason, Decision, KeepReason, Overdue, ScalingInput, ScanCursor, Waste,
@@ -48,12 +49,13 @@ pub(super) struct Candidate {
     pub(super) costs_more_than_spares: bool,
     /// The possible saving and the end of the wait, if the machine could be removed or replaced.
     pub(super) waste: Option<Waste>,
+    /// What the machine has cost so far beyond the best new nodes for its pods.
     pub(super) overspend: Option<Overspend>,
 }
 
 impl Candidate {
-    /// Whether the node stays untainted when it is to receive the pods of other nodes. It does not if it should be
-    /// removed itself.
+    /// Whether the node stays untainted while it is to receive the pods of other nodes. A node that should be removed
+    /// itself is tainted even then.
     pub(super) fn stays_open_as_destination(&self) -> bool {
         self.forced_removal.is_none()
             && !self.costs_more_than_spares
@@ -79,15 +81,14 @@ impl Candidate {
 pub(super) struct RemovalOrder<'a> {
     /// Machines for which a replacement has already been launched come first.
     lacks_replacement: bool,
-    /// Whether a pod blocks the drain. A pod that only interrupts the machine's unneeded wait does not count.
+    /// Whether a pod blocks the drain. Pods that [only interrupt the wait](blockers_only_interrupt_wait) do not count.
     has_blocking_pod: bool,
     /// The priority of the machine's pool.
     priority: Option<i32>,
     efficiency: u64,
     unneeded_since: Option<Timestamp>,
-    /// What the pods would lose with the node: the weight of the preferred affinity terms that it meets, and the number
-    /// of domains of soft topology spread constraints in which it has the only replica.
-    preference_loss: Option<(u64, usize)>,
+    /// Which soft constraints of its pods the node meets. `None` if the machine has no node.
+    preference_loss: Option<PreferenceLoss>,
     name: &'a str,
 }
 
@@ -106,6 +107,7 @@ pub(super) struct EmptyingRank {
 pub(super) struct Candidates<'a> {
     /// One entry for each machine of the input.
     pub(super) machines: Vec<Candidate>,
+    /// What each pod would cost on the cheapest new nodes.
     pub(super) pod_costs: PodCosts,
     /// The spot markets before any removal.
     markets: SpotMarkets,

@@ -43,6 +43,7 @@ impl Change {
         let old_price = u128::from(self.old_price(sim).0);
         let saves_enough = saving > 0 && saving * 100 >= old_price * u128::from(min_saving_percent);
 
+        // Minimums and shares are checked against the machines of each offering that would remain.
         let counts_before = max_share::machine_counts(sim);
         let mut counts_after = counts_before.clone();
         for &(offering, count) in &self.add {

@@ -2,7 +2,8 @@
 //!
 //! Without that, kube-scheduler would first fill the nodes that should be removed, because they are the emptiest, and
 //! one Job after the other would keep them forever. The scheduler prefers the node with the fewest of these taints, so
-//! one to three taints give a ranking. [`closed_machines`] combines these rules, of which a later one overrides:
+//! a node's *rank* is its number of taints, from one to three. [`closed_machines`] applies these rules in order, and a
+//! later rule overrides an earlier one:
 //!
 //! 1. Steer pods among the remaining nodes: toward room for their dependents, away from headroom during drains, and
 //!    away from the emptiest nodes of each zone.
@@ -44,6 +45,7 @@ pub(super) fn closed_machines(
         return Vec::new();
     }
 
+    // Rule 1: steer pods among the remaining nodes. What they should avoid depends on the drains in progress.
     let is_draining = |machine: MachineIx| {
         sim.machine(machine).stage.is_draining() || candidates.machines[machine].verdict == Verdict::Drain
     };
@@ -61,8 +63,10 @@ pub(super) fn closed_machines(
         emptiest_per_zone(sim, templates, candidates, &BTreeSet::new())
     };
 
+    // Rule 2: let the scheduler fill the cheaper starting nodes first.
     closed.extend(rank_starting_machines(sim, decision));
 
+    // Rule 3: close the nodes that should be removed, unless they are needed for the pods of other nodes.
     for machine in input.machine_indices() {
         let stays_open =
             drains.receivers.contains(&machine) && candidates.machines[machine].stays_open_as_destination();
@@ -74,6 +78,7 @@ pub(super) fn closed_machines(
         }
     }
 
+    // Rule 4: keep the spare nodes empty.
     for (machine, reason) in rank_spare_machines(sim, candidates) {
         // A node that is already closed for its headroom keeps the rank with which the drains were simulated.
         if !matches!(closed.get(&machine), Some(CloseReason::Spare { .. })) {
@@ -83,7 +88,7 @@ pub(super) fn closed_machines(
     closed.into_iter().collect()
 }
 
-/// The machines that hold headroom after a tight packing, and that would attract evicted pods if they stayed open.
+/// The machines that hold headroom in the tight packing of `tight_drains`, and would attract evicted pods if left open.
 /// `selected` holds the machines that are selected for removal, but have no verdict yet.
 pub(super) fn closed_for_headroom(
     sim: &Simulation<'_>,
@@ -152,7 +157,8 @@ pub(super) fn closed_during_drains(
     for (&machine, reason) in &drains.closed_for_headroom {
         // A pod that fits on no open node must prefer its planned destination to the nodes that are removed next, which
         // have all taints.
-        let max_rank = CLOSED_TAINTS.len() - usize::from(candidates.machines[machine].expects_pods);
+        let expects_pods = candidates.machines[machine].expects_pods;
+        let max_rank = if expects_pods { CLOSED_TAINTS.len() - 1 } else { CLOSED_TAINTS.len() };
         closed.insert(machine, CloseReason::Spare { rank: reason.taints().len().min(max_rank) });
     }
     closed
@@ -206,7 +212,7 @@ fn rank_spare_machines(sim: &Simulation<'_>, candidates: &Candidates<'_>) -> Vec
     let spares: Vec<MachineIx> = sim.input.machine_indices().filter(is_spare).collect();
     let prices: BTreeSet<_> = spares.iter().map(|&machine| sim.machine(machine).price).collect();
 
-    // The highest rank is left for overpriced nodes.
+    // The cheapest spares get one taint, and the others two. The highest rank is left for overpriced nodes.
     let rank = |machine| prices.range(..=sim.machine(machine).price).count().min(CLOSED_TAINTS.len() - 1);
     spares.into_iter().map(|machine| (machine, CloseReason::Spare { rank: rank(machine) })).collect()
 }
@@ -229,6 +235,7 @@ fn reason_to_close_for_removal(
         return None;
     }
 
+    // A machine that will be removed in any case is closed without a wait.
     if let Some(cause) = candidate.forced_removal {
         let signals_operators = is_blocked_only_by_pdb(sim, candidates, machine)
             && candidates.budgets.allows(sim, machine, cause);
@@ -237,15 +244,14 @@ fn reason_to_close_for_removal(
     if is_being_replaced {
         return Some(CloseReason::Unneeded);
     }
+
+    // Pods that cannot be evicted leave an expensive node only if their successors are scheduled elsewhere.
     if is_blocked
         && input.tuning.closes_overpriced_nodes
         && candidates.pod_costs.total_if_overpriced(sim, machine).is_some()
     {
-        let percent = u32::try_from(candidate.efficiency / 1_000).unwrap_or(u32::MAX);
-        return Some(CloseReason::Overpriced {
-            cost_percent: percent,
-            last: candidate.costs_more_than_spares,
-        });
+        let cost_percent = u32::try_from(candidate.efficiency / 1_000).unwrap_or(u32::MAX);
+        return Some(CloseReason::Overpriced { cost_percent, last: candidate.costs_more_than_spares });
     }
 
     // Drains are simulated with all unneeded nodes closed, so during a drain these are closed before their wait ends.
@@ -361,8 +367,15 @@ fn rank_starting_machines(sim: &Simulation<'_>, decision: &Decision) -> BTreeMap
 
 /// Splits a set of prices into tiers at the largest relative gaps, with at most one gap for each taint.
 struct PriceTiers {
-    /// For each gap, the price below it in percent of the price above it, and the price above it.
-    gaps: Vec<(u64, u64)>,
+    gaps: Vec<PriceGap>,
+}
+
+/// The step between two consecutive prices. The largest relative step sorts first.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct PriceGap {
+    /// The lower price in percent of the higher one.
+    percent: u64,
+    higher_price: u64,
 }
 
 impl PriceTiers {
@@ -371,7 +384,7 @@ impl PriceTiers {
         for (&lower, &higher) in prices.iter().zip(prices.iter().skip(1)) {
             let percent = lower.saturating_mul(100) / higher;
             if percent < PRICE_TIER_PERCENT {
-                gaps.push((percent, higher));
+                gaps.push(PriceGap { percent, higher_price: higher });
             }
         }
         gaps.sort_unstable();
@@ -381,6 +394,6 @@ impl PriceTiers {
 
     /// The tier of a price. The cheapest tier is 0.
     fn rank(&self, price: u64) -> usize {
-        self.gaps.iter().filter(|&&(_, price_above)| price_above <= price).count()
+        self.gaps.iter().filter(|gap| gap.higher_price <= price).count()
     }
 }

@@ -216,6 +216,7 @@ impl Destinations {
                     .filter(|(_, max_free)| has_room(sim.cluster.request(spec), max_free))
                     .flat_map(|(block, _)| block)
                     .copied();
+                // Each block counts as one check, and so does each node of the blocks that may have room.
                 let work = self.max_free_per_block.len() + nodes.clone().count();
                 self.work_left = self.work_left.checked_sub(work as u64).ok_or(WorkLimitReached)?;
 
@@ -275,7 +276,7 @@ impl Destinations {
 
         let mut nodes: BTreeSet<NodeIx> = self.new_nodes.iter().copied().collect();
         for group in claims.iter().flat_map(|claim| &claim.groups) {
-            // Once there is a node for each pod, further nodes cannot change whether pods with simple constraints fit.
+            // If the pods do not depend on other pods, one node for each is enough to decide whether they fit.
             let enough = if sim.has_simple_constraints(group.spec) { pod_count + WINDOW } else { usize::MAX };
             let can_hold = |&node: &NodeIx| {
                 self.accepts_from(sim, node, from, is_forced)
@@ -338,7 +339,7 @@ impl Destinations {
                 continue;
             }
 
-            // The other filters matter only for complex constraints, or if a pending pod is nominated to the node.
+            // The other filters matter only if the pod depends on other pods, or a pod is nominated to the node.
             if !has_simple_constraints || sim.cluster.has_nominations(node) {
                 self.work_left = self.work_left.checked_sub(WORK_PER_FULL_CHECK).ok_or(WorkLimitReached)?;
                 if !sim.cluster.fits(spec, node) {
@@ -348,7 +349,7 @@ impl Destinations {
 
             // While an affinity target moves, the taints that steer it are used instead of the usual ones.
             let taints = if is_steered {
-                self.steering.should_close(sim, pod.from, node).into()
+                usize::from(self.steering.should_close(sim, pod.from, node))
             } else {
                 self.taint_counts.get(&node).copied().unwrap_or(0)
             };
@@ -388,6 +389,7 @@ impl Destinations {
             return Some(NoPlaceReason::TakenByOthers);
         }
 
+        // No node had room to begin with. Find out whether any has suitable labels and taints.
         let mut others = self.nodes.iter().take(EXPLAIN_NODES_MAX).filter(is_other_destination);
         if others.clone().any(|&node| sim.cluster.passes_static_filters(spec, node)) {
             return Some(NoPlaceReason::Full);

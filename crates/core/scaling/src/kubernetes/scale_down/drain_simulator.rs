@@ -56,8 +56,9 @@ pub(super) struct DrainFailure {
 
 /// A change that has been applied to the simulation, and must be either committed or undone.
 pub(super) struct Trial {
+    /// The state of the simulation that an undo restores.
     before: Checkpoint,
-    /// The drained nodes, each with the pods that it accepted before the trial.
+    /// The drained nodes, each with the [`Accepts`] that it had before the trial.
     drained: Vec<(NodeIx, Accepts)>,
     /// The index of each moved pod, with its new node.
     moves: Vec<(u32, NodeIx)>,
@@ -315,6 +316,7 @@ impl DrainSimulator {
         }
         pods.sort_by_key(|pod| Reverse((sim.cluster.request(pod.spec), sim.spec_rank[pod.spec])));
 
+        // The pending pods are left for the new machines. The others try the remaining nodes first.
         let mut leftover = match pending {
             Some(pending) => alloc::vec![Demand::for_pod(pending.spec); pending.count],
             None => Vec::new(),
@@ -338,6 +340,7 @@ impl DrainSimulator {
             }
         }
 
+        // The headroom gets the room that the pods leave.
         let placement = self.headroom.place_again(sim, &mut self.destinations, machines, claims)?;
         for group in placement.missing.iter().flat_map(|claim| &claim.groups) {
             let demand = Demand { spec: group.spec, required_pool: group.required_pool };
@@ -446,7 +449,8 @@ impl DrainSimulator {
         let may_remove_node = sim.machine(machine).forced_replacement == Some(RemovalCause::Broken)
             || !sim.movable_specs(machine).any(has_self_affinity);
 
-        let mut moves = self.reschedule_pods(sim, machine, node, may_remove_node && !has_spread);
+        let remove_node = may_remove_node && !has_spread;
+        let mut moves = self.reschedule_pods(sim, machine, node, remove_node);
 
         // A pod that the empty domain keeps pending may be allowed to wait until the node is deleted.
         if matches!(moves, Err(DrainError::Unschedulable { .. }))
@@ -454,7 +458,8 @@ impl DrainSimulator {
             && has_spread
             && topology_spread::pods_may_wait_for_node_deletion(sim, machine)
         {
-            moves = self.reschedule_pods(sim, machine, node, true);
+            let remove_node = true;
+            moves = self.reschedule_pods(sim, machine, node, remove_node);
         }
         trial.moves.extend(moves?);
         Ok(())
@@ -519,7 +524,7 @@ impl DrainSimulator {
             return Ok(());
         }
 
-        // Find out whether only the protection of its topology spread has ruled out all nodes.
+        // Find out whether the pod would fit if all of its replicas were allowed to end up in one topology domain.
         if !spreads.at_risk(sim, pod.spec).is_empty() {
             self.destinations.list_feasible(sim, moving_pod, &ProtectedSpreads::default(), feasible)?;
             if !feasible.is_empty() {

@@ -100,7 +100,7 @@ impl HeadroomTracker {
         }
 
         // Headroom is for the time after the drains, when the drained nodes are no longer topology domains. That makes
-        // a difference only for pods with complex constraints.
+        // a difference only for pods that depend on other pods.
         let mut hidden_nodes = Vec::new();
         if claims.iter().flat_map(|claim| &claim.groups).any(|group| !sim.has_simple_constraints(group.spec))
         {
@@ -111,7 +111,7 @@ impl HeadroomTracker {
         let nodes = destinations.nodes_for_headroom(sim, old[0], &claims)?;
         destinations.spend_work((nodes.len() * claims.len() + hidden_nodes.len()) * WORK_PER_NODE)?;
         let hosts = HeadroomNodes {
-            up: nodes,
+            running: nodes,
             last_resort: Vec::new(),
             starting: Vec::new(),
             costlier_than_spares: &self.costlier_than_spares,

@@ -57,19 +57,22 @@ pub(super) fn run(sim: &mut Simulation<'_>, scale_up: &ScaleUpResult, decision: 
     let mut counts = MachineCounts::new(sim);
     counts.relax_fixed_size_pools(sim, &scale_up.unplaced);
 
-    // Pending pods come before all removals, which would otherwise count on the same room.
+    // Pass 1: make room for pending pods. They come before all removals, which would otherwise count on the same room.
     let proposal =
         replace::dependents::propose(sim, &mut templates, &mut headroom, &counts, &candidates, scale_up);
     candidates.apply_proposals(sim, proposal);
 
+    // Pass 2: remove the machines whose pods fit on other nodes.
     let mut drains = DrainSimulator::new(sim, scale_up, &candidates, headroom);
     let proposals = remove::propose(sim, &mut templates, &mut drains, &mut counts, &candidates);
     candidates.apply_proposals(sim, proposals);
 
+    // Pass 3: cancel the launches that nothing needs.
     let proposals = cancel_launches::propose(sim, &mut counts, &candidates);
     candidates.apply_proposals(sim, proposals);
 
-    // Pool groups share the drain budgets, so the proposals for one are applied before the next is searched.
+    // Pass 4: replace the machines that cannot simply be removed. Pool groups share the drain budgets, so the
+    // proposals for one group are applied before the next group is searched.
     let mut busy = BusyOfferings::new(sim, &candidates);
     for stuck in replace::stuck_machines_by_group(sim, &candidates) {
         let proposals =
@@ -77,6 +80,7 @@ pub(super) fn run(sim: &mut Simulation<'_>, scale_up: &ScaleUpResult, decision: 
         candidates.apply_proposals(sim, proposals);
     }
 
+    // Taint nodes according to the verdicts, so that new pods avoid those that should become empty.
     decision.closed = closing::closed_machines(sim, &mut templates, &candidates, &drains, decision);
     decision.emptying_order = candidates.emptying_order(sim, &decision.closed);
     candidates.write_to(input, decision);

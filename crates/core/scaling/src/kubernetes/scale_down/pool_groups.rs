@@ -26,8 +26,8 @@ pub(super) struct PoolGroup {
     has_scheduler_backlog: bool,
     /// Whether a machine that replaces others is still starting.
     pub(super) has_starting_replacement: bool,
-    /// Whether the provider does not list that machine yet. The next replacement waits until it does, however often
-    /// Ostler plans.
+    /// Whether the provider does not list a replacement machine yet. The next replacement waits until it does, however
+    /// often Ostler plans.
     pub(super) awaits_replacement_launch: bool,
     /// When the youngest movable pod was created, not counting pods that run to completion.
     newest_pod_at: Timestamp,
@@ -96,7 +96,7 @@ impl PoolGroups {
     /// Whether a replica was created in the machine's group within the machine's `unneeded` time.
     pub(super) fn has_new_pods(&self, sim: &Simulation<'_>, machine: MachineIx) -> bool {
         let since_newest_pod = sim.input.now.since(self.group_of(sim, machine).newest_pod_at);
-        since_newest_pod < sim.input.unneeded_time(machine, false)
+        since_newest_pod < sim.input.unneeded_time_with_pods(machine)
     }
 
     /// Whether no replica was created in the machine's group for both `cost.lifetime` and the `unneeded` time. Free
@@ -127,8 +127,7 @@ impl PoolGroups {
             }
         }
 
-        // A spec belongs to the offerings on which it runs. Collect the specs of these pods, and of placed pending
-        // ones.
+        // A spec belongs to the offerings on which its pods run. Collect the specs of running and placed pending pods.
         let mut specs: BTreeSet<SpecIx> =
             decision.placed.iter().map(|&(pod, _)| input.cluster.pods[pod].spec).collect();
         for machine in input.machine_indices().filter(|&machine| sim.machine(machine).offering.is_some()) {
@@ -154,7 +153,7 @@ impl PoolGroups {
             }
 
             // Specs that share a pod counter are connected by a topology spread constraint or an affinity.
-            for counter in sim.cluster.spec_info(spec).into_iter().flat_map(|kind| kind.counters()) {
+            for counter in sim.cluster.spec_info(spec).into_iter().flat_map(|info| info.counters()) {
                 self.union(element, *element_by_counter.entry(counter).or_insert(element));
             }
         }

@@ -32,6 +32,7 @@ pub(super) fn propose<'a>(
     counts: &mut MachineCounts,
     candidates: &Candidates<'a>,
 ) -> Vec<Proposal> {
+    // Step 1: select machines, with their pods packed tightly.
     let start = sim.checkpoint();
     let mut selection = Selection {
         tight_drains: drains.with_tight_packing(),
@@ -66,6 +67,7 @@ pub(super) fn propose<'a>(
             .collect();
     }
 
+    // Step 2: confirm each removal with the scheduler's placement.
     proposals.extend(confirm_removals(sim, templates, drains, selected));
     proposals
 }
@@ -80,10 +82,11 @@ fn confirm_removals(
     // No pod may move to a machine that is drained later, so rule them all out first.
     let mut accepted_before = Vec::with_capacity(selected.len());
     for removal in &selected {
-        accepted_before.push(match sim.nodes[removal.machine] {
-            Some(node) => Some((node, drains.destinations.set_accepts(node, Accepts::Nothing))),
-            None => None,
-        });
+        let mut before = None;
+        if let Some(node) = sim.nodes[removal.machine] {
+            before = Some((node, drains.destinations.set_accepts(node, Accepts::Nothing)));
+        }
+        accepted_before.push(before);
     }
 
     let mut proposals = Vec::new();
@@ -154,7 +157,8 @@ impl Selection<'_, '_> {
             Ok(trial) => {
                 self.tight_drains.commit(self.sim, trial);
             }
-            // The machine's replacement was chosen for the scheduler's placement, so only the confirmation counts.
+            // The machine's replacement was sized for the scheduler's placement, not for this packing. So leave the
+            // decision to `confirm_removals`.
             Err(_) if self.sim.machine(machine).is_being_replaced() => {}
             Err(_) if removes_lost_node(self.sim, Removal { machine, cause }) => {}
             Err(failure) => {
@@ -163,7 +167,7 @@ impl Selection<'_, '_> {
             }
         }
 
-        // A lost machine was never counted.
+        // A machine that has been NotReady for too long is not in the counts.
         if !self.sim.is_lost[machine] {
             self.counts.remove_running(offering);
         }
@@ -203,6 +207,7 @@ impl Selection<'_, '_> {
 
     /// Selects machines until no maximum is exceeded.
     fn select_above_maximum(&mut self) {
+        // Count only the machines that remain after the removals so far.
         let input = self.sim.input;
         let mut limits = empty_launch_limits(input, &self.sim.pools);
         for (offering, &count) in OfferingIx::enumerate(&self.counts.running_or_starting) {

@@ -11,7 +11,8 @@ use crate::kubernetes::simulation::Simulation;
 use crate::kubernetes::types::{KeepReason, Waste};
 use ostler_model::{Millis, Price, RemovalCause, Timestamp};
 
-/// Computes the start and the end of a machine's wait, if removing or replacing it would save `per_hour`.
+/// Computes since when a machine has been unneeded, and until when it must wait. `per_hour` is what removing or
+/// replacing the machine would save.
 pub(super) fn waste(
     sim: &Simulation<'_>,
     candidates: &Candidates<'_>,
@@ -46,13 +47,13 @@ pub(super) fn waste(
 
 /// When a machine with pods will have been unneeded for the configured `unneeded` time, without any extension.
 pub(super) fn end_of_unneeded_time(sim: &Simulation<'_>, machine: MachineIx) -> Timestamp {
-    sim.machine(machine).unneeded_since.unwrap_or(sim.input.now) + sim.input.unneeded_time(machine, false)
+    sim.machine(machine).unneeded_since.unwrap_or(sim.input.now) + sim.input.unneeded_time_with_pods(machine)
 }
 
 /// How long a machine waits while pods are being created and deleted, or zero if the usual wait applies.
 ///
 /// Under a changing load, a machine often becomes empty or needed without any eviction. So the more pods a change would
-/// move for its saving, the longer it waits. If the pods cost 40 % of the saving and the tuning's factor is 5, the wait
+/// move for its saving, the longer it waits. If the pods cost 40 % of the saving and `wait_factor_max` is 5, the wait
 /// is twice the `unneeded` time.
 fn extended_wait(
     sim: &Simulation<'_>,
@@ -61,7 +62,7 @@ fn extended_wait(
     saving: Price,
 ) -> Millis {
     let input = sim.input;
-    let unneeded_time = input.unneeded_time(machine, false);
+    let unneeded_time = input.unneeded_time_with_pods(machine);
 
     // Without pod deletion costs, a node does not become empty by itself, so a longer wait would only cost money.
     if !input.sets_deletion_costs
@@ -88,7 +89,7 @@ pub(super) fn reason_to_delay_drain(
     let candidate = &candidates.machines[machine];
     let group = candidates.groups.group_of(sim, machine);
 
-    // No pod is evicted before its new node is up.
+    // No pod is evicted before its new node is running.
     let awaits_replacement = info.is_being_replaced() && group.has_starting_replacement;
     if awaits_replacement
         || moves.iter().any(|pod_move| sim.machine(pod_move.destination).stage.is_starting())

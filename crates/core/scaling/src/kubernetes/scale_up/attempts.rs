@@ -51,11 +51,12 @@ pub(super) fn launch_for_pending(
     // Packing all priorities together is the cheapest. The order matters only if limits leave some pods without a node.
     let all_groups = search.by_priority.iter().flatten().cloned().collect();
     let mut best = search.run(sim, templates, alloc::vec![all_groups]);
-    if search.lost_race_for_limit(sim, templates, &best) {
+    if search.limit_went_to_other_pods(sim, templates, &best) {
         best = search.try_other_orders(sim, templates, best);
     }
     best = search.repair_spreads(sim, templates, best);
 
+    // If the pods need new machines, look for a better choice of them.
     if sim.new_machines.len() > search.start.new_machine_count {
         best = search.try_larger_machines(sim, templates, best);
         best = search.enforce_max_share(sim, templates, best);
@@ -152,7 +153,7 @@ impl LaunchSearch {
         templates: &mut TemplateNodes,
         current: Attempt,
     ) -> Attempt {
-        if !current.score.is_tight && !self.lost_race_for_limit(sim, templates, &current) {
+        if !current.score.is_tight && !self.limit_went_to_other_pods(sim, templates, &current) {
             return current;
         }
         let offering_sets = maximums::larger_offering_sets(sim, templates, &self.start);
@@ -317,7 +318,7 @@ impl LaunchSearch {
     }
 
     /// Whether an unplaced pod fits an offering whose last allowed machine went to other pods.
-    fn lost_race_for_limit(
+    fn limit_went_to_other_pods(
         &self,
         sim: &mut Simulation<'_>,
         templates: &mut TemplateNodes,
@@ -356,6 +357,7 @@ impl LaunchSearch {
         steps
     }
 
+    /// The specs of all pods to place.
     fn specs(&self) -> BTreeSet<SpecIx> {
         self.by_priority.iter().flatten().map(|group| group.spec).collect()
     }
@@ -376,6 +378,7 @@ impl LaunchSearch {
         // For each offering that had an empty machine, how many of its machines were used.
         let mut used_counts = BTreeMap::new();
         for _ in 0..SPREAD_ROUNDS {
+            // A new machine is empty if it has as much free as its template node.
             let mut used = Vec::new();
             let mut empty = Vec::new();
             for machine in &sim.new_machines[self.start.new_machine_count..] {

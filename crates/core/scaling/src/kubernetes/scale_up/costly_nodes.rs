@@ -30,7 +30,7 @@ pub(super) fn costlier_than_spares(
         price_of_spares = price_of_spares.saturating_add(cheapest.unwrap_or(0).saturating_mul(count));
     }
 
-    // Such a node only becomes empty and is removed if Ostler may both close nodes to new pods and scale down.
+    // A costly node becomes empty and is removed only if Ostler may both taint nodes and scale down.
     let mut machines = BTreeSet::new();
     if price_of_spares == 0 || !input.policy.close || !input.policy.scale_down {
         return machines;
@@ -44,7 +44,7 @@ pub(super) fn costlier_than_spares(
         let keep_reason = rules.keep_reason(index).or_else(|| rules.temporary_blocker(index));
         let is_kept_by_pods = matches!(keep_reason, Some(KeepReason::Blocked { .. }));
         let is_above_minimum =
-            machine.offering.is_some_and(|offering| counts.keep_reason_with_starting(offering).is_none());
+            machine.offering.is_some_and(|offering| counts.is_above_minimum_with_starting(offering));
 
         // A machine wastes its price minus what its pods would cost on the cheapest new nodes.
         if is_kept_by_pods

@@ -248,8 +248,7 @@ impl NodeChoice<'_> {
 /// Whether cancelling the drain would waste work: replacements were launched for it, or all of its pods were evicted.
 pub(super) fn is_worth_finishing(sim: &Simulation<'_>, index: MachineIx) -> bool {
     let machine = sim.machine(index);
-    // A machine no longer counts as being replaced once its pods only have to terminate, so that case needs its own
-    // test.
+    // Once its pods only have to terminate, a machine no longer counts as being replaced, so test that separately.
     let has_evicted_all_pods = machine.stage == Stage::Draining
         && machine.drain_cause != Some(RemovalCause::Idle)
         && sim.movable_pods(index).next().is_none();
@@ -258,6 +257,7 @@ pub(super) fn is_worth_finishing(sim: &Simulation<'_>, index: MachineIx) -> bool
 
 /// Whether the drain may be cancelled to make room for pods.
 fn can_cancel(sim: &Simulation<'_>, index: MachineIx) -> bool {
+    // A NotReady node has no room to offer.
     if sim.input.node(index).is_some_and(|node| !node.ready) {
         return false;
     }

@@ -61,15 +61,15 @@ pub(super) fn explain_offering(
     spec: SpecIx,
     offering: OfferingIx,
 ) -> (OfferingId, Unfit) {
-    let option = &sim.input.offerings[offering];
+    let offering_info = &sim.input.offerings[offering];
     let checkpoint = sim.cluster.checkpoint();
-    let node = sim.cluster.add_node(&option.template);
+    let node = sim.cluster.add_node(&offering_info.template);
 
     let reason = match sim.cluster.check_fit(spec, node) {
         Ok(()) => launch_blocker(sim, offering),
         // The node is large enough, and runs nothing but DaemonSet pods, so those must have taken the room.
         Err(Unfit::NoRoom { resource, asked, free }) => {
-            let allocatable = option.template.allocatable.get(&resource);
+            let allocatable = offering_info.template.allocatable.get(&resource);
             Unfit::TakenByDaemons {
                 daemons: list_daemon_sets(sim, node, &resource),
                 asked,
@@ -82,7 +82,7 @@ pub(super) fn explain_offering(
         Err(reason) => reason,
     };
     sim.cluster.revert(checkpoint);
-    (option.id.clone(), reason)
+    (offering_info.id.clone(), reason)
 }
 
 /// Names the DaemonSets that request a resource on a node, the largest request first. For example:

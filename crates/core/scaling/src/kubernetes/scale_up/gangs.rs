@@ -5,7 +5,7 @@
 
 use super::attempts::spreads_hold;
 use super::pending::PendingPods;
-use super::{Outcome, run_steps};
+use super::{AdvancedDrains, Outcome, run_steps};
 use crate::kubernetes::simulation::Simulation;
 use crate::kubernetes::types::{ScalingInput, UnplacedPods};
 use alloc::collections::BTreeMap;
@@ -33,12 +33,11 @@ struct Gangs<'a> {
     running: BTreeMap<GangId<'a>, u32>,
 }
 
-/// Runs scale-up without the PodGroups that cannot reach their minimum, and reports their pods as unplaced. With
-/// `finishes_drains`, drains that have already caused launches or evictions are never cancelled.
+/// Runs scale-up without the PodGroups that cannot reach their minimum, and reports their pods as unplaced.
 pub(super) fn run_with_complete_gangs<'a>(
     input: &'a ScalingInput<'a>,
     specs_for_headroom: &'a [PodSpec],
-    finishes_drains: bool,
+    advanced_drains: AdvancedDrains,
 ) -> Outcome<'a> {
     let cluster = input.cluster;
     let gangs = Gangs::new(cluster);
@@ -47,7 +46,7 @@ pub(super) fn run_with_complete_gangs<'a>(
     let mut exclusions = 0;
     loop {
         let mut outcome =
-            run_with_best_placements(input, specs_for_headroom, finishes_drains, &mut pending_pods);
+            run_with_best_placements(input, specs_for_headroom, advanced_drains, &mut pending_pods);
         let mut incomplete = gangs.find_incomplete(&outcome);
         if incomplete.is_empty() {
             outcome.result.unplaced.append(&mut excluded);
@@ -100,8 +99,8 @@ impl<'a> Gangs<'a> {
     }
 }
 
-/// Removes all pods of the `incomplete` PodGroups from `pending_pods`, and returns them. All pods of a PodGroup report
-/// the reasons of those that did not fit.
+/// Removes all pods of the `incomplete` PodGroups from `pending_pods`, and returns them as unplaced. The pods that did
+/// fit are reported with the reasons of those that did not.
 fn exclude_gangs(
     cluster: &Cluster,
     incomplete: &[&UnplacedPods],
@@ -137,11 +136,11 @@ fn exclude_gangs(
 fn run_with_best_placements<'a>(
     input: &'a ScalingInput<'a>,
     specs_for_headroom: &'a [PodSpec],
-    finishes_drains: bool,
+    advanced_drains: AdvancedDrains,
     pending_pods: &mut PendingPods,
 ) -> Outcome<'a> {
     pending_pods.reuse_spread_placements = true;
-    let mut reused = run_once(input, specs_for_headroom, finishes_drains, pending_pods);
+    let mut reused = run_once(input, specs_for_headroom, advanced_drains, pending_pods);
 
     let has_planned_placements = input.machines.iter().any(|machine| !machine.planned_placements.is_empty());
     let has_spread = reused
@@ -154,7 +153,7 @@ fn run_with_best_placements<'a>(
     }
 
     pending_pods.reuse_spread_placements = false;
-    let fresh = run_once(input, specs_for_headroom, finishes_drains, pending_pods);
+    let fresh = run_once(input, specs_for_headroom, advanced_drains, pending_pods);
     let avoids_launches =
         fresh.sim.new_machines.is_empty() && fresh.sim.placed.len() >= reused.sim.placed.len();
     // A new machine can add a domain, after which the previous placements exceed the maximum skew.
@@ -165,11 +164,11 @@ fn run_with_best_placements<'a>(
 fn run_once<'a>(
     input: &'a ScalingInput<'a>,
     specs_for_headroom: &'a [PodSpec],
-    finishes_drains: bool,
+    advanced_drains: AdvancedDrains,
     pending_pods: &PendingPods,
 ) -> Outcome<'a> {
     let mut sim = Simulation::new(input, specs_for_headroom);
-    sim.finishes_drains = finishes_drains;
+    sim.finishes_drains = advanced_drains == AdvancedDrains::Finish;
     let result = run_steps(&mut sim, pending_pods);
     Outcome { sim, result }
 }

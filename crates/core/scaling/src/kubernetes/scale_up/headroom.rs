@@ -141,8 +141,9 @@ fn collect_claims(
 
 /// The pool with this name, or the pool of the offering with this id. `None` if it is not configured.
 fn find_pool(sim: &Simulation<'_>, name: &PoolRef) -> Option<PoolIx> {
-    let offering = OfferingIx::find(&sim.input.offerings, |option| {
-        !option.removed_from_config && name.names_offering_or_pool(&option.id, &option.pool.name)
+    let offering = OfferingIx::find(&sim.input.offerings, |offering_info| {
+        !offering_info.removed_from_config
+            && name.names_offering_or_pool(&offering_info.id, &offering_info.pool.name)
     })?;
     Some(sim.pools.pool_of(offering))
 }
@@ -198,9 +199,9 @@ pub(super) fn candidate_nodes<'c>(
         .machines
         .iter()
         .any(|machine| machine.is_being_replaced() && machine.stage == Stage::Running);
-    let (last_resort, up) = existing_nodes::running(sim).into_iter().partition(|&node| {
+    let (last_resort, running) = existing_nodes::running(sim).into_iter().partition(|&node| {
         awaits_drain
             && matches!(sim.origin(node), NodeOrigin::Machine(machine) if sim.machine(machine).is_replacement())
     });
-    HeadroomNodes { up, last_resort, starting: existing_nodes::upcoming(sim), costlier_than_spares }
+    HeadroomNodes { running, last_resort, starting: existing_nodes::upcoming(sim), costlier_than_spares }
 }

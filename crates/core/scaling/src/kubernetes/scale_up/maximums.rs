@@ -57,8 +57,8 @@ pub(super) fn larger_offering_sets(
 ) -> Vec<BitSet> {
     let size = |offering: OfferingIx| node_size(templates, offering);
     let usable = sim.input.offering_indices().filter(|&offering| {
-        let option = &sim.input.offerings[offering];
-        !option.unavailable && !option.is_last_resort() && start.limits.remaining(offering) > 0
+        let offering_info = &sim.input.offerings[offering];
+        !offering_info.unavailable && !offering_info.is_last_resort() && start.limits.remaining(offering) > 0
     });
     let largest = usable.clone().map(size).max().unwrap_or(0);
     let smallest_added =

@@ -61,7 +61,7 @@ pub(super) struct ScaleUpResult {
     pub(super) unplaced: Vec<UnplacedPods>,
     /// Whether a running pod that will be evicted or preempted fits nowhere.
     pub(super) has_displaced_pods: bool,
-    /// Headroom that could not be provided, as in [`headroom::ReservedHeadroom::missing`].
+    /// Headroom that could not be provided, in the format of [`headroom::ReservedHeadroom::missing`].
     pub(super) missing_headroom: Vec<(usize, u32)>,
     /// The room that is reserved for headroom and for ProvisioningRequests.
     pub(super) reservations: Vec<Reservation>,
@@ -69,6 +69,15 @@ pub(super) struct ScaleUpResult {
     pub(super) costlier_than_spares: BTreeSet<MachineIx>,
     /// The status of each ProvisioningRequest of the cluster.
     pub(super) provisioning_statuses: Vec<ProvisioningStatus>,
+}
+
+/// What a run does with a drain that has already caused launches or evictions, if pods need the node's room.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum AdvancedDrains {
+    /// The drain is cancelled like any other.
+    MayCancel,
+    /// The drain continues, and machines are launched for the pods.
+    Finish,
 }
 
 /// One complete run of the algorithm.
@@ -107,12 +116,12 @@ pub(super) fn run<'a>(
     input: &'a ScalingInput<'a>,
     specs_for_headroom: &'a [PodSpec],
 ) -> (Simulation<'a>, ScaleUpResult) {
-    let mut best = gangs::run_with_complete_gangs(input, specs_for_headroom, false);
+    let mut best = gangs::run_with_complete_gangs(input, specs_for_headroom, AdvancedDrains::MayCancel);
 
     // Pods that need room normally cancel a drain. But if that drain has already caused launches or evictions, it may
     // be cheaper to finish it and to launch machines for those pods.
     if best.result.cancelled_drains.iter().any(|&machine| draining::is_worth_finishing(&best.sim, machine)) {
-        let finishing = gangs::run_with_complete_gangs(input, specs_for_headroom, true);
+        let finishing = gangs::run_with_complete_gangs(input, specs_for_headroom, AdvancedDrains::Finish);
         if finishing.rank() < best.rank() {
             best = finishing;
         }
@@ -129,11 +138,13 @@ fn run_steps(sim: &mut Simulation<'_>, pending_pods: &PendingPods) -> ScaleUpRes
     // Running pods get room before pending ones. Those that get none join the queue.
     let mut drains = Drains::simulate(sim, &mut queue, &mut planned);
 
+    // The machines for minimums are launched in any case, so pending pods may use their room.
     let mut templates = TemplateNodes::new(sim);
     new_nodes::add_for_minimums(sim);
     planned.claim(sim, &mut queue.all_groups());
 
-    // Both lists have one entry for each priority, the highest first.
+    // Use the running nodes, one priority at a time, and set the remaining pods aside. Both lists have one entry for
+    // each priority, the highest first.
     let mut need_new_nodes: Vec<Vec<PendingGroup>> = Vec::new();
     let mut too_young: Vec<Vec<PendingGroup>> = Vec::new();
     while let Some(mut groups) = queue.pop_highest_priority() {
@@ -155,6 +166,7 @@ fn run_steps(sim: &mut Simulation<'_>, pending_pods: &PendingPods) -> ScaleUpRes
         too_young.push(young);
     }
 
+    // The pods of all priorities are packed onto starting and new nodes together, which is the cheapest.
     let mut unplaceable =
         attempts::launch_for_pending(sim, &mut templates, &need_new_nodes, LaunchCause::Demand);
     // A new machine in one zone may allow pods with a topology spread constraint onto a draining machine in another.

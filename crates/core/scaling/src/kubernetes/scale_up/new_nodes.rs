@@ -16,11 +16,11 @@ use ostler_model::{LaunchCause, Millis, OfferingIx};
 
 /// Adds machines until each available offering has its minimum, as far as the limits allow.
 pub(super) fn add_for_minimums(sim: &mut Simulation<'_>) {
-    for (offering, option) in OfferingIx::enumerate(&sim.input.offerings) {
-        if option.unavailable {
+    for (offering, offering_info) in OfferingIx::enumerate(&sim.input.offerings) {
+        if offering_info.unavailable {
             continue;
         }
-        let missing = u64::from(option.min).saturating_sub(sim.machine_count(offering));
+        let missing = u64::from(offering_info.min).saturating_sub(sim.machine_count(offering));
         for _ in 0..missing.min(sim.limits.remaining(offering)) {
             sim.add_machine(offering, LaunchCause::Min);
         }
@@ -41,7 +41,8 @@ pub(in crate::kubernetes) fn add_for_pods(
     let tuning = &sim.input.tuning;
     // In a growing cluster, pods that arrive a few at a time should not each get the smallest machine.
     let is_growing = cause == LaunchCause::Demand && sim.input.is_growing && tuning.expects_growth;
-    // The mix ignores constraints between pods. The search in `constrained` respects them, but ignores future pods.
+    // The mix ignores constraints between pods, so pods that have any are left to the search in `constrained`, although
+    // that search ignores future pods.
     let has_constraints =
         groups.iter().any(|group| group.unplaced_count() > 0 && !sim.has_simple_constraints(group.spec));
     // A few pods in a stable cluster predict nothing about later pods, so they get the cheapest machines that hold
@@ -166,14 +167,14 @@ pub(in crate::kubernetes) fn machine_types(
     templates: &TemplateNodes,
 ) -> Vec<MachineType> {
     let mut types = Vec::with_capacity(sim.input.offerings.len());
-    for (offering, option) in OfferingIx::enumerate(&sim.input.offerings) {
-        let is_blocked = option.unavailable || sim.limits.reached_weighted_limit(offering).is_some();
+    for (offering, offering_info) in OfferingIx::enumerate(&sim.input.offerings) {
+        let is_blocked = offering_info.unavailable || sim.limits.reached_weighted_limit(offering).is_some();
         types.push(MachineType {
             capacity: templates.free[offering].clone(),
-            price: option.price.0,
+            price: offering_info.price.0,
             max_new: if is_blocked { 0 } else { sim.limits.remaining_in_offering(offering) },
-            priority: option.pool.priority,
-            is_last_resort: option.is_last_resort(),
+            priority: offering_info.pool.priority,
+            is_last_resort: offering_info.is_last_resort(),
             existing: sim.machine_count(offering),
         });
     }

@@ -68,13 +68,13 @@ impl UnclaimedPlacements {
         sim: &mut Simulation<'_>,
         groups: &mut [impl BorrowMut<PendingGroup>],
     ) -> bool {
-        // The terms of `PodSpec::one_way_anti_affinity` depend on the order in which pods are placed, and that order is not recorded.
-        // So those terms are checked only once, before any of these pods is placed.
+        // The terms of `PodSpec::one_way_anti_affinity` depend on the order in which pods are placed, and that order is
+        // not recorded. So those terms are checked only once, before any of these pods is placed.
         for group in groups.iter().map(Borrow::<PendingGroup>::borrow) {
             if sim.cluster.spec(group.spec).is_some_and(|spec| !spec.one_way_anti_affinity.is_empty())
                 && let Some(rooms) = self.by_spec_hash.get_mut(&spec_hash(sim, group.spec))
             {
-                rooms.retain(|room| sim.cluster.satisfies_avoids(group.spec, room.node));
+                rooms.retain(|room| sim.cluster.satisfies_one_way_anti_affinity(group.spec, room.node));
             }
         }
         if self.by_spec_hash.is_empty() {
@@ -105,7 +105,7 @@ impl UnclaimedPlacements {
         for room in rooms.iter_mut() {
             if group.unplaced_count() > 0
                 && sim.is_in_pool(sim.offering_of(room.node), group.required_pool)
-                && sim.cluster.fits_ignoring_avoids(group.spec, room.node)
+                && sim.cluster.fits_ignoring_one_way_anti_affinity(group.spec, room.node)
             {
                 group.place_on(sim, room.node, 1);
                 room.count = room.count.saturating_sub(1);
@@ -160,8 +160,8 @@ pub(in crate::kubernetes) fn for_next_plan(sim: &Simulation<'_>) -> Vec<(Planned
     placements
 }
 
-/// A running node loses its planned placements when it gets its first workload pod, because the scheduler has taken
-/// over.
+/// Whether the machine's planned placements still apply. A running node loses them when it gets its first workload
+/// pod, because the scheduler has then begun to fill the node in its own way.
 fn keeps_planned_placements(sim: &Simulation<'_>, machine: MachineIx) -> bool {
     sim.machine(machine).stage.is_starting() || sim.workload_pods(machine).next().is_none()
 }

@@ -102,19 +102,19 @@ fn max_pods(sim: &mut Simulation<'_>, templates: &mut TemplateNodes, spec: SpecI
 
     // Count the nodes that could still be added.
     let mut total = 0_i64;
-    for (offering, option) in OfferingIx::enumerate(&input.offerings) {
+    for (offering, offering_info) in OfferingIx::enumerate(&input.offerings) {
         if !matching.contains(offering) {
             continue;
         }
-        let has_unknown_size = option.template.allocatable.get("cpu").is_zero();
-        if option.max > 0 && has_unknown_size {
+        let has_unknown_size = offering_info.template.allocatable.get("cpu").is_zero();
+        if offering_info.max > 0 && has_unknown_size {
             return None;
         }
         let existing = input
             .machines
             .iter()
             .filter(|machine| machine.offering == Some(offering) && machine.node.is_some());
-        let additional = (i64::from(option.max) - existing.count() as i64).max(0);
+        let additional = (i64::from(offering_info.max) - existing.count() as i64).max(0);
         total = total
             .saturating_add(pods_per_node(request, &templates.free[offering]).saturating_mul(additional));
     }

@@ -19,15 +19,15 @@ pub(super) fn find_smallest(sim: &mut Simulation<'_>, spec_ix: SpecIx) -> Option
     }
 
     let mut best: Option<(i128, Remedy)> = None;
-    for (offering, option) in OfferingIx::enumerate(&input.offerings) {
-        if option.removed_from_config {
+    for (offering, offering_info) in OfferingIx::enumerate(&input.offerings) {
+        if offering_info.removed_from_config {
             continue;
         }
         let obstacles = list_obstacles(sim, spec_ix, offering);
         let total: Option<i128> = obstacles.iter().map(|obstacle| effort_to_remove(obstacle, spec)).sum();
         let Some(effort) = total else { continue };
         if !obstacles.is_empty() && best.as_ref().is_none_or(|(lowest, _)| effort < *lowest) {
-            best = Some((effort, Remedy { offering: option.id.clone(), obstacles }));
+            best = Some((effort, Remedy { offering: offering_info.id.clone(), obstacles }));
         }
     }
     best.map(|(_, remedy)| remedy)
@@ -35,14 +35,14 @@ pub(super) fn find_smallest(sim: &mut Simulation<'_>, spec_ix: SpecIx) -> Option
 
 /// Everything that keeps the pod off a new node of the offering, and everything that prevents its launch.
 fn list_obstacles(sim: &mut Simulation<'_>, spec: SpecIx, offering: OfferingIx) -> Vec<Unfit> {
-    let option = &sim.input.offerings[offering];
+    let offering_info = &sim.input.offerings[offering];
     let checkpoint = sim.cluster.checkpoint();
-    let node = sim.cluster.add_node(&option.template);
+    let node = sim.cluster.add_node(&offering_info.template);
     let mut obstacles = sim.cluster.obstacles(spec, node);
     sim.cluster.revert(checkpoint);
 
     obstacles.extend(sim.limits.blocking_limits(offering));
-    if option.unavailable {
+    if offering_info.unavailable {
         obstacles.push(Unfit::BackingOff);
     }
     obstacles

@@ -43,8 +43,8 @@ impl TemplateNodes {
         let mut topology_classes = Vec::with_capacity(input.offerings.len());
         let mut first_with_signature = BTreeMap::new();
         let mut offerings_by_class: BTreeMap<u32, Vec<OfferingIx>> = BTreeMap::new();
-        for (offering, option) in OfferingIx::enumerate(&input.offerings) {
-            let node = sim.cluster.add_node(&option.template);
+        for (offering, offering_info) in OfferingIx::enumerate(&input.offerings) {
+            let node = sim.cluster.add_node(&offering_info.template);
             free.push(sim.cluster.free(node).to_vec());
             topology_classes
                 .push(*first_with_signature.entry(sim.cluster.topology_signature(node)).or_insert(offering));

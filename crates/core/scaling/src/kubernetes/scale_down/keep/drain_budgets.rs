@@ -203,9 +203,9 @@ impl<'a> DrainBudgets<'a> {
 }
 
 impl<'a> ActiveBudget<'a> {
+    /// Computes how many more drains the budget allows in each domain.
     fn new(sim: &Simulation<'a>, config: &'a DrainBudget) -> Self {
-        // A budget without a period counts the drains in progress. It ignores empty nodes unless it covers their
-        // drains.
+        // A budget without a period counts the drains in progress, but those of empty nodes only if it covers them.
         let mut domains: BTreeMap<Domain<'a>, NodeCounts> = BTreeMap::new();
         for machine in counted_machines(sim, config) {
             let counts = domains.entry(domain_of(sim, config, machine)).or_default();
@@ -240,7 +240,7 @@ impl<'a> ActiveBudget<'a> {
     }
 }
 
-/// The managed machines that are up or draining, and that the budget's labels select.
+/// The managed machines that are running or draining, and that the budget's labels select.
 fn counted_machines(sim: &Simulation<'_>, config: &DrainBudget) -> impl Iterator<Item = MachineIx> {
     sim.input.machine_indices().filter(move |&machine| {
         let info = sim.machine(machine);
@@ -255,6 +255,7 @@ fn selects_machine(sim: &Simulation<'_>, config: &DrainBudget, machine: MachineI
     config.labels.is_empty() || sim.input.node(machine).is_some_and(|node| config.selects(&node.labels))
 }
 
+/// The machine's value of the label by which the budget counts nodes separately.
 fn domain_of<'a>(sim: &Simulation<'a>, config: &DrainBudget, machine: MachineIx) -> Domain<'a> {
     let label = config.per.as_ref()?;
     sim.input.node(machine)?.labels.get(label)

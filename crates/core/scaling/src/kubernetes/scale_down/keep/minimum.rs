@@ -6,7 +6,7 @@
 use crate::decision::Unfit;
 use crate::fleet::Stage;
 use crate::kubernetes::simulation::Simulation;
-use crate::kubernetes::types::{KeepReason, UnplacedPods};
+use crate::kubernetes::types::UnplacedPods;
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 use ostler_model::{OfferingIx, PoolIx};
@@ -33,7 +33,8 @@ impl MachineCounts {
                 continue;
             };
 
-            // While too many nodes are NotReady, none counts as lost, but none may justify removing a ready one either.
+            // While too many nodes are NotReady, none is given up as lost. But they must not justify removing a ready
+            // node either.
             let is_unready = sim.input.node(machine).is_some_and(|node| !node.ready);
             running[offering] +=
                 u64::from(info.stage == Stage::Running && !(sim.too_many_unready && is_unready));
@@ -41,18 +42,19 @@ impl MachineCounts {
                 u64::from(info.stage == Stage::Running || info.stage.is_starting());
         }
 
+        // A pool's minimum applies to the sum of its offerings.
         let mut pools = alloc::vec![None; offerings.len()];
         let mut surplus_by_pool = BTreeMap::new();
-        for (offering, option) in OfferingIx::enumerate(offerings) {
-            if option.pool.min > 0 {
+        for (offering, offering_info) in OfferingIx::enumerate(offerings) {
+            if offering_info.pool.min > 0 {
                 let pool = sim.pools.pool_of(offering);
                 pools[offering] = Some(pool);
-                *surplus_by_pool.entry(pool).or_insert(-i64::from(option.pool.min)) +=
+                *surplus_by_pool.entry(pool).or_insert(-i64::from(offering_info.pool.min)) +=
                     running[offering] as i64;
             }
         }
 
-        let minimums = offerings.iter().map(|option| option.min.into()).collect();
+        let minimums = offerings.iter().map(|offering_info| offering_info.min.into()).collect();
         Self { running, running_or_starting, minimums, pools, surplus_by_pool }
     }
 
@@ -75,17 +77,17 @@ impl MachineCounts {
             .collect();
 
         let mut pools_to_relax = BTreeSet::new();
-        for (offering, option) in OfferingIx::enumerate(&sim.input.offerings) {
-            if !blocked_by_maximum.contains(&option.id) {
+        for (offering, offering_info) in OfferingIx::enumerate(&sim.input.offerings) {
+            if !blocked_by_maximum.contains(&offering_info.id) {
                 continue;
             }
 
             // Removing a machine helps only if nothing else prevents the launch.
-            let is_launchable = !option.unavailable
-                && option.max > 0
+            let is_launchable = !offering_info.unavailable
+                && offering_info.max > 0
                 && sim.limits.reached_weighted_limit(offering).is_none();
             if is_launchable
-                && option.pool.has_fixed_size()
+                && offering_info.pool.has_fixed_size()
                 && let Some(pool) = self.pools[offering]
             {
                 pools_to_relax.insert(pool);
@@ -102,13 +104,9 @@ impl MachineCounts {
         self.running[offering] <= self.minimums[offering] || pool_is_at_minimum
     }
 
-    /// Returns [`KeepReason::AtMinimum`] if the offering has no machine beyond its own minimum, counting starting ones
-    /// too.
-    pub(in crate::kubernetes) fn keep_reason_with_starting(
-        &self,
-        offering: OfferingIx,
-    ) -> Option<KeepReason> {
-        (self.running_or_starting[offering] <= self.minimums[offering]).then_some(KeepReason::AtMinimum)
+    /// Whether the offering has more running and starting machines than its own minimum. Its pool's is not checked.
+    pub(in crate::kubernetes) fn is_above_minimum_with_starting(&self, offering: OfferingIx) -> bool {
+        self.running_or_starting[offering] > self.minimums[offering]
     }
 
     /// Records the removal of a running machine.

@@ -12,8 +12,7 @@ use alloc::vec::Vec;
 use ostler_model::SpecIx;
 use ostler_model::kube::Pod;
 
-/// How many specs of pending pods are checked against each machine. With more of them pending, there is little to
-/// remove.
+/// How many specs of pending pods are checked against each machine. A cluster with more has little to scale down.
 const SPECS_MAX: usize = 100;
 
 /// The machines on which scale-up has placed a pending pod that is still within its hold time. `placed` lists pod

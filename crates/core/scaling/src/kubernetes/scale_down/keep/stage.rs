@@ -1,5 +1,5 @@
-//! The keep rule for a machine's lifecycle stage. Only a machine that is up and has a known node can be drained, not
-//! one that is starting, draining or terminating.
+//! The keep rule for a machine's lifecycle stage. Only a running machine with a known node can be drained, not one that
+//! is starting, draining or terminating.
 
 use super::RuleContext;
 use crate::fleet::{MachineIx, Stage};

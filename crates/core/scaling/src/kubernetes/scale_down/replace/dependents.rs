@@ -107,6 +107,7 @@ impl ReplacementSearch<'_, '_> {
             }
         }
 
+        // Simulate each change, and count the pending pods that fit afterwards.
         let mut ranked = Vec::new();
         for replacement in replacements {
             let schedulable =

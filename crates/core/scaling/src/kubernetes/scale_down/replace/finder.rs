@@ -41,6 +41,7 @@ pub(super) struct SearchOptions {
     /// Use only one offering. Machines of several types may hold the pods only if each pod lands on the right one,
     /// which the scheduler does not guarantee.
     pub(super) single_offering: bool,
+    /// Which sizes of the offerings that suit the pods may be used.
     pub(super) sizes: NodeSizes,
     /// Assume that the old nodes are deleted, and so are no longer domains of topology spread constraints.
     pub(super) remove_old_nodes: bool,
@@ -128,11 +129,13 @@ impl Finder<'_> {
         // The bin packing must not count the old machines as remaining. With `drain_first`, it gets their room under
         // the limits.
         let first_new = sim.new_machines.len();
-        let accepted_pods: Vec<MachineIx> =
+        let previously_accepting: Vec<MachineIx> =
             old.iter().copied().filter(|&machine| sim.accepts_pods[machine]).collect();
         for &machine in old {
             sim.accepts_pods[machine] = false;
-            sim.limits.release(sim.machine(machine).offering, options.drain_first.into());
+            if options.drain_first {
+                sim.limits.release(sim.machine(machine).offering, 1);
+            }
         }
 
         let is_placed =
@@ -140,8 +143,9 @@ impl Finder<'_> {
         let new_machines = sim.count_new_machines_from(first_new);
         inspect(sim, self.templates);
 
+        // Undoing the trial restores the limits too, but not which machines accept pods.
         self.drains.undo(sim, trial);
-        for machine in accepted_pods {
+        for machine in previously_accepting {
             sim.accepts_pods[machine] = true;
         }
 
@@ -196,6 +200,7 @@ impl Finder<'_> {
         let price = |offering: OfferingIx| offerings[offering].price.0;
         let planned = &replacement.change.add;
 
+        // The extra machine must be able to take the pod, in the old machine's zone and within the limits.
         let old_topology = self.templates.topology_class[sim.machine(old).offering?];
         let mix_offerings =
             self.templates.mix(sim, spec).map(|mix| mix.offerings_for(replacement.options.sizes).clone());
@@ -210,6 +215,7 @@ impl Finder<'_> {
                 && sim.limits.allows(planned.iter().copied().chain([(offering, 1)]))
         };
 
+        // The price serves as the measure of a machine's size.
         let highest_planned_price = planned.iter().map(|&(offering, _)| price(offering)).max().unwrap_or(0);
         let ideal_price = highest_planned_price.min(peak_node_price.unwrap_or(u64::MAX)).min(budget.0 / 2);
 
@@ -311,18 +317,26 @@ impl Finder<'_> {
             groups.iter().map(|group| (sim.cluster.request(group.spec), u128::from(group.unplaced_count())));
         let load = Load::from_requests(requests.clone());
 
-        let rate = |offering: OfferingIx| {
-            let option = &sim.input.offerings[offering];
+        let mut cheapest = None;
+        for offering in sim.input.offering_indices() {
+            let offering_info = &sim.input.offerings[offering];
             let free = &self.templates.free[offering];
             let machine_count = load.whole_nodes(free);
             let fits = |request: &[i64]| request.iter().zip(free).all(|(amount, free)| amount <= free);
             let is_suitable = machine_count <= sim.limits.remaining(offering).into()
-                && !(option.is_last_resort() || option.unavailable)
+                && !(offering_info.is_last_resort() || offering_info.unavailable)
                 && preferred.iter().all(|offerings| offerings.contains(offering))
                 && requests.clone().all(|(request, _)| fits(request));
-            is_suitable.then(|| (machine_count * u128::from(option.price.0), machine_count, offering))
-        };
-        let (.., offering) = sim.input.offering_indices().filter_map(rate).min()?;
-        Some(offering)
+            if !is_suitable {
+                continue;
+            }
+
+            let total_price = machine_count * u128::from(offering_info.price.0);
+            let rank = (total_price, machine_count, offering);
+            if cheapest.is_none_or(|lowest| rank < lowest) {
+                cheapest = Some(rank);
+            }
+        }
+        cheapest.map(|(.., offering)| offering)
     }
 }

@@ -141,7 +141,7 @@ impl ReplacementSearch<'_, '_> {
         Proposal::Replace { change: replacement.change, quote_input }
     }
 
-    /// Why the replacement of a machine cannot be launched yet.
+    /// Why the replacement of a machine cannot be launched yet. `None` if it can be launched now.
     fn reason_to_delay_launch(&mut self, machine: MachineIx, cause: RemovalCause) -> Option<KeepReason> {
         // The new machine would be idle while a pod blocks the drain. But if Jobs keep arriving on a tainted node, only
         // a new node can empty it. On a node that stays untainted, arriving Jobs prove nothing.
@@ -287,8 +287,8 @@ fn has_all_replicas_of_an_app(sim: &Simulation<'_>, machine: MachineIx) -> bool 
     false
 }
 
-/// Whether the machine runs Jobs, and all of them were created after it became unneeded and was tainted. Then they fit
-/// on no other node, and more will arrive until there is one.
+/// Whether the machine runs Jobs, and all of them were created after it became unneeded and was tainted. The scheduler
+/// would have avoided the taint if they fit on another node, so more will arrive until there is such a node.
 fn keeps_receiving_jobs(sim: &Simulation<'_>, machine: MachineIx) -> bool {
     let input = sim.input;
     let Some(unneeded_since) = sim.machine(machine).unneeded_since else { return false };

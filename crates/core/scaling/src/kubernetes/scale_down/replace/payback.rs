@@ -28,7 +28,7 @@ impl ReplacementSearch<'_, '_> {
         let input = self.sim.input;
         let Some(overspend) = self.candidates.machines[machine].overspend else { return false };
         overspend.has_reached(percent, input.now)
-            && input.now.since(overspend.since) >= input.unneeded_time(machine, false)
+            && input.now.since(overspend.since) >= input.unneeded_time_with_pods(machine)
     }
 
     /// Whether the machines have overspent as a set: one of them fully, and those that have nearly overspent make up at

@@ -38,6 +38,7 @@ impl ReplacementSearch<'_, '_> {
         let wasteful: Vec<MachineIx> =
             machines.iter().copied().filter(|&machine| self.is_wasteful(machine)).collect();
 
+        // Choose the set of machines from quick estimates, and find those whose wait is over.
         let estimate = self
             .replace_skew_limiting_machines(&wasteful, &machines)
             .or_else(|| self.replace_wasteful_machines(&wasteful, &machines, proposals))?;
@@ -146,7 +147,10 @@ impl ReplacementSearch<'_, '_> {
 
     /// Whether the machine's pods could run for at least `min_saving` less than its price, or their cost is unknown.
     fn is_wasteful(&self, machine: MachineIx) -> bool {
-        let max_efficiency = u64::from(100 - self.min_saving_percent(false)) * 1_000;
+        // The efficiency is in thousandths of a percent.
+        let have_overspent = false;
+        let max_efficiency = u64::from(100 - self.min_saving_percent(have_overspent)) * 1_000;
+
         // The cost of pods is unknown while their pools are full, although `drain_first` can make room there.
         self.candidates.machines[machine].efficiency <= max_efficiency
             || self.candidates.pod_costs.total_on_machine(self.sim, machine).is_none()
@@ -262,6 +266,7 @@ impl ReplacementSearch<'_, '_> {
             (Reverse(replacement.change.saving(self.sim)), replacement.change.remove.len())
         });
 
+        // Extra machines reduce a saving, so a later replacement can still beat an earlier one.
         let mut best: Option<Replacement> = None;
         for replacement in replacements.into_iter().take(FINALISTS_MAX) {
             let saving_to_beat = best.as_ref().map(|best| best.change.saving(self.sim));

@@ -1,5 +1,5 @@
-//! Precomputes what all drafts of one search share: the pending pods as [`App`]s, and the launchable offerings as
-//! [`Site`]s.
+//! Precomputes the input of the search for new nodes, which all of its [drafts](super::draft) share: the pending pods
+//! as [`App`]s, and the launchable offerings as [`Site`]s.
 //!
 //! For each app, this finds the offerings and existing nodes that could run it, the apps that it has an affinity to,
 //! and the number of domains that its topology spread constraints could have.
@@ -64,6 +64,19 @@ pub(super) struct Demand {
     pub(super) costs: Vec<u64>,
     /// For each offering, the free resources of a new node.
     pub(super) free: Vec<Vec<i64>>,
+}
+
+/// The sort key for apps. The app with the smallest key is placed first, and fields compare from top to bottom.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct PlacementOrder<'s> {
+    priority: Reverse<i32>,
+    is_spread_over_hosts: Reverse<bool>,
+    usable_sites: usize,
+    is_simple: bool,
+    usable_offerings: u32,
+    request: Reverse<&'s [i64]>,
+    /// Breaks ties, so that the order of the input does not matter.
+    spec_rank: u32,
 }
 
 impl Tier {
@@ -161,8 +174,8 @@ impl Demand {
 
         // Adding a node is slow, so each offering's node is added once for all apps.
         let checkpoint = sim.cluster.checkpoint();
-        for (offering, option) in OfferingIx::enumerate(&sim.input.offerings) {
-            let node = sim.cluster.add_node(&option.template);
+        for (offering, offering_info) in OfferingIx::enumerate(&sim.input.offerings) {
+            let node = sim.cluster.add_node(&offering_info.template);
             for (app, passing) in &mut uncached {
                 if sim.cluster.fits_ignoring_topology(app.spec, node) {
                     passing.insert(offering);
@@ -213,9 +226,9 @@ impl Demand {
 
             // Add one node for each usable site, and let the simulated cluster count the domains.
             for offering in sites.iter().filter_map(|site| site.cheapest_for(app)) {
-                let option = &sim.input.offerings[offering];
-                if !option.is_last_resort() {
-                    sim.cluster.add_node(&option.template);
+                let offering_info = &sim.input.offerings[offering];
+                if !offering_info.is_last_resort() {
+                    sim.cluster.add_node(&offering_info.template);
                 }
             }
             for (constraint, domains) in spec.spread.iter().zip(sim.cluster.domains_with_nodes(app.spec)) {
@@ -233,15 +246,15 @@ impl Demand {
         order.sort_by_cached_key(|&index| {
             let app = &self.apps[index];
             let usable_sites = self.sites.iter().filter_map(|site| site.cheapest_for(app)).count();
-            (
-                Reverse(sim.cluster.priority(app.spec)),
-                Reverse(app.is_spread_over_hosts()),
+            PlacementOrder {
+                priority: Reverse(sim.cluster.priority(app.spec)),
+                is_spread_over_hosts: Reverse(app.is_spread_over_hosts()),
                 usable_sites,
-                app.is_simple,
-                app.offerings.len(),
-                Reverse(sim.cluster.request(app.spec)),
-                sim.spec_rank[app.spec],
-            )
+                is_simple: app.is_simple,
+                usable_offerings: app.offerings.len(),
+                request: Reverse(sim.cluster.request(app.spec)),
+                spec_rank: sim.spec_rank[app.spec],
+            }
         });
         order
     }

@@ -58,6 +58,7 @@ struct NodeChange {
     previous: Option<DraftNode>,
 }
 
+/// The new nodes and the pod placements so far. Apps are identified by their index in [`Demand::apps`].
 pub(super) struct Draft<'d> {
     demand: &'d Demand,
     pub(super) nodes: Vec<DraftNode>,

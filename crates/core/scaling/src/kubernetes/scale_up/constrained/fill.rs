@@ -1,4 +1,5 @@
-//! Greedily places all pods in one [`Draft`]. Each pod takes the first of these that works:
+//! Greedily places all pods in one [`Draft`], which is a set of new nodes whose instance types are not final. An *app*
+//! is a group of pods with the same spec. Each pod takes the first of these that works:
 //!
 //! 1. free room on an existing node, or on a node of the draft;
 //! 2. a node of the draft that grows to a larger offering, within the cost cap;
@@ -8,10 +9,10 @@
 //! A pod that is the target of a required affinity is placed together with its share of the dependent pods. If those do
 //! not fit near it, the search backtracks and tries other nodes for the target.
 
-use super::demand::{App, Demand};
+use super::demand::{App, Demand, Tier};
 use super::draft::{Destination, Draft, NodePlan};
 use crate::kubernetes::scale_up::existing_nodes::{awaits_first_affinity_match, how_many_fit};
-use crate::kubernetes::scheduler::cluster::NodeIx;
+use crate::kubernetes::scheduler::cluster::{NodeIx, PreferencePenalty};
 use crate::kubernetes::scheduler::fit::AssumedDomains;
 use crate::kubernetes::simulation::Simulation;
 use alloc::vec::Vec;
@@ -90,6 +91,18 @@ struct Growth {
 struct NewNode {
     offering: OfferingIx,
     destination: Destination,
+}
+
+/// The sort key for new nodes. The node with the smallest key is tried first, and fields compare from top to bottom.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct NewNodeRank {
+    lacks_preferred_offering: bool,
+    tier: Tier,
+    cost_per_pod: u128,
+    preference_penalty: PreferencePenalty,
+    /// Among equally good sites, such as zones, the one with the fewest nodes wins.
+    nodes_in_site: u64,
+    offering: OfferingIx,
 }
 
 impl<'f, 'a> Filler<'f, 'a> {
@@ -228,7 +241,8 @@ impl<'f, 'a> Filler<'f, 'a> {
             }
         }
 
-        for new_node in self.new_node_options(app, false) {
+        let use_preferred = false;
+        for new_node in self.new_node_options(app, use_preferred) {
             if self.fits_on_new(app, new_node.offering) {
                 destinations.push(new_node.destination);
             }
@@ -256,6 +270,7 @@ impl<'f, 'a> Filler<'f, 'a> {
             }
         }
 
+        // No new node can take the pod, so let a node of the draft grow beyond the cost cap.
         self.find_drafted(app, &mut Cursor::default(), u64::MAX)
     }
 
@@ -292,6 +307,7 @@ impl<'f, 'a> Filler<'f, 'a> {
                 return Some(growth.destination);
             }
 
+            // The node with the lowest rank grows: either the most expensive, or the one whose cost rises the least.
             let rank = if self.options.grows_largest_node { u64::MAX - cost } else { growth.cost - cost };
             if best.is_none_or(|(best_rank, _)| rank < best_rank) {
                 best = Some((rank, growth.destination));
@@ -351,9 +367,14 @@ impl<'f, 'a> Filler<'f, 'a> {
             }
 
             let template = &self.sim.input.offerings[offering].template;
-            let penalty = self.sim.cluster.preference_penalty(&[(app.spec, 1)], template);
-            let existing_nodes = self.draft.nodes_per_site[site_index];
-            let rank = (!preferred_only, site.tier, lowest_cost_per_pod, penalty, existing_nodes, offering);
+            let rank = NewNodeRank {
+                lacks_preferred_offering: !preferred_only,
+                tier: site.tier,
+                cost_per_pod: lowest_cost_per_pod,
+                preference_penalty: self.sim.cluster.preference_penalty(&[(app.spec, 1)], template),
+                nodes_in_site: self.draft.nodes_per_site[site_index],
+                offering,
+            };
             let destination = Destination::New { site: site_index, size, preferred_only };
             ranked.push((rank, NewNode { offering, destination }));
         }

@@ -136,10 +136,12 @@ struct FinalistRank {
 impl Search<'_, '_> {
     /// Fills drafts with as many different options as the work limit allows. Returns at least one candidate.
     fn find_candidates(&mut self, initial_options: DraftOptions) -> Vec<Candidate> {
+        // First find options with which as many pods as possible are placed.
         let first = self.fill_until_accepted(initial_options);
         let first = self.retry_unplaced_apps(first);
         let variants = self.option_variants(&first);
 
+        // Then vary those options, and try smaller nodes with each variant.
         let mut candidates = Vec::new();
         self.try_lower_caps(first, &mut candidates);
         for options in variants {
@@ -215,6 +217,7 @@ impl Search<'_, '_> {
 
     /// Chooses the candidate that costs the least after the scheduler has placed the pods in its own way.
     fn choose(&mut self, mut candidates: Vec<Candidate>) -> Candidate {
+        // The finalists are the cheapest candidates among those that place the most pods on the best tier.
         candidates.sort_by(|a, b| (&a.score, &a.offerings).cmp(&(&b.score, &b.offerings)));
         candidates.dedup_by(|a, b| a.score == b.score);
         let cheapest = &candidates[0].score;

@@ -75,7 +75,7 @@ impl<'a> SimulatedCluster<'a> {
             // The anti-affinity of another pod constrains this pod too.
             let has_affinity = info.affinity.is_some()
                 || !info.anti_affinity.is_empty()
-                || !info.avoids.is_empty()
+                || !info.one_way_anti_affinity.is_empty()
                 || !info.matched_anti_affinities.is_empty();
             let depends_on_other_pods = (checks_ports && !info.ports.is_empty())
                 || (checks_spread && !info.spread.is_empty())

@@ -19,6 +19,7 @@ pub use mutations::ClusterCheckpoint;
 
 pub(in crate::kubernetes) use columns::{PODS_COLUMN, column_unit};
 pub(in crate::kubernetes) use node::{LabelsOnly, Node};
+pub(in crate::kubernetes) use preferences::{PreferenceLoss, PreferencePenalty};
 pub(in crate::kubernetes) use spec_info::{SpecInfo, SpreadUse};
 pub(in crate::kubernetes) use topology::NO_DOMAIN;
 
@@ -162,7 +163,8 @@ impl<'a> SimulatedCluster<'a> {
         self.spec(spec).is_some_and(|spec| !spec.spread.is_empty())
     }
 
-    /// The spec of each pod on a node, and whether the pod is terminating. The order has no meaning.
+    /// The spec of each pod on a node, and whether the pod is terminating. Pods are listed in the order in which they
+    /// were placed, except that [`Self::unplace`] moves the last one into the gap.
     pub fn pods_on(&self, node: NodeIx) -> impl Iterator<Item = (SpecIx, bool)> + '_ {
         let pods = self.nodes.get(node.index()).map_or(&[][..], |node| &node.pods[..]);
         pods.iter().map(|pod| (pod.spec, pod.terminating))

@@ -16,6 +16,15 @@ pub(crate) struct PreferencePenalty {
     replicas_in_domain: u64,
 }
 
+/// What the pods on a node would lose if the node were removed. The smallest value is the best node to remove.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct PreferenceLoss {
+    /// The total weight of the pods' preferred node affinity terms that match the node.
+    matched_weight: u64,
+    /// The number of soft topology spread domains in which one of the pods is the only replica.
+    emptied_domains: usize,
+}
+
 impl SimulatedCluster<'_> {
     /// Whether the spec has a preferred node affinity or a soft topology spread constraint.
     pub(crate) fn has_preferences(&self, spec: SpecIx) -> bool {
@@ -32,20 +41,19 @@ impl SimulatedCluster<'_> {
         }
     }
 
-    /// What the pods on a node would lose if it were removed. Returns the weight of their preferred terms that match
-    /// the node, and the number of soft topology spread domains in which one of them is the only replica.
+    /// Rates the removal of a node. `specs` has one entry for each pod on the node.
     pub(crate) fn preference_loss(
         &self,
         specs: impl Iterator<Item = SpecIx>,
         node: &KubeNode,
-    ) -> (u64, usize) {
-        let mut weight = 0;
-        let mut domains = 0;
+    ) -> PreferenceLoss {
+        let mut loss = PreferenceLoss::default();
         for spec in specs {
-            weight += self.matched_weight(spec, node);
-            domains += self.replicas_in_domains(spec, node).filter(|&replicas| replicas == 1).count();
+            loss.matched_weight += self.matched_weight(spec, node);
+            loss.emptied_domains +=
+                self.replicas_in_domains(spec, node).filter(|&replicas| replicas == 1).count();
         }
-        (weight, domains)
+        loss
     }
 
     /// The counter ids of the spec's soft topology spread constraints whose selector matches the spec itself.

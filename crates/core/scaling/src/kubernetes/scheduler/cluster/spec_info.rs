@@ -29,8 +29,8 @@ pub(crate) struct SpecInfo {
     pub(crate) affinity: Option<u32>,
     /// The counter for each of [`PodSpec::anti_affinity`].
     pub(crate) anti_affinity: Vec<u32>,
-    /// The counter for each of [`PodSpec::one_way_anti_affinity`], the anti-affinity terms that apply only while the pod is scheduled.
-    pub(crate) avoids: Vec<u32>,
+    /// The counter for each of [`PodSpec::one_way_anti_affinity`]. These terms apply only while the pod is scheduled.
+    pub(crate) one_way_anti_affinity: Vec<u32>,
     /// The topology spread counters whose selector matches this pod, sorted.
     pub(crate) matched_spreads: Vec<u32>,
     /// The affinity counters all of whose terms match this pod, sorted.
@@ -43,18 +43,25 @@ pub(crate) struct SpecInfo {
     pub(crate) volumes: Vec<VolumeUse>,
 }
 
+/// Identifies a counter among those of all kinds.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum CounterId {
+    Spread(u32),
+    Affinity(u32),
+    AntiAffinity(u32),
+}
+
 impl SpecInfo {
-    /// All counters that the pod's required constraints read or that count the pod. Each id is paired with a tag that
-    /// makes it unique: 0 for topology spread, 1 for affinity and 2 for anti-affinity.
-    pub(crate) fn counters(&self) -> impl Iterator<Item = (u8, u32)> {
+    /// All counters that the pod's required constraints read, or that count the pod.
+    pub(crate) fn counters(&self) -> impl Iterator<Item = CounterId> {
         let spreads = self.spread.iter().map(|spread| &spread.counter).chain(&self.matched_spreads);
         let affinities = self.affinity.iter().chain(&self.matched_affinities);
         let anti_affinities =
-            self.anti_affinity.iter().chain(&self.avoids).chain(&self.matched_anti_affinities);
+            self.anti_affinity.iter().chain(&self.one_way_anti_affinity).chain(&self.matched_anti_affinities);
         spreads
-            .map(|&id| (0, id))
-            .chain(affinities.map(|&id| (1, id)))
-            .chain(anti_affinities.map(|&id| (2, id)))
+            .map(|&id| CounterId::Spread(id))
+            .chain(affinities.map(|&id| CounterId::Affinity(id)))
+            .chain(anti_affinities.map(|&id| CounterId::AntiAffinity(id)))
     }
 
     /// Whether placing this pod changes any topology spread, affinity or anti-affinity counter.
@@ -134,7 +141,7 @@ impl<'a> SpecTables<'a> {
                 soft_spread: tables.intern_spreads(spec, &spec.soft_spread, constraint_class, topology),
                 affinity: tables.intern_affinity(spec, topology),
                 anti_affinity: tables.intern_anti_affinities(&spec.anti_affinity, topology),
-                avoids: tables.intern_anti_affinities(&spec.one_way_anti_affinity, topology),
+                one_way_anti_affinity: tables.intern_anti_affinities(&spec.one_way_anti_affinity, topology),
                 ports: tables.intern_ports(spec),
                 volumes: tables.intern_volumes(spec),
                 ..SpecInfo::default()

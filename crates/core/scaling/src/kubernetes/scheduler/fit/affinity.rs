@@ -7,15 +7,15 @@ use crate::kubernetes::scheduler::cluster::NO_DOMAIN;
 pub(super) fn check(context: &FilterContext<'_, '_>) -> FilterResult {
     check_affinity(context)?;
     check_own_anti_affinity(context, &context.info.anti_affinity)?;
-    if context.with_avoids {
-        check_avoids(context)?;
+    if context.with_one_way_anti_affinity {
+        check_one_way_anti_affinity(context)?;
     }
     check_existing_anti_affinity(context)
 }
 
 /// Checks only the anti-affinity terms that apply while the pod is scheduled, and do not keep later pods away from it.
-pub(super) fn check_avoids(context: &FilterContext<'_, '_>) -> FilterResult {
-    check_own_anti_affinity(context, &context.info.avoids)
+pub(super) fn check_one_way_anti_affinity(context: &FilterContext<'_, '_>) -> FilterResult {
+    check_own_anti_affinity(context, &context.info.one_way_anti_affinity)
 }
 
 /// For each affinity term, the node's domain must contain a pod that matches all of the terms.
@@ -88,7 +88,7 @@ fn scheduler_runs_filter(context: &FilterContext<'_, '_>) -> bool {
     let info = context.info;
     info.affinity.is_some()
         || !info.anti_affinity.is_empty()
-        || !info.avoids.is_empty()
+        || !info.one_way_anti_affinity.is_empty()
         || info
             .matched_anti_affinities
             .iter()

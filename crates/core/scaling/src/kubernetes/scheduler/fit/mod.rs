@@ -35,7 +35,7 @@ struct FilterContext<'c, 'a> {
     /// Whether pods of equal or higher priority that are nominated to the node count as if they ran there.
     with_nominated: bool,
     /// Whether the anti-affinity terms of [`PodSpec::one_way_anti_affinity`] are checked.
-    with_avoids: bool,
+    with_one_way_anti_affinity: bool,
 }
 
 /// Why a filter rejects a node. It holds only numbers, so that a check allocates nothing. [`explain`] adds the names.
@@ -81,15 +81,22 @@ impl<'a> SimulatedCluster<'a> {
     }
 
     /// Whether the node satisfies the pod's anti-affinity terms in [`PodSpec::one_way_anti_affinity`].
-    pub(in crate::kubernetes) fn satisfies_avoids(&self, spec: SpecIx, node: NodeIx) -> bool {
+    pub(in crate::kubernetes) fn satisfies_one_way_anti_affinity(&self, spec: SpecIx, node: NodeIx) -> bool {
         !self.is_enabled(Filter::InterPodAffinity)
-            || self.filter_context(spec, node).is_ok_and(|context| affinity::check_avoids(&context).is_ok())
+            || self
+                .filter_context(spec, node)
+                .is_ok_and(|context| affinity::check_one_way_anti_affinity(&context).is_ok())
     }
 
-    /// Whether the pod would fit if it had been scheduled before the pods that it [avoids](PodSpec::avoids).
-    pub(in crate::kubernetes) fn fits_ignoring_avoids(&self, spec: SpecIx, node: NodeIx) -> bool {
+    /// Whether the pod would fit if it had been scheduled before the pods that its
+    /// [one-way anti-affinity](PodSpec::one_way_anti_affinity) selects.
+    pub(in crate::kubernetes) fn fits_ignoring_one_way_anti_affinity(
+        &self,
+        spec: SpecIx,
+        node: NodeIx,
+    ) -> bool {
         self.filter_context(spec, node)
-            .is_ok_and(|context| FilterContext { with_avoids: false, ..context }.run().is_ok())
+            .is_ok_and(|context| FilterContext { with_one_way_anti_affinity: false, ..context }.run().is_ok())
     }
 
     /// Whether the pod fits, or is first rejected by a topology spread constraint or a pod affinity or anti-affinity.
@@ -167,7 +174,7 @@ impl<'a> SimulatedCluster<'a> {
             node,
             node_ix,
             with_nominated: false,
-            with_avoids: true,
+            with_one_way_anti_affinity: true,
         })
     }
 

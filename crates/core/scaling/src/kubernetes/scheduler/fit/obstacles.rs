@@ -60,7 +60,7 @@ impl FilterContext<'_, '_> {
             return Vec::new();
         }
 
-        let missing = self.spec.volumes.iter().filter_map(|need| match need {
+        let missing = self.spec.volumes.iter().filter_map(|volume| match volume {
             VolumeConstraint::Missing { what } => Some(Unfit::VolumeMissing { what: what.to_string() }),
             _ => None,
         });

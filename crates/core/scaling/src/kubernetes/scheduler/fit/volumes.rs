@@ -8,7 +8,7 @@ use ostler_model::kube::{Filter, VolumeConstraint};
 /// Rejects every node if the pod waits for something that no node provides, such as a claim that does not exist.
 pub(super) fn check_none_missing(context: &FilterContext<'_, '_>) -> FilterResult {
     let missing =
-        context.spec.volumes.iter().position(|need| matches!(need, VolumeConstraint::Missing { .. }));
+        context.spec.volumes.iter().position(|volume| matches!(volume, VolumeConstraint::Missing { .. }));
     let Some(index) = missing else { return Ok(()) };
 
     // Any one of the volume filters is enough to keep the pod pending.
@@ -21,9 +21,9 @@ pub(super) fn check_none_missing(context: &FilterContext<'_, '_>) -> FilterResul
 }
 
 /// Whether only one pod in the cluster may use the volume (`ReadWriteOncePod`).
-pub(in crate::kubernetes) const fn is_exclusive(need: &VolumeConstraint) -> bool {
+pub(in crate::kubernetes) const fn is_exclusive(volume: &VolumeConstraint) -> bool {
     matches!(
-        need,
+        volume,
         VolumeConstraint::Bound { exclusive: true, .. } | VolumeConstraint::Unbound { exclusive: true, .. }
     )
 }
@@ -98,12 +98,12 @@ fn attached_count(context: &FilterContext<'_, '_>, driver: &str) -> usize {
 
 /// VolumeBinding and VolumeZone: the node must be able to reach every bound volume, and to provision every unbound one.
 pub(super) fn check_topology(context: &FilterContext<'_, '_>) -> FilterResult {
-    let needs = &context.spec.volumes;
+    let volumes = &context.spec.volumes;
     let labels_only = LabelsOnly(context.node);
 
     if context.is_enabled(Filter::VolumeBinding) {
-        for (index, need) in needs.iter().enumerate() {
-            let is_reachable = match need {
+        for (index, volume) in volumes.iter().enumerate() {
+            let is_reachable = match volume {
                 // kube-scheduler ignores `matchFields` in the node affinity of a bound volume.
                 VolumeConstraint::Bound { nodes: Some(nodes), .. } => matches(nodes, &labels_only),
                 VolumeConstraint::Unbound { nodes: Some(nodes), .. } => matches(nodes, context.node),
@@ -116,8 +116,8 @@ pub(super) fn check_topology(context: &FilterContext<'_, '_>) -> FilterResult {
     }
 
     if context.is_enabled(Filter::VolumeZone) {
-        for (index, need) in needs.iter().enumerate() {
-            if let VolumeConstraint::Zone { nodes, .. } = need
+        for (index, volume) in volumes.iter().enumerate() {
+            if let VolumeConstraint::Zone { nodes, .. } = volume
                 && !matches(nodes, &labels_only)
             {
                 return Err(Rejection::VolumeTopology(index));

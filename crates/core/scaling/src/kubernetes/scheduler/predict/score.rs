@@ -68,8 +68,8 @@ fn is_spread_over_hosts(cluster: &SimulatedCluster<'_>, spec: SpecIx) -> bool {
     uses_defaults || spec.spread.iter().chain(&spec.soft_spread).any(|spread| &*spread.topology == HOSTNAME)
 }
 
-/// Scores with noise, to test whether a plan survives a scheduler that deviates from the model. The real scheduler also
-/// weighs zones and images, and breaks ties at random.
+/// Scoring functions with noise, to test whether a plan survives a scheduler that deviates from the model. The real
+/// scheduler also weighs zones and images, and breaks ties at random.
 pub(in crate::kubernetes) const DEVIATIONS: [ScoreFn; 4] =
     [with_noise::<1>, with_noise::<2>, with_noise::<3>, with_noise::<4>];
 
