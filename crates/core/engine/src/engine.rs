@@ -7,6 +7,8 @@
 //!
 //! Each workload has at most one load, plan or commit in progress. Inputs that arrive meanwhile are stored for the next
 //! cycle. Before each input, the engine checks for clock jumps, so that a suspended host does not make timeouts expire.
+//!
+//! A workload's state is kept in a [`WorkloadSession`]. The providers' listings are shared by all workloads.
 
 use crate::input::{Input, WorkloadSetup};
 use crate::listings::ListingValidator;
@@ -77,7 +79,8 @@ impl Engine {
         session.map(|session| session.permitted_drains(self.last_input_at)).unwrap_or_default()
     }
 
-    /// The other spot offerings that the provider may launch for an instance instead of the requested one.
+    /// The spot offerings that the provider may launch for an instance instead of the requested one. Empty unless the
+    /// requested offering is a spot offering.
     pub fn alternatives(&mut self, workload: &WorkloadId, instance: &InstanceId) -> Vec<Offering> {
         let Some(session) = self.sessions.get_mut(workload) else { return Vec::new() };
         session.spot_alternatives(self.last_input_at, &self.listings, instance)
@@ -95,8 +98,8 @@ impl Engine {
             return None;
         }
 
-        let status = session.target_status(now, &session.memory, &self.listings);
-        let scale = status.scale();
+        let view = session.view(now, &session.memory, &self.listings);
+        let scale = view.scale();
         if session.is_reconciled || session.memory.serial > 0 || session.memory.polars.target.is_some() {
             return Some(scale);
         }
@@ -104,7 +107,7 @@ impl Engine {
         // The store is new, so only the providers know how many workers exist. A scheduler keeps the first number that
         // it reads, so count the listed workers instead of reporting too few.
         let unowned: BTreeSet<_> =
-            status.unowned_machines().into_iter().map(|machine| (machine.cloud, machine.offering)).collect();
+            view.unowned_machines().into_iter().map(|machine| (machine.cloud, machine.offering)).collect();
         let machines = self.listings.values().flat_map(|listing| listing.result.iter().flatten());
         let listed_workers = machines
             .filter(|machine| !unowned.contains(&(machine.id.clone(), machine.offering.clone())))
@@ -262,11 +265,13 @@ impl Engine {
                 return;
             }
         };
+        // A request that arrived during planning, such as a pause, may make the plan wrong.
         if session.preempt_plan_for_requests(now, &plan, &self.listings, outputs) {
             return;
         }
         session.throttle_next_plan(now, snapshot.now, plan.is_quiet(&snapshot.memory));
 
+        // The audit checks the planner's safety invariants independently of the planner.
         let findings = ostler_audit::check(&snapshot, &plan);
         if !findings.is_empty() {
             outputs.push(Output::Alarm(Alarm::PlanDropped { workload: workload.clone(), findings }));
@@ -333,6 +338,7 @@ impl Engine {
             return;
         }
 
+        // A drain changes the workload's nodes. All other effects change the provider's machines.
         if matches!(effect.kind, EffectKind::Drain { .. } | EffectKind::Undrain { .. }) {
             outputs.push(Output::Observe(Source::Workload(workload.clone())));
         } else if let Some(offering) =
@@ -347,7 +353,9 @@ impl Engine {
                 session.push_report(report)
             }
             EffectOutcome::Launched { .. } => session.push_report(report),
+            // The next poll shows any other success by itself.
             EffectOutcome::Done => {}
+            // No poll shows that an effect did not happen, so plan at once.
             EffectOutcome::LaunchCancelled | EffectOutcome::DrainRejected(_) | EffectOutcome::Failed(_) => {
                 session.push_report(report);
                 session.is_dirty = true;

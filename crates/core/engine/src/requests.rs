@@ -64,7 +64,7 @@ impl WorkloadSession {
         while let Some(request) = self.requests.pop_front() {
             // Each request is evaluated on top of the changes of the earlier ones.
             let memory = combined.as_ref().and_then(|plan| plan.memory.as_ref()).unwrap_or(&self.memory);
-            let evaluation = evaluate(&self.target_status(now, memory, listings), &request.kind);
+            let evaluation = evaluate(&self.view(now, memory, listings), &request.kind);
             combined = merge_plans(combined, evaluation.plan);
             replies.push(PendingReply { request, result: evaluation.result });
         }
@@ -97,8 +97,8 @@ impl WorkloadSession {
         if self.requests.is_empty() {
             return false;
         }
-        // A steady stream of requests must not stop all planning. So two plans in a row are dropped only to save a
-        // worker.
+        // A steady stream of requests must not stop all planning. So a second plan in a row is dropped only if it may
+        // terminate a worker that a request keeps.
         if was_previous_preempted && !self.may_terminate_kept_worker(plan) {
             return false;
         }
@@ -178,13 +178,14 @@ impl WorkloadSession {
     }
 }
 
-fn evaluate(status: &TargetStatus<'_>, kind: &RequestKind) -> Evaluation {
+/// Decides the reply to one request, and the change that must be committed first.
+fn evaluate(view: &TargetStatus<'_>, kind: &RequestKind) -> Evaluation {
     match kind {
         RequestKind::ScaleTo(request) => {
-            let verdict = status.handle_scale_request(request);
-            Evaluation { result: verdict.response.map_err(DeclineReason::Refused), plan: verdict.plan }
+            let outcome = view.handle_scale_request(request);
+            Evaluation { result: outcome.response.map_err(DeclineReason::Refused), plan: outcome.plan }
         }
-        RequestKind::Action(action) => match status.plan_action(action) {
+        RequestKind::Action(action) => match view.plan_action(action) {
             Ok(plan) => Evaluation { result: Ok(()), plan: Some(plan) },
             Err(reason) => Evaluation { result: Err(DeclineReason::Impossible(reason)), plan: None },
         },

@@ -42,14 +42,15 @@ const SERIALS_TO_SKIP: u64 = 100_000;
 /// Everything that the engine knows about one workload.
 #[derive(Debug)]
 pub(crate) struct WorkloadSession {
-    /// The configuration, with the offerings narrowed to the shortlist and limited by the operators' caps.
+    /// The configuration. Its offerings are limited by the operators' caps, and narrowed to a shortlist of those that
+    /// could be the best choice for the current demand.
     pub(crate) setup: WorkloadSetup,
     /// All offerings as they are configured.
     pub(crate) configured_offerings: Vec<Offering>,
     /// The demand for which the offerings in `setup` were last narrowed.
     shortlist: Shortlist,
     /// The spot alternatives of the launches that have no machine yet.
-    open_claims: SpotAlternatives,
+    spot_alternatives: SpotAlternatives,
 
     /// The store version of `records` and `memory`.
     pub(crate) version: u64,
@@ -124,7 +125,7 @@ impl WorkloadSession {
             configured_offerings: setup.offerings.clone(),
             setup,
             shortlist: Shortlist::default(),
-            open_claims: SpotAlternatives::default(),
+            spot_alternatives: SpotAlternatives::default(),
             version: 0,
             records: BTreeMap::new(),
             memory: Memory::default(),
@@ -334,6 +335,7 @@ impl WorkloadSession {
         }
     }
 
+    /// Schedules a plan: at once if the poll has shown a change, and otherwise when the throttle has ended.
     fn record_poll(&mut self, is_unchanged: bool) {
         if is_unchanged {
             self.has_unchanged_poll = true;
@@ -408,7 +410,7 @@ impl WorkloadSession {
         }
     }
 
-    /// See [`Engine::permitted_drains`](crate::Engine::permitted_drains).
+    /// The Kubernetes nodes that are being drained and whose pods may be evicted now, each with its removal cause.
     pub(crate) fn permitted_drains(&self, now: Timestamp) -> BTreeMap<NodeId, RemovalCause> {
         let mut permitted = BTreeMap::new();
         let Some(policy) = self.setup.policy.kubernetes() else { return permitted };
@@ -441,7 +443,7 @@ impl WorkloadSession {
 
     /// A view of the workload for evaluating requests. `memory` may be newer than the session's own, if it includes the
     /// changes of earlier requests in the same batch.
-    pub(crate) fn target_status<'a>(
+    pub(crate) fn view<'a>(
         &'a self,
         now: Timestamp,
         memory: &'a Memory,
@@ -483,7 +485,8 @@ impl WorkloadSession {
             .retain(|report| awaits_observation(report, &self.records) || !processed.contains(&key(report)));
     }
 
-    /// See [`Engine::alternatives`](crate::Engine::alternatives).
+    /// The spot offerings that the provider may launch for an instance instead of the requested one. They are chosen on
+    /// the first call for a launch, and then stay the same.
     pub(crate) fn spot_alternatives(
         &mut self,
         now: Timestamp,
@@ -493,11 +496,11 @@ impl WorkloadSession {
         let requested = self.records.get(instance).map(Instance::offering);
         let is_spot =
             self.setup.offerings.iter().any(|offering| Some(&offering.id) == requested && offering.is_spot());
-        if is_spot && self.open_claims.get(instance).is_none() {
+        if is_spot && self.spot_alternatives.get(instance).is_none() {
             let snapshot = self.take_snapshot(now, listings);
-            self.open_claims.update(&self.configured_offerings, &snapshot);
+            self.spot_alternatives.update(&self.configured_offerings, &snapshot);
         }
-        self.open_claims.get(instance).unwrap_or_default().to_vec()
+        self.spot_alternatives.get(instance).unwrap_or_default().to_vec()
     }
 
     /// Copies everything that the planner needs. If the demand has changed, the offerings are narrowed again.
@@ -527,8 +530,8 @@ impl WorkloadSession {
         }
         snapshot.offerings = self.setup.policy.offerings_at(&self.setup.offerings, now);
 
-        // A request from before `missed_requests_until` may have been stored although the scheduler got an error. The
-        // scheduler then uses the workers again without sending another request.
+        // A request from before `missed_requests_until` may have been stored although the Polars scheduler got an
+        // error. The scheduler then uses the workers again without sending another request.
         if let Some(target) = &self.memory.polars.target
             && target.accepted_at <= self.missed_requests_until
         {

@@ -1,10 +1,12 @@
-//! How long a whole plan and its audit take: `plan_time [NODES …]`.
+//! A benchmark of the time that a plan and its audit take. Usage: `plan_time [NODES …]`.
 //!
-//! Running instances at work in five pools, each with its machine and node. First with no demand; then with a tenth of
-//! the nodes dead and a late report about each of their records, with all pools but one removed, and with all nodes
-//! idle. Last come ten pending requests per node, of 100 shapes, as Ray tasks and as pods.
+//! Each cluster has the given number of busy nodes in five pools. It is measured without demand, with a tenth of its
+//! nodes dead, with all pools but one removed from the configuration, and with all nodes idle. The last two cases add
+//! ten pending requests per node, in 100 shapes: first as Ray tasks, and then as Kubernetes pods.
+//!
+//! The exit code is 1 if a cluster of 10,000 nodes exceeds the goal for time or memory.
 
-#![allow(clippy::print_stdout, reason = "this is what it is for")]
+#![allow(clippy::print_stdout, reason = "the benchmark prints its results")]
 
 use ostler_lifecycle::{Event, Instance};
 use ostler_model::kube::{Cluster, Eviction, KubeNode, Owner, PODS, Pod, PodSpec};
@@ -21,61 +23,79 @@ use std::time::{Duration, Instant};
 const NOW: Timestamp = Timestamp(1_000_000);
 const POOLS: usize = 5;
 const SHAPES: usize = 100;
+/// Each time is the mean of this many runs.
 const RUNS: u32 = 5;
-/// The goals are for this many nodes.
+/// The number of nodes for which the goals for time and memory apply.
 const FULL_SIZE: usize = 10_000;
 const GOAL_MS: f64 = 500.0;
 const GOAL_MIB: u64 = 250;
 
+/// What has happened to a cluster in which all nodes were busy.
+#[derive(Clone, Copy, PartialEq)]
+enum Scenario {
+    Unchanged,
+    /// Every tenth node is dead, and there is a stale effect report about its instance record.
+    TenthDead,
+    /// All pools but the last are no longer configured.
+    PoolsRemoved,
+    /// All nodes have been idle for longer than the idle timeout.
+    AllIdle,
+}
+
 fn main() -> ExitCode {
-    let mut misses = false;
     println!("instances  what                       steps    plan ms   audit ms  peak MiB so far");
     let given: Vec<usize> = std::env::args().skip(1).map(|text| text.parse().expect("a number")).collect();
     let counts = if given.is_empty() { vec![1_000, FULL_SIZE] } else { given };
+
+    let mut misses_goal = false;
     for &count in &counts {
-        for (what, dead, gone, idle) in [
-            ("nothing changes", 0, 0, 0),
-            ("a tenth has died", 10, 0, 0),
-            ("pools were removed", 0, POOLS, 0),
-            ("all are idle for long", 0, 0, 1_000),
+        for (what, scenario) in [
+            ("nothing changes", Scenario::Unchanged),
+            ("a tenth has died", Scenario::TenthDead),
+            ("pools were removed", Scenario::PoolsRemoved),
+            ("all are idle for long", Scenario::AllIdle),
         ] {
-            let mut snapshot = snapshot(count, dead, gone);
-            let nodes = snapshot.state.iter_mut().filter_map(|look| look.result.as_mut().ok());
-            for node in nodes.flat_map(|state| Arc::make_mut(&mut state.nodes)).filter(|_| idle > 0) {
-                (node.status, node.idle) = (NodeStatus::Idle, Millis::secs(idle));
-                node.available = node.total.clone();
-            }
-            misses |= measure(what, &snapshot);
+            misses_goal |= measure(what, &snapshot(count, scenario));
         }
-        misses |= measure("Ray, pending tasks", &with_tasks(count));
-        misses |= measure("Kubernetes, pending pods", &with_pods(count));
+        misses_goal |= measure("Ray, pending tasks", &with_pending_tasks(count));
+        misses_goal |= measure("Kubernetes, pending pods", &with_pending_pods(count));
     }
 
     if counts.contains(&FULL_SIZE) {
         println!(
             "The goals of {GOAL_MS} ms and {GOAL_MIB} MiB are {}.",
-            if misses { "MISSED" } else { "met" }
+            if misses_goal { "MISSED" } else { "met" }
         );
     }
-    ExitCode::from(u8::from(misses))
+    ExitCode::from(u8::from(misses_goal))
 }
 
-/// Prints a row, and returns whether it misses a goal.
+/// Plans and audits the snapshot, and prints one row of results. Returns whether they miss a goal.
 fn measure(what: &str, snapshot: &Snapshot) -> bool {
     let planned = plan(snapshot);
-    let plan_time = millis(time(|| drop(plan(snapshot))));
-    let audit_time = millis(time(|| drop(ostler_audit::check(snapshot, &planned))));
-    let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
-    let peak =
-        status.lines().find_map(|line| line.strip_prefix("VmHWM:")?.split_whitespace().next()?.parse().ok());
-    let (count, steps, peak) = (snapshot.instances.len(), planned.steps.len(), peak.unwrap_or(0_u64) / 1024);
+    let plan_time = millis(mean_time(|| drop(plan(snapshot))));
+    let audit_time = millis(mean_time(|| drop(ostler_audit::check(snapshot, &planned))));
+
+    let count = snapshot.instances.len();
+    let steps = planned.steps.len();
+    let peak = peak_memory_mib();
     println!("{count:>9}  {what:<24}  {steps:>6}  {plan_time:>9.2}  {audit_time:>9.2}  {peak:>15}");
     count == FULL_SIZE && (plan_time + audit_time > GOAL_MS || peak > GOAL_MIB)
 }
 
-/// From a quarter of a CPU to 2.5 CPUs, and from 1 to 10 GiB.
+/// The highest resident memory of this process so far. Zero on systems without `/proc`.
+fn peak_memory_mib() -> u64 {
+    let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
+    let kib =
+        status.lines().find_map(|line| line.strip_prefix("VmHWM:")?.split_whitespace().next()?.parse().ok());
+    kib.unwrap_or(0_u64) / 1024
+}
+
+/// The resources of the `n`th shape: from a quarter of a CPU to 2.5 CPUs, and from 1 to 10 GiB. `cpu` is the name of
+/// the CPU resource.
 fn request(cpu: &str, n: usize) -> Resources {
-    let (quarters, gib) = (1 + n as i128 % 10, 1 + n as i64 / 10);
+    let quarters = 1 + n as i128 % 10;
+    let gib = 1 + n as i64 / 10;
     Resources::from_iter([
         (cpu, Quantity::ten_thousandths(2500 * quarters)),
         ("memory", Quantity::units(gib << 30)),
@@ -83,24 +103,28 @@ fn request(cpu: &str, n: usize) -> Resources {
 }
 
 fn state(snapshot: &mut Snapshot) -> &mut WorkloadState {
-    snapshot.state.as_mut().and_then(|look| look.result.as_mut().ok()).expect("it was observed")
+    snapshot.state.as_mut().and_then(|observed| observed.result.as_mut().ok()).expect("it was observed")
 }
 
-fn with_tasks(count: usize) -> Snapshot {
-    let mut snapshot = snapshot(count, 0, 0);
+/// A Ray cluster of `count` nodes, with ten pending tasks per node.
+fn with_pending_tasks(count: usize) -> Snapshot {
+    let mut snapshot = snapshot(count, Scenario::Unchanged);
     let shape = |n| Shape { resources: request("CPU", n), selectors: Vec::new() };
     let task = |n| Task { shape: shape(n), count: (10 * count / SHAPES) as u64 };
     state(&mut snapshot).demand.tasks = (0..SHAPES).map(task).collect();
     snapshot
 }
 
-/// Each node runs five pods.
-fn with_pods(count: usize) -> Snapshot {
-    let mut snapshot = snapshot(count, 0, 0);
-    let has =
+/// A Kubernetes cluster of `count` nodes, with five running and ten pending pods per node.
+fn with_pending_pods(count: usize) -> Snapshot {
+    let mut snapshot = snapshot(count, Scenario::Unchanged);
+    let allocatable =
         [("cpu", 16), ("memory", 1 << 36), (PODS, 110)].map(|(name, amount)| (name, Quantity::units(amount)));
-    snapshot.offerings.iter_mut().for_each(|offering| offering.resources = Resources::from_iter(has));
+    for offering in &mut snapshot.offerings {
+        offering.resources = Resources::from_iter(allocatable);
+    }
     snapshot.policy.workload = WorkloadPolicy::Kubernetes(Box::default());
+
     let spec = |n| {
         let mut requests = request("cpu", n);
         requests.0.insert(PODS.into(), Quantity::ONE);
@@ -111,7 +135,7 @@ fn with_pods(count: usize) -> Snapshot {
         labels: Default::default(),
         taints: Vec::new(),
         unschedulable: false,
-        allocatable: Resources::from_iter(has),
+        allocatable: Resources::from_iter(allocatable),
         attach_limits: Default::default(),
         features: Default::default(),
         ready: true,
@@ -125,7 +149,7 @@ fn with_pods(count: usize) -> Snapshot {
         name: format!("pod-{n}").into(),
         uid: format!("uid-{n}").into(),
         spec: SpecIx::from(n % SHAPES),
-        node: (n < 5 * count).then(|| format!("n-{}", n / 5).into()),
+        node: if n < 5 * count { Some(format!("n-{}", n / 5).into()) } else { None },
         nominated: None,
         created_at: NOW - Millis::secs(30),
         terminating: false,
@@ -133,17 +157,22 @@ fn with_pods(count: usize) -> Snapshot {
         owner: Some(owner.clone()),
         eviction: Eviction::default(),
     };
+
+    // The last node is the Ray head, which a Kubernetes cluster does not have.
     let state = state(&mut snapshot);
     Arc::make_mut(&mut state.nodes).pop();
-    let (specs, nodes) = ((0..SHAPES).map(spec).collect(), (0..count).map(node).collect());
+    let specs = (0..SHAPES).map(spec).collect();
+    let nodes = (0..count).map(node).collect();
     let pods = (0..15 * count).map(pod).collect();
     state.cluster = Some(Arc::new(Cluster { specs, nodes, pods, ..Cluster::default() }));
     snapshot
 }
 
-fn time(mut work: impl FnMut()) -> Duration {
+fn mean_time(mut work: impl FnMut()) -> Duration {
     let start = Instant::now();
-    (0..RUNS).for_each(|_| work());
+    for _ in 0..RUNS {
+        work();
+    }
     start.elapsed() / RUNS
 }
 
@@ -151,31 +180,39 @@ fn millis(time: Duration) -> f64 {
     time.as_secs_f64() * 1000.0
 }
 
-/// Of every `dead` nodes one is dead (0: none); the first `gone` pools are no longer configured.
-fn snapshot(count: usize, dead: usize, gone: usize) -> Snapshot {
+/// A Ray cluster with a head and `count` workers, each with its instance record, machine and node.
+fn snapshot(count: usize, scenario: Scenario) -> Snapshot {
     let resources =
         Resources::from_iter([("CPU", Quantity::units(16)), ("memory", Quantity::units(1 << 36))]);
-    let pools = (gone.min(POOLS - 1)..POOLS).map(|n| pool(n, &resources)).collect();
-    let is_dead = |n: usize| dead > 0 && n.is_multiple_of(dead);
-    let state = WorkloadState {
-        session: "s".into(),
-        nodes: (0..count).map(|n| node(n, is_dead(n), &resources)).chain([head()]).collect::<Vec<_>>().into(),
-        ..WorkloadState::default()
-    };
+    let first_pool = if scenario == Scenario::PoolsRemoved { POOLS - 1 } else { 0 };
+    let offerings = (first_pool..POOLS).map(|n| offering(n, &resources)).collect();
+
+    let is_dead = |n: usize| scenario == Scenario::TenthDead && n.is_multiple_of(10);
+    let mut nodes: Vec<Node> = (0..count).map(|n| node(n, is_dead(n), &resources)).chain([head()]).collect();
+    if scenario == Scenario::AllIdle {
+        for node in &mut nodes {
+            node.status = NodeStatus::Idle;
+            node.idle = Millis::secs(1_000);
+            node.available = node.total.clone();
+        }
+    }
+    let state = WorkloadState { session: "s".into(), nodes: nodes.into(), ..WorkloadState::default() };
+
     let instances: Vec<Instance> = (0..count).map(record).collect();
     let failure = Failure::new(FailureClass::Quota, "late");
-    let late = |i: &Instance| EffectReport {
-        instance: i.id().clone(),
+    let stale_report = |record: &Instance| EffectReport {
+        instance: record.id().clone(),
         epoch: 1,
         at: NOW,
         outcome: EffectOutcome::Failed(failure.clone()),
     };
-    let reports = instances.iter().enumerate().filter(|(n, _)| is_dead(*n)).map(|(_, i)| late(i)).collect();
+    let reports = (0..count).filter(|&n| is_dead(n)).map(|n| stale_report(&instances[n])).collect();
+
     Snapshot {
         now: NOW,
         workload: "w".into(),
         policy: Policy::from(RayPolicy { head_pool: Some("head".into()), ..RayPolicy::default() }),
-        offerings: pools,
+        offerings,
         state: Some(Observed { at: NOW, result: Ok(state) }),
         listings: [("p".into(), Observed { at: NOW, result: Ok((0..count).map(machine).collect()) })].into(),
         reports,
@@ -184,11 +221,13 @@ fn snapshot(count: usize, dead: usize, gone: usize) -> Snapshot {
     }
 }
 
+/// The name of the pool of the `n`th worker.
 fn pool_of(n: usize) -> String {
     format!("pool-{}", n % POOLS)
 }
 
-fn pool(n: usize, resources: &Resources) -> Offering {
+/// The only offering of the `n`th pool.
+fn offering(n: usize, resources: &Resources) -> Offering {
     Offering {
         resources: resources.clone(),
         min: 10,
@@ -198,8 +237,10 @@ fn pool(n: usize, resources: &Resources) -> Offering {
     }
 }
 
+/// The instance record of the `n`th worker, which is running.
 fn record(n: usize) -> Instance {
-    let (id, serial) = (format!("i-00000001-{}", n + 1), n as u64 + 1);
+    let id = format!("i-00000001-{}", n + 1);
+    let serial = n as u64 + 1;
     let mut record =
         Instance::queued(id.into(), serial, pool_of(n).into(), LaunchCause::Demand, Timestamp(0));
     for event in [
@@ -231,13 +272,13 @@ fn machine(n: usize) -> CloudInstance {
     }
 }
 
-fn node(n: usize, dead: bool, resources: &Resources) -> Node {
+fn node(n: usize, is_dead: bool, resources: &Resources) -> Node {
     Node {
         id: format!("n-{n}").into(),
         cloud: Some(format!("c-{n}").into()),
         offering: Some(pool_of(n).into()),
         head: false,
-        status: if dead { NodeStatus::Dead } else { NodeStatus::Running },
+        status: if is_dead { NodeStatus::Dead } else { NodeStatus::Running },
         idle: Default::default(),
         total: resources.clone(),
         available: Resources::from_iter([("CPU", Quantity::units((n % 16) as i64))]),

@@ -53,15 +53,16 @@ pub(crate) struct Draft<'a> {
     members: OnceCell<ClusterMembers<'a>>,
     /// The machines that are left alone until an operator intervenes, each with the reason.
     pub(crate) held: BTreeMap<Serial, Reason>,
-    /// Records that do not count as upcoming capacity, such as those of held or overdue machines.
+    /// Records that the scaling policies must not count as upcoming capacity, such as those of held machines, or of
+    /// machines that are overdue in starting.
     pub(crate) written_off: BTreeSet<Serial>,
     /// The providers' notices about machines, such as spot interruptions.
     pub(crate) notices: Notices<'a>,
     /// Whether some work on machines that are being removed fits nowhere else.
     pub(crate) has_displaced_work: bool,
-    /// Queued launches that are useless until a probe launch of a refused offering has succeeded.
+    /// Queued launches that are useless until a probe has succeeded: a single launch that tests a refused offering.
     pub(crate) blocked_by_probe: BTreeSet<Serial>,
-    /// Set if this plan has found the machine of a far more expensive fallback launch.
+    /// Set if a machine has appeared in this plan that was launched because a far cheaper offering was sold out.
     pub(crate) expensive_fallback: Option<ExpensiveFallback>,
     /// Nodes with a status that this version of Ostler does not know.
     pub(crate) unknown_status_nodes: BTreeSet<NodeId>,
@@ -247,16 +248,15 @@ impl<'a> Draft<'a> {
         self.notes.push(Note { subject, severity, reason });
     }
 
-    /// Records for the report why a machine is kept, or what its record is waiting for. An argument that is `None`
-    /// leaves the earlier explanation in place.
-    pub(crate) fn explain(&mut self, serial: Serial, kept: Option<KeepReason>, reason: Option<Reason>) {
-        let explanation = self.explanations.entry(serial).or_default();
-        if kept.is_some() {
-            explanation.kept = kept;
-        }
-        if let Some(reason) = reason {
-            explanation.reason = Some(Box::new(reason));
-        }
+    /// Records for the report what the record is waiting for, or what else an operator should know about it. This
+    /// replaces the reason of an earlier step.
+    pub(crate) fn explain(&mut self, serial: Serial, reason: Reason) {
+        self.explanations.entry(serial).or_default().reason = Some(Box::new(reason));
+    }
+
+    /// Records for the report why the machine is not removed. This replaces the reason of an earlier step.
+    pub(crate) fn explain_kept(&mut self, serial: Serial, why: KeepReason) {
+        self.explanations.entry(serial).or_default().kept = Some(why);
     }
 
     /// Records why new pods should avoid the node. A reason that also signals Kubernetes operators is not overwritten.
@@ -363,7 +363,8 @@ impl<'a> Draft<'a> {
         // Missing nodes cannot reappear during the outage, so their timeouts start again afterwards.
         self.memory.missing_since.clear();
 
-        // If a recent move of pods is undone now, the outage or an unobserved change of the load may be the cause.
+        // If a recent consolidation of pods is undone now, the outage or an unobserved change of the load may be the
+        // cause. Forgetting the load at the time of the move keeps it from being blamed.
         for last_move in self.memory.kube.last_moves.values_mut() {
             if last_move.bounces == 0 {
                 last_move.load = None;
@@ -391,7 +392,7 @@ impl<'a> Draft<'a> {
         }
     }
 
-    /// Adds each offering's back-off and last refusal to its row of the report.
+    /// Adds each offering's backoff and last refusal to its row of the report.
     fn report_backoffs(&mut self) {
         for index in 0..self.report.pools.len() {
             let offering = self.report.pools[index].pool.clone();
@@ -400,7 +401,7 @@ impl<'a> Draft<'a> {
                 None => (None, self.memory.attempts.last_refusal(&offering).cloned()),
             };
 
-            // A back-off without a refusal means that machines fail during startup.
+            // A backoff without a refusal means that machines fail during startup.
             if let Some(until) = until
                 && refusal.is_none()
                 && self.memory.offerings.contains_key(&offering)
@@ -414,7 +415,7 @@ impl<'a> Draft<'a> {
         }
     }
 
-    /// The offering's current back-off, which follows refused launches or machines that failed during startup.
+    /// The offering's current backoff, which follows refused launches or machines that failed during startup.
     pub(crate) fn active_backoff(&self, offering: &OfferingId) -> Option<ActiveBackoff<'_>> {
         self.health(self.offering(offering)?).active_backoff()
     }

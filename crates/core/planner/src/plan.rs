@@ -1,15 +1,17 @@
 //! The planner's entry point, [`plan()`], and its result, the [`Plan`].
 //!
-//! Planning is one pass of a reconciliation loop over a [`Draft`], which is a working copy of the instance records:
+//! Planning is one pass of a reconciliation loop. It works on a [`Draft`], which is a copy of the instance records
+//! (Ostler's stored state of each machine) and of the planner's memory:
 //!
 //! 1. Prepare the snapshot: drop the offerings that are not worth considering, hide the machines that may belong to
 //!    another cluster, and match nodes to machines.
 //! 2. Update the records from what was observed: the providers' machines, the workload's nodes, the results of earlier
 //!    calls, and timeouts.
-//! 3. Ask the workload's scaling policy what to launch and remove, and move the records on accordingly.
+//! 3. Ask the workload's scaling policy what to launch and remove, and change the states of the records accordingly.
 //! 4. Report problems, and delete old records.
 //!
-//! The planner calls no provider. After the plan is committed, the calls are derived from the states of the records.
+//! The planner calls no provider. After the plan is committed, the engine derives the calls from the states of the
+//! records: a record in `Requested` causes a launch, and one in `Terminating` a termination.
 
 use crate::attempts::recheck;
 use crate::draft::Draft;
@@ -146,8 +148,11 @@ pub enum Severity {
 /// - If the observed cluster may be a different one than before, records only follow the providers' listings.
 /// - If a provider cannot be listed, its offerings stay as they are.
 pub fn plan(snapshot: &Snapshot) -> Plan {
+    // A pool can have thousands of offerings, so plan with a shortlist of those that could be the best choice.
     let shortlisted = shortlist::narrow_listed_offerings(snapshot);
     let mut plan = run_steps(&shortlisted);
+
+    // Shadow mode is a dry run: its decisions are reported, but not carried out.
     if shortlisted.policy.is_shadow() {
         plan = steps::discard_changes(plan, &shortlisted.memory);
     }
@@ -186,6 +191,7 @@ fn run_steps(snapshot: &Snapshot) -> Plan {
         return draft.finish_unobserved();
     };
 
+    // Remember which cluster was observed, and update the records from the providers' listings.
     steps::sync_session(&mut draft, state, &cluster_match);
     steps::sync_machines(&mut draft, state);
     if let ClusterMatch::Disputed(dispute) = &cluster_match {
@@ -210,7 +216,8 @@ fn reconcile(draft: &mut Draft<'_>, state: &WorkloadState, observed_at: Timestam
     }
     steps::cancel_failed_terminations(draft);
 
-    // Decide which machines to add and remove.
+    // Decide which machines to add and remove. The drains that operators have requested come first, and so does the
+    // removal of an expensive fallback machine whose cheaper offering has become available again.
     steps::start_requested_drains(draft, observed_at);
     recheck::conclude(draft, observed_at);
     steps::scale(draft, state, observed_at);

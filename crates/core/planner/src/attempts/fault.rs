@@ -1,7 +1,9 @@
-//! The ways in which a launch can fail, and the length of the back-off after each of them.
+//! The ways in which a launch can fail, and the length of the backoff after each of them.
 //!
-//! A group of failures (a [`Suspect`]) goes through three periods. Its offerings are blocked until `retry_at`, are a
-//! last resort until `avoided_until`, and the failures are remembered until `expires_at`.
+//! A group of related failures (a [`Suspect`]) goes through three periods. Its offerings are blocked until `retry_at`,
+//! are a last resort until `avoided_until`, and the failures are remembered until `expires_at`.
+//!
+//! A suspect is *widened* once several offerings have failed, so that it also applies to similar ones.
 
 use super::Suspect;
 use ostler_model::{Backoff, FailureClass, Millis, Policy, Timestamp};
@@ -9,10 +11,10 @@ use serde::{Deserialize, Serialize};
 
 /// The longest wait before a sold-out offering is tried again for work that fits nowhere else. A refusal costs nothing.
 pub(super) const SHORTAGE_PROBE_INTERVAL: Millis = Millis::secs(3 * 60);
-/// The longest back-off for lasting faults where each attempt costs money.
+/// The longest backoff for lasting faults where each attempt costs money.
 pub(crate) const LONG_WAIT: Millis = Millis::secs(2 * 3600);
 const DAY: Millis = Millis::secs(24 * 3600);
-/// The back-off between trial launches, each of which costs a machine that will probably stay empty.
+/// The backoff between trial launches, each of which costs a machine that will probably stay empty.
 pub(crate) const TRIAL_BACKOFF: Backoff = Backoff { initial: Millis::secs(10 * 60), max: DAY };
 /// A machine that is taken away sooner than this after its start counts as a failed launch.
 pub(super) const SHORT_LIFE: Millis = Millis::secs(30 * 60);
@@ -52,11 +54,13 @@ impl Suspect {
         self.refusal.as_ref().is_some_and(|refusal| refusal.class == FailureClass::OutOfCapacity)
     }
 
-    /// When the back-off ends, and the next round of attempts may begin.
+    /// When the backoff ends, and the next round of attempts may begin.
     pub(crate) fn retry_at(&self, policy: &Policy) -> Timestamp {
         // A provider may say when to retry. Its clock may be wrong, so the time is kept within bounds.
         if let Some(until) = self.refusal.as_ref().and_then(|refusal| refusal.scope.as_ref()?.until) {
-            return until.min(self.at + DAY).max(self.at + policy.launch_backoff);
+            return until
+                .min(self.backoff_started_at + DAY)
+                .max(self.backoff_started_at + policy.launch_backoff);
         }
 
         let exponential = policy.launch_retry_backoff().delay_after(self.in_a_row.max(1));
@@ -68,10 +72,10 @@ impl Suspect {
             _ if is_probed_shortage => exponential.min(SHORTAGE_PROBE_INTERVAL),
             _ => exponential,
         };
-        self.at + backoff
+        self.backoff_started_at + backoff
     }
 
-    /// Whether only one machine has crashed or been late, which causes no back-off. For Polars, one crash does, because
+    /// Whether only one machine has crashed or been late, which causes no backoff. For Polars, one crash does, because
     /// the scheduler waits for all of its workers anyway.
     const fn is_isolated_failure(&self, policy: &Policy) -> bool {
         match self.fault {
@@ -101,7 +105,7 @@ impl Suspect {
             LaunchFault::Late => recovery.delay_after(self.in_a_row),
             _ => Millis(0),
         };
-        self.at + duration
+        self.backoff_started_at + duration
     }
 
     /// How long the failures are remembered after they have stopped restricting launches.

@@ -1,7 +1,7 @@
 //! Derives failed and successful launches from what became of the machines: crashes, early losses and spot reclaims.
 //!
 //! A machine has crashed if it ended by itself before its node had been up for `launch_backoff`. A node that was up
-//! only for a moment does not count as a success, or a crash loop would reset its own back-off.
+//! only for a moment does not count as a success, or a crash loop would reset its own backoff.
 
 use super::fault::SHORT_LIFE;
 use super::{FailedLaunch, LaunchFault, Suspect};
@@ -35,6 +35,7 @@ pub(crate) fn record_usable_nodes(draft: &mut Draft<'_>) {
     record_successes(draft, LaunchFault::Unusable, has_proven_usable);
 }
 
+/// Whether the record's node runs work, and cannot be the reason why other work is still pending.
 fn has_proven_usable(draft: &Draft<'_>, record: &Instance) -> bool {
     if draft.node_of(record).is_none_or(|node| node.status != NodeStatus::Running) {
         return false;
@@ -76,7 +77,7 @@ pub(crate) fn is_probe(draft: &Draft<'_>, suspect: &Suspect, record: &Instance) 
             let is_starting = stage(state).is_starting() && !draft.memory.attempts.is_overdue(record.id());
             is_starting
                 && first_entered_at(record, StateName::Requested)
-                    .is_some_and(|requested_at| requested_at >= suspect.at)
+                    .is_some_and(|requested_at| requested_at >= suspect.backoff_started_at)
         }
         _ => false,
     };
@@ -200,7 +201,7 @@ fn record_spot_reclaims(draft: &mut Draft<'_>) {
             .memory
             .attempts
             .with_fault(LaunchFault::Reclaimed)
-            .any(|suspect| suspect.at >= failed_at && suspect.has_failed(offering));
+            .any(|suspect| suspect.backoff_started_at >= failed_at && suspect.has_failed(offering));
         if !is_recorded {
             let launch = FailedLaunch::from_offering(draft, offering, LaunchFault::Reclaimed);
             FailedLaunch { failed_at, ..launch }.record(draft);
@@ -217,6 +218,7 @@ fn reclaimed_at(draft: &Draft<'_>, record: &Instance) -> Option<Timestamp> {
     Some(draft.memory.interruption_notices.get(record.id()).copied().unwrap_or(draft.snapshot.now))
 }
 
+/// Whether the machine or its node has failed or disappeared, as opposed to being removed by Ostler.
 fn has_ended_by_itself(record: &Instance) -> bool {
     let cause = record.state().removal_cause();
     matches!(cause, Some(RemovalCause::Vanished | RemovalCause::NodeDead | RemovalCause::InstallFailed))

@@ -1,4 +1,4 @@
-//! The history of failed launches, from which the back-off of every offering is derived.
+//! The history of failed launches, from which the backoff of every offering is derived.
 //!
 //! Failures that probably have one cause, such as a zone without capacity, are grouped into a [`Suspect`]. [`evidence`]
 //! works out which other offerings the cause would affect, and [`rounds`] when they are tried again. Refused launches
@@ -152,7 +152,7 @@ impl FailedAttempts {
         })
     }
 
-    /// The suspect whose back-off determines when the pool gets its next trial launch.
+    /// The suspect whose backoff determines when the pool gets its next trial launch.
     pub(crate) fn trial_suspect(&self, pool: &PoolName) -> Option<&Suspect> {
         self.with_fault(LaunchFault::Unusable)
             .filter(|suspect| suspect.pool == *pool)
@@ -204,8 +204,8 @@ impl FailedAttempts {
 
     /// All stored timestamps, so that they can be corrected after a clock jump.
     pub(crate) fn times_mut(&mut self) -> impl Iterator<Item = &mut Timestamp> {
-        self.suspects.iter_mut().flat_map(|Suspect { at, failed, working, .. }| {
-            failed.iter_mut().chain(working).map(|attempt| &mut attempt.at).chain([at])
+        self.suspects.iter_mut().flat_map(|Suspect { backoff_started_at, failed, working, .. }| {
+            failed.iter_mut().chain(working).map(|attempt| &mut attempt.at).chain([backoff_started_at])
         })
     }
 }

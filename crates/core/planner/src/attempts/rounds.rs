@@ -1,10 +1,12 @@
 //! The retry strategy for a group of failed launches (a [`Suspect`]): which offerings may be launched, and which first.
 //!
 //! Only the scaling policies know which offering suits the pending work. So a suspect does not pick one, but blocks
-//! some offerings, and makes others a last resort. Retries come in *rounds*. When a back-off ends, all offerings are
+//! some offerings, and makes others a last resort. Retries come in *rounds*. When a backoff ends, all offerings are
 //! unblocked together, and the work gets the one that suits it best. If that fails, a few others are tried, and then
-//! all offerings of the suspect are blocked until the next round. A *shortage* is a suspect whose provider is out of
-//! capacity.
+//! all offerings of the suspect are blocked until the next round.
+//!
+//! A *shortage* is a suspect whose provider is out of capacity. A suspect is *widened* once several offerings have
+//! failed, so that it also applies to similar ones.
 
 use super::evidence::{Attempt, Evidence};
 use super::fault::SHORTAGE_PROBE_INTERVAL;
@@ -26,11 +28,11 @@ const TRIES_WITH_MACHINES: u32 = 2;
 const PRICE_FACTOR: u64 = 2;
 
 impl Suspect {
-    /// Updates the counters and the back-off for a failure that has not been added to `failed` yet.
+    /// Updates the counters and the backoff for a failure that has not been added to `failed` yet.
     pub(super) fn advance_backoff(&mut self, launch: &FailedLaunch<'_>, policy: &Policy) {
         self.failures = self.failures.saturating_add(1);
         if self.failed.is_empty() {
-            self.at = launch.failed_at;
+            self.backoff_started_at = launch.failed_at;
             self.tries = 1;
             return;
         }
@@ -51,10 +53,10 @@ impl Suspect {
             self.tries = self.tries.saturating_add(1);
         }
 
-        // Double the back-off. A widened refusal starts from the shortest one again after a long time without launches.
+        // Double the backoff. A widened refusal starts from the shortest one again after a long time without launches.
         let should_double = match self.fault {
             LaunchFault::Refused => begins_round,
-            // The back-off for unusable nodes grows only with trial launches, which count themselves.
+            // The backoff for unusable nodes grows only with trial launches, which count themselves.
             LaunchFault::Unusable => false,
             _ => is_new_attempt,
         };
@@ -65,9 +67,9 @@ impl Suspect {
             self.in_a_row = self.in_a_row.saturating_add(1);
         }
 
-        // Restart the back-off, unless an offering has only been refused once more in the same round.
+        // Restart the backoff, unless an offering has only been refused once more in the same round.
         if begins_round || !is_repeated || !is_refusal {
-            self.at = self.at.max(launch.failed_at);
+            self.backoff_started_at = self.backoff_started_at.max(launch.failed_at);
         }
     }
 
@@ -82,14 +84,14 @@ impl Suspect {
             || (self.is_far_more_expensive(launch.offering) && self.tries >= TRIES)
     }
 
-    /// Whether the failed launch came after the end of the last back-off.
+    /// Whether the failed launch came after the end of the last backoff.
     fn begins_new_round(&self, launch: &FailedLaunch<'_>, policy: &Policy) -> bool {
         // A fallback belongs to the round in which it was requested, however long the response takes.
         let is_fallback = self.is_widened() || !self.has_failed(launch.offering);
         let attempted_at = if is_fallback { launch.requested_at } else { launch.failed_at };
 
         let retry_at = self.retry_at(policy);
-        let had_backoff = retry_at > self.at;
+        let had_backoff = retry_at > self.backoff_started_at;
         had_backoff && retry_at <= attempted_at
     }
 
@@ -97,8 +99,8 @@ impl Suspect {
     /// next search for capacity, so that rounds which are far apart always search.
     fn next_round(&self, launch: &FailedLaunch<'_>) -> u32 {
         let next = self.round.saturating_add(1);
-        let was_long_wait =
-            launch.requested_at.since(self.at).0 >= SHORTAGE_PROBE_INTERVAL.0 * u64::from(ROUNDS_PER_SEARCH);
+        let was_long_wait = launch.requested_at.since(self.backoff_started_at).0
+            >= SHORTAGE_PROBE_INTERVAL.0 * u64::from(ROUNDS_PER_SEARCH);
         if self.is_shortage() && was_long_wait {
             next.checked_next_multiple_of(ROUNDS_PER_SEARCH).unwrap_or(next)
         } else {

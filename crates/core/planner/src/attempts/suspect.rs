@@ -16,7 +16,7 @@ const ATTEMPTS_MAX: usize = 128;
 /// A launch that is planned this soon after a refusal is assumed to be the fallback for it.
 const FALLBACK_WITHIN: Millis = Millis::secs(30);
 
-/// Related failures of one kind in one pool, and their shared back-off.
+/// Related failures of one kind in one pool, and their shared backoff.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Suspect {
     pub(crate) pool: PoolName,
@@ -25,13 +25,14 @@ pub(crate) struct Suspect {
     pub(crate) fault: LaunchFault,
     /// The provider's last error, if the launches were refused.
     pub(crate) refusal: Option<Failure>,
-    /// When the current back-off began.
-    pub(crate) at: Timestamp,
-    /// The exponent of the back-off. It counts rounds of refusals, or machines that failed one after the other.
+    /// When the current backoff began.
+    pub(crate) backoff_started_at: Timestamp,
+    /// How often the failure has recurred, which determines the length of the backoff. This counts rounds of refusals,
+    /// or machines that failed one after the other.
     pub(crate) in_a_row: u32,
     /// How many launches have failed in total.
     pub(crate) failures: u32,
-    /// The number of the current round, from 1. A round is a few attempts and the back-off after them.
+    /// The number of the current round, from 1. A round is a few attempts and the backoff after them.
     pub(crate) round: u32,
     /// How many attempts of the current round have been used.
     pub(crate) tries: u32,
@@ -42,13 +43,13 @@ pub(crate) struct Suspect {
 }
 
 impl Suspect {
-    pub(crate) const fn new(pool: PoolName, fault: LaunchFault, at: Timestamp) -> Self {
+    pub(crate) const fn new(pool: PoolName, fault: LaunchFault, backoff_started_at: Timestamp) -> Self {
         Self {
             pool,
             provider: None,
             fault,
             refusal: None,
-            at,
+            backoff_started_at,
             // The first trial after an unusable node is made without a wait.
             in_a_row: if matches!(fault, LaunchFault::Unusable) { 0 } else { 1 },
             failures: 0,
@@ -86,9 +87,9 @@ impl Suspect {
         self.failed.len() > 1 && self.may_widen()
     }
 
-    /// Whether another offering of the pool has worked since the current back-off began.
+    /// Whether another offering of the pool has worked since the current backoff began.
     pub(crate) fn has_alternative(&self) -> bool {
-        self.working.iter().any(|success| success.at > self.at)
+        self.working.iter().any(|success| success.at > self.backoff_started_at)
     }
 
     /// Whether failures of this kind allow conclusions about other offerings. That is not so for machines that were
@@ -123,7 +124,7 @@ impl Suspect {
     }
 
     pub(super) fn last_failure_at(&self) -> Timestamp {
-        self.failed.last().map_or(self.at, |last| last.at)
+        self.failed.last().map_or(self.backoff_started_at, |last| last.at)
     }
 
     /// Whether the failure of another offering may have the same cause as this suspect's failures.
@@ -151,7 +152,7 @@ impl Suspect {
         !self.evidence(self.failed.iter().chain([&attempt])).is_refuted()
     }
 
-    /// Adds a failure to the group, and advances the back-off.
+    /// Adds a failure to the group, and advances the backoff.
     pub(super) fn add_failure(&mut self, launch: &FailedLaunch<'_>, policy: &Policy) {
         self.advance_backoff(launch, policy);
         self.provider = Some(launch.offering.pool.provider.clone());

@@ -27,9 +27,9 @@ pub(crate) enum ClusterMatch {
     Same,
     /// The cluster is the same, and has a new session.
     Restarted,
-    /// The cluster may be another one, but no machine is left behind in the former one, so Ostler moves on.
+    /// The cluster may be another one, but no machine is left behind in the former one, so Ostler accepts it.
     Switched,
-    /// The cluster may be another one, and machines may still be working in the former one, so Ostler waits.
+    /// The cluster may be another one, and machines may still be working in the former one, so scaling is on hold.
     Disputed(Dispute),
 }
 
@@ -70,17 +70,17 @@ pub(crate) fn may_be_other_cluster(draft: &Draft<'_>) -> bool {
 /// Compares the observed cluster with the one that the store remembers.
 fn compare_with_store(snapshot: &Snapshot, state: &WorkloadState) -> ClusterMatch {
     let memory = &snapshot.memory;
-    let vantage = snapshot.policy.ownership.observer.as_ref();
+    let observer = snapshot.policy.ownership.observer.as_ref();
     let is_same_session = memory.session.is_empty() || memory.session == state.session;
     let why = match snapshot.policy.workload {
         WorkloadPolicy::Polars(_) if is_copied_store(snapshot) => HoldReason::StoreCopied,
         WorkloadPolicy::Polars(_) => return ClusterMatch::Same,
         _ if is_same_session => return ClusterMatch::Same,
-        WorkloadPolicy::Ray(_) if is_head_restart(&memory.identity, vantage, state) => {
+        WorkloadPolicy::Ray(_) if is_head_restart(&memory.identity, observer, state) => {
             return ClusterMatch::Restarted;
         }
         // Ray's GCS responds a moment before the head node has registered.
-        WorkloadPolicy::Ray(_) if state.head.is_none() && memory.identity.vantage.as_ref() == vantage => {
+        WorkloadPolicy::Ray(_) if state.head.is_none() && memory.identity.vantage.as_ref() == observer => {
             HoldReason::NoHead
         }
         _ => HoldReason::OtherCluster {
@@ -126,12 +126,12 @@ fn is_launch_in_flight(snapshot: &Snapshot, record: &Instance) -> bool {
 }
 
 /// Whether there is evidence that the Ray head of the former session is gone, and the observed head replaces it.
-/// `vantage` is the host on which Ostler now runs, and the endpoint through which it reaches the cluster.
-fn is_head_restart(identity: &Identity, vantage: Option<&ObserverLocation>, state: &WorkloadState) -> bool {
+/// `observer` is the host on which Ostler now runs, and the endpoint through which it reaches the cluster.
+fn is_head_restart(identity: &Identity, observer: Option<&ObserverLocation>, state: &WorkloadState) -> bool {
     // Earlier releases did not record where the head was, and upgrading them often restarts it.
-    let Some((former_vantage, vantage)) = identity.vantage.as_ref().zip(vantage) else { return true };
-    let is_same_host = former_vantage.host == vantage.host;
-    let is_same_route = is_same_host && former_vantage.endpoint == vantage.endpoint;
+    let Some((former_observer, observer)) = identity.vantage.as_ref().zip(observer) else { return true };
+    let is_same_host = former_observer.host == observer.host;
+    let is_same_route = is_same_host && former_observer.endpoint == observer.endpoint;
 
     let Some(former_head) = &identity.head else { return is_same_route };
     let Some(head) = &state.head else { return false };
@@ -151,7 +151,7 @@ fn is_head_restart(identity: &Identity, vantage: Option<&ObserverLocation>, stat
         // The former host does not respond. The same DNS name may well lead to its replacement, but a loopback endpoint
         // may be a tunnel to any cluster.
         Some(PortState::Silent) => {
-            is_same_route && (!is_loopback(&vantage.endpoint) || (former_head.is_local && head.is_local))
+            is_same_route && (!is_loopback(&observer.endpoint) || (former_head.is_local && head.is_local))
         }
         Some(PortState::Open) | None => false,
     }

@@ -106,6 +106,8 @@ impl<'a> ClusterMembers<'a> {
     }
 }
 
+/// The store that launched the machine, if its launch token shows that and the machine is in no node group. Otherwise,
+/// the origin is its offering.
 fn origin(machine: &CloudInstance) -> Origin<'_> {
     if !machine.in_named_group
         && let Some((name, _)) = &machine.launched_for

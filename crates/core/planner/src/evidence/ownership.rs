@@ -252,7 +252,7 @@ pub(crate) fn hide_unowned<'s>(
     // been pointed at the right cluster again.
     let state =
         if matches!(cluster_match, ClusterMatch::Disputed(_)) { None } else { snapshot.state.as_ref() };
-    let without_proof = TargetStatus { state, ..snapshot.target_status() }.machines_without_proof();
+    let without_proof = TargetStatus { state, ..snapshot.view() }.machines_without_proof();
     if without_proof.is_empty() {
         return (Cow::Borrowed(snapshot), Vec::new());
     }

@@ -51,7 +51,7 @@ pub struct GrowthHistory<R> {
 pub(super) struct Period {
     #[serde(rename = "since")]
     pub(super) since: Timestamp,
-    /// The requests by which demand grew: an index into [`Growth::shapes`], and a count.
+    /// The requests by which demand grew: an index into [`GrowthHistory::shapes`], and a count.
     #[serde(rename = "arrived")]
     pub(super) arrived: Vec<(usize, u64)>,
     /// The highest demand during the period, for each resource.
@@ -129,11 +129,8 @@ impl<R> GrowthHistory<R> {
         }
 
         // Begin a new period if the last one is over. Finished periods without growth are of no further use.
-        if self
-            .periods
-            .last()
-            .is_none_or(|last| at >= last.since + self.boot_time.unwrap_or(DEFAULT_BOOT_TIME))
-        {
+        let period_length = self.boot_time.unwrap_or(DEFAULT_BOOT_TIME);
+        if self.periods.last().is_none_or(|last| at >= last.since + period_length) {
             self.periods.retain(|period| !period.arrived.is_empty());
             self.periods.push(Period { since: at, arrived: Vec::new(), max_demand: Resources::default() });
             self.period_baseline = self.stable_demand.clone();
@@ -198,10 +195,10 @@ impl<R> GrowthHistory<R> {
                 continue;
             }
             let growth = self.total_arrivals(period);
-            if peak
+            let is_near_peak = peak
                 .iter()
-                .all(|(name, highest)| (highest - period.max_demand.get(name)).times(4) <= growth.get(name))
-            {
+                .all(|(name, highest)| (highest - period.max_demand.get(name)).times(4) <= growth.get(name));
+            if is_near_peak {
                 reached_at.push(period.since);
             }
         }

@@ -55,12 +55,18 @@ pub(crate) fn multiply(shape: &Resources, count: u64) -> Resources {
 
 /// How many requests of the shape fit into `capacity`. The result is zero for an empty shape.
 pub(crate) fn count_fitting(shape: &Resources, capacity: &Resources) -> u64 {
-    paired_amounts(shape, capacity).map(|(each, total)| total / each).min().map_or(0, saturating_u64)
+    paired_amounts(shape, capacity)
+        .map(|(requested, total)| total / requested)
+        .min()
+        .map_or(0, saturating_u64)
 }
 
 /// How many requests of the shape add up to at least `amounts`, considering only the resources that the shape has.
 pub(crate) fn count_covering(shape: &Resources, amounts: &Resources) -> u64 {
-    paired_amounts(shape, amounts).map(|(each, total)| total.div_ceil(each)).max().map_or(0, saturating_u64)
+    paired_amounts(shape, amounts)
+        .map(|(requested, total)| total.div_ceil(requested))
+        .max()
+        .map_or(0, saturating_u64)
 }
 
 /// For each resource with a positive amount in `first`: that amount and the amount in `second`, in ten-thousandths.

@@ -176,7 +176,7 @@ fn cheapest_price(shape: &Resources, offerings: &[Offering]) -> Price {
 
 /// A shape whose requests can use a given slot.
 struct FittingShape {
-    /// An index into [`Growth::shapes`].
+    /// An index into [`GrowthHistory::shapes`].
     shape: usize,
     /// How many requests of the shape fit into one slot.
     per_slot: u64,

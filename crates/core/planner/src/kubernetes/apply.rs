@@ -24,6 +24,7 @@ const STORED_PLACEMENTS_MAX: usize = 50_000;
 /// The most recent drains that are stored. This is enough for every node of the largest clusters once.
 const RECENT_DRAINS_MAX: usize = 10_000;
 
+/// Starts the launches and removals of the decision. `observed_at` is when the cluster was observed.
 pub(super) fn apply_decision(
     draft: &mut Draft<'_>,
     prepared: &PreparedInput<'_>,
@@ -47,6 +48,7 @@ pub(super) fn apply_decision(
     changes::record_expected_moves(draft, moves);
 }
 
+/// Requests that the draining nodes which are needed again go back into service.
 fn cancel_drains(draft: &mut Draft<'_>, prepared: &PreparedInput<'_>, decision: &Decision) {
     for serial in decision.cancelled_drains.iter().filter_map(|&machine| prepared.serials[machine]) {
         let state = draft.instances[&serial].state().name();
@@ -64,25 +66,25 @@ fn launch_nodes(draft: &mut Draft<'_>, prepared: &PreparedInput<'_>, decision: &
     }
 
     // The decision refers to a new node as "the nth of its offering", since the node had no record yet.
-    let serial_at = |place: PlannedNode| match place {
+    let serial_of = |planned_node: PlannedNode| match planned_node {
         PlannedNode::Machine(machine) => prepared.serials[machine],
         PlannedNode::New(offering, nth) => launched.get(&offering)?.get(nth).copied(),
     };
-    store_planned_placements(draft, decision, serial_at);
-    draft.blocked_by_probe = co_scheduling::launches_waiting_for_probe(draft, prepared, decision, serial_at);
+    store_planned_placements(draft, decision, serial_of);
+    draft.blocked_by_probe = co_scheduling::launches_waiting_for_probe(draft, prepared, decision, serial_of);
 }
 
 /// Stores which pending pods each new node is for. The next plan starts from these placements, because it might not
-/// find as tight a packing again.
+/// find as tight a packing again. `serial_of` returns the instance record of a node in the decision.
 fn store_planned_placements(
     draft: &mut Draft<'_>,
     decision: &Decision,
-    serial_at: impl Fn(PlannedNode) -> Option<Serial>,
+    serial_of: impl Fn(PlannedNode) -> Option<Serial>,
 ) {
     let mut stored = BTreeMap::new();
     let mut total = 0;
-    for (place, placements) in &decision.planned_placements {
-        let Some(serial) = serial_at(*place) else { continue };
+    for (planned_node, placements) in &decision.planned_placements {
+        let Some(serial) = serial_of(*planned_node) else { continue };
         total += placements.len();
         if total > STORED_PLACEMENTS_MAX {
             break;

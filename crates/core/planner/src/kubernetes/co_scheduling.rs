@@ -32,20 +32,20 @@ pub(super) fn scheduling_group(cluster: &Cluster, index: SpecIx) -> Option<Sched
     (!spec.spread.is_empty() || !spec.affinity.is_empty()).then_some(SchedulingGroup::SameSpec(index))
 }
 
-/// The launches that must wait, because all of their pods are in groups that also need a probe to succeed. `serial_at`
+/// The launches that must wait, because all of their pods are in groups that also need a probe to succeed. `serial_of`
 /// returns the instance record of a node in the decision.
 pub(super) fn launches_waiting_for_probe(
     draft: &Draft<'_>,
     prepared: &PreparedInput<'_>,
     decision: &Decision,
-    serial_at: impl Fn(PlannedNode) -> Option<Serial>,
+    serial_of: impl Fn(PlannedNode) -> Option<Serial>,
 ) -> BTreeSet<Serial> {
     let cluster = prepared.input.cluster;
 
     // Collect the groups of the pods on each launch that has no machine yet. `None` stands for independent pods.
     let mut groups_by_launch: BTreeMap<Serial, BTreeSet<Option<SchedulingGroup<'_>>>> = BTreeMap::new();
-    for &(pod, place) in &decision.placed {
-        let Some(serial) = serial_at(place) else { continue };
+    for &(pod, planned_node) in &decision.placed {
+        let Some(serial) = serial_of(planned_node) else { continue };
         if matches!(draft.instances[&serial].state().name(), StateName::Queued | StateName::Requested) {
             groups_by_launch
                 .entry(serial)

@@ -54,6 +54,7 @@ pub(super) fn learn_from_ready_nodes(draft: &mut Draft<'_>, policy: &KubePolicy,
     warn_of_differences(draft);
 }
 
+/// Groups the running nodes by offering, leaving out those that are unready, broken, outdated or superseded.
 fn ready_nodes_by_offering<'a, 'd: 'a>(
     draft: &Draft<'d>,
     cluster: &'a Cluster,

@@ -57,8 +57,8 @@ pub(super) fn describe_machines(
     offerings: &[OfferingOption],
     broken: &BrokenNodes,
 ) -> (Vec<Machine>, Vec<Option<Serial>>) {
-    let records = match_instances(draft, policy, cluster, offerings);
-    let managed: BTreeSet<usize> = records.iter().filter_map(|record| record.node).collect();
+    let matches = match_instances(draft, policy, cluster, offerings);
+    let managed: BTreeSet<usize> = matches.iter().filter_map(|matched| matched.node).collect();
     let unmanaged: Vec<usize> = (0..cluster.nodes.len()).filter(|node| !managed.contains(node)).collect();
 
     let mut replacement_by_old_node = BTreeMap::new();
@@ -71,7 +71,7 @@ pub(super) fn describe_machines(
     }
 
     let unmanaged_stages = unmanaged.iter().map(|&node| unmanaged_stage(cluster, &cluster.nodes[node]));
-    let stages = records.iter().map(|record| record.stage).chain(unmanaged_stages);
+    let stages = matches.iter().map(|matched| matched.stage).chain(unmanaged_stages);
     let builder = MachineBuilder {
         draft,
         policy,
@@ -79,16 +79,16 @@ pub(super) fn describe_machines(
         offerings,
         broken,
         recent_moves: RecentMoves::new(draft, policy, cluster, stages),
-        rollouts: pools_in_rollout(cluster, offerings, &records),
+        rollouts: pools_in_rollout(cluster, offerings, &matches),
         replacement_by_old_node,
         replacement_by_new_instance,
     };
 
-    let mut machines = Vec::with_capacity(records.len() + unmanaged.len());
+    let mut machines = Vec::with_capacity(matches.len() + unmanaged.len());
     let mut serials = Vec::with_capacity(machines.capacity());
-    for record in &records {
-        machines.push(builder.managed_machine(record));
-        serials.push(Some(record.instance.serial()));
+    for matched in &matches {
+        machines.push(builder.managed_machine(matched));
+        serials.push(Some(matched.instance.serial()));
     }
     for node in unmanaged {
         machines.push(builder.unmanaged_machine(node));
@@ -110,7 +110,7 @@ fn match_instances<'a>(
     let offerings_by_id: BTreeMap<&OfferingId, OfferingIx> =
         OfferingIx::enumerate(offerings).map(|(index, offering)| (&offering.id, index)).collect();
 
-    let mut records = Vec::new();
+    let mut matches = Vec::new();
     for instance in draft.instances.values().filter(|instance| !instance.state().name().is_final()) {
         // A record names its node only once the node is up. Until then, match them by the provider's machine id.
         let node = match instance.state().node() {
@@ -126,20 +126,21 @@ fn match_instances<'a>(
             stage = Stage::Settling;
         }
         let rules = offering.and_then(|offering| policy.rules(&offerings[offering].id));
-        records.push(MatchedInstance { instance, offering, rules, node, stage });
+        matches.push(MatchedInstance { instance, offering, rules, node, stage });
     }
-    records
+    matches
 }
 
 /// Finds the pools in which a node has one of the pool's `rollout_taints`. Their nodes are kept during the rollout.
 fn pools_in_rollout<'a>(
     cluster: &Cluster,
     offerings: &'a [OfferingOption],
-    records: &[MatchedInstance<'_>],
+    matches: &[MatchedInstance<'_>],
 ) -> BTreeMap<&'a PoolName, KeepReason> {
     let mut rollouts = BTreeMap::new();
-    for record in records {
-        let (Some(offering), Some(rules), Some(node)) = (record.offering, record.rules, record.node) else {
+    for matched in matches {
+        let (Some(offering), Some(rules), Some(node)) = (matched.offering, matched.rules, matched.node)
+        else {
             continue;
         };
         let node = &cluster.nodes[node];
@@ -153,16 +154,20 @@ fn pools_in_rollout<'a>(
 }
 
 impl MachineBuilder<'_, '_> {
-    fn managed_machine(&self, record: &MatchedInstance<'_>) -> Machine {
+    /// Describes a machine that has an instance record, including the timers that the memory keeps for its node.
+    fn managed_machine(&self, matched: &MatchedInstance<'_>) -> Machine {
         let Self { draft, policy, .. } = *self;
-        let instance = record.instance;
+        let instance = matched.instance;
         let now = draft.snapshot.now;
-        let node = record.node.map(|node| &self.cluster.nodes[node]);
+        let node = matched.node.map(|node| &self.cluster.nodes[node]);
         let name: Arc<str> = node.map_or(instance.id().as_str(), |node| node.id.as_str()).into();
 
         let memory = node.map(|node| draft.memory.kube.nodes.get(&node.id));
         let unneeded_since = memory.and_then(|memory| {
-            memory.unneeded?.effective_since(now, policy.unneeded_for(instance.offering(), false))
+            let timer = memory.unneeded?;
+            // The wait of a node with pods caps the timer, even if the node is empty now.
+            let is_empty = false;
+            timer.effective_since(now, policy.unneeded_for(instance.offering(), is_empty))
         });
 
         // An unready node may have recovered since the last observation, so that time does not count against it.
@@ -179,13 +184,14 @@ impl MachineBuilder<'_, '_> {
         };
 
         Machine {
-            offering: record.offering,
-            stage: record.stage,
-            node: record.node,
-            price: record.offering.map_or(Price::ZERO, |offering| self.offerings[offering].price),
+            offering: matched.offering,
+            stage: matched.stage,
+            node: matched.node,
+            price: matched.offering.map_or(Price::ZERO, |offering| self.offerings[offering].price),
             is_spot: draft.offering(instance.offering()).and_then(Offering::spot_market).is_some(),
-            forced_replacement: self.forced_replacement_cause(record, node, launched_at),
-            keep_reason: keep_reason(draft, policy, instance, node).or_else(|| self.pool_keep_reason(record)),
+            forced_replacement: self.forced_replacement_cause(matched, node, launched_at),
+            keep_reason: keep_reason(draft, policy, instance, node)
+                .or_else(|| self.pool_keep_reason(matched)),
             unneeded_since,
             overspend: memory.and_then(|memory| memory.overspend),
             unready_since,
@@ -226,11 +232,11 @@ impl MachineBuilder<'_, '_> {
     /// Why the machine must be replaced whatever that costs. If several causes apply, returns the most urgent one.
     fn forced_replacement_cause(
         &self,
-        record: &MatchedInstance<'_>,
+        matched: &MatchedInstance<'_>,
         node: Option<&KubeNode>,
         launched_at: Option<Timestamp>,
     ) -> Option<RemovalCause> {
-        if self.offerings[record.offering?].removed_from_config {
+        if self.offerings[matched.offering?].removed_from_config {
             return Some(RemovalCause::PoolGone);
         }
         if let Some(node) = node {
@@ -240,19 +246,19 @@ impl MachineBuilder<'_, '_> {
 
             // A node cannot be older than its launch, even if the API server's clock is behind.
             let age = self.draft.snapshot.now.since(node.created_at.max(launched_at.unwrap_or_default()));
-            if record.rules.and_then(|rules| rules.max_age).is_some_and(|max_age| age >= max_age) {
+            if matched.rules.and_then(|rules| rules.max_age).is_some_and(|max_age| age >= max_age) {
                 return Some(RemovalCause::Expired);
             }
         }
-        is_outdated(self.draft, record.instance).then_some(RemovalCause::Outdated)
+        is_outdated(self.draft, matched.instance).then_some(RemovalCause::Outdated)
     }
 
     /// Why the settings of the machine's pool forbid its removal: scale-down is off, or a rollout is in progress.
-    fn pool_keep_reason(&self, record: &MatchedInstance<'_>) -> Option<KeepReason> {
-        if record.rules?.keep {
+    fn pool_keep_reason(&self, matched: &MatchedInstance<'_>) -> Option<KeepReason> {
+        if matched.rules?.keep {
             return Some(KeepReason::ScaleDownDisabled);
         }
-        self.rollouts.get(&self.offerings[record.offering?].pool.name).cloned()
+        self.rollouts.get(&self.offerings[matched.offering?].pool.name).cloned()
     }
 }
 
@@ -268,7 +274,7 @@ fn index_nodes_by_cloud_id<'a>(
         .collect()
 }
 
-/// The stage of a managed machine. A machine that cannot count as capacity is reported as ending.
+/// The stage of a managed machine. A machine that cannot count as capacity is reported as terminating.
 fn managed_stage(draft: &Draft<'_>, instance: &Instance, node: Option<usize>) -> Stage {
     let is_configured = draft.offering(instance.offering()).is_some();
     let stage = draft.stage(instance);

@@ -56,7 +56,7 @@ use ostler_scaling::kubernetes::types::{Decision, KeepReason};
 use ostler_scaling::limits::LaunchLimits;
 use repair::BrokenNodes;
 
-/// How often one plan may correct its state and decide again. The next plan makes any further revisions.
+/// How often one plan may revise its state and decide again. The next plan makes any further revisions.
 ///
 /// A pod that kube-scheduler refuses to place anywhere needs one revision for each unmanaged node.
 const REVISIONS_MAX: usize = 32;
@@ -126,6 +126,7 @@ fn revise_after_deciding(
         || unscheduled_pods::detect(draft, cluster, prepared, decision)
 }
 
+/// Reports the decision and, unless Ostler is in shadow mode or paused, carries it out.
 fn report_and_apply(
     draft: &mut Draft<'_>,
     prepared: &PreparedInput<'_>,
@@ -151,6 +152,7 @@ fn report_and_apply(
         return;
     }
 
+    // Taint the nodes that new pods should avoid, and then start the launches and drains.
     report::report_closed_nodes(draft, prepared, decision);
     broken.close_all(draft, prepared);
     apply::apply_decision(draft, prepared, decision, observed_at);

@@ -135,8 +135,8 @@ fn detect_bounced_pods(
     let pods = &input.cluster.pods;
 
     // Pending pods that wait for a new machine, or for a drain to be cancelled.
-    for &(pod, place) in &decision.placed {
-        let needs_more_capacity = match place {
+    for &(pod, planned_node) in &decision.placed {
+        let needs_more_capacity = match planned_node {
             PlannedNode::New(..) => true,
             PlannedNode::Machine(machine) => {
                 decision.cancelled_drains.contains(&machine) || input.machines[machine].stage.is_starting()

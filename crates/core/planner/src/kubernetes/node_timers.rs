@@ -82,16 +82,15 @@ fn update_unneeded_timers(memory: &mut KubeMemory, input: &ScalingInput<'_>, dec
         if input.machines[machine].unneeded_since.is_some()
             && let Some(id) = node_id(input, machine)
         {
-            configured_waits.insert(id, input.unneeded_time(machine, false));
+            configured_waits.insert(id, wait_for_occupied_node(input, machine));
         }
     }
-    let configured_wait = |id: &NodeId| configured_waits.get(id).copied().unwrap_or_default();
+    let wait_of = |id: &NodeId| configured_waits.get(id).copied().unwrap_or_default();
 
     let mut counting = BTreeMap::new();
     for &machine in &decision.unneeded {
         let Some(id) = node_id(input, machine) else { continue };
-        let mut timer =
-            UnneededTimer::start_or_resume(memory.nodes.get(id).unneeded, input.now, configured_wait(id));
+        let mut timer = UnneededTimer::start_or_resume(memory.nodes.get(id).unneeded, input.now, wait_of(id));
         timer.is_above_threshold = decision.above_threshold.binary_search(&machine).is_ok();
         counting.insert(id, timer);
     }
@@ -100,17 +99,23 @@ fn update_unneeded_timers(memory: &mut KubeMemory, input: &ScalingInput<'_>, dec
     for &(machine, waste) in &decision.waste {
         if let Some(timer) = node_id(input, machine).and_then(|id| counting.get_mut(id)) {
             let wait = waste.until.since(waste.since);
-            timer.long_wait = if wait > input.unneeded_time(machine, false) { Some(wait) } else { None };
+            timer.long_wait = if wait > wait_for_occupied_node(input, machine) { Some(wait) } else { None };
         }
     }
 
     // Let every timer decay, and then overwrite those of the unneeded nodes.
     memory.nodes.update_each(|id, node| {
-        node.unneeded = node.unneeded.and_then(|timer| timer.decay(input.now, configured_wait(id)));
+        node.unneeded = node.unneeded.and_then(|timer| timer.decay(input.now, wait_of(id)));
     });
     for (id, timer) in counting {
         memory.nodes.update(id, |node| node.unneeded = Some(timer));
     }
+}
+
+/// How long the machine must be unneeded before it is removed, if it has pods. Empty nodes have a setting of their own.
+fn wait_for_occupied_node(input: &ScalingInput<'_>, machine: MachineIx) -> Millis {
+    let is_empty = false;
+    input.unneeded_time(machine, is_empty)
 }
 
 fn node_id<'a>(input: &ScalingInput<'a>, machine: MachineIx) -> Option<&'a NodeId> {

@@ -33,8 +33,7 @@ impl Overhead {
             by_node.entry(node.clone()).or_default().add(excess);
         }
 
-        // Devices that are withheld from a node's allocatable will be available on a new node, so they count
-        // negatively.
+        // Devices that are withheld from a node's allocatable will be available on a new node, so subtract them.
         for (node, devices) in &cluster.withheld_devices {
             let negated = devices.iter().map(|(name, count)| (name.clone(), Quantity::ZERO - count));
             by_node.entry(node.clone()).or_default().add(&negated.collect());

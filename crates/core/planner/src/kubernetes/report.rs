@@ -40,14 +40,15 @@ fn report_nodes(draft: &mut Draft<'_>, prepared: &PreparedInput<'_>, decision: &
     // A machine that is already being removed shows the cause of its removal instead.
     for (machine, why) in decision.kept.iter().filter(|(_, why)| *why != KeepReason::BeingRemoved) {
         if let Some(serial) = prepared.serials[*machine] {
-            draft.explain(serial, None, Some(Reason::NodeKept { why: why.clone() }));
+            draft.explain(serial, Reason::NodeKept { why: why.clone() });
         }
     }
 
     warn_of_unready_nodes(draft, &prepared.input);
-    for Overdue { machine, cause, pod, blocker: by } in &decision.overdue {
+    for Overdue { machine, cause, pod, blocker } in &decision.overdue {
         let node = NodeId::new(&*prepared.input.machines[*machine].name);
-        draft.warn(Subject::Node(node), Reason::Overdue { cause: *cause, pod: pod.to_string(), by: *by });
+        let reason = Reason::Overdue { cause: *cause, pod: pod.to_string(), by: *blocker };
+        draft.warn(Subject::Node(node), reason);
     }
 
     for &(machine, waste) in &decision.waste {
@@ -127,12 +128,13 @@ fn hide_exclusion_label(mut unplaced: UnplacedPods) -> UnplacedPods {
     unplaced
 }
 
+/// Counts the pending pods, and lists those that trigger a scale-up and those that are ignored.
 fn pods_report(input: &ScalingInput<'_>, decision: &Decision) -> PodsReport {
     let cluster = input.cluster;
     let pending = cluster.pods.iter().filter(|pod| pod.is_pending());
 
-    let triggering_scale_up = decision.placed.iter().filter_map(|&(pod, place)| {
-        let offering = input.offerings.get(new_node_offering(input, place)?.0)?;
+    let triggering_scale_up = decision.placed.iter().filter_map(|&(pod, planned_node)| {
+        let offering = input.offerings.get(new_node_offering(input, planned_node)?.0)?;
         Some((cluster.pods.get(pod)?.uid.to_string(), offering.id.clone()))
     });
     let ignored = pending.clone().filter_map(|pod| Some((pod_name(cluster, pod), why_ignored(input, pod)?)));
@@ -149,9 +151,9 @@ fn pods_report(input: &ScalingInput<'_>, decision: &Decision) -> PodsReport {
     }
 }
 
-/// The offering of the node at `place`, if that node is launched now or is still starting.
-fn new_node_offering(input: &ScalingInput<'_>, place: PlannedNode) -> Option<OfferingIx> {
-    match place {
+/// The offering of the planned node, if that node is launched now or is still starting.
+fn new_node_offering(input: &ScalingInput<'_>, planned_node: PlannedNode) -> Option<OfferingIx> {
+    match planned_node {
         PlannedNode::New(offering, _) => Some(offering),
         PlannedNode::Machine(machine) if input.machines[machine].stage.is_starting() => {
             input.machines[machine].offering
@@ -253,7 +255,7 @@ pub(super) fn report_drain_first_nodes(
                 Severity::Info,
                 Reason::DrainedFirst { cause },
             );
-            draft.explain(serial, None, Some(Reason::DrainedFirst { cause }));
+            draft.explain(serial, Reason::DrainedFirst { cause });
         }
     }
 }

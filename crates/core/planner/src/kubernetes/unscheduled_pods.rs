@@ -170,8 +170,10 @@ pub(super) fn detect(
     // Most plans find no such pod, so the map of offerings is built only when needed.
     let mut cached_offerings = None;
     let mut new_entries = Vec::new();
-    for &(pod, place) in &decision.placed {
-        let (Some(pod), PlannedNode::Machine(machine)) = (cluster.pods.get(pod), place) else { continue };
+    for &(pod, planned_node) in &decision.placed {
+        let (Some(pod), PlannedNode::Machine(machine)) = (cluster.pods.get(pod), planned_node) else {
+            continue;
+        };
         let machine = &input.machines[machine];
         let Some(node) = machine.node.and_then(|node| cluster.nodes.get(node)) else { continue };
 
@@ -191,13 +193,8 @@ pub(super) fn detect(
         let Some(spec) = cluster.spec(pod.spec) else { continue };
         let offerings = cached_offerings.get_or_insert_with(|| offering_by_node(draft));
         let key = exclusion_key(offerings, &node.id);
-        if draft
-            .memory
-            .kube
-            .unscheduled_pods
-            .iter()
-            .any(|entry| entry.spec == *spec && entry.exclusion_key == key)
-        {
+        let known = &draft.memory.kube.unscheduled_pods;
+        if known.iter().any(|entry| entry.spec == *spec && entry.exclusion_key == key) {
             continue;
         }
         new_entries.push(UnscheduledPods {
@@ -227,10 +224,10 @@ fn groups_ready_since<'c>(
     decision: &Decision,
 ) -> BTreeMap<SchedulingGroup<'c>, Timestamp> {
     let mut ready_since: BTreeMap<SchedulingGroup<'c>, Timestamp> = BTreeMap::new();
-    for &(pod, place) in &decision.placed {
+    for &(pod, planned_node) in &decision.placed {
         let pod = &cluster.pods[pod];
         let Some(group) = scheduling_group(cluster, pod.spec) else { continue };
-        let node = match place {
+        let node = match planned_node {
             PlannedNode::Machine(machine) if input.machines[machine].stage == Stage::Running => {
                 input.machines[machine].node.and_then(|index| cluster.nodes.get(index))
             }

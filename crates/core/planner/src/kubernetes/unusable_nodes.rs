@@ -1,7 +1,7 @@
 //! Handles new nodes that cannot run the pods that they were launched for, for example because of an undeclared taint.
 //!
 //! Such a node counts as a failed launch, and [`learn`] records its defect so that no more nodes are launched in vain.
-//! But the node may have been an outlier, and without further launches the record would never be corrected. So a
+//! But the node may have been an outlier, and without further launches what was learned would never be corrected. So a
 //! pending pod that would fit the offering as declared gets a single trial node, and old defects are forgotten in time.
 
 use super::expected::{ExpectedNode, NodePredictor};

@@ -8,7 +8,8 @@ use ostler_model::{CloudId, InstanceId};
 /// Identifies the cluster of the managed machines, and lists the machines whose cluster is uncertain.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Identity {
-    /// From where the cluster was last observed. `None` in stores of release 0.2.0 and earlier.
+    /// The host on which Ostler ran when it last observed the cluster, and the endpoint that it used. `None` in stores
+    /// of release 0.2.0 and earlier.
     pub vantage: Option<ObserverLocation>,
     /// The cluster's head node. Ray only.
     pub head: Option<Head>,

@@ -13,6 +13,7 @@ use ostler_model::{InstanceId, Labels, NodeId, Offering, OfferingId, Resources, 
 use ostler_scaling::kubernetes::types::{PlannedPlacements, ScanCursor};
 use serde::Serialize;
 
+/// The part of the planner's memory that only Kubernetes workloads use.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize)]
 #[serde(into = "super::format_1::StoredKube")]
 pub struct KubeMemory {

@@ -2,6 +2,7 @@
 
 use ostler_model::{InstanceId, OfferingId, Target, Timestamp};
 
+/// The part of the planner's memory that only Polars workloads use.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct PolarsMemory {
     /// The last accepted request for a number of workers. `None` before the first.

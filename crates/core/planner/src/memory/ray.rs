@@ -6,6 +6,7 @@ use alloc::collections::{BTreeMap, BTreeSet};
 use ostler_model::{InstanceId, NodeId, OfferingId, Resources, Shape, Timestamp};
 use serde::{Deserialize, Serialize};
 
+/// The part of the planner's memory that only Ray workloads use.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct RayMemory {
     /// The measured sizes of the node types that declare no resources, or no memory.

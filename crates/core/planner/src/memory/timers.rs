@@ -104,7 +104,7 @@ impl Memory {
     #[rustfmt::skip]
     fn visit_timestamps(&mut self, visit: &mut impl FnMut(TimeBase, &mut Timestamp)) {
         let Self {
-            offerings, attempts, missing_since, spending, interruption_notices: announced, overrides, ray, kube,
+            offerings, attempts, missing_since, spending, interruption_notices, overrides, ray, kube,
             polars: PolarsMemory { target, refused, initial_workers: _ },
             seed: _, serial: _, session: _, reported: _, last_launch: _, mark: _, sites: _,
             identity: _, known_offerings: _, trial_instance: _,
@@ -112,7 +112,7 @@ impl Memory {
         ray.visit_timestamps(visit);
         kube.visit_timestamps(visit);
 
-        for time in missing_since.values_mut().chain(announced.values_mut()) {
+        for time in missing_since.values_mut().chain(interruption_notices.values_mut()) {
             visit(TimeBase::Observed, time);
         }
 
@@ -131,10 +131,10 @@ impl Memory {
 impl OfferingMemory {
     #[rustfmt::skip]
     fn times_mut(&mut self) -> impl Iterator<Item = &mut Timestamp> {
-        let Self { shortage, size_shortfall: smaller, timed_out_at, pending_unneeded_since, timeout_doublings: _ } = self;
+        let Self { shortage, size_shortfall, timed_out_at, pending_unneeded_since, timeout_doublings: _ } = self;
         timed_out_at.iter_mut().chain(pending_unneeded_since)
             .chain(shortage.as_mut().map(|shortage| &mut shortage.at))
-            .chain(smaller.as_mut().map(|shortfall| &mut shortfall.at))
+            .chain(size_shortfall.as_mut().map(|shortfall| &mut shortfall.at))
     }
 }
 
@@ -142,13 +142,13 @@ impl RayMemory {
     #[rustfmt::skip]
     fn visit_timestamps(&mut self, visit: &mut impl FnMut(TimeBase, &mut Timestamp)) {
         let Self {
-            needed_until, unneeded_since, unscheduled_tasks: passed_over, fragmented_since, underused, growth, idle,
+            needed_until, unneeded_since, unscheduled_tasks, fragmented_since, underused, growth, idle,
             measured: _, needed: _, task_retries: _,
         } = self;
 
         let observed = fragmented_since.values_mut().chain(unneeded_since.values_mut())
             .chain(underused.values_mut().map(|period| &mut period.since))
-            .chain(passed_over.values_mut().map(|tasks| &mut tasks.since));
+            .chain(unscheduled_tasks.values_mut().map(|tasks| &mut tasks.since));
         for time in observed {
             visit(TimeBase::Observed, time);
         }
@@ -165,7 +165,7 @@ impl KubeMemory {
     #[rustfmt::skip]
     fn visit_timestamps(&mut self, visit: &mut impl FnMut(TimeBase, &mut Timestamp)) {
         let Self {
-            nodes, changes, healed_at, recent_drains, learned, unscheduled_pods: not_taken, growth, last_scan: turn,
+            nodes, changes, healed_at, recent_drains, learned, unscheduled_pods, growth, last_scan,
             last_moves, partition: _, planned_placements: _, retired: _,
         } = self;
         nodes.update_each(|_, node| node.visit_timestamps(visit));
@@ -176,10 +176,10 @@ impl KubeMemory {
 
         let wall_clock = growth.times_mut()
             .chain(learned.values_mut().filter_map(|learned| learned.vacant_since.as_mut()))
-            .chain(not_taken.iter_mut().map(|pods| &mut pods.at))
+            .chain(unscheduled_pods.iter_mut().map(|pods| &mut pods.at))
             .chain(last_moves.values_mut().flat_map(|last| [&mut last.at, &mut last.bounced_at]))
             .chain(recent_drains.iter_mut().map(|drain| &mut drain.at))
-            .chain(turn.as_mut().map(|scan| &mut scan.at));
+            .chain(last_scan.as_mut().map(|scan| &mut scan.at));
         for time in wall_clock {
             visit(TimeBase::WallClock, time);
         }

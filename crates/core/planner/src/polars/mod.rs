@@ -13,20 +13,21 @@ use crate::reason::Reason;
 use crate::report::TargetReport;
 use crate::steps::overrides::hold_if_paused;
 use crate::steps::scale::execute;
-use crate::supply::{generations, markets};
+use crate::supply::generations;
+use crate::supply::markets::{self, LabelRule};
 use alloc::vec::Vec;
-use ostler_model::Timestamp;
+use ostler_model::{OfferingIx, Timestamp};
 use ostler_scaling::polars::{self, Decision, Worker};
 use ostler_scaling::ray::types::KeepReason;
 use target_status::TargetStatus;
 
 /// Launches or removes workers until their number matches the last accepted request.
 pub(crate) fn scale(draft: &mut Draft<'_>, observed_at: Timestamp) {
-    let status = target_status(draft);
-    let (input, instances) = status.scaling_input();
+    let view = current_view(draft);
+    let (input, instances) = view.scaling_input();
     let decision = polars::decide(&input);
     let serials: Vec<Serial> = instances.iter().map(|instance| instance.serial()).collect();
-    draft.report.target = Some(TargetReport::new(&status, &decision));
+    draft.report.target = Some(TargetReport::new(&view, &decision));
 
     // A scheduler that has read the current size does not request it again. So until the first request, remember that
     // size, and replace workers that terminate on their own.
@@ -36,7 +37,7 @@ pub(crate) fn scale(draft: &mut Draft<'_>, observed_at: Timestamp) {
     }
     draft.has_displaced_work = decision.shortfall > 0;
     for (worker, serial) in input.workers.iter().zip(&serials) {
-        draft.explain(*serial, Some(keep_reason(worker)), None);
+        draft.explain_kept(*serial, keep_reason(worker));
     }
     if hold_if_paused(draft) {
         return;
@@ -48,16 +49,15 @@ pub(crate) fn scale(draft: &mut Draft<'_>, observed_at: Timestamp) {
 
     // The policy does not compare prices, so prefer newer instance types and spread spot launches here.
     let launches = generations::upgrade_launches(draft, &decision.launches);
-    for launch in
-        markets::spread(draft, &launches, false, |offering| &draft.snapshot.offerings[offering].resources)
-    {
+    let declared_size = |offering: OfferingIx| &draft.snapshot.offerings[offering].resources;
+    for launch in markets::spread(draft, &launches, LabelRule::MayDiffer, declared_size) {
         execute::queue_launch(draft, &launch);
     }
     report_missed_target(draft, &decision);
 }
 
 /// The state of the cluster, including the changes that this plan has made so far.
-fn target_status<'d>(draft: &'d Draft<'_>) -> TargetStatus<'d> {
+fn current_view<'d>(draft: &'d Draft<'_>) -> TargetStatus<'d> {
     let snapshot = draft.snapshot;
     TargetStatus {
         now: snapshot.now,

@@ -57,9 +57,9 @@ impl TargetStatus<'_> {
         }
 
         let request = &self.resolve_machine_ids(request);
-        self.with_assumed_records(|status| match status.find_unsafe_scale_down(request) {
-            Some(cause) => status.refuse(request, cause),
-            None => status.store_request(request),
+        self.with_assumed_records(|view| match view.find_unsafe_scale_down(request) {
+            Some(cause) => view.refuse(request, cause),
+            None => view.store_request(request),
         })
     }
 
@@ -79,9 +79,9 @@ impl TargetStatus<'_> {
         let (request, unknown_names) = self.without_unknown_names(request);
         let last = self.memory.polars.target.as_ref();
 
-        // Only a scale-down releases the workers that it does not keep. The request is one if there are surplus or
-        // failed workers, and no query is about to start. The retry of a request that was no scale-down releases no
-        // surplus.
+        // Only a scale-down releases the workers that the request does not keep. A request is a scale-down if there are
+        // surplus or failed workers, and no query is about to start. Surplus workers do not count if the request only
+        // retries one that was no scale-down.
         let is_retry = last.is_some_and(|last| !last.is_scale_down && self.is_retry(&request, last));
         let has_failed_worker =
             last.is_some_and(|last| self.has_newly_failed_worker(&request, last.accepted_at, is_retry));
@@ -235,7 +235,7 @@ impl TargetStatus<'_> {
             .then(|| UnsafeScaleDown { offering: offering.clone(), unknown_worker: None })
     }
 
-    /// Returns the request without the names that no worker can have, and all names of no existing worker.
+    /// Returns the request without the names that no worker can have, and the names in it that no existing worker has.
     fn without_unknown_names(&self, request: &ScaleRequest) -> (ScaleRequest, Vec<InstanceId>) {
         if !self.are_all_providers_listed() {
             return (request.clone(), Vec::new());

@@ -7,7 +7,7 @@ use crate::memory::former_offerings::former_offerings;
 use crate::polars::worker_protection::Protection;
 use crate::snapshot::notices::Notices;
 use crate::supply::health::OfferingHealth;
-use crate::supply::{allowances, max_within_limits};
+use crate::supply::{max_within_limits, weighted_limits};
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 use ostler_lifecycle::{Instance, State};
@@ -22,7 +22,8 @@ use ostler_scaling::polars::{self, Bounds, ScalingInput, Worker};
 /// The most recent listing of each provider's machines.
 pub type Listings = BTreeMap<ProviderId, Observed<Vec<CloudInstance>>>;
 
-/// A view of one workload at one moment, for answering external requests. Only Polars clusters have a scale.
+/// A borrowed view of one workload at one moment, like a [`Snapshot`](crate::Snapshot) without the copying. Operator
+/// commands and the requests of a Polars scheduler are evaluated on it. Only Polars clusters have a scale.
 #[derive(Debug)]
 pub struct TargetStatus<'a> {
     pub now: Timestamp,
@@ -43,7 +44,7 @@ pub struct TargetStatus<'a> {
 impl TargetStatus<'_> {
     /// The desired, available, minimum and maximum numbers of workers, as reported to the scheduler.
     pub fn scale(&self) -> Scale {
-        self.with_assumed_records(|status| status.scale_from_records())
+        self.with_assumed_records(|view| view.scale_from_records())
     }
 
     fn scale_from_records(&self) -> Scale {
@@ -104,21 +105,18 @@ impl TargetStatus<'_> {
         let instances = self.instances.iter().copied();
         let state = self.state.and_then(|observed| observed.result.as_ref().ok());
         let former = former_offerings(self.offerings, self.memory, state, instances.clone());
-        let allowances = allowances(self.policy, self.offerings, &former, self.memory, self.now, instances);
+        let limits = weighted_limits(self.policy, self.offerings, &former, self.memory, self.now, instances);
         let offerings = OfferingIx::all(self.offerings.len())
-            .map(|index| self.describe_offering(index, &allowances))
+            .map(|index| self.describe_offering(index, &limits))
             .collect();
-        let amount = request.map(|request| request.amount).or(self.memory.polars.initial_workers);
-        (
-            ScalingInput {
-                requested: amount,
-                max_total: self.policy.max_workers,
-                weighted_limits: allowances,
-                offerings,
-                workers,
-            },
-            records,
-        )
+        let input = ScalingInput {
+            requested: request.map(|request| request.amount).or(self.memory.polars.initial_workers),
+            max_total: self.policy.max_workers,
+            weighted_limits: limits,
+            offerings,
+            workers,
+        };
+        (input, records)
     }
 
     /// Whether the worker is overdue in starting, or had stopped responding before the last request, and that request
@@ -190,13 +188,12 @@ impl TargetStatus<'_> {
     }
 
     /// The current bounds and availability of one offering.
-    fn describe_offering(&self, index: OfferingIx, allowances: &[WeightedLimit]) -> polars::Offering {
+    fn describe_offering(&self, index: OfferingIx, limits: &[WeightedLimit]) -> polars::Offering {
         let offering = &self.offerings[index];
         let health = OfferingHealth { memory: self.memory, offering, policy: self.policy, now: self.now };
         let backoff = health.active_backoff();
 
-        // For Polars, the minimums apply to all pools together. So it is enough that a pool's first offering carries
-        // it.
+        // For Polars, the minimums of all pools are added up. So only the first offering of a pool gets its minimum.
         let follows_sibling = offering.is_from_catalogue()
             && self.offerings[..index.0].iter().rev().any(|earlier| earlier.pool.name == offering.pool.name);
         let min = if follows_sibling { 0 } else { self.policy.min_at(offering, self.now) };
@@ -206,10 +203,9 @@ impl TargetStatus<'_> {
             .instances
             .iter()
             .filter(|instance| *instance.offering() == offering.id && !instance.state().name().is_final());
-        let mut max = max_within_limits(allowances, index, offering, || {
-            live.clone().count() + self.count_above_maximums()
-        })
-        .max(min.min(offering.max));
+        let mut max =
+            max_within_limits(limits, index, offering, || live.clone().count() + self.count_above_maximums())
+                .max(min.min(offering.max));
 
         // After a quota error, the machines that exist are all that the quota allows.
         let refusal = backoff.as_ref().and_then(|backoff| backoff.refusal);

@@ -94,8 +94,7 @@ pub(super) fn selectable_labels(offerings: &[Offering], offering: &Offering) -> 
         let is_selectable = match &**key {
             "ray.io/node-group" => false,
             "ray.io/accelerator-type" => true,
-            // Labels that vary within the pool (instance type, zone, capacity type) were chosen by Ostler, not by
-            // tasks.
+            // Tasks did not select the labels that vary within the pool, such as the instance type or the zone.
             _ => offerings
                 .iter()
                 .filter(|other| other.pool.name == offering.pool.name)

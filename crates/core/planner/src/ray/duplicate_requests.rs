@@ -1,4 +1,5 @@
 //! Handles `request_resources` calls that duplicate a placement group. Ray Train asks for its workers in both ways.
+//! In the code, a `request_resources` call is a [`Floor`], and a placement group is a gang.
 //!
 //! A placement group gets all of its nodes or none, but `request_resources` is served in part if the limits allow no
 //! more. If the group cannot be placed, the nodes launched for its duplicate would only sit idle.

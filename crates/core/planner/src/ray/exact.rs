@@ -11,6 +11,7 @@ use ostler_scaling::limits::LaunchLimits;
 use ostler_scaling::ray::types::{Decision, ScalingInput, Unplaced};
 use ostler_scaling::ray_exact::adapter;
 
+/// Decides as Ray's own autoscaler would, within the `limits`, and also removes idle nodes of unconfigured types.
 pub(super) fn decide(input: &ScalingInput, policy: &RayPolicy) -> Decision {
     let mut decision =
         if input.weighted_limits.is_empty() { adapter::decide(input) } else { decide_within_limits(input) };
@@ -19,7 +20,7 @@ pub(super) fn decide(input: &ScalingInput, policy: &RayPolicy) -> Decision {
     let timeout = idle_timeout_of(None, policy);
     for (index, machine) in input.machines.iter().enumerate() {
         let is_idle = machine.node.as_ref().zip(timeout).is_some_and(|(node, timeout)| node.idle > timeout);
-        if is_idle && input.offerings.iter().all(|option| option.offering.id != machine.offering) {
+        if is_idle && input.offerings.iter().all(|state| state.offering.id != machine.offering) {
             decision.removals.push(Removal { machine: MachineIx(index), cause: RemovalCause::Idle });
         }
     }
@@ -33,9 +34,9 @@ fn decide_within_limits(input: &ScalingInput) -> Decision {
 
     // Lower each offering's maximum to what the limits would allow if no other offering grew.
     let mut limited_input = input.clone();
-    for (index, option) in OfferingIx::enumerate(&mut limited_input.offerings) {
-        option.offering.max =
-            max_within_limits(&input.weighted_limits, index, &option.offering, || worker_count(input, index));
+    for (index, state) in OfferingIx::enumerate(&mut limited_input.offerings) {
+        state.offering.max =
+            max_within_limits(&input.weighted_limits, index, &state.offering, || worker_count(input, index));
     }
 
     // The offerings together may still exceed a limit. A placement group must get all of its nodes or none, so postpone
@@ -68,7 +69,7 @@ fn report_limits_instead_of_maximums(input: &ScalingInput, decision: &mut Decisi
         .chain(&mut decision.unplaced_gangs)
         .chain(&mut decision.unmet_floors);
     for (id, unfit) in all_unplaced.flat_map(|unplaced| &mut unplaced.reasons) {
-        let Some(index) = OfferingIx::find(&input.offerings, |option| option.offering.id == *id) else {
+        let Some(index) = OfferingIx::find(&input.offerings, |state| state.offering.id == *id) else {
             continue;
         };
         let was_lowered =
@@ -82,14 +83,13 @@ fn report_limits_instead_of_maximums(input: &ScalingInput, decision: &mut Decisi
 /// The [`tightest_limit`] of every offering.
 fn tightest_limits(input: &ScalingInput) -> Vec<(OfferingId, Unfit)> {
     OfferingIx::enumerate(&input.offerings)
-        .filter_map(|(index, option)| Some((option.offering.id.clone(), tightest_limit(input, index)?)))
+        .filter_map(|(index, state)| Some((state.offering.id.clone(), tightest_limit(input, index)?)))
         .collect()
 }
 
 /// The limit that leaves room for the fewest machines of the offering, as a reason. `None` without limits.
 fn tightest_limit(input: &ScalingInput, offering: OfferingIx) -> Option<Unfit> {
-    let tightest =
-        input.weighted_limits.iter().min_by_key(|allowance| allowance.machines_allowed(offering))?;
+    let tightest = input.weighted_limits.iter().min_by_key(|limit| limit.machines_allowed(offering))?;
     Some(Unfit::AtLimit { limit: tightest.limit.clone() })
 }
 
@@ -120,10 +120,10 @@ fn decide_with_whole_gangs(input: &ScalingInput, limits: &LaunchLimits) -> Optio
 /// A copy of the input in which every offering except `growing` can grow only to its minimum.
 fn with_single_growing_offering(input: &ScalingInput, growing: OfferingIx) -> ScalingInput {
     let mut restricted = input.clone();
-    for (index, option) in OfferingIx::enumerate(&mut restricted.offerings) {
+    for (index, state) in OfferingIx::enumerate(&mut restricted.offerings) {
         if index != growing {
             let workers = u32::try_from(worker_count(input, index)).unwrap_or(u32::MAX);
-            option.offering.max = option.offering.max.min(workers.max(option.offering.min));
+            state.offering.max = state.offering.max.min(workers.max(state.offering.min));
         }
     }
     restricted

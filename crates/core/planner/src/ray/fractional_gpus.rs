@@ -61,8 +61,8 @@ struct ShareResource<'a> {
 impl ShareResource<'_> {
     /// Adds the shares to every offering, node and request that has the accelerator.
     fn add_to_input(&self, input: &mut ScalingInput) {
-        for option in &mut input.offerings {
-            self.add_capacity(&mut option.offering.resources);
+        for state in &mut input.offerings {
+            self.add_capacity(&mut state.offering.resources);
         }
 
         for node in input.machines.iter_mut().filter_map(|machine| machine.node.as_mut()) {

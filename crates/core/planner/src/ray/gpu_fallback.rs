@@ -51,6 +51,7 @@ pub(super) fn decide(
     decision
 }
 
+/// How many accelerators the decision's launches have in total.
 fn launched_accelerators(input: &ScalingInput, decision: &Decision) -> Quantity {
     decision
         .launches
@@ -64,7 +65,7 @@ fn without_transient_failures(draft: &Draft<'_>, input: &ScalingInput) -> Option
     let mut recovered = None;
     for (index, offering) in OfferingIx::enumerate(&draft.snapshot.offerings) {
         let health = draft.health(offering);
-        let may_recover = match health.refusals().max_by_key(|refusal| refusal.at) {
+        let may_recover = match health.refusals().max_by_key(|refusal| refusal.backoff_started_at) {
             Some(refusal) => is_retried_soon(draft, offering, refusal),
             None => !input.offerings[index].backing_off && health.is_last_resort(),
         };
@@ -89,7 +90,7 @@ fn is_retried_soon(draft: &Draft<'_>, offering: &Offering, refusal: &Suspect) ->
     // Add up the current backoff and those after the earlier refusals.
     let retry_at =
         draft.active_backoff(&offering.id).map_or(draft.snapshot.now, |unavailable| unavailable.until);
-    let mut backoffs_ms = retry_at.since(refusal.at).0;
+    let mut backoffs_ms = retry_at.since(refusal.backoff_started_at).0;
     for failures in 1..refusal.in_a_row {
         backoffs_ms =
             backoffs_ms.saturating_add(draft.snapshot.policy.launch_retry_backoff().delay_after(failures).0);
@@ -110,8 +111,8 @@ fn is_retried_soon(draft: &Draft<'_>, offering: &Offering, refusal: &Suspect) ->
 /// Returns the offerings whose maximum was lowered.
 fn cap_accelerator_offerings(input: &mut ScalingInput, decision: &Decision) -> BTreeSet<OfferingId> {
     let mut capped = BTreeSet::new();
-    for (index, option) in OfferingIx::enumerate(&mut input.offerings) {
-        let offering = &mut option.offering;
+    for (index, state) in OfferingIx::enumerate(&mut input.offerings) {
+        let offering = &mut state.offering;
         if offering.resources.accelerators().is_zero() {
             continue;
         }

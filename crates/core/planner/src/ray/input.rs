@@ -142,8 +142,8 @@ impl PreparedInput {
         let former = if policy.scoring == Scoring::Ray { draft.former_offerings() } else { Vec::new() };
         let input = ScalingInput {
             former_offerings: former.len(),
-            offerings: offering_options(draft, policy, &machines, former),
-            weighted_limits: draft.allowances(|_| true),
+            offerings: offering_states(draft, policy, &machines, former),
+            weighted_limits: draft.weighted_limits(|_| true),
             shortages,
             probed,
             last_resort,
@@ -209,7 +209,7 @@ fn head_count(policy: &RayPolicy, state: &WorkloadState) -> u64 {
 }
 
 /// The configured offerings in their order, followed by the `former` ones.
-fn offering_options(
+fn offering_states(
     draft: &Draft<'_>,
     policy: &RayPolicy,
     machines: &[Machine],
@@ -218,25 +218,26 @@ fn offering_options(
     let samples = undersized_nodes::size_samples(draft);
     let prices = generations::ranking_prices(&draft.snapshot.offerings);
 
-    let mut options = Vec::with_capacity(prices.len() + former.len());
+    let mut states = Vec::with_capacity(prices.len() + former.len());
     for (offering, price) in draft.snapshot.offerings.iter().zip(prices) {
-        let mut option = offering_option(draft, policy, &samples, offering);
-        option.offering.price = price;
+        let mut state = offering_state(draft, policy, &samples, offering);
+        state.offering.price = price;
 
         // The configured minimum counts only workers, but the policy counts the head too.
         if policy.scoring == Scoring::Ray && offering.min > 0 {
             let heads = machines
                 .iter()
                 .filter(|machine| machine.offering == offering.id && machine.kind == NodeKind::Head);
-            option.offering.min = offering.min.saturating_add(heads.count() as u32);
+            state.offering.min = offering.min.saturating_add(heads.count() as u32);
         }
-        options.push(option);
+        states.push(state);
     }
-    options.extend(former.into_iter().map(|former| former_offering_option(draft, policy, &samples, former)));
-    options
+    states.extend(former.into_iter().map(|former| former_offering_state(draft, policy, &samples, former)));
+    states
 }
 
-fn offering_option(
+/// Describes an offering with the resources that its next node is expected to have, and with its recent failures.
+fn offering_state(
     draft: &Draft<'_>,
     policy: &RayPolicy,
     samples: &Samples<'_, Resources>,
@@ -260,7 +261,7 @@ fn offering_option(
 }
 
 /// Describes an offering that is no longer configured. It launches nothing, and has no maximum that removes machines.
-fn former_offering_option(
+fn former_offering_state(
     draft: &Draft<'_>,
     policy: &RayPolicy,
     samples: &Samples<'_, Resources>,
@@ -272,7 +273,7 @@ fn former_offering_option(
     let idle_timeout = former_offerings::idle_timeout_of(None, policy);
     let pool = Pool { idle_timeout, ..offering.pool.without_bounds() }.into();
     let offering = Offering { pool, resources, min: 0, max: u32::MAX, ..offering };
-    OfferingState { backing_off: true, ..offering_option(draft, policy, samples, &offering) }
+    OfferingState { backing_off: true, ..offering_state(draft, policy, samples, &offering) }
 }
 
 /// Ranks offerings by their last start timeout. The score is 1 without a timeout, 0 for the most recent timeout, and
@@ -469,6 +470,7 @@ fn terminating_machines(draft: &Draft<'_>) -> BTreeSet<CloudId> {
     terminating
 }
 
+/// Describes a machine that has an instance record. Its node is included only while that is up.
 fn managed_machine(draft: &Draft<'_>, policy: &RayPolicy, instance: &Instance) -> Machine {
     let node = draft.node_of(instance).filter(|node| node.status.is_up());
     // A machine that will be set up again for a new head counts as starting, so no other is launched for the same work.

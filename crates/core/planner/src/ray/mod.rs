@@ -38,7 +38,8 @@ use crate::plan::{Severity, Subject};
 use crate::reason::{HoldReason, Reason};
 use crate::steps::overrides::hold_if_paused;
 use crate::steps::scale::execute;
-use crate::supply::{markets, minimum};
+use crate::supply::markets::{self, LabelRule};
+use crate::supply::minimum;
 use alloc::collections::BTreeSet;
 use input::PreparedInput;
 use ostler_model::{OfferingIx, OtherAutoscaler, RayPolicy, Scoring, Timestamp, WorkloadState};
@@ -154,7 +155,8 @@ fn apply_decision(
 
     // Spread spot launches over several markets.
     let expected_size = |offering: OfferingIx| &input.offerings[offering].offering.resources;
-    for launch in markets::spread(draft, &launches, demand_depends_on_labels(input), expected_size) {
+    let labels = if demand_depends_on_labels(input) { LabelRule::MustMatch } else { LabelRule::MayDiffer };
+    for launch in markets::spread(draft, &launches, labels, expected_size) {
         execute::queue_launch(draft, &launch);
     }
     execute::report_launch_cost(draft, decision.quote);
@@ -168,7 +170,7 @@ fn apply_decision(
 /// Whether the labels of a new node could matter to the demand. That is assumed for every placement group, since it may
 /// require its bundles to be near each other.
 fn demand_depends_on_labels(input: &ScalingInput) -> bool {
-    let demand = input.demands().flat_map(|want| want.bundles);
+    let demand = input.demands().flat_map(|request| request.bundles);
     let headroom = input.headroom.iter().map(|headroom| &headroom.tasks);
     !input.gangs.is_empty() || demand.chain(headroom).any(|bundle| !bundle.shape.selectors.is_empty())
 }

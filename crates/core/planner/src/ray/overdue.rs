@@ -9,7 +9,8 @@ use alloc::collections::BTreeMap;
 use ostler_model::{OfferingId, RemovalCause};
 use ostler_scaling::fleet::Stage;
 
-/// Call this after the plan's removals, so that only the nodes that are still in excess are reported.
+/// Warns of each node that would be removed if it had no actors or bundles. This must run after the plan's removals, so
+/// that only the nodes that are still in excess are reported.
 pub(super) fn warn_of_blocked_removals(draft: &mut Draft<'_>, prepared: &PreparedInput) {
     let machines = prepared.input.machines.iter().zip(&prepared.serials);
     let mut stateful =

@@ -42,8 +42,8 @@ pub(super) fn decide(
     }
 
     let mut without_probes = input.clone();
-    for option in &mut without_probes.offerings {
-        option.backing_off |= refused.contains(&option.offering.id);
+    for state in &mut without_probes.offerings {
+        state.backing_off |= refused.contains(&state.offering.id);
     }
     for machine in without_probes.machines.iter_mut().filter(|machine| is_pending_probe(machine)) {
         // The probe still counts toward the limits, but no demand is placed on it.

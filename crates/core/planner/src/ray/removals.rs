@@ -74,7 +74,7 @@ pub(crate) fn apply_removals(
             None
         };
         if surplus.as_deref() == Some(&0) {
-            draft.explain(serial, Some(KeepReason::Min), None);
+            draft.explain_kept(serial, KeepReason::Min);
             kept_for_minimum.push(serial);
             continue;
         }
@@ -111,8 +111,8 @@ pub(super) fn unneeded_launches(
     let timed_out: BTreeSet<&OfferingId> = input
         .offerings
         .iter()
-        .filter(|option| option.pending_unneeded > Some(timeout))
-        .map(|option| &option.offering.id)
+        .filter(|state| state.pending_unneeded > Some(timeout))
+        .map(|state| &state.offering.id)
         .collect();
 
     let mut surplus = OfferingSurplus::new(draft, prepared);
@@ -182,6 +182,7 @@ fn surplus_by_pool(
     surplus
 }
 
+/// Whether the machine runs, accepts work, and belongs to an offering that is still configured.
 fn counts_toward_pool_minimum(draft: &Draft<'_>, machine: &Machine) -> bool {
     machine.stage == Stage::Running && !machine.takes_no_work() && draft.offering(&machine.offering).is_some()
 }

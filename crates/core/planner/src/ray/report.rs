@@ -15,6 +15,7 @@ use ostler_model::{DemandRequest, LaunchCause, OfferingId, WorkloadState};
 use ostler_scaling::decision::Unfit;
 use ostler_scaling::ray::types::{Decision, Fault, FaultKind, KeepReason};
 
+/// Reports why each node is kept, the inconsistencies in the policy's input, and the demand that fits nowhere.
 pub(super) fn report_decision(
     draft: &mut Draft<'_>,
     state: &WorkloadState,
@@ -23,12 +24,12 @@ pub(super) fn report_decision(
 ) {
     for &(machine, reason) in &decision.kept {
         if let Some(serial) = prepared.serials[machine] {
-            draft.explain(serial, Some(reason), None);
+            draft.explain_kept(serial, reason);
         }
     }
     // The policy knows only that these machines must stay, so overwrite its reason with the precise one.
     for serial in kept_by_label(draft, state) {
-        draft.explain(serial, Some(KeepReason::KeepLabel), None);
+        draft.explain_kept(serial, KeepReason::KeepLabel);
     }
     draft.report.faults = unexpected_faults(draft, prepared, decision);
 
@@ -60,7 +61,7 @@ fn describe_unplaced_demand(
     let mut reports = Vec::new();
     for (kind, unplaced_entries) in unplaced_by_kind {
         let requests: Vec<DemandRequest<'_>> =
-            prepared.input.demands().filter(|want| want.cause == kind).collect();
+            prepared.input.demands().filter(|request| request.cause == kind).collect();
         for unplaced in unplaced_entries {
             let Some(&request) = requests.get(unplaced.index) else { continue };
             reports.push(DemandReport {

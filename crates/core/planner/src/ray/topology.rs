@@ -34,7 +34,7 @@ pub(super) fn expand_topology_strategies(input: &mut Cow<'_, ScalingInput>) {
 /// One selector term for each value of the topology label on offerings and running nodes. The list is never empty.
 /// Returns `None` if the domain of a new node cannot be known, because Ray sets the label only when the node starts.
 fn domain_terms(input: &ScalingInput, Topology { label, selector }: &Topology) -> Option<Vec<Term>> {
-    let declared = input.offerings.iter().map(|option| &option.offering.labels);
+    let declared = input.offerings.iter().map(|state| &state.offering.labels);
     if label.starts_with("ray.io/") && declared.clone().all(|labels| !labels.contains_key(label)) {
         return None;
     }

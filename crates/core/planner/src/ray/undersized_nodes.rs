@@ -219,8 +219,8 @@ fn any_fits_only_as_declared(
         return false;
     }
 
-    // A reserved pool is only for work that needs its GPUs or custom resources, so more CPUs or memory justify no
-    // trial.
+    // A reserved pool is only for work that needs its GPUs or custom resources. More CPUs or memory are no reason for a
+    // trial launch there.
     let mut declared = offering.resources.clone();
     if policy.reserved.contains(&offering.pool.name) {
         declared.0.extend(["CPU", "memory"].map(|name| (name.into(), expected.get(name))));

@@ -118,6 +118,7 @@ pub(super) struct Exclusions<'a> {
     tasks: BTreeMap<&'a Shape, ExcludedTasks<'a>>,
 }
 
+/// Tasks of one shape that have failed to start on several nodes, one after the other.
 struct ExcludedTasks<'a> {
     count: u64,
     /// The first and the last node on which the tasks did not start.

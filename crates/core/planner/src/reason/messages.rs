@@ -164,8 +164,8 @@ impl Reason {
                 "closed as one of the emptiest nodes of its zone, so that the others are filled first"
                     .to_string()
             }
-            Self::NodeClosed { why: CloseReason::Overpriced { cost_percent: worth, .. } } => {
-                format!("closed to new pods: its pods could run for {worth}% of its price")
+            Self::NodeClosed { why: CloseReason::Overpriced { cost_percent, .. } } => {
+                format!("closed to new pods: its pods could run for {cost_percent}% of its price")
             }
             Self::NotTaken { by, node } => {
                 format!(

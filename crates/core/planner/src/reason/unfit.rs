@@ -129,7 +129,7 @@ impl Vocabulary {
         }
     }
 
-    /// The text of one reason, such as `at its maximum describe 3 nodes`.
+    /// The text of one reason, such as `at its maximum of 3 nodes`.
     pub fn describe_unfit(self, unfit: &Unfit) -> String {
         let amount = |resource: &str, quantity| self.amount(resource, quantity);
         let declared_suffix = |resource: &str, declared: &Option<Box<Quantity>>| {

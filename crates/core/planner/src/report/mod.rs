@@ -163,11 +163,11 @@ pub struct TargetReport {
 }
 
 impl TargetReport {
-    pub(crate) fn new(target_status: &TargetStatus<'_>, decision: &Decision) -> Self {
+    pub(crate) fn new(view: &TargetStatus<'_>, decision: &Decision) -> Self {
         Self {
-            target: target_status.memory.polars.target.clone(),
-            refused: target_status.memory.polars.refused.clone(),
-            scale: target_status.scale(),
+            target: view.memory.polars.target.clone(),
+            refused: view.memory.polars.refused.clone(),
+            scale: view.scale(),
             short: decision.shortfall,
             held: decision.unremovable_surplus,
         }

@@ -174,7 +174,7 @@ impl Snapshot {
         health.is_healthy()
             && health.active_backoff().is_none()
             && !self.memory.overrides.caps.keys().any(|name| name.as_str() == offering.id.as_str())
-            && kube.unscheduled_pods.iter().all(|rejection| *rejection.exclusion_key != *offering.id.as_str())
+            && kube.unscheduled_pods.iter().all(|exclusion| *exclusion.exclusion_key != *offering.id.as_str())
             && kube
                 .learned
                 .get(&offering.id)

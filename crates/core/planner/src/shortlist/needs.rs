@@ -1,4 +1,5 @@
-//! Extracts from a snapshot all that decides which offerings belong on the shortlist.
+//! Extracts from a snapshot everything that decides which offerings belong on the shortlist: the offerings that are
+//! worth considering in a plan.
 //!
 //! The result, [`Needs`], changes much less often than the cluster does. The shortlist is computed again only when it
 //! has changed.
@@ -61,7 +62,7 @@ impl Needs {
             referenced: referenced_offerings(snapshot),
             refused_scopes: refused_scopes(snapshot),
             examples: Examples::new(snapshot),
-            // The default share is a third.
+            // Without the setting, a market may hold a third of the pool.
             spot_markets: policy
                 .max_spot_share
                 .map_or(3, |percent| 100_u32.div_ceil(percent.max(1)) as usize),
@@ -152,7 +153,7 @@ impl PodNeeds {
 
 /// Adds the requests of `count` pods to the totals.
 fn add_requests<'a>(totals: &mut BTreeMap<&'a str, Quantity>, requests: &'a Resources, count: u64) {
-    // A spec without pods counts once, because it may be that of a pod that somebody asks about.
+    // A spec without pods counts once, because a user may be asking whether such a pod would fit.
     let count = count.max(1);
     for (name, amount) in requests.iter() {
         *totals.entry(name).or_default() += amount.times(count);
@@ -197,7 +198,7 @@ fn referenced_offerings(snapshot: &Snapshot) -> BTreeSet<OfferingId> {
     referenced.extend(snapshot.instances.iter().map(|record| record.offering()));
     referenced.extend(memory.offerings.keys().chain(memory.kube.learned.keys()));
     referenced.extend(
-        memory.kube.unscheduled_pods.iter().filter_map(|rejection| Some(&rejection.offering.as_ref()?.id)),
+        memory.kube.unscheduled_pods.iter().filter_map(|exclusion| Some(&exclusion.offering.as_ref()?.id)),
     );
 
     // Headroom, schedules and caps can name a single offering instead of a pool.

@@ -39,7 +39,7 @@ impl Examples {
             if offering
                 .size_shortfall
                 .as_ref()
-                .is_some_and(|smaller| is_much_smaller(&smaller.observed, &smaller.declared))
+                .is_some_and(|shortfall| is_much_smaller(&shortfall.observed, &shortfall.declared))
             {
                 examples.faulty.insert(id.clone());
             }

@@ -16,7 +16,7 @@ impl Snapshot {
     #[must_use]
     pub fn with_assumed_workers(mut self) -> Self {
         self.list_unlisted_workers();
-        let records = self.target_status().assumed_records();
+        let records = self.view().assumed_records();
         self.memory.serial = records.last().map_or(self.memory.serial, Instance::serial);
         self.instances.extend(records);
         self
@@ -50,7 +50,7 @@ impl Snapshot {
 }
 
 impl TargetStatus<'_> {
-    /// Calls `respond` with this status. In shadow mode, the status also has assumed records for the listed workers.
+    /// Calls `respond` with this view. In shadow mode, the view also has assumed records for the listed workers.
     pub(crate) fn with_assumed_records<T>(&self, respond: impl FnOnce(&TargetStatus<'_>) -> T) -> T {
         if !self.policy.is_shadow() {
             return respond(self);

@@ -51,7 +51,7 @@ impl Snapshot {
 
     /// A borrowed view of the snapshot, for the code that the planner shares with the handlers of operator commands and
     /// Polars requests.
-    pub(crate) fn target_status(&self) -> TargetStatus<'_> {
+    pub(crate) fn view(&self) -> TargetStatus<'_> {
         TargetStatus {
             now: self.now,
             workload: &self.workload,

@@ -2,7 +2,7 @@
 //! terminate.
 //!
 //! Mostly failures matter here, because a success shows in the next observation. A refused launch also puts its
-//! offering into back-off, so that the scaling policy sends the demand elsewhere in the same plan.
+//! offering into backoff, so that the scaling policy sends the demand elsewhere in the same plan.
 
 use crate::attempts;
 use crate::draft::{Draft, Serial};
@@ -37,6 +37,7 @@ pub(crate) fn apply_effect_outcomes(draft: &mut Draft<'_>) {
     }
 }
 
+/// Advances one record, depending on the result of its effect and on the state that it is in.
 fn apply_outcome(draft: &mut Draft<'_>, serial: Serial, report: &EffectReport) {
     match (&report.outcome, draft.instances[&serial].state().name()) {
         (EffectOutcome::Failed(failure), StateName::Requested) => {
@@ -78,8 +79,8 @@ fn apply_outcome(draft: &mut Draft<'_>, serial: Serial, report: &EffectReport) {
 
 /// Handles an accepted launch whose machine the provider was to list by the time `listed_by`.
 ///
-/// If a listing had shown the machine, [`sync_machines`](super::sync_machines()) would already have moved the record
-/// on. So a listing that began after `listed_by` proves that the machine is gone.
+/// If a listing had shown the machine, [`sync_machines`](super::sync_machines()) would already have advanced the
+/// record. So a listing that began after `listed_by` proves that the machine is gone.
 fn retry_if_machine_never_appeared(draft: &mut Draft<'_>, serial: Serial, listed_by: Timestamp) {
     let record = &draft.instances[&serial];
     let policy = &draft.snapshot.policy;
@@ -99,7 +100,7 @@ fn retry_if_machine_never_appeared(draft: &mut Draft<'_>, serial: Serial, listed
     }
 }
 
-/// Marks the launch or the setup as failed, and starts a back-off for the offering and all that the refusal covers.
+/// Marks the launch or the setup as failed, and starts a backoff for each offering that the failure covers.
 fn fail_launch(draft: &mut Draft<'_>, serial: Serial, failure: &Failure, reason: Reason) {
     let offering = draft.instances[&serial].offering().clone();
     attempts::record_refusal(draft, serial, failure);
@@ -137,7 +138,7 @@ fn remember_shortage(draft: &mut Draft<'_>, refused: Serial) {
         Some(Shortage::after_refusal(previous, machine_count, has_new_machines, policy, draft.snapshot.now));
 }
 
-/// Withdraws the queued launches of the refused offering, and of all others that are in back-off. They would count as
+/// Withdraws the queued launches of the refused offering, and of all others that are in backoff. They would count as
 /// upcoming capacity, and so keep the scaling policy from trying other offerings.
 fn withdraw_queued_launches(draft: &mut Draft<'_>, refused: &OfferingId) {
     // Ray's own autoscaler retries the same offering.

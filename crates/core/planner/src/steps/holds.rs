@@ -36,32 +36,32 @@ pub(crate) fn confirm_membership(draft: &mut Draft<'_>, cluster_match: &ClusterM
     hold_overdue_machines(draft);
 }
 
-/// The records whose machines are in doubt, and have been neither adopted nor confirmed by a node.
+/// The records whose machines may belong to another cluster, and have been neither adopted nor confirmed by a node.
 fn unconfirmed_records(draft: &Draft<'_>) -> BTreeSet<InstanceId> {
     let identity = &draft.memory.identity;
-    let doubtful_offerings = members::unconfirmed_offerings(draft);
+    let unconfirmed_offerings = members::unconfirmed_offerings(draft);
 
     let mut unconfirmed = BTreeSet::new();
     for record in draft.instances.values().filter(|record| !record.state().name().is_final()) {
-        let is_in_doubt = identity.unconfirmed.contains(record.id())
-            || (doubtful_offerings.contains(record.offering()) && is_booting(record));
+        let needs_confirmation = identity.unconfirmed.contains(record.id())
+            || (unconfirmed_offerings.contains(record.offering()) && is_booting(record));
         let is_adopted = record.state().cloud().is_some_and(|cloud| identity.adopted.contains(cloud));
-        if is_in_doubt && !is_adopted && !draft.members().is_confirmed(record) {
+        if needs_confirmation && !is_adopted && !draft.members().is_confirmed(record) {
             unconfirmed.insert(record.id().clone());
         }
     }
     unconfirmed
 }
 
-/// Moves the store on to what may be a different cluster.
+/// Switches the planner's memory over to the observed cluster, which may differ from the one that it was made for.
 fn leave_former_cluster(draft: &mut Draft<'_>) {
     let policy = &draft.snapshot.policy;
     let memory = &mut draft.memory;
 
-    // If this store is a copy, the original goes on launching machines with the old seed in their ids. Derive a new
-    // one.
+    // Instance ids contain the store's random seed. If this store is a copy, the original keeps using the old seed, so
+    // derive a new one.
     let location =
-        policy.ownership.observer.as_ref().map(|vantage| (vantage.host.to_string(), &vantage.endpoint));
+        policy.ownership.observer.as_ref().map(|observer| (observer.host.to_string(), &observer.endpoint));
     memory.identity.former_seed = Some(memory.seed as u32);
     memory.seed = fingerprint(&(memory.seed, &memory.session, location));
 
@@ -108,7 +108,7 @@ fn transfer_adoptions(draft: &mut Draft<'_>) {
 /// Holds the unconfirmed machines from which no node can be expected any more.
 fn hold_overdue_machines(draft: &mut Draft<'_>) {
     let unconfirmed = &draft.memory.identity.unconfirmed;
-    let doubtful_offerings: BTreeSet<OfferingId> =
+    let unconfirmed_offerings: BTreeSet<OfferingId> =
         members::unconfirmed_offerings(draft).into_iter().cloned().collect();
     let waiting = draft.serials_where(|record| {
         record.state().name() == StateName::Allocated && unconfirmed.contains(record.id())
@@ -130,9 +130,9 @@ fn hold_overdue_machines(draft: &mut Draft<'_>) {
         }
         let Some(hold) = members::membership_hold(draft, record) else { continue };
 
-        // Let the policy launch a replacement, unless the whole offering is in doubt and the replacement would be held
-        // too.
-        if hold == Hold::Unconfirmed && !doubtful_offerings.contains(record.offering()) {
+        // Let the scaling policy launch a replacement, unless the whole offering is unconfirmed and the replacement
+        // would be held too.
+        if hold == Hold::Unconfirmed && !unconfirmed_offerings.contains(record.offering()) {
             draft.written_off.insert(serial);
         }
         draft.hold(serial, &hold);
@@ -155,7 +155,7 @@ pub(crate) fn report_holds(draft: &mut Draft<'_>) {
     let mut adoptable: BTreeSet<InstanceId> = BTreeSet::new();
     for (serial, reason) in core::mem::take(&mut draft.held) {
         let Some(machine) = describe_held_machine(draft, serial, &reason) else { continue };
-        draft.explain(serial, None, Some(reason.clone()));
+        draft.explain(serial, reason.clone());
         match reason {
             Reason::NodeUnmatched { .. } => draft.warn(Subject::Instance(machine.instance.clone()), reason),
             // The hold of the whole workload has already been logged.

@@ -27,6 +27,8 @@ pub(crate) fn report_idle_cluster(draft: &mut Draft<'_>, state: &WorkloadState, 
         Some(timer) if observed_at - idle_for <= timer.since => timer,
         _ => Idle { since: now, warned_at: None },
     };
+
+    // The warning is due one warning period before the stop.
     let since = timer.since;
     if now + settings.warning >= since + settings.after {
         timer.warned_at.get_or_insert(now);

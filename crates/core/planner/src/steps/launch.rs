@@ -1,7 +1,7 @@
 //! Sends queued launches to their providers, oldest first.
 //!
 //! The scaling policy decides what to launch, and only queues it. This step decides when: a launch stays in the queue
-//! while its offering is in back-off, or while it would exceed a limit on machines, concurrency or upscaling speed.
+//! while its offering is in backoff, or while it would exceed a limit on machines, concurrency or upscaling speed.
 //! Launches in flight count toward these limits, so planning again launches no more.
 
 use super::scale::execute;
@@ -29,7 +29,7 @@ pub(crate) fn request_launches(draft: &mut Draft<'_>) {
             continue;
         };
         if let Some(why) = launch_blocker(draft, &usage, serial, offering) {
-            draft.explain(serial, None, Some(Reason::LaunchHeld { why }));
+            draft.explain(serial, Reason::LaunchHeld { why });
             continue;
         }
 
@@ -41,7 +41,7 @@ pub(crate) fn request_launches(draft: &mut Draft<'_>) {
     reset_pending_unneeded_timers(draft);
 }
 
-/// Creates and requests one launch even if its offering is in back-off. `None` if a hold or a limit forbids it.
+/// Creates and requests one launch even if its offering is in backoff. `None` if a hold or a limit forbids it.
 pub(crate) fn launch_at_once(draft: &mut Draft<'_>, id: &OfferingId) -> Option<Serial> {
     let usage = LaunchUsage::new(draft);
     let offering = *usage.offering_indexes.get(id)?;
@@ -60,6 +60,7 @@ pub(crate) fn launch_at_once(draft: &mut Draft<'_>, id: &OfferingId) -> Option<S
     Some(serial)
 }
 
+/// Moves a queued record to `Requested`, and stores the hash of the configuration that it is launched with.
 fn request_launch(draft: &mut Draft<'_>, serial: Serial, offering: OfferingIx) {
     let launch_hash = draft.snapshot.offerings[offering].launch_hash.clone();
     draft.apply(serial, Event::LaunchRequested { launch_hash }, Reason::LaunchTurn);
@@ -122,7 +123,7 @@ impl<'a> LaunchUsage<'a> {
         usage
     }
 
-    /// Marks the suspects for which the record's launch serves as a probe.
+    /// Marks the suspects (groups of failed launches) whose recovery the record's launch tests.
     fn count_probe(&mut self, draft: &Draft<'_>, record: &Instance) {
         for (index, suspect) in draft.memory.attempts.suspects.iter().enumerate() {
             if is_probe(draft, suspect, record) {

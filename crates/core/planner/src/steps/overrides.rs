@@ -51,7 +51,7 @@ pub(crate) fn review_overrides(draft: &mut Draft<'_>) {
         draft.warn(Subject::Workload, Reason::DisruptionPaused);
         if draft.snapshot.policy.kubernetes().is_none() {
             for serial in draft.serials_where(|record| can_be_kept(draft, record)) {
-                draft.explain(serial, None, Some(Reason::DisruptionPaused));
+                draft.explain(serial, Reason::DisruptionPaused);
             }
         }
     }
@@ -59,7 +59,7 @@ pub(crate) fn review_overrides(draft: &mut Draft<'_>) {
     let protected = &draft.memory.overrides.protected;
     for serial in draft.serials_where(|record| protected.contains(record.id()) && can_be_kept(draft, record))
     {
-        draft.explain(serial, None, Some(Reason::Protected));
+        draft.explain(serial, Reason::Protected);
     }
 }
 

@@ -41,8 +41,8 @@ pub(crate) fn drain_reclaimed_machines(draft: &mut Draft<'_>, observed_at: Times
         let is_held = draft.report.hold.is_some();
         let state = draft.instances[&serial].state();
         if state.removal_cause().is_some() {
-            // A voluntary drain may wait for replicas until after the machine is gone. Cancel it, so that a later plan
-            // starts a drain that respects the deadline.
+            // A voluntary drain may wait for replacement pods until after the machine is gone. Cancel it, so that a
+            // later plan starts a drain that respects the deadline.
             if !is_held
                 && is_urgent(draft, serial, notice.at, noticed_at)
                 && has_unfinished_voluntary_drain(draft, serial)
@@ -62,7 +62,7 @@ pub(crate) fn drain_reclaimed_machines(draft: &mut Draft<'_>, observed_at: Times
         if should_remove {
             execute::start_removal(draft, serial, RemovalCause::Reclaimed, observed_at);
         } else {
-            draft.explain(serial, None, Some(reason));
+            draft.explain(serial, reason);
         }
     }
 }

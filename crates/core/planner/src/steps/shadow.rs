@@ -72,7 +72,7 @@ fn report_removals(draft: &mut Draft<'_>, steps: &[Step]) {
             draft.report.would_change.remove.insert(node.clone(), record.offering().clone());
         }
         let message = format!("would be removed: {}", vocabulary.end_cause(causes[record.id()]));
-        draft.explain(serial, None, Some(Reason::Would { what: message.clone() }));
+        draft.explain(serial, Reason::Would { what: message.clone() });
         let name = format!("{} {}", vocabulary.node(), record.id());
         draft.report_shadow_action(Subject::Instance(record.id().clone()), &name, message);
     }

@@ -29,7 +29,7 @@ pub(crate) fn remove_all_machines(draft: &mut Draft<'_>, is_past_deadline: bool)
     for serial in draft.serials_where(|record| !record.state().name().is_final()) {
         let record = &draft.instances[&serial];
         if !is_owned(record, &owned) {
-            draft.explain(serial, Some(KeepReason::Protected), None);
+            draft.explain_kept(serial, KeepReason::Protected);
         } else if record.state().cloud().is_none() {
             withdraw_launch(draft, serial);
         } else if hold.is_none() && draft.has_listing(record.offering()) {

@@ -3,7 +3,7 @@
 //! With a fixed timeout, a pool whose nodes need longer would replace its machines forever. So the timeout doubles each
 //! time that it expires. For example, nodes take 18 minutes and the timeout is 15. The first machine is terminated
 //! after 15 minutes. The second gets 30, even if it is of another offering, because both failures are grouped into one
-//! [`Suspect`]. The number of doublings is stored as `late` in each offering's memory.
+//! [`Suspect`]. The number of doublings is stored as `timeout_doublings` in each offering's memory.
 
 use super::stragglers::{is_overdue, recent_boots};
 use crate::attempts::machines::planned_at;
@@ -41,6 +41,7 @@ pub(super) fn is_late(draft: &Draft<'_>, serial: Serial, age: Millis) -> bool {
     age > doubled(timeout, doublings)
 }
 
+/// The timeout after `doublings` doublings, of which at most [`DOUBLINGS_MAX`] count.
 fn doubled(timeout: Millis, doublings: u32) -> Millis {
     Millis(timeout.0.saturating_mul(1 << doublings.min(DOUBLINGS_MAX)))
 }
@@ -110,7 +111,7 @@ fn related_offerings<'d>(draft: &'d Draft<'_>, record: &Instance) -> impl Iterat
         .flat_map(|suspect| suspect.failed.iter().map(|attempt| &attempt.offering))
 }
 
-/// Whether this machine is overdue, and so is an earlier one of the same offering or suspect.
+/// Whether this machine is overdue, and so is an earlier one of the same offering or of a related one.
 fn follows_an_overdue_launch(draft: &Draft<'_>, record: &Instance) -> bool {
     let is_same_suspect = |other: &Instance| {
         other.offering() == record.offering()

@@ -84,7 +84,8 @@ pub(super) fn report_overdue(draft: &mut Draft<'_>) {
     for serial in draft.written_off.clone() {
         let id = draft.instances[&serial].id().clone();
         if draft.memory.attempts.is_overdue(&id) && is_booting(&draft.instances[&serial]) {
-            draft.explain(serial, Some(KeepReason::Starting), Some(Reason::StartOverdue));
+            draft.explain_kept(serial, KeepReason::Starting);
+            draft.explain(serial, Reason::StartOverdue);
             draft.note(Subject::Instance(id), Severity::Warning, Reason::StartOverdue);
         }
     }
@@ -95,8 +96,8 @@ pub(super) fn is_overdue(draft: &Draft<'_>, record: &Instance) -> bool {
     is_booting(record) && draft.memory.attempts.is_overdue(record.id()) && !has_work(draft, record)
 }
 
-/// Whether work runs on the machine. A Kubernetes node can run pods before it is initialized, as when it lacks a
-/// device.
+/// Whether work runs on the machine. A Kubernetes node can run pods before it is initialized, for example while it is
+/// still waiting for a device plugin.
 fn has_work(draft: &Draft<'_>, record: &Instance) -> bool {
     draft.members().node_on(record).is_some_and(|node| node.status == NodeStatus::Running)
 }

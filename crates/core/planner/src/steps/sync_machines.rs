@@ -28,6 +28,7 @@ pub(crate) fn sync_machines(draft: &mut Draft<'_>, state: &WorkloadState) {
     let mut machines: Vec<&CloudInstance> = draft.snapshot.listed_machines().collect();
     machines.sort_by_key(|machine| &machine.id);
 
+    // In most plans no machine has appeared or disappeared, and these steps would find nothing to do.
     if !records_match_listings(draft, &machines) {
         let is_store_outdated = catch_up_outdated_store(draft, &machines);
         claim_launched_machines(draft, &machines);
@@ -64,7 +65,9 @@ fn prune_adoptions(draft: &mut Draft<'_>, machines: &[&CloudInstance]) {
     draft.memory.overrides.adopted.retain(|id| existing.contains(id));
 }
 
-/// Whether the recorded machines are exactly the listed ones, as in most plans. `machines` must be sorted by id.
+/// Whether the recorded machines are exactly the listed ones. `machines` must be sorted by id.
+///
+/// If two providers list the same id, the result may be `false` although they are. That costs only time.
 fn records_match_listings(draft: &Draft<'_>, machines: &[&CloudInstance]) -> bool {
     let mut recorded: Vec<_> = draft
         .instances
@@ -217,7 +220,7 @@ fn record_successful_launch(draft: &mut Draft<'_>, serial: Serial) {
 
     // A shortage is over once the offering has more machines than at the time of the refusal.
     if let Some(memory) = draft.memory.offerings.get_mut(offering) {
-        memory.shortage.take_if(|shortage| machine_count > shortage.had as usize);
+        memory.shortage.take_if(|shortage| machine_count > shortage.machine_count as usize);
     }
     attempts::record_allocation(draft, serial);
 }
@@ -295,6 +298,7 @@ fn external_end_cause(draft: &Draft<'_>, record: &Instance) -> Option<RemovalCau
 /// Creates records for the workers that have none, for example because their launch was given up or the store was lost.
 /// Machines that may belong to another cluster are marked as unconfirmed.
 fn adopt_unrecorded_machines(draft: &mut Draft<'_>, machines: &[&CloudInstance]) {
+    // Build the indexes once, because a lost store leaves every machine without a record.
     let owners = draft.owners();
     let has_record =
         |machine: &CloudInstance| owners.owner_of_machine(&machine.id, &machine.offering).is_some();

@@ -103,7 +103,7 @@ fn report_failed_terminations(draft: &mut Draft<'_>) {
         let Some(failed) = record.failed_termination() else { continue };
         let reason = Reason::TerminationRefused { failure: failed.failure.clone() };
         reason_by_offering.insert(record.offering().clone(), reason.clone());
-        draft.explain(serial, None, Some(reason));
+        draft.explain(serial, reason);
     }
 
     for (offering, reason) in reason_by_offering {

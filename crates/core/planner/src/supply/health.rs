@@ -1,4 +1,4 @@
-//! Summarizes the [failed launches](crate::attempts) for one offering. It is either in back-off and not launched at
+//! Summarizes the [failed launches](crate::attempts) for one offering. It is either in backoff and not launched at
 //! all, a last resort that is launched only if no other offering suits the work, or healthy.
 
 use crate::attempts::{LONG_WAIT, LaunchFault, Suspect};
@@ -12,7 +12,7 @@ use ostler_scaling::ray::types::Shortage as PlacementGroupAdvice;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Shortage {
     /// How many machines the offering had when a further one was refused.
-    pub had: u32,
+    pub machine_count: u32,
     /// When the last refusal occurred.
     pub at: Timestamp,
     /// How many attempts in a row were refused without getting more machines.
@@ -38,12 +38,12 @@ impl Shortage {
         let attempts = match previous {
             // Refusals that arrive together count as one attempt.
             Some(previous) if now.since(previous.at) < policy.launch_backoff => previous.attempts,
-            Some(previous) if machine_count <= previous.had => previous.attempts + 1,
+            Some(previous) if machine_count <= previous.machine_count => previous.attempts + 1,
             _ => 1,
         };
         let relaunches =
             previous.map_or(0, |previous| previous.relaunches.saturating_add(has_new_machines.into()));
-        Self { had: machine_count, at: now, attempts, relaunches }
+        Self { machine_count, at: now, attempts, relaunches }
     }
 
     /// When a placement group that has lost its nodes may launch them again.
@@ -58,7 +58,7 @@ impl Shortage {
     }
 }
 
-/// A back-off during which an offering is not launched.
+/// A backoff during which an offering is not launched.
 pub(crate) struct ActiveBackoff<'m> {
     pub(crate) until: Timestamp,
     /// The provider's error. `None` if the provider launches machines, but they fail during startup.
@@ -90,7 +90,7 @@ impl<'m> OfferingHealth<'m> {
         self.memory.offerings.get(&self.offering.id)
     }
 
-    /// The offering's current back-off, if it has one. Of several, the one that ends last.
+    /// The offering's current backoff, if it has one. Of several, the one that ends last.
     pub(crate) fn active_backoff(self) -> Option<ActiveBackoff<'m>> {
         let suspects = self.memory.attempts.suspects.iter();
         let blocking = suspects.filter(|suspect| suspect.blocks(self.offering, self.policy, self.now));
@@ -131,7 +131,9 @@ impl<'m> OfferingHealth<'m> {
 
     /// Whether the offering is no last resort, and has had no refusal within `availability_recovery`.
     pub(crate) fn is_healthy(self) -> bool {
-        let is_recent = |refusal: &Suspect| self.now.since(refusal.at) < self.policy.availability_recovery;
+        let is_recent = |refusal: &Suspect| {
+            self.now.since(refusal.backoff_started_at) < self.policy.availability_recovery
+        };
         !self.is_last_resort() && !self.refusals().any(is_recent)
     }
 
@@ -154,10 +156,14 @@ impl<'m> OfferingHealth<'m> {
         active_machines: impl FnOnce() -> usize,
     ) -> Option<PlacementGroupAdvice> {
         let shortage = self.recorded_shortage()?;
-        if active_machines() < shortage.had as usize {
+        if active_machines() < shortage.machine_count as usize {
             // The group has lost nodes. Launching them again would probably run into the same refusal.
             let must_wait = self.now < shortage.relaunch_at(self.policy);
-            return if must_wait { Some(PlacementGroupAdvice::Only(shortage.had.into())) } else { None };
+            return if must_wait {
+                Some(PlacementGroupAdvice::Only(shortage.machine_count.into()))
+            } else {
+                None
+            };
         }
 
         let retry_at = self.refusals().map(|suspect| suspect.retry_at(self.policy)).max();
@@ -165,7 +171,7 @@ impl<'m> OfferingHealth<'m> {
             return Some(PlacementGroupAdvice::Probe);
         };
 
-        // During the back-off, the group keeps its nodes only if the next attempt is near and may still succeed.
+        // During the backoff, the group keeps its nodes only if the next attempt is near and may still succeed.
         let is_worth_waiting =
             !self.is_persistently_refused() && retry_at <= shortage.at + self.policy.launch_backoff_max;
         is_worth_waiting.then_some(PlacementGroupAdvice::Hold)

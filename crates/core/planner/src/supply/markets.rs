@@ -14,6 +14,14 @@ use ostler_scaling::markets::{Cores, SpotMarkets};
 /// planned one has reached its share.
 const SIMILAR_PRICE_PERCENT: u128 = 5;
 
+/// Whether a launch may be moved to an offering with other labels.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum LabelRule {
+    /// The work has label selectors, so the labels must stay the same.
+    MustMatch,
+    MayDiffer,
+}
+
 fn is_similar_price(price: Price, planned: Price) -> bool {
     u128::from(price.0) * 100 <= u128::from(planned.0) * (100 + SIMILAR_PRICE_PERCENT)
 }
@@ -29,12 +37,11 @@ pub(super) fn market_usage(draft: &Draft<'_>, machine_counts: &[u64]) -> SpotMar
 
 /// Moves each spot machine to the cheapest equivalent market that is within its share. Other launches are unchanged.
 ///
-/// `keeps_labels` restricts the choice to offerings with the same labels, for work with label selectors.
 /// `expected_resources` gives what a new machine will really have, which may be less than its offering declares.
 pub(crate) fn spread<'r>(
     draft: &Draft<'_>,
     launches: &[Launch],
-    keeps_labels: bool,
+    labels: LabelRule,
     expected_resources: impl Fn(OfferingIx) -> &'r Resources,
 ) -> Vec<Launch> {
     let offerings = &draft.snapshot.offerings;
@@ -62,7 +69,7 @@ pub(crate) fn spread<'r>(
             let is_affordable = is_similar_price(offerings[other].price, planned.price)
                 || final_usage.may_spread(launch.offering, other);
             is_affordable
-                && is_equivalent_market(draft, planned, &offerings[other], keeps_labels)
+                && is_equivalent_market(draft, planned, &offerings[other], labels)
                 && expected_resources(launch.offering)
                     .iter()
                     .all(|(name, amount)| expected_resources(other).get(name) >= amount)
@@ -106,11 +113,11 @@ struct MarketRank {
 }
 
 /// Whether `other` is a healthy spot offering of the same pool and size as `planned`.
-fn is_equivalent_market(draft: &Draft<'_>, planned: &Offering, other: &Offering, keeps_labels: bool) -> bool {
+fn is_equivalent_market(draft: &Draft<'_>, planned: &Offering, other: &Offering, labels: LabelRule) -> bool {
     other.is_spot()
         && other.pool.name == planned.pool.name
         && other.resources == planned.resources
-        && (!keeps_labels || other.labels == planned.labels)
+        && (labels == LabelRule::MayDiffer || other.labels == planned.labels)
         && draft.can_launch(other)
         && draft.health(other).is_healthy()
 }

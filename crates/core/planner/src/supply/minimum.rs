@@ -3,7 +3,8 @@
 //! Such a pool has many offerings, and a machine of any of them counts toward the minimum. The machines that work needs
 //! count first, and the cheapest available offering supplies the rest.
 
-use super::{generations, markets};
+use super::generations;
+use super::markets::{self, LabelRule};
 use crate::draft::{Draft, Serial};
 use alloc::vec::Vec;
 use ostler_lifecycle::{Instance, StateName};
@@ -63,7 +64,7 @@ pub(crate) fn launches_for_minimums(draft: &Draft<'_>, planned: &[Launch], kept:
             }
         }
     }
-    markets::spread(draft, &launches, false, |offering| &offerings[offering].resources)
+    markets::spread(draft, &launches, LabelRule::MayDiffer, |offering| &offerings[offering].resources)
 }
 
 /// Whether the record's machine is idle, and `cheaper` is an offering of its pool that would save enough to replace it.

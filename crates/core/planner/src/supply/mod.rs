@@ -1,7 +1,7 @@
 //! Works out what may be launched, for the scaling policies of all three workloads and for the launch step.
 //!
 //! This file turns the configured maximums and `limits` into the amounts that the existing machines leave of them.
-//! [`health`] says which offerings are in back-off. The other submodules refine the choice of offerings.
+//! [`health`] says which offerings are in backoff. The other submodules refine the choice of offerings.
 
 pub(crate) mod generations;
 pub(crate) mod health;
@@ -25,7 +25,7 @@ use ostler_scaling::limits::{LaunchLimits, WeightedLimit};
 /// How much of each shared limit the given records leave, and how much a machine of each offering would use.
 ///
 /// A new kind of limit is added in [`configured_limits`] and [`usage_per_machine`].
-pub(crate) fn allowances<'i>(
+pub(crate) fn weighted_limits<'i>(
     policy: &Policy,
     offerings: &[Offering],
     former: &[FormerOffering],
@@ -39,17 +39,18 @@ pub(crate) fn allowances<'i>(
     }
 
     let machine_counts = count_by_offering(offerings, former, instances);
-    let mut allowances = Vec::with_capacity(limits.len());
+    let mut weighted = Vec::with_capacity(limits.len());
     for (limit, maximum) in limits {
-        let mut left = maximum;
+        let mut remaining = maximum;
         for &(offering, count) in &machine_counts {
-            left = left.saturating_sub(usage_per_machine(&limit, offering).saturating_mul(count.into()));
+            let used = usage_per_machine(&limit, offering).saturating_mul(count.into());
+            remaining = remaining.saturating_sub(used);
         }
-        let each =
+        let per_machine =
             with_former(offerings, former).map(|offering| usage_per_machine(&limit, offering)).collect();
-        allowances.push(WeightedLimit { remaining: left, per_machine: each, limit });
+        weighted.push(WeightedLimit { remaining, per_machine, limit });
     }
-    allowances
+    weighted
 }
 
 /// The limits that several offerings share, each with its maximum in the unit of [`usage_per_machine`].
@@ -112,12 +113,12 @@ fn usage_per_machine(limit: &LimitKind, offering: &Offering) -> i128 {
 /// Converts the shared limits into a maximum number of machines for one offering, for the Polars scheduler and for
 /// Ray's own policy, which understand only counts. The limits never lower the maximum below the `existing` machines.
 pub(crate) fn max_within_limits(
-    allowances: &[WeightedLimit],
+    limits: &[WeightedLimit],
     index: OfferingIx,
     offering: &Offering,
     existing: impl Fn() -> usize,
 ) -> u32 {
-    let Some(additional) = allowances.iter().map(|allowance| allowance.machines_allowed(index)).min() else {
+    let Some(additional) = limits.iter().map(|limit| limit.machines_allowed(index)).min() else {
         return offering.max;
     };
     additional.saturating_add(existing() as u64).min(offering.max.into()) as u32
@@ -125,10 +126,10 @@ pub(crate) fn max_within_limits(
 
 impl<'a> Draft<'a> {
     /// What remains of each shared limit, counting only the records for which `is_counted` is true.
-    pub(crate) fn allowances(&self, is_counted: impl Fn(&Instance) -> bool) -> Vec<WeightedLimit> {
+    pub(crate) fn weighted_limits(&self, is_counted: impl Fn(&Instance) -> bool) -> Vec<WeightedLimit> {
         let snapshot = self.snapshot;
         let counted = self.instances.values().filter(|record| is_counted(record));
-        allowances(
+        weighted_limits(
             &snapshot.policy,
             &snapshot.offerings,
             &self.former_offerings(),
@@ -159,10 +160,10 @@ impl<'a> Draft<'a> {
                 limits.reserve(indexes.get(record.offering()).copied(), 1);
             }
         }
-        limits.with_weighted_limits(&self.allowances(is_counted))
+        limits.with_weighted_limits(&self.weighted_limits(is_counted))
     }
 
-    /// Whether the offering can be launched now: its provider is listed, and it is neither suspended nor in back-off.
+    /// Whether the offering can be launched now: its provider is listed, and it is neither suspended nor in backoff.
     pub(crate) fn can_launch(&self, offering: &Offering) -> bool {
         self.has_listing(&offering.id)
             && !self.is_suspended(&offering.id)

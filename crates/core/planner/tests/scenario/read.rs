@@ -435,7 +435,7 @@ impl Builder {
                     let [had, attempts] = [parts[1], parts[3]].map(|n| n.parse().expect("how many"));
                     let relaunches = parts.get(4).map_or(0, |n| n.parse().expect("how many"));
                     memory.offerings.entry(of_pool()).or_default().shortage =
-                        Some(Shortage { had, at: time(parts[2]), attempts, relaunches });
+                        Some(Shortage { machine_count: had, at: time(parts[2]), attempts, relaunches });
                 }
                 "passed_over" => {
                     let shape = self.state.demand.tasks.last().expect("a task").shape.clone();

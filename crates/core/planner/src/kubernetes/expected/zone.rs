@@ -51,6 +51,7 @@ fn provider_chooses_zone(offering: &Offering) -> bool {
     !offering.is_from_catalogue() && !offering.labels.keys().any(|key| is_zone_label(key))
 }
 
+/// The inputs of the search for each offering's most useful zone.
 struct ZoneSearch<'a, 'd> {
     draft: &'a Draft<'d>,
     predictor: &'a NodePredictor<'a>,
@@ -64,6 +65,7 @@ struct ZoneSearch<'a, 'd> {
 }
 
 impl<'a> ZoneSearch<'a, '_> {
+    /// Returns the best zone of each offering for which a guess lets a further pod spec get a node.
     fn run(&self) -> BTreeMap<OfferingId, Arc<str>> {
         let offerings = &self.draft.snapshot.offerings;
         let fitting_without_guess = self.fitting_specs(offerings.iter().map(|offering| (offering, None)));
@@ -158,7 +160,8 @@ impl<'a> ZoneSearch<'a, '_> {
         self.draft.memory.attempts.with_fault(LaunchFault::Unusable).any(|suspect| {
             let excess_failures = suspect.failures.saturating_sub(TYPICAL_ZONE_COUNT as u32 - 1);
             suspect.has_failed(offering)
-                && self.draft.snapshot.now < suspect.at + TRIAL_BACKOFF.delay_after(excess_failures)
+                && self.draft.snapshot.now
+                    < suspect.backoff_started_at + TRIAL_BACKOFF.delay_after(excess_failures)
         })
     }
 

@@ -22,8 +22,10 @@ pub(super) struct StoredOffering {
     losses: Option<Losses>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     reclaimed_at: Option<Timestamp>,
+    /// [`OfferingMemory::timeout_doublings`].
     #[serde(default, skip_serializing_if = "is_default")]
     late: u32,
+    /// [`OfferingMemory::size_shortfall`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     smaller: Option<SizeShortfall>,
     timed_out_at: Option<Timestamp>,
@@ -95,21 +97,18 @@ pub(super) fn to_stored_offerings(
     attempts: &FailedAttempts,
 ) -> BTreeMap<OfferingId, StoredOffering> {
     let mut stored_offerings = BTreeMap::new();
-    for (
-        id,
-        OfferingMemory {
+    for (id, memory) in offerings {
+        let OfferingMemory {
             shortage,
-            timeout_doublings: late,
-            size_shortfall: smaller,
+            timeout_doublings,
+            size_shortfall,
             timed_out_at,
             pending_unneeded_since,
-        },
-    ) in offerings
-    {
+        } = memory;
         let stored = StoredOffering {
             shortage,
-            late,
-            smaller,
+            late: timeout_doublings,
+            smaller: size_shortfall,
             timed_out_at,
             pending_unneeded_since,
             ..Default::default()
@@ -118,7 +117,7 @@ pub(super) fn to_stored_offerings(
     }
 
     for suspect in &attempts.suspects {
-        let Suspect { at, in_a_row, .. } = *suspect;
+        let Suspect { backoff_started_at: at, in_a_row, .. } = *suspect;
         for attempt in &suspect.failed {
             let Some(stored) = stored_offerings.get_mut(&attempt.offering) else { continue };
             match (suspect.fault, &suspect.refusal) {
@@ -143,7 +142,9 @@ pub(super) fn to_stored_trials(attempts: &FailedAttempts) -> BTreeMap<PoolName, 
     attempts
         .with_fault(LaunchFault::Unusable)
         .filter_map(|suspect| attempts.trial_suspect(&suspect.pool))
-        .map(|suspect| (suspect.pool.clone(), Trials { at: suspect.at, in_a_row: suspect.in_a_row }))
+        .map(|suspect| {
+            (suspect.pool.clone(), Trials { at: suspect.backoff_started_at, in_a_row: suspect.in_a_row })
+        })
         .collect()
 }
 

@@ -46,6 +46,7 @@ pub(in crate::memory) struct StoredKube {
     /// The highest device counts of each node.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     devices: BTreeMap<NodeId, Resources>,
+    /// When the last drain of each node failed.
     drain_failed: BTreeMap<NodeId, Timestamp>,
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     failed_drains: BTreeMap<NodeId, FailedDrains>,
@@ -53,10 +54,12 @@ pub(in crate::memory) struct StoredKube {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     disruptions: Vec<RecentDrain>,
     learned: BTreeMap<OfferingId, LearnedNode>,
+    /// [`KubeMemory::unscheduled_pods`].
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     not_taken: Vec<UnscheduledPods>,
     /// [`KubeMemory::changes`], including plain removals.
     replacing: Vec<StoredChange>,
+    /// This field and the next are only preserved for older releases. See [`Retired`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     consolidation: Option<Consolidation>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -66,14 +69,17 @@ pub(in crate::memory) struct StoredKube {
     /// The expected moves of all changes together.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     moves: BTreeMap<Arc<str>, Arc<str>>,
+    /// [`KubeMemory::planned_placements`].
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     seats: BTreeMap<InstanceId, PlannedPlacements>,
     #[serde(default, skip_serializing_if = "GrowthHistory::is_empty")]
     growth: GrowthHistory<PodSpec>,
+    /// [`KubeMemory::last_scan`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     turn: Option<ScanProgress>,
 }
 
+/// An [`ActiveChange`] in the store.
 #[derive(PartialEq, Serialize, Deserialize)]
 struct StoredChange {
     old: BTreeSet<NodeId>,
@@ -99,6 +105,7 @@ fn to_stored_changes(changes: Vec<ActiveChange>, moves: &BTreeMap<Arc<str>, Arc<
         .collect()
 }
 
+/// Restores the changes, and gives each the entries of `moves` that it refers to.
 fn from_stored_changes(stored: Vec<StoredChange>, moves: BTreeMap<Arc<str>, Arc<str>>) -> Vec<ActiveChange> {
     let mut unclaimed: BTreeMap<usize, _> = moves.into_iter().enumerate().collect();
     let mut changes = Vec::new();

@@ -50,6 +50,7 @@ pub(super) struct StoredMemory {
     /// Written for releases up to 0.5. Read only if `attempts` is missing.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     trials: BTreeMap<PoolName, Trials>,
+    /// [`Memory::trial_instance`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     on_trial: Option<InstanceId>,
     /// [`Memory::known_offerings`].
@@ -63,6 +64,7 @@ pub(super) struct StoredMemory {
     needed_until: Timers<NodeId>,
     #[serde(default, skip_serializing_if = "Timers::is_empty")]
     unneeded_since: Timers<InstanceId>,
+    /// [`RayMemory::unscheduled_tasks`].
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     passed_over: BTreeMap<NodeId, UnscheduledTasks>,
     #[serde(default, skip_serializing_if = "Retries::is_empty")]
@@ -78,6 +80,7 @@ pub(super) struct StoredMemory {
     spending: Option<MonthlySpend>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     idle: Option<Idle>,
+    /// [`Memory::interruption_notices`].
     #[serde(default, skip_serializing_if = "Timers::is_empty")]
     announced: Timers<InstanceId>,
     reported: BTreeSet<String>,
@@ -85,6 +88,7 @@ pub(super) struct StoredMemory {
     overrides: Overrides,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     target: Option<Target>,
+    /// [`PolarsMemory::initial_workers`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     found: Option<u32>,
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -158,7 +158,7 @@ stored_as! {
         provider: Option<ProviderId> = provider,
         fault: LaunchFault = fault,
         refusal: Option<Failure> = refusal,
-        at: Timestamp = at,
+        at: Timestamp = backoff_started_at,
         in_a_row: u32 = in_a_row,
         failures: u32 = failures,
         round: u32 = round,
@@ -188,7 +188,7 @@ stored_as! {
     }
 
     Shortage {
-        had: u32 = had,
+        had: u32 = machine_count,
         at: Timestamp = at,
         attempts: u32 = attempts,
         #[serde(default, skip_serializing_if = "is_default")]

@@ -15,8 +15,8 @@ use ostler_scaling::quote::Quote;
 
 /// Creates a queued record for each machine of the launch, and returns their serial numbers.
 pub(crate) fn queue_launch(draft: &mut Draft<'_>, launch: &Launch) -> Vec<Serial> {
-    // A policy's offerings begin with those of the snapshot. Later indexes are offerings that can no longer be
-    // launched.
+    // The scaling policy lists the snapshot's offerings first. A higher index is an offering that is no longer
+    // configured.
     let Some(offering) = draft.snapshot.offerings.get(launch.offering.0) else { return Vec::new() };
 
     let mut queued = Vec::new();

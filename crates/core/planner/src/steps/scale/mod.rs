@@ -50,11 +50,16 @@ fn withdraw_blocked_launches(draft: &mut Draft<'_>) {
 
     let snapshot = draft.snapshot;
     let offering_indexes = draft.offering_indexes();
+
+    // Count the machines that will stay, and the queued launches of offerings that are still configured.
     let mut limits = draft.launch_limits(|record| {
         let state = record.state().name();
-        let is_orphaned = state == StateName::Queued && !offering_indexes.contains_key(record.offering());
-        !is_orphaned && is_starting_or_running(state) && draft.notices.termination_notice(record).is_none()
+        let is_unconfigured = state == StateName::Queued && !offering_indexes.contains_key(record.offering());
+        !is_unconfigured
+            && is_starting_or_running(state)
+            && draft.notices.termination_notice(record).is_none()
     });
+
     let is_kubernetes = snapshot.policy.kubernetes().is_some();
     let is_backing_off: Vec<bool> = snapshot
         .offerings

@@ -24,7 +24,7 @@ struct Sample<'a, T> {
 /// Observations of nodes, one for each offering, the newest first. `T` is the observed data, such as the resources.
 pub(crate) struct Samples<'a, T>(Vec<Sample<'a, T>>);
 
-/// How much of an offering has been observed on other nodes. A trial prefers the lowest value: it teaches the most, and
+/// How well an offering is covered by the samples. A trial launch prefers the lowest value: it reveals the most, and
 /// avoids the price of accelerators.
 #[derive(Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Familiarity {
@@ -53,6 +53,7 @@ impl<'a, T> Samples<'a, T> {
         self.of_same_type(offering).chain(self.of_same_pool(offering)).map(|sample| &sample.observed)
     }
 
+    /// Whether the offering has accelerators, and which of its attributes occur among the samples of its pool.
     pub(crate) fn familiarity(&self, offering: &Offering) -> Familiarity {
         if offering.pool.is_plain() {
             return Familiarity::default();

@@ -2,7 +2,7 @@
 //!
 //! Ostler plans with what it has observed on an offering's nodes. One faulty node could therefore prevent the very
 //! launch that would correct the observation. So if work fits an offering only as declared, and fits nowhere else, one
-//! machine is launched as a trial. If its node is no better, the next trial follows after an exponential back-off.
+//! machine is launched as a trial. If its node is no better, the next trial follows after an exponential backoff.
 
 use super::execute;
 use super::samples::Samples;
@@ -50,7 +50,7 @@ pub(crate) fn is_on_trial(draft: &Draft<'_>, record: &Instance) -> bool {
 /// Whether the observations of an offering that has had no node since `vacant_since` are too old to be trusted.
 ///
 /// Work that fits another offering causes no trial, so observations must also expire by themselves. They last one
-/// back-off step longer than the wait for a trial, so that pending work gets one trial machine instead of many.
+/// backoff step longer than the wait for a trial, so that pending work gets one trial machine instead of many.
 pub(crate) fn is_stale(draft: &Draft<'_>, offering: &Offering, vacant_since: Timestamp) -> bool {
     draft.snapshot.now.since(vacant_since)
         >= TRIAL_BACKOFF.delay_after(failed_trials(draft, offering).saturating_add(1))
@@ -98,7 +98,7 @@ fn most_promising_offering(
     Some(index)
 }
 
-/// Whether the back-off after the last trial in the offering's pool is over.
+/// Whether the backoff after the last trial in the offering's pool is over.
 fn is_trial_due(draft: &Draft<'_>, offering: &Offering) -> bool {
     let suspect = draft.memory.attempts.trial_suspect(&offering.pool.name);
     suspect.is_none_or(|suspect| draft.snapshot.now >= suspect.retry_at(&draft.snapshot.policy))
