@@ -45,6 +45,7 @@ pub enum ActionError {
     Unconfirmed,
 }
 
+/// The JSON body of [`post_action`].
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct ActionBody {
@@ -74,6 +75,7 @@ pub(crate) async fn post_action(
     }
 }
 
+/// The query parameters of [`get_log`].
 #[derive(Deserialize)]
 pub(crate) struct LogParams {
     workload: WorkloadId,
@@ -91,6 +93,7 @@ pub(crate) async fn get_log(
     task.await.map_err(|error| problem::internal(error.to_string()))?
 }
 
+/// The handler for admin requests, or the error response of a replica that is not the leader.
 fn require_leader(state: &AppState) -> Result<&dyn Admin, Problem> {
     state.model.admin().ok_or_else(|| problem::not_ready("this replica does not lead".to_owned()))
 }

@@ -9,6 +9,7 @@ use axum::response::{IntoResponse, Response};
 use ostler_http::{Refusal, disconnect};
 use std::sync::Arc;
 
+/// The headers that keep browsers from caching, framing or sniffing a response, or sharing it with other sites.
 const SECURITY_HEADERS: [(&str, &str); 7] = [
     ("cache-control", "no-store"),
     ("content-security-policy", "default-src 'none'; frame-ancestors 'none'"),

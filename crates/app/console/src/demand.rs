@@ -9,6 +9,7 @@ use ostler_wire::WorkloadStatus;
 use serde::Serialize;
 use std::collections::BTreeMap;
 
+/// The state of demand that the plan has placed, as `[English, Japanese]`.
 const HAS_CAPACITY: [&str; 2] = ["has capacity", "置き場所がある"];
 
 /// One entry of a workload's demand, such as a group of identical tasks.

@@ -29,6 +29,7 @@ pub(crate) struct HistoryRecorder {
     samples: Mutex<Samples>,
 }
 
+/// The part of the [`HistoryRecorder`] that is behind its lock.
 #[derive(Debug)]
 struct Samples {
     /// `None` if the file could not be opened. Nothing is recorded then.
@@ -63,7 +64,9 @@ impl HistoryRecorder {
         if model.demo().is_none() {
             return Ok(());
         }
-        samples.add(&Dashboard::build(model, None, false))
+        // A demo offers no operator actions.
+        let actions_enabled = false;
+        samples.add(&Dashboard::build(model, None, actions_enabled))
     }
 
     /// The metrics of the last `span`, downsampled to about [`CHART_POINTS`] points.

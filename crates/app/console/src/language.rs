@@ -11,6 +11,7 @@ use ostler_planner::{Reason, Vocabulary};
 use ostler_scaling::decision::Unfit;
 use serde::{Deserialize, Serialize};
 
+/// A language of the web console. The API takes it as the parameter `lang`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Deserialize)]
 pub(crate) enum Language {
     #[default]
@@ -36,6 +37,7 @@ pub(crate) use tr;
 pub(crate) struct BilingualText {
     /// The English sentence.
     pub(crate) text: String,
+    /// The Japanese sentence.
     pub(crate) ja: String,
 }
 

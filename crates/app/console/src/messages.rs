@@ -65,7 +65,7 @@ impl PlanFormatter {
 pub(crate) fn reason_sentence(
     reason: &Reason,
     event: Option<&Event>,
-    terms: Vocabulary,
+    vocabulary: Vocabulary,
     at: Timestamp,
     language: Language,
 ) -> String {
@@ -78,14 +78,15 @@ pub(crate) fn reason_sentence(
         }
         _ => ["", ""],
     };
-    language.reason(reason, terms, at) + language.pick(progress)
+    language.reason(reason, vocabulary, at) + language.pick(progress)
 }
 
 impl PlanMessage {
     /// The message for a note.
-    pub fn from_note(note: &Note, terms: Vocabulary, at: Timestamp) -> Self {
+    pub fn from_note(note: &Note, vocabulary: Vocabulary, at: Timestamp) -> Self {
         let (kind, id) = subject_kind_and_id(&note.subject);
-        let CodedText { code, text: BilingualText { text, ja } } = CodedText::new(&note.reason, terms, at);
+        let CodedText { code, text: BilingualText { text, ja } } =
+            CodedText::new(&note.reason, vocabulary, at);
         Self { kind, id, code, message: text, ja }
     }
 
@@ -109,6 +110,7 @@ impl PlanMessage {
     }
 }
 
+/// The kind and the id under which the journal records the subject of a note.
 fn subject_kind_and_id(subject: &Subject) -> (&'static str, String) {
     match subject {
         Subject::Workload => ("workload", String::new()),

@@ -48,6 +48,7 @@ struct ScrapeData {
 #[derive(Default)]
 struct Samples(Vec<Sample>);
 
+/// The current value of one time series.
 struct Sample {
     label_values: Vec<String>,
     /// The value of a counter or gauge, or the sum of a histogram.
@@ -80,6 +81,7 @@ pub(crate) fn render(model: Arc<dyn ReadModel>) -> Result<String, fmt::Error> {
     Ok(text)
 }
 
+/// Computes all metrics from the read model when the registry is encoded.
 #[derive(Debug)]
 struct ModelCollector(Arc<dyn ReadModel>);
 

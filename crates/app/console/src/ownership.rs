@@ -89,7 +89,7 @@ impl MachineSummary {
         Self::new(machines.iter().map(|machine| (&machine.cloud, machine.price)))
     }
 
-    /// "3 machines". A large group also gets its first ids, because the suggested command says only `--all`.
+    /// The count, such as "3 machines". A large group also gets its first ids, because its command says only `--all`.
     fn count_phrase(&self) -> String {
         match self.count {
             count @ ..=NAMED_MAX => pluralize(count, "machine"),

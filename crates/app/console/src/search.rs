@@ -16,7 +16,7 @@ const PAGE_SIZE: u32 = 200;
 /// The maximum number of queries for one non-ASCII search. Ten cover a journal of the default size.
 const BATCHES_MAX: usize = 10;
 
-/// A [`JournalQuery`] as the URL parameters of `/api/v1/query_with_archive`.
+/// A [`JournalQuery`] as the URL parameters of `/api/v1/entries`.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct EntryQuery {
     workload: Option<WorkloadId>,

@@ -65,6 +65,7 @@ pub(crate) struct DashboardCache {
     actions_enabled: bool,
 }
 
+/// A dashboard, and what decides whether it may be reused.
 #[derive(Debug)]
 struct CacheEntry {
     /// The [`ReadModel::version`] that the dashboard was built from.

@@ -13,8 +13,10 @@ const TOLERANCE: u32 = 7;
 const UTILIZATION_MAX: u32 = 200;
 /// The stabilization window: the app is scaled down only after this many steps in a row have recommended it.
 const STABILIZATION_STEPS: usize = 4;
+/// The equivalent of `maxReplicas`.
 const REPLICAS_MAX: usize = 36;
 
+/// Scales one app. Keeps its recent recommendations for the stabilization window.
 #[derive(Debug, Default)]
 pub(crate) struct HorizontalPodAutoscaler {
     /// The replica counts that the last [`STABILIZATION_STEPS`] steps recommended, oldest first.

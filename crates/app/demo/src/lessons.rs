@@ -1,5 +1,5 @@
 //! The lessons of the demo. Each has a cluster configuration, initial pods, and possibly a slider and a script that
-//! changes the cluster at every step. The web console calls a lesson a "world".
+//! changes the cluster at every step. The web console calls a lesson a scenario, or `world` in its JSON.
 
 /// One selectable setup of the demo.
 #[derive(Debug)]

@@ -25,6 +25,7 @@ const LOG_MAX: usize = 300;
 const PODS_MAX: usize = 60;
 /// The priority of placeholder pods: low enough that ordinary pods preempt them, but high enough to trigger a scale-up.
 const PLACEHOLDER_PRIORITY: i32 = -5;
+/// The name of the app whose replicas are the placeholder pods.
 const PLACEHOLDER_APP: &str = "placeholder";
 /// The two phases between which [`Script::Bursts`] alternates, beginning with the quiet one.
 const QUIET: Phase = Phase { steps: 10, replicas: 2 };
@@ -61,7 +62,7 @@ impl Session {
     /// Starts a lesson, and simulates it until its initial nodes are running.
     pub(crate) fn new(lesson: &'static Lesson) -> Self {
         let scenario = load_scenario(lesson.settings, Path::new(lesson.name));
-        let mut simulation = Simulation::new(scenario.expect("a test reads all worlds"));
+        let mut simulation = Simulation::new(scenario.expect("a test reads all lessons"));
         simulation.published = Some(Vec::new());
         let started_at = simulation.env.now;
         let mut session = Self {
@@ -170,7 +171,8 @@ impl Session {
                 self.scale_app(PLACEHOLDER_APP, slider as usize, PLACEHOLDER_PRIORITY);
             }
             Script::Stock => {
-                if let Some(behaviour) = self.site_mut().behaviours.get_mut(&OfferingId::from("spot")) {
+                if let Some(behaviour) = self.workload_env_mut().behaviours.get_mut(&OfferingId::from("spot"))
+                {
                     behaviour.stock = Some(slider as usize);
                 }
             }
@@ -188,6 +190,7 @@ impl Session {
         self.kube().apps.get(app).map_or(0, |app| app.replicas)
     }
 
+    /// Restarts the measurement of waiting times and cost, for the slider's current value.
     fn begin_trial(&mut self) {
         let mut trials = std::mem::take(&mut self.trials);
         trials.begin(&self.simulation.env, self.kube());
@@ -231,7 +234,7 @@ impl Session {
 
     /// Whether no pod is pending, a machine has been launched, and no machine is starting or being removed.
     fn is_settled(&self) -> bool {
-        let records = &self.site().records;
+        let records = &self.workload_env().records;
         self.kube().pending_count() == 0
             && !records.is_empty()
             && records
@@ -240,33 +243,33 @@ impl Session {
     }
 
     fn workload(&self) -> &WorkloadId {
-        self.simulation.env.workloads.keys().next().expect("each world has a workload")
+        self.simulation.env.workloads.keys().next().expect("each lesson has a workload")
     }
 
     /// The simulator's state of the only workload: its cluster, machines and records.
-    fn site(&self) -> &WorkloadEnv {
-        self.simulation.env.workloads.values().next().expect("each world has a workload")
+    fn workload_env(&self) -> &WorkloadEnv {
+        self.simulation.env.workloads.values().next().expect("each lesson has a workload")
     }
 
-    fn site_mut(&mut self) -> &mut WorkloadEnv {
-        self.simulation.env.workloads.values_mut().next().expect("each world has a workload")
+    fn workload_env_mut(&mut self) -> &mut WorkloadEnv {
+        self.simulation.env.workloads.values_mut().next().expect("each lesson has a workload")
     }
 
     fn kube(&self) -> &SimKube {
-        match &self.site().cluster {
+        match &self.workload_env().cluster {
             AnyCluster::Kube(kube) => kube,
-            other => unreachable!("each world is a Kubernetes cluster: {other:?}"),
+            other => unreachable!("each lesson is a Kubernetes cluster: {other:?}"),
         }
     }
 
     /// The simulated cluster, marked as changed so that its controllers and scheduler run again.
     fn kube_mut(&mut self) -> &mut SimKube {
-        match &mut self.site_mut().cluster {
+        match &mut self.workload_env_mut().cluster {
             AnyCluster::Kube(kube) => {
                 kube.mark_changed();
                 kube
             }
-            other => unreachable!("each world is a Kubernetes cluster: {other:?}"),
+            other => unreachable!("each lesson is a Kubernetes cluster: {other:?}"),
         }
     }
 }
@@ -279,7 +282,7 @@ impl Session {
     }
 
     /// The state of the demo's controls, and the lesson's measurements.
-    pub(crate) fn scene(&self, version: u64) -> DemoState {
+    pub(crate) fn demo_state(&self, version: u64) -> DemoState {
         let pod_kinds = self.lesson.pod_sizes.iter().map(|size| PodKind {
             name: size.name.to_owned(),
             requests: format!("{}m / {} MiB", size.cpu, size.memory),
@@ -291,7 +294,7 @@ impl Session {
             step: self.steps,
             step_ms: STEP,
             boot_ms: self
-                .site()
+                .workload_env()
                 .behaviours
                 .values()
                 .map(|behaviour| behaviour.boot)
@@ -317,7 +320,7 @@ impl Session {
                 figure("load", self.slider as usize),
                 figure("replicas", self.desired_replicas(APP)),
                 figure("running", self.kube().scheduled_count(APP)),
-                figure("nodes", self.site().machines.len()),
+                figure("nodes", self.workload_env().machines.len()),
             ],
             _ => Vec::new(),
         }
@@ -327,7 +330,7 @@ impl Session {
     /// estimates when a starting node will be ready.
     pub(crate) fn counters(&self) -> Counters {
         let mut counters = Counters::default();
-        for (offering, behaviour) in &self.site().behaviours {
+        for (offering, behaviour) in &self.workload_env().behaviours {
             let prefix = format!("{offering}:");
             let refusals = self
                 .log

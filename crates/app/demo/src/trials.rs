@@ -25,23 +25,23 @@ pub(crate) struct Trials {
 
 impl Trials {
     /// Begins a new trial, from whose results all earlier cost and waiting is excluded.
-    pub(crate) fn begin(&mut self, world: &Environment, kube: &SimKube) {
-        self.started_at = world.now;
-        self.cost_before = world.totals.cost_ms;
+    pub(crate) fn begin(&mut self, env: &Environment, kube: &SimKube) {
+        self.started_at = env.now;
+        self.cost_before = env.totals.cost_ms;
         self.waits_before = kube.waits.len();
     }
 
     /// Updates the result of the current trial, whose slider value is `value`, with the mean wait and the mean hourly
     /// price so far. Does nothing until a wait of the app has been recorded.
-    pub(crate) fn measure(&mut self, value: u32, world: &Environment, kube: &SimKube) {
+    pub(crate) fn measure(&mut self, value: u32, env: &Environment, kube: &SimKube) {
         let waits = kube.waits[self.waits_before..].iter().filter(|(app, _)| **app == *APP);
         let waits: Vec<u64> = waits.map(|(_, waited)| waited.0).collect();
         if waits.is_empty() {
             return;
         }
         let wait = Millis(waits.iter().sum::<u64>() / waits.len() as u64);
-        let elapsed_ms = u128::from(world.now.since(self.started_at).0.max(1));
-        let price = u64::try_from((world.totals.cost_ms - self.cost_before) / elapsed_ms).unwrap_or(u64::MAX);
+        let elapsed_ms = u128::from(env.now.since(self.started_at).0.max(1));
+        let price = u64::try_from((env.totals.cost_ms - self.cost_before) / elapsed_ms).unwrap_or(u64::MAX);
         self.results.insert(value, SliderResult { value, wait, price });
     }
 

@@ -66,6 +66,7 @@ impl Restrictions {
         }
     }
 
+    /// Applies the minimum, the suspension and the withheld labels that concern one offering.
     fn apply_to_offering(&self, offering: &mut Offering) {
         let workload = offering.pool.workload.clone();
         let pool_key = (workload.clone(), offering.pool.name.clone());

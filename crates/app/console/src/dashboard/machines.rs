@@ -323,6 +323,7 @@ pub(super) fn thousandths(part: Quantity, whole: Quantity) -> u16 {
     }
 }
 
+/// The entry for a pod on a node that has `capacity` of `resource`.
 fn pod_share(pod: &PodStatusLine, workload: &WorkloadStatus, resource: &str, capacity: Quantity) -> PodShare {
     let spec = workload.pod_specs.get(pod.spec.index());
     PodShare {

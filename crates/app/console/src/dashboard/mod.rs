@@ -1,7 +1,7 @@
 //! The data that the web console displays: an overview, each machine with its pods, and the pending demand.
 //!
 //! A [`Dashboard`] is built from the status document, and every list in it has a size limit. The API calls it
-//! `dashboard`. The scripts in `page/` read its JSON, and the history stores it, so serialized names must not change.
+//! `picture`. The scripts in `page/` read its JSON, and the history stores it, so serialized names must not change.
 
 mod machines;
 mod notes;
@@ -102,11 +102,12 @@ struct Problem {
     reason: CodedText,
 }
 
+/// The heading of one workload in the web console.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 struct Workload {
     name: String,
     kind: String,
-    /// Whether an operator has paused all scaling, or only disruptions.
+    /// Whether an operator has set a pause of either scope: all scaling, or disruptions only.
     paused: bool,
     /// The workload's term for a node, such as `worker`.
     node_term: &'static str,
@@ -142,6 +143,7 @@ struct Pool {
     refused: u64,
 }
 
+/// A row of the table of providers.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 struct Provider {
     name: String,
@@ -190,6 +192,7 @@ impl Dashboard {
         Self { at: status.at, overview: Arc::new(overview), machines, log: model.recent_entries() }
     }
 
+    /// Whether the dashboard shows a demo that has not made its first step yet.
     pub(crate) fn is_start_of_demo(&self) -> bool {
         self.overview.demo.as_ref().is_some_and(|demo| demo.step == 0)
     }

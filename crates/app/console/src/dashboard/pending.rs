@@ -203,6 +203,7 @@ fn pending_pods(workload: &WorkloadStatus) -> Vec<PendingGroup> {
     groups.into_values().collect()
 }
 
+/// Describes the requests of a pod spec, and finds the smallest share of a machine that they would take.
 fn pod_size(spec: SpecIx, workload: &WorkloadStatus) -> PodSize {
     let spec = workload.pod_specs.get(spec.index());
     let mut requests = spec.map(|spec| spec.requests.clone()).unwrap_or_default();
@@ -245,6 +246,7 @@ impl<'s> PlanIndex<'s> {
         }
     }
 
+    /// The plan's verdict on a pending pod. A plan cannot have one for a pod that is newer than itself.
     fn verdict(&self, pod: &PodStatusLine) -> Verdict {
         if self.planned_at.is_none_or(|at| at <= pod.created_at) {
             return Verdict::New;

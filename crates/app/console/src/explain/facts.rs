@@ -45,6 +45,7 @@ pub(super) fn explanation_in(found: &SearchResult<'_>, status: &Status, language
     }
 }
 
+/// Explains whether a workload is being scaled. `workload` is the formatted form of `status`.
 fn explain_workload(status: &WorkloadStatus, workload: &WorkloadView, mut facts: FactList) -> Explanation {
     let language = facts.language;
     let summary = match (&workload.hold, &workload.failure) {
@@ -81,6 +82,7 @@ fn explain_workload(status: &WorkloadStatus, workload: &WorkloadView, mut facts:
     }
 }
 
+/// Explains a pool or one of its offerings: its bounds, its machines, and the demand that it cannot satisfy.
 fn explain_pool(
     pool: &PoolReport,
     status: &WorkloadStatus,
@@ -380,6 +382,7 @@ fn overspend_text(overspend: Overspend, status: &WorkloadStatus, language: Langu
     )
 }
 
+/// Adds what the workload reports about a node.
 fn add_node_facts(node: &NodeView, facts: &mut FactList) {
     let head = if node.head { facts.language.pick([" (head node)", "(ヘッドノード)"]) } else { "" };
     facts.add(["node", "ノード"], &node.node);
@@ -394,6 +397,7 @@ fn add_node_facts(node: &NodeView, facts: &mut FactList) {
     facts.add(["details", "詳細"], node.details.as_deref().unwrap_or_default());
 }
 
+/// Explains an entry of demand: why no pool can satisfy it, or else which machines are starting.
 fn explain_demand(
     demand: &DemandView,
     status: &WorkloadStatus,
@@ -413,10 +417,7 @@ fn explain_demand(
 
         // A pool's backoff or failed launch may be why the demand is unplaced.
         facts.add_list(
-            workload
-                .pools
-                .iter()
-                .filter_map(|offering| Some((offering.name.clone(), offering.problem.clone()?))),
+            workload.pools.iter().filter_map(|pool| Some((pool.name.clone(), pool.problem.clone()?))),
         );
     } else {
         add_starting_machines(status, workload, &mut facts);
@@ -471,6 +472,7 @@ pub(super) fn state_with_reason(machine: &MachineView, language: Language) -> St
     state_with_age(machine, language) + &reason
 }
 
+/// Explains whether a provider can list its machines.
 fn explain_provider(provider: &ProviderStatus, status: &Status, mut facts: FactList) -> Explanation {
     let language = facts.language;
     facts.add(["last listed", "一覧の取得"], &language.ago(status.at, last_listed(provider)));

@@ -89,6 +89,7 @@ impl<'a> ExplainQuery<'a> {
         None
     }
 
+    /// Whether the workload with this name is searched.
     pub(crate) fn includes_workload(&self, workload: &str) -> bool {
         self.workload.is_none_or(|name| name == workload)
     }

@@ -35,6 +35,14 @@ enum Participant<'d> {
     Replacement(&'d str),
 }
 
+/// How a name is compared with the queried one.
+#[derive(Clone, Copy)]
+enum NameMatch {
+    Exact,
+    /// The name begins with the queried one.
+    Prefix,
+}
+
 impl PastDisruptions {
     /// Whether the archive can have results for the query. It only records pods and nodes.
     pub fn applies_to(query: &ExplainQuery<'_>) -> bool {
@@ -49,10 +57,10 @@ impl PastDisruptions {
             if !query.includes_workload(disruption.workload.as_str()) {
                 continue;
             }
-            if !matching_participants(&disruption, query, true).is_empty() {
+            if !matching_participants(&disruption, query, NameMatch::Exact).is_empty() {
                 exact.push(disruption);
             } else if by_prefix.len() < SHOWN_MAX
-                && !matching_participants(&disruption, query, false).is_empty()
+                && !matching_participants(&disruption, query, NameMatch::Prefix).is_empty()
             {
                 by_prefix.push(disruption);
             }
@@ -76,11 +84,16 @@ impl PastDisruptions {
         format!("the last {days} of disruptions, which are recorded since {}", format_utc(self.since))
     }
 
+    /// How the disruptions have matched the queried name.
+    const fn name_match(&self) -> NameMatch {
+        if self.exact { NameMatch::Exact } else { NameMatch::Prefix }
+    }
+
     /// Whether the query matches a pod in any of the disruptions.
     pub fn matches_pod(&self, query: &ExplainQuery<'_>) -> bool {
         self.disruptions
             .iter()
-            .flat_map(|disruption| matching_participants(disruption, query, self.exact))
+            .flat_map(|disruption| matching_participants(disruption, query, self.name_match()))
             .any(|participant| matches!(participant, Participant::Pod(..)))
     }
 }
@@ -111,7 +124,8 @@ pub(super) fn find_with_past_in<'s>(
     let mut explanations = Vec::new();
     for disruption in &past.disruptions {
         let remaining = SHOWN_MAX - explanations.len();
-        for participant in matching_participants(disruption, query, past.exact).iter().take(remaining) {
+        for participant in matching_participants(disruption, query, past.name_match()).iter().take(remaining)
+        {
             explanations.push(explain_participant(disruption, participant, status.at, language));
         }
     }
@@ -119,14 +133,16 @@ pub(super) fn find_with_past_in<'s>(
     (current, explanations)
 }
 
-/// The pods and nodes of a disruption whose name equals the queried one or, without `is_exact`, starts with it.
+/// The pods and nodes of a disruption whose name matches the queried one.
 fn matching_participants<'d>(
     disruption: &'d Disruption,
     query: &ExplainQuery<'_>,
-    is_exact: bool,
+    name_match: NameMatch,
 ) -> Vec<Participant<'d>> {
-    let name_matches =
-        |name: &str| if is_exact { name == query.name() } else { name.starts_with(query.name()) };
+    let name_matches = |name: &str| match name_match {
+        NameMatch::Exact => name == query.name(),
+        NameMatch::Prefix => name.starts_with(query.name()),
+    };
     let mut found = Vec::new();
 
     if query.includes_kind("node") {
@@ -146,6 +162,7 @@ fn matching_participants<'d>(
     found
 }
 
+/// Explains what a disruption has done to one pod or node.
 fn explain_participant(
     disruption: &Disruption,
     participant: &Participant<'_>,

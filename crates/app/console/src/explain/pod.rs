@@ -11,6 +11,7 @@ use ostler_wire::{PodStatusLine, WorkloadStatus};
 
 const VOCABULARY: Vocabulary = Vocabulary::Kubernetes;
 
+/// Explains a pod, whether it is bound to a node or pending. Its facts are added to `facts`.
 pub(super) fn explain_pod(
     pod: &PodStatusLine,
     status: &WorkloadStatus,

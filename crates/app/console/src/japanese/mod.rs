@@ -137,7 +137,8 @@ pub(crate) fn verdict(reasons: &[(OfferingId, Unfit)], vocabulary: Vocabulary) -
     Renderer { vocabulary, now: Timestamp(0) }.render(key, &Value::Null)
 }
 
-/// Whether a reason not to fit is temporary. That is the case if its English verdict equals that of a backoff.
+/// Whether an offering rejects demand only temporarily. That is the case if the English verdict equals that for a
+/// backoff, so both languages always agree.
 fn is_temporary(entry: &(OfferingId, Unfit), vocabulary: Vocabulary) -> bool {
     vocabulary.unplaced_status(std::slice::from_ref(entry))
         == vocabulary.unplaced_status(&[(entry.0.clone(), Unfit::BackingOff)])
@@ -225,6 +226,7 @@ impl Renderer {
     }
 }
 
+/// Whether a JSON value is null, zero, an empty string or an empty list.
 fn is_empty(value: &Value) -> bool {
     value.is_null() || *value == 0 || *value == "" || value.as_array().is_some_and(Vec::is_empty)
 }

@@ -253,6 +253,7 @@ fn add_held_machines(data: &ScrapeData, samples: &mut Samples, value: fn(Price) 
     }
 }
 
+/// Counts the nodes that are due for removal but are kept for their work, by the cause of the removal.
 fn add_overdue_nodes(data: &ScrapeData, samples: &mut Samples) {
     for workload in &data.status.workloads {
         let mut counts: BTreeMap<&str, u32> = BTreeMap::new();
@@ -268,6 +269,7 @@ fn add_overdue_nodes(data: &ScrapeData, samples: &mut Samples) {
     }
 }
 
+/// Counts the nodes that are not dead, by the value of the label `status`.
 fn count_by_status(nodes: &[NodeStatusLine]) -> BTreeMap<&'static str, u32> {
     // Report zero for the common statuses, so that their time series have no gaps.
     let mut counts = BTreeMap::from(["running", "idle", "draining", "not_ready"].map(|status| (status, 0)));
@@ -298,6 +300,7 @@ fn add_unneeded_nodes(data: &ScrapeData, samples: &mut Samples) {
     }
 }
 
+/// Adds the histogram of how long pods were pending, for each Kubernetes workload.
 fn add_pending_histogram(data: &ScrapeData, samples: &mut Samples) {
     for (workload, counts) in &data.counters.pods {
         let bounds = PodCounts::WAIT_SECONDS.into_iter().map(f64::from).chain([f64::INFINITY]);

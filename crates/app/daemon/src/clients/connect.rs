@@ -5,7 +5,7 @@ use crate::clients::connections::{Connect, ConnectedWorkload, Providers};
 use crate::clients::{kubernetes, providers};
 use crate::clock::duration;
 use crate::error::DaemonError;
-use crate::run::store_writer::host_name;
+use crate::process::host_name;
 use ostler_config::{
     Command, Configuration, PolarsConfig, Probe, ProbeKind, RayAuth, RayConfig, RayTls, WorkloadConfig,
     WorkloadKind,

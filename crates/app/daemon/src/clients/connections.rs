@@ -79,6 +79,7 @@ pub struct Connections {
     pub(crate) reloaded_for_offers: Notify,
     /// Wakes the task that refreshes prices after a reload.
     pub(crate) reloaded_for_prices: Notify,
+    /// Tracks whether Cluster Autoscaler still manages the Auto Scaling groups of each workload.
     pub(crate) cluster_autoscalers: ClusterAutoscalers,
 }
 
@@ -89,6 +90,7 @@ struct Inner {
     written: Option<Arc<Configuration>>,
     /// The effective configuration: the result of applying `effective` to `written`.
     config: Option<Arc<Configuration>>,
+    /// What Ostler has learned while running, such as live prices.
     effective: EffectiveConfig,
     /// Whether instance records have changed since the providers were last asked for their offers.
     machines_changed: bool,
@@ -254,7 +256,7 @@ impl Connections {
         self.inner.lock().effective.live.clone()
     }
 
-    /// Has the offers refreshed soon, because the price of a pool's machines may depend on which machines it has.
+    /// Requests an early refresh of the offers, because a pool's price may depend on which machines it has.
     pub(crate) fn mark_machines_changed(&self) {
         self.inner.lock().machines_changed = true;
     }
@@ -317,7 +319,7 @@ impl Connections {
         result
     }
 
-    /// The longest that any provider may take to list a new machine.
+    /// The longest time that a new machine may take to appear in its provider's listing, over all providers.
     pub fn appears_within(&self) -> Millis {
         self.inner
             .lock()
@@ -391,8 +393,8 @@ impl Connections {
 
     /// Collects what is needed to describe a plan to users: the terms of the workload's kind, and the providers'
     /// details on the machines that have failed.
-    pub(crate) fn wording(&self, id: &WorkloadId, plan: &Plan) -> PlanFormatter {
-        let terms =
+    pub(crate) fn plan_formatter(&self, id: &WorkloadId, plan: &Plan) -> PlanFormatter {
+        let vocabulary =
             Vocabulary::from_kind(self.inner.lock().workloads.get(id).map_or("", |client| client.kind));
         let mut failures = BTreeMap::new();
         for step in &plan.steps {
@@ -404,7 +406,7 @@ impl Connections {
                 failures.insert(step.instance.clone(), details);
             }
         }
-        PlanFormatter { vocabulary: terms, failures }
+        PlanFormatter { vocabulary, failures }
     }
 
     /// What the provider can say about the machine that a step of a plan concerns, if anything.
@@ -440,7 +442,8 @@ impl Connections {
             .collect()
     }
 
-    /// Passes a workload's nodes to all providers, or `None` if the observation has failed. See [`Provider::observe_nodes`].
+    /// Passes a workload's nodes to all providers, or `None` if the observation has failed. See
+    /// [`Provider::observe_nodes`].
     pub(crate) fn report_nodes(&self, workload: &WorkloadId, nodes: Option<&Arc<Vec<Node>>>) {
         let providers: Vec<_> = self.inner.lock().providers.values().cloned().collect();
         for provider in &providers {
@@ -457,7 +460,7 @@ impl Connections {
         }
 
         warnings.extend(inner.effective.offers.warnings());
-        for (provider, problem) in prices::problems(&inner.effective.live, now()) {
+        for (provider, problem) in prices::refresh_warnings(&inner.effective.live, now()) {
             warnings.push(format!("Provider {provider}: {problem}"));
         }
         for workload in inner.config.iter().flat_map(|config| &config.workloads) {

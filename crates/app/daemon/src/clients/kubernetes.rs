@@ -5,8 +5,8 @@ use crate::clients::connections::ConnectedWorkload;
 use crate::clock::duration;
 use crate::commands::live_check::LiveProblem;
 use crate::error::DaemonError;
+use crate::process::process_name;
 use crate::run::heartbeat::Heartbeat;
-use crate::run::store_writer::process_name;
 use crate::status::standby::ReplicaStatus;
 use ostler_config::{
     ClusterStore, Configuration, KubeConnection, KubernetesConfig, LeaseConfig, ProviderConfig,
@@ -81,8 +81,8 @@ pub(crate) async fn check_workload_permissions(config: &WorkloadConfig) -> Resul
 pub(crate) async fn check_store_permissions(config: &Configuration) -> Option<LiveProblem> {
     let ClusterStore { connection: settings, namespace, name, .. } = config.store.kubernetes.as_ref()?;
 
-    // Beside the store, each `externalgrpc` provider keeps a document, and so does the provider whose NodePools Ostler
-    // follows. A document is named after its provider.
+    // Some providers keep state of their own in a document beside the store: those of type `externalgrpc`, and the one
+    // whose NodePools define the pools. Each document is named after its provider.
     let mut documents: Vec<&str> = Vec::new();
     for (id, provider) in &config.providers {
         if matches!(provider, ProviderConfig::ExternalGrpc(_)) {
@@ -104,7 +104,8 @@ pub(crate) async fn check_store_permissions(config: &Configuration) -> Option<Li
     Some(LiveProblem { kind: "store", name: name.clone(), offering: None, message: error.to_string() })
 }
 
-/// The connection to an API server. It stays read-only unless the caller grants write access with [`Connection::with_access`].
+/// The connection to an API server. It stays read-only unless the caller grants write access with
+/// [`Connection::with_access`].
 pub(crate) fn read_only_connection(settings: &KubeConnection) -> Connection {
     Connection::new(settings, Access::ReadOnly)
 }

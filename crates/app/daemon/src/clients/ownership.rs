@@ -5,7 +5,8 @@
 //! which is the name that it tags its machines with. The planner stores the location of each pool with its own state.
 
 use crate::error::DaemonError;
-use crate::run::store_writer::{decode_records, host_name};
+use crate::process::host_name;
+use crate::run::store_writer::decode_records;
 use ostler_config::{Configuration, OfferingConfig, PolarsConfig, WorkloadConfig, WorkloadKind};
 use ostler_lifecycle::{Instance, StateName};
 use ostler_model::location::ObserverLocation;
@@ -132,8 +133,8 @@ fn observer(config: &Configuration, endpoint: String) -> ObserverLocation {
     }
 }
 
-/// A substitute for the cluster id that Polars' protocol does not have. Only one service can listen on a port of a
-/// host.
+/// A substitute for the cluster id that Polars' protocol does not have. The host and the address identify a scaling
+/// service, because only one can listen there.
 fn polars_cluster_mark(service: &PolarsConfig) -> ClusterMark {
     ClusterMark::from_identity(&format!("{} {}", host_identity(), polars_address(service)))
 }

@@ -4,7 +4,7 @@
 //! with each call that is not throttled. Each provider has its own limits, so a slow one does not delay the others.
 
 use crate::clock::duration;
-use crate::run::sources::with_timeout;
+use crate::timeouts::with_timeout;
 use ostler_config::{CallLimits, Deadlines};
 use ostler_effective_config::{LatestListing, Restrictions};
 use ostler_model::{CloudId, Failure, FailureClass, InstanceId, LaunchToken, Millis};

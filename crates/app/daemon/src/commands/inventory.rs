@@ -119,7 +119,7 @@ impl Inventory {
             .plan_action(&Action::Adopt(machine.clone()))
             .map_err(cannot_adopt)?;
         let commit =
-            build_commit(workload, stored.version, term, &plan, &connections.wording(workload, &plan));
+            build_commit(workload, stored.version, term, &plan, &connections.plan_formatter(workload, &plan));
 
         // Keep the inventory in step with the store, so that the next adoption builds on this one.
         stored.version = store.commit(&commit).map_err(|error| cannot_adopt(&error.to_string()))?;

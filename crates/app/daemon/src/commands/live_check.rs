@@ -12,7 +12,7 @@ use crate::commands::trial_launch;
 use crate::commands::wrong_cluster::{self, Mismatch};
 use crate::configuration::prices::with_live_prices;
 use crate::error::DaemonError;
-use crate::run::sources::{observe_once, with_timeout};
+use crate::timeouts::{observe_once, with_timeout};
 use ostler_config::{Configuration, KubeConnection, OfferingConfig, ProviderConfig, WorkloadConfig};
 use ostler_migrate::common::survey::PodSurvey;
 use ostler_model::kube::NODE_POOL;
@@ -189,8 +189,8 @@ fn other_schedulers_warning(workload: &WorkloadConfig, state: &WorkloadState) ->
 /// machine of each of their offerings. `scratch` must be an empty directory.
 pub async fn try_launches(config: &Configuration, scratch: &Path) -> Vec<LiveProblem> {
     let factory = &ClientFactory::new(Purpose::TryLaunches);
-    let before_restart = trial_configuration(config, scratch, false);
-    let after_restart = trial_configuration(config, scratch, true);
+    let before_restart = trial_configuration(config, scratch, TrialPhase::BeforeRestart);
+    let after_restart = trial_configuration(config, scratch, TrialPhase::AfterRestart);
 
     let mut problems = Vec::new();
     for workload in &config.workloads {
@@ -220,9 +220,17 @@ pub async fn try_launches(config: &Configuration, scratch: &Path) -> Vec<LivePro
     problems
 }
 
+/// The two halves of a trial launch. The launch is repeated in the second, as it would be after a restart of Ostler.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum TrialPhase {
+    BeforeRestart,
+    AfterRestart,
+}
+
 /// A copy of the configuration with only the providers that support trial launches, changed so that a running Ostler
-/// does not see their machines. With `is_restarted`, the providers behave as they would after a restart of Ostler.
-fn trial_configuration(config: &Configuration, scratch: &Path, is_restarted: bool) -> Configuration {
+/// does not see their machines.
+fn trial_configuration(config: &Configuration, scratch: &Path, phase: TrialPhase) -> Configuration {
+    let is_restarted = phase == TrialPhase::AfterRestart;
     let providers = config
         .providers
         .iter()
@@ -250,8 +258,8 @@ async fn list_read_only(
     config: &Configuration,
     id: &ProviderId,
 ) -> Option<Vec<CloudInstance>> {
-    let pools = served_pools(config, id);
-    finish_within(config.deadlines.list, provider.list_read_only(&pools)).await.ok()?
+    let served = served_pools(config, id);
+    finish_within(config.deadlines.list, provider.list_read_only(&served)).await.ok()?
 }
 
 /// Checks a provider and its offerings, and adds the findings to `report`.

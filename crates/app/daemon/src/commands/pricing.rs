@@ -9,6 +9,7 @@ use ostler_savings::{Savings, SavingsInput, capacity_type};
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
+/// The well-known label with the region of a node.
 const REGION: &str = "topology.kubernetes.io/region";
 
 /// The price list for a savings estimate.
@@ -77,7 +78,7 @@ impl Pricing {
         Savings { prices, guesses_spot_prices, ..savings }
     }
 
-    /// Whether any of these nodes is a spot machine that is counted at the on-demand price, for want of a spot price.
+    /// Whether any of these nodes is a spot machine that is counted at the on-demand price, as it has no spot price.
     pub fn guesses_spot_prices(&self, nodes: &[KubeNode]) -> bool {
         nodes.iter().filter(|node| capacity_type(&node.labels) == CapacityType::Spot).any(|node| {
             self.price_with_source(&node.labels).is_some_and(|priced| priced.source == Source::OnDemand)
@@ -101,8 +102,8 @@ impl Pricing {
 
     /// The hourly price of a node with these labels, and where that price comes from.
     fn price_with_source(&self, labels: &Labels) -> Option<SourcedPrice> {
-        let machine = self.catalogue.instance_type(labels.get(INSTANCE_TYPE)?);
-        let priced = self.catalogue.price(&machine, capacity_type(labels), zone_or_region(labels));
+        let instance_type = self.catalogue.instance_type(labels.get(INSTANCE_TYPE)?);
+        let priced = self.catalogue.price(&instance_type, capacity_type(labels), zone_or_region(labels));
         let is_known = match priced.source {
             Source::Own | Source::Live | Source::BuiltIn => true,
             // The on-demand price may substitute for a missing spot price only with the built-in EC2 prices.

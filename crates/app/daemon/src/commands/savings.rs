@@ -4,8 +4,8 @@
 use crate::clock::now;
 use crate::commands::pricing::Pricing;
 use crate::error::DaemonError;
-use crate::run::sources::observe_once;
 use crate::status::status_store::StatusStore;
+use crate::timeouts::observe_once;
 use ostler_config::{WorkloadConfig, WorkloadKind};
 use ostler_console::{Counters, ShadowSavings};
 use ostler_model::WorkloadId;

@@ -5,7 +5,7 @@
 use crate::clients::connect::ray_connection;
 use crate::clock::now;
 use crate::error::DaemonError;
-use crate::run::sources::with_timeout;
+use crate::timeouts::with_timeout;
 use ostler_config::{Configuration, WorkloadConfig, WorkloadKind};
 use ostler_model::{Access, Observed, Offering, WorkloadState};
 use ostler_planner::{Memory, Snapshot};

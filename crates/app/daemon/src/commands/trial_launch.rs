@@ -9,7 +9,7 @@
 
 use crate::clients::connections::LaunchContext;
 use crate::clock::{duration, now};
-use crate::run::sources::with_timeout;
+use crate::timeouts::with_timeout;
 use ostler_model::{CloudId, LaunchToken, Millis};
 use ostler_provider::{LaunchSpec, Listing, Provider};
 use std::sync::atomic::{AtomicU32, Ordering};

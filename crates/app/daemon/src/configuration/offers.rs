@@ -3,7 +3,7 @@
 
 use crate::clients::connections::Connections;
 use crate::clock::duration;
-use crate::run::sources::with_timeout;
+use crate::timeouts::with_timeout;
 use ostler_effective_config::OfferResults;
 use ostler_model::{Backoff, Millis, Price};
 use std::sync::Arc;

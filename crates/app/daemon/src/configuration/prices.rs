@@ -78,8 +78,8 @@ pub(crate) fn update(live: &mut LivePrices, responses: Responses) {
 pub(crate) fn reconfigure(live: &mut LivePrices, old: &Configuration, new: &Configuration) {
     live.retain(|id, _| price_origin(old, id) == price_origin(new, id));
 
-    // The node classes of followed NodePools come with the configuration. The next plan must already know which images
-    // and zones a new one has.
+    // If the pools come from Karpenter's NodePools, their node classes come with the configuration. The next plan must
+    // already know which images and zones a new node class has.
     if let Some(following) = &new.following {
         live.entry(following.provider.clone())
             .or_default()
@@ -100,7 +100,10 @@ fn price_origin(config: &Configuration, id: &ProviderId) -> Option<String> {
 }
 
 /// A warning for each provider whose prices cannot be refreshed, which also says how old the prices in use are.
-pub(crate) fn problems(live: &LivePrices, now: Timestamp) -> impl Iterator<Item = (&ProviderId, String)> {
+pub(crate) fn refresh_warnings(
+    live: &LivePrices,
+    now: Timestamp,
+) -> impl Iterator<Item = (&ProviderId, String)> {
     live.iter().filter_map(move |(provider, live)| {
         let problem = live.problem.as_ref()?.replace(char::is_control, " ");
         let meanwhile = match live.updated_at {
@@ -223,8 +226,9 @@ pub async fn with_live_prices(config: &Configuration) -> (Configuration, BTreeMa
     for kind in FETCH_ORDER {
         update(&mut effective.live, fetch(config, kind, |_| true).await);
     }
-    let problems = problems(&effective.live, now()).map(|(provider, problem)| (provider.clone(), problem));
-    (effective.configuration(config, None), problems.collect())
+    let warnings =
+        refresh_warnings(&effective.live, now()).map(|(provider, warning)| (provider.clone(), warning));
+    (effective.configuration(config, None), warnings.collect())
 }
 
 /// When one kind of data is fetched again for one provider.

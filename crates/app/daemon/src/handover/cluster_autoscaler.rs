@@ -4,7 +4,7 @@
 //! as long as it has replicas, the groups' machines are marked as not removable before the engine sees them.
 
 use crate::clients::kubernetes::read_only_connection;
-use crate::run::sources::with_timeout;
+use crate::timeouts::with_timeout;
 use ostler_config::{Configuration, DeploymentName, KubernetesConfig, OfferingConfig, WorkloadKind};
 use ostler_kube_client::Connection;
 use ostler_migrate::common::handover::PreviousAutoscaler;
@@ -21,6 +21,7 @@ const PROTECTION_REASON: &str = "Cluster Autoscaler still manages its group";
 #[derive(Debug, Default)]
 pub(crate) struct ClusterAutoscalers(Mutex<BTreeMap<WorkloadId, AutoscalerState>>);
 
+/// The result of the last read of one Cluster Autoscaler's Deployment.
 #[derive(Debug, Clone)]
 struct AutoscalerState {
     /// The cluster and the name of the Deployment. If a reload changes either, this state no longer applies.

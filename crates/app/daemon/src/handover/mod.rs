@@ -11,8 +11,8 @@ mod preview;
 
 pub(crate) use cluster_autoscaler::ClusterAutoscalers;
 
-use crate::run::sources::with_timeout;
 use crate::status::status_store::StatusStore;
+use crate::timeouts::with_timeout;
 use ostler_catalogue::LiveSource;
 use ostler_config::Configuration;
 use ostler_lifecycle::StateName;
@@ -39,6 +39,7 @@ const VOCABULARY: Vocabulary = Vocabulary::Kubernetes;
 pub(crate) struct HandoverResponder {
     /// The task that is computing and writing a response, if there is one.
     tasks: JoinSet<()>,
+    /// The launches that the current request is waiting for.
     awaited: AwaitedLaunches,
     /// The ids of the requests that were answered in shadow mode. Shadow mode cannot write to nodes, so these requests
     /// remain open in the cluster.

@@ -9,7 +9,7 @@ use crate::clients::connect::ray_connection;
 use crate::clients::kubernetes::client_config;
 use crate::clock::now;
 use crate::error::DaemonError;
-use crate::run::sources::{observe_once, with_timeout};
+use crate::timeouts::{observe_once, with_timeout};
 use ostler_config::{Configuration, WorkloadConfig, WorkloadKind};
 use ostler_model::{Access, Millis, Timestamp, WorkloadId, WorkloadState};
 use ostler_wire::changes::{

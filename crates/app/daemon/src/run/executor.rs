@@ -10,7 +10,7 @@ use crate::clients::kubernetes::HeldLeases;
 use crate::clients::provider_client::ProviderClient;
 use crate::clock::now;
 use crate::run::installs::Installs;
-use crate::run::sources::with_timeout;
+use crate::timeouts::with_timeout;
 use ostler_config::Deadlines;
 use ostler_engine::Input;
 use ostler_lifecycle::{Effect, EffectKind};

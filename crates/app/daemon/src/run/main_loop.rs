@@ -388,8 +388,8 @@ impl MainLoop {
             Output::Commit { workload, expected_version, plan } => {
                 // Collect the evictions that have led to this plan, so that they go into the journal with it.
                 self.status.update_archive();
-                let wording = self.connections.wording(&workload, &plan);
-                self.store_writer.commit(workload, expected_version, plan, wording);
+                let formatter = self.connections.plan_formatter(&workload, &plan);
+                self.store_writer.commit(workload, expected_version, plan, formatter);
             }
             Output::Run { workload, effect } => {
                 let idle_time = self.idle_time(&workload, &effect);
@@ -400,7 +400,7 @@ impl MainLoop {
                 self.executor.spawn_effect(workload, effect, idle_time, alternatives);
             }
             Output::Publish { workload, plan } => self.publish(&workload, &plan),
-            Output::Reply { id, result: answer } => self.request_broker.reply(id, answer),
+            Output::Reply { id, result } => self.request_broker.reply(id, result),
             Output::Observe(source) => self.connections.request_poll(&source),
             Output::WakeAt(at) => self.wake_at = Some(self.wake_at.map_or(at, |earlier| earlier.min(at))),
             Output::Alarm(alarm) => self.report_alarm(alarm),
@@ -423,13 +423,13 @@ impl MainLoop {
         }
         let records: BTreeMap<_, _> =
             self.engine.records(workload).map(|record| (record.id(), record)).collect();
-        let wording = self.connections.wording(workload, plan);
+        let formatter = self.connections.plan_formatter(workload, plan);
         let snapshot = self.snapshots.get(workload);
 
         // The status, the log and the responses to `ostler handover` also work in shadow mode.
-        self.status.record_plan(workload, plan, &wording, |id| records.get(id).copied());
-        let events = messages::workload_events(plan, wording.vocabulary);
-        messages::log_plan(workload, plan, &wording, &events);
+        self.status.record_plan(workload, plan, &formatter, |id| records.get(id).copied());
+        let events = messages::workload_events(plan, formatter.vocabulary);
+        messages::log_plan(workload, plan, &formatter, &events);
         let config = self.connections.config();
         let workload_config =
             config.iter().flat_map(|config| &config.workloads).find(|configured| configured.id == *workload);

@@ -6,8 +6,8 @@
 
 use crate::clients::connections::Connections;
 use crate::clock::now;
-use crate::run::sources::with_timeout;
 use crate::status::kubernetes_status;
+use crate::timeouts::with_timeout;
 use ostler_lifecycle::{Instance, State, StateName};
 use ostler_model::{
     Demand, LaunchCause, Offering, OfferingId, RemovalCause, Timestamp, WorkloadId, WorkloadState,

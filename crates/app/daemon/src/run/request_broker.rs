@@ -1,5 +1,5 @@
-//! Passes requests from outside to the engine, and the engine's replies back: scale requests of Polars schedulers, and
-//! actions of operators.
+//! Passes the scale requests of Polars schedulers and the actions of operators to the engine, and the engine's replies
+//! back to the callers.
 //!
 //! Each request gets an id, under which its reply channel is kept. The engine replies with that id once it has
 //! committed the request's effect, or has declined the request.
@@ -32,6 +32,7 @@ pub(crate) struct RequestBroker {
     forwarders: BTreeMap<WorkloadId, Forwarder>,
     /// The reply channel of each open request, by the request's id.
     reply_channels: BTreeMap<u64, oneshot::Sender<Outcome>>,
+    /// The id of the newest request.
     last_id: u64,
 }
 
@@ -83,20 +84,20 @@ impl RequestBroker {
         incoming: QueuedScaleRequest,
     ) -> Input {
         let id = self.keep_reply_channel(incoming.reply);
-        let give_up_at = now + Millis(u64::try_from(incoming.timeout.as_millis()).unwrap_or(u64::MAX));
+        let deadline = now + Millis(u64::try_from(incoming.timeout.as_millis()).unwrap_or(u64::MAX));
         Input::RequestReceived {
             workload,
-            request: Request { id, kind: RequestKind::ScaleTo(incoming.request), deadline: give_up_at },
+            request: Request { id, kind: RequestKind::ScaleTo(incoming.request), deadline },
         }
     }
 
     /// Keeps the reply channel of an operator's action, and returns the action as an input for the engine.
     pub(crate) fn register_action(&mut self, request: ActionRequest) -> Input {
-        let ActionRequest { workload, action, give_up_at, reply } = request;
+        let ActionRequest { workload, action, deadline, reply } = request;
         let id = self.keep_reply_channel(reply);
         Input::RequestReceived {
             workload,
-            request: Request { id, kind: RequestKind::Action(action), deadline: give_up_at },
+            request: Request { id, kind: RequestKind::Action(action), deadline },
         }
     }
 

@@ -10,12 +10,11 @@
 
 use crate::clients::connections::Connections;
 use crate::clock::{duration, elapsed_micros, now};
+use crate::timeouts::with_timeout;
 use ostler_config::WorkloadKind;
 use ostler_engine::{Input, ListingCaveats, Source};
-use ostler_model::{Backoff, Failure, FailureClass, Millis, Observed, ProviderId, WorkloadId, WorkloadState};
-use ostler_workload::Workload;
+use ostler_model::{Backoff, Failure, Millis, Observed, ProviderId, WorkloadId};
 use std::collections::BTreeMap;
-use std::future::Future;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::sync::{Notify, mpsc};
@@ -35,8 +34,6 @@ const FAST_POLL_DELAYS: [Duration; 4] = [
 ];
 /// The longest backoff between two polls of a source that fails, unless its poll interval is longer.
 const BACKOFF_MAX: Millis = Millis::secs(30);
-/// The timeout of [`observe_once`]. Listing 150,000 pods takes about a minute.
-const FIRST_OBSERVATION_TIMEOUT: Millis = Millis::secs(300);
 
 /// The polling task of each configured workload and provider. Dropping this value stops them all.
 #[derive(Debug)]
@@ -160,8 +157,8 @@ impl PollSchedule {
     /// Returns the wait before the next poll of a source whose normal poll interval is `interval`.
     fn next_delay(&mut self, interval: Duration) -> Duration {
         if self.consecutive_failures > 0 {
-            let first = Millis(u64::try_from(interval.as_millis()).unwrap_or(u64::MAX));
-            return Backoff { initial: first, max: BACKOFF_MAX.max(first) }
+            let initial = Millis(u64::try_from(interval.as_millis()).unwrap_or(u64::MAX));
+            return Backoff { initial, max: BACKOFF_MAX.max(initial) }
                 .duration_after(self.consecutive_failures);
         }
         if self.fast_polls_left == 0 {
@@ -274,25 +271,4 @@ async fn poll_provider(id: &ProviderId, connections: &Connections) -> Option<Pol
         input: Input::Listed { provider: id.clone(), listing: Observed { at, result }, caveats },
         failure,
     })
-}
-
-/// Observes a workload with a long timeout, for commands that cannot try again later.
-///
-/// The first observation lists the whole cluster, for which `deadlines.observe` is too short. If the cluster does not
-/// respond at all, the workload's client fails sooner by itself.
-pub(crate) async fn observe_once(workload: &dyn Workload) -> Result<WorkloadState, Failure> {
-    with_timeout(FIRST_OBSERVATION_TIMEOUT, workload.observe()).await
-}
-
-/// Awaits a call to a provider or a workload. A call that takes longer than `timeout` becomes a transient failure.
-pub(crate) async fn with_timeout<T, E: Into<Failure>>(
-    timeout: Millis,
-    call: impl Future<Output = Result<T, E>>,
-) -> Result<T, Failure> {
-    match tokio::time::timeout(duration(timeout), call).await {
-        Ok(result) => result.map_err(Into::into),
-        Err(_) => {
-            Err(Failure::new(FailureClass::Transient, format!("no answer within {timeout} [OSTLER-D003]")))
-        }
-    }
 }

@@ -7,6 +7,7 @@
 use crate::clients::kubernetes::{HeldLeases, read_only_connection};
 use crate::clock::now;
 use crate::error::DaemonError;
+use crate::process::{process_name, random_seed};
 use crate::run::heartbeat::Heartbeat;
 use crate::status::messages;
 use crate::status::status_store::StatusStore;
@@ -26,7 +27,7 @@ use ostler_workload_kubernetes::lease::HeldLease;
 use parking_lot::Mutex;
 use std::fmt::Display;
 use std::sync::mpsc as sync;
-use std::sync::{Arc, LazyLock, Weak};
+use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 use tokio::sync::{mpsc, oneshot};
 
@@ -40,24 +41,12 @@ const RETRY_DELAYS: ExponentialBuilder = ExponentialBuilder::new()
 /// The renewal interval of a lease of length zero, which needs no renewal. A year is as good as never.
 const NEVER: Duration = Duration::from_secs(365 * 86_400);
 
-/// The name under which this process holds leases: `HOST-PID-RANDOM`. Host name and process id alone are not unique for
-/// the pods of a StatefulSet or with `hostNetwork`, whose host name repeats and whose process id is always 1.
-pub(crate) fn process_name() -> String {
-    static UNIQUE: LazyLock<u64> = LazyLock::new(random_seed);
-    format!("{}-{}-{:08x}", host_name(), std::process::id(), *UNIQUE as u32)
-}
-
-/// The name of this host, or an empty string if it cannot be read.
-pub(crate) fn host_name() -> String {
-    std::fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default().trim().to_owned()
-}
-
 /// A request to the store's thread.
 enum Job {
     /// Read a workload's records, and send [`Input::Loaded`].
     Load(WorkloadId),
     /// Write a plan, and send [`Input::Committed`] or [`Input::CommitRefused`].
-    Commit { workload: WorkloadId, expected_version: u64, plan: Arc<Plan>, wording: PlanFormatter },
+    Commit { workload: WorkloadId, expected_version: u64, plan: Arc<Plan>, formatter: PlanFormatter },
     /// Query the journal, and send the result to `reply`.
     ReadJournal { query: JournalQuery, reply: sync::SyncSender<Result<Vec<JournalRecord>, StoreError>> },
     /// Give up the leadership, and end the thread.
@@ -145,9 +134,9 @@ impl StoreWriter {
         workload: WorkloadId,
         expected_version: u64,
         plan: Arc<Plan>,
-        wording: PlanFormatter,
+        formatter: PlanFormatter,
     ) {
-        let _ = self.jobs.send(Job::Commit { workload, expected_version, plan, wording });
+        let _ = self.jobs.send(Job::Commit { workload, expected_version, plan, formatter });
     }
 
     /// Waits until the thread has finished the queued jobs and has given up the leadership of the store.
@@ -233,6 +222,7 @@ struct WriteFailures {
     status: Arc<StatusStore>,
     /// When the first commit of the series failed. `None` while commits succeed.
     since: Option<Instant>,
+    /// The remaining backoff delays of the series.
     delays: ExponentialBackoff,
 }
 
@@ -279,8 +269,8 @@ impl Worker {
             let until_renewal = self.renewal_interval.saturating_sub(renewed_at.elapsed());
             match queue.recv_timeout(until_renewal) {
                 Ok(Job::Load(workload)) => self.load(workload),
-                Ok(Job::Commit { workload, expected_version, plan, wording }) => {
-                    self.commit(workload, expected_version, &plan, &wording)?;
+                Ok(Job::Commit { workload, expected_version, plan, formatter }) => {
+                    self.commit(workload, expected_version, &plan, &formatter)?;
                 }
                 Ok(Job::ReadJournal { query, reply }) => _ = reply.send(self.store.journal(&query)),
                 Ok(Job::Stop) | Err(sync::RecvTimeoutError::Disconnected) => {
@@ -334,7 +324,7 @@ impl Worker {
         workload: WorkloadId,
         expected_version: u64,
         plan: &Plan,
-        wording: &PlanFormatter,
+        formatter: &PlanFormatter,
     ) -> Result<(), DaemonError> {
         // An expired Lease needs no error from here, because the caller of `run` watches the Leases itself.
         if !self.leases.are_valid() {
@@ -343,7 +333,7 @@ impl Worker {
         }
 
         // The drains and evictions since the last commit go into the journal before the plan's own entries.
-        let mut commit = build_commit(&workload, expected_version, self.term, plan, wording);
+        let mut commit = build_commit(&workload, expected_version, self.term, plan, formatter);
         let status = self.failures.status.clone();
         let pending_entries = status.archive.pending_journal_entries(&workload);
         let pending_count = pending_entries.len();
@@ -392,19 +382,13 @@ pub(crate) fn decode_records(
     (restored.instances, restored.memory)
 }
 
-/// A number that differs between stores and processes. It comes from the standard library's randomly keyed hasher.
-fn random_seed() -> u64 {
-    use std::hash::{BuildHasher, RandomState};
-    RandomState::new().hash_one(now().0)
-}
-
 /// Serializes a plan into the transaction that writes its records, its planner state and its journal entries.
 pub(crate) fn build_commit(
     workload: &WorkloadId,
     expected_version: u64,
     term: Term,
     plan: &Plan,
-    wording: &PlanFormatter,
+    formatter: &PlanFormatter,
 ) -> Commit {
     Commit {
         workload: workload.clone(),
@@ -413,7 +397,7 @@ pub(crate) fn build_commit(
         upserts: plan.changed.iter().map(|record| (record.id().clone(), record_to_text(record))).collect(),
         deletes: plan.forgotten.clone(),
         memory: plan.memory.as_ref().map(memory_to_text),
-        journal: messages::journal_entries(plan, wording),
+        journal: messages::journal_entries(plan, formatter),
     }
 }
 

@@ -25,7 +25,7 @@ pub(crate) struct ActionRequest {
     pub(crate) workload: WorkloadId,
     pub(crate) action: Action,
     /// When the caller stops waiting. The engine does not carry out the action after that.
-    pub(crate) give_up_at: Timestamp,
+    pub(crate) deadline: Timestamp,
     pub(crate) reply: oneshot::Sender<Outcome>,
 }
 
@@ -39,7 +39,7 @@ impl Admin for StatusStore {
             .into_journal_line(&workload, now());
 
         let (reply, response) = oneshot::channel();
-        let request = ActionRequest { workload, action, give_up_at: now() + ACTION_TIMEOUT, reply };
+        let request = ActionRequest { workload, action, deadline: now() + ACTION_TIMEOUT, reply };
         self.actions.try_send(request).map_err(|_| ActionError::Unconfirmed)?;
 
         match tokio::time::timeout(Duration::from_millis(ACTION_TIMEOUT.0), response).await {

@@ -45,9 +45,9 @@ pub(crate) fn pod_events(state: &WorkloadState, report: &Report) -> Vec<PodNotic
 }
 
 /// Creates an Event for a pod. `None` if the pod's spec, which has its namespace, is missing.
-fn pod_event(cluster: &Cluster, pod: &Pod, kind: PodNoticeReason, text: String) -> Option<PodNotice> {
+fn pod_event(cluster: &Cluster, pod: &Pod, reason: PodNoticeReason, text: String) -> Option<PodNotice> {
     let namespace = cluster.spec(pod.spec)?.namespace.clone();
-    Some(PodNotice { namespace, name: pod.name.clone(), uid: pod.uid.clone(), reason: kind, text })
+    Some(PodNotice { namespace, name: pod.name.clone(), uid: pod.uid.clone(), reason, text })
 }
 
 /// The Events for nodes: `ScaleDown` if the node is being drained, and `ScaleDownFailed` if its drain has failed.

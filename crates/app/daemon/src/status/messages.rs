@@ -13,13 +13,13 @@ use std::collections::btree_map::Entry;
 
 /// Creates a journal entry for each step and each note of a plan. An entry has a message for people, and the step or
 /// note as JSON for programs.
-pub(crate) fn journal_entries(plan: &Plan, wording: &PlanFormatter) -> Vec<JournalEntry> {
+pub(crate) fn journal_entries(plan: &Plan, formatter: &PlanFormatter) -> Vec<JournalEntry> {
     let at = now();
     // `PlanFormatter::messages` has the same order: first the steps, then the notes.
     let json = plan.steps.iter().map(to_json).chain(plan.notes.iter().map(to_json));
 
     let mut entries = Vec::new();
-    for (PlanMessage { kind, id, code, message, .. }, data) in wording.messages(plan).zip(json) {
+    for (PlanMessage { kind, id, code, message, .. }, data) in formatter.messages(plan).zip(json) {
         let subject = ostler_store::Subject { kind: kind.to_owned(), id };
         entries.push(JournalEntry { at, subject, code: code.to_owned(), message, data });
     }
@@ -71,6 +71,7 @@ struct NodeChange {
     why: String,
 }
 
+/// What has happened to the node of a [`NodeChange`].
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum ChangeKind {
     Adding,
@@ -207,8 +208,8 @@ const fn event_severity(severity: Severity) -> EventSeverity {
 }
 
 /// Logs a plan: its [`workload_events`], each of its steps, and the notes that the events do not cover.
-pub(crate) fn log_plan(workload: &WorkloadId, plan: &Plan, wording: &PlanFormatter, events: &[Event]) {
-    let vocabulary = wording.vocabulary;
+pub(crate) fn log_plan(workload: &WorkloadId, plan: &Plan, formatter: &PlanFormatter, events: &[Event]) {
+    let vocabulary = formatter.vocabulary;
     for event in events {
         log_message(workload, event.severity, &event.text);
     }
@@ -217,8 +218,8 @@ pub(crate) fn log_plan(workload: &WorkloadId, plan: &Plan, wording: &PlanFormatt
     for step in &plan.steps {
         let instance = &step.instance;
         let code = step.reason.code();
-        let text = wording.step_message(step, plan);
-        if wording.failures.contains_key(instance) {
+        let text = formatter.step_message(step, plan);
+        if formatter.failures.contains_key(instance) {
             tracing::warn!(%workload, %instance, "{text} [{code}]");
         } else {
             tracing::debug!(%workload, %instance, "{text} [{code}]");

@@ -4,7 +4,7 @@
 //! standing by, and where the leader is. From then on, it delegates to the main loop's [`StatusStore`].
 
 use crate::clock::now;
-use crate::run::store_writer::{host_name, process_name};
+use crate::process::{host_name, process_name};
 use crate::run::watchdog::LONG_WAIT;
 use crate::status::status_store::StatusStore;
 use ostler_console::{Admin, Counters, Journal, JournalLine, ReadModel, Role, journal_in_file};
@@ -184,7 +184,7 @@ impl ReadModel for ReplicaStatus {
         self.status.get().map_or(now().0 / 1000, |status| status.version())
     }
 
-    /// The file may not exist before this replica is the leader.
+    /// The store's file may not exist before this replica is the leader.
     fn store_path(&self) -> Option<PathBuf> {
         self.store.clone()
     }

@@ -172,7 +172,7 @@ impl StatusStore {
         &self,
         workload: &WorkloadId,
         plan: &Arc<Plan>,
-        wording: &PlanFormatter,
+        formatter: &PlanFormatter,
         find_record: impl Fn(&InstanceId) -> Option<&'i Instance>,
     ) {
         let mut state = self.lock_for_update();
@@ -182,7 +182,7 @@ impl StatusStore {
         shadow_counters.entry(workload.clone()).or_default().count(counters, workload, &plan.report);
 
         let at = now();
-        for line in wording.messages(plan) {
+        for line in formatter.messages(plan) {
             state.recent_lines.push_front(line.into_journal_line(workload, at));
         }
         state.recent_lines.truncate(RECENT_LINES_MAX);
@@ -437,13 +437,15 @@ impl ReadModel for StatusStore {
         notices.extend(state.notices());
         let accepts_actions =
             self.connections.config().is_some_and(|config| config.api.admin_token_file.is_some());
+        // Without an admin token, `ostler adopt` writes to the store itself, so this process must be stopped first.
+        let must_stop_to_adopt = !accepts_actions;
         for entry in &entries {
             if let Some(plan) = &entry.plan {
                 notices.extend(ownership_notices(
                     &entry.status.workload,
                     &plan.report,
                     &state.adopt_options,
-                    !accepts_actions,
+                    must_stop_to_adopt,
                 ));
             }
         }
@@ -480,13 +482,13 @@ impl ReadModel for StatusStore {
             .workloads
             .keys()
             .filter_map(|id| Some((id.to_string(), self.connections.workload(id)?.workload.pod_counts()?)));
-        let ages = state
+        let cache_ages = state
             .workloads
             .keys()
             .filter_map(|id| Some((id.to_string(), self.connections.workload(id)?.workload.cache_ages())));
         Counters {
             pods: pods.collect(),
-            cache_ages: ages.collect(),
+            cache_ages: cache_ages.collect(),
             plan_delays,
             costs: self.archive.costs(),
             ..state.counters.clone()

@@ -6,7 +6,8 @@
 use super::{OpenResult, running_of_type};
 use crate::clients::connections::Providers;
 use crate::error::DaemonError;
-use crate::run::store_writer::{open_kubernetes_store, process_name};
+use crate::process::process_name;
+use crate::run::store_writer::open_kubernetes_store;
 use ostler_config::{ClusterStore, Configuration, ExternalGrpcConfig};
 use ostler_model::{Access, ProviderId};
 use ostler_provider_externalgrpc::{Config, ExternalGrpcProvider, Storage};

@@ -1,7 +1,8 @@
 //! Stores the last valid settings of Karpenter's NodePools, so that they survive a restart even if a NodePool has
 //! become invalid or was deleted. They are kept beside Ostler's store: in a ConfigMap or in a file.
 
-use crate::run::store_writer::{open_kubernetes_store, process_name};
+use crate::process::process_name;
+use crate::run::store_writer::open_kubernetes_store;
 use ostler_config::Configuration;
 use ostler_migrate::karpenter::follow::SavedSettings;
 use ostler_store_kubernetes::Document;
@@ -17,6 +18,7 @@ pub(super) struct SettingsStore {
     is_failing: bool,
 }
 
+/// Where the settings are kept.
 enum Storage {
     ConfigMap(Box<Document>),
     File(PathBuf),

@@ -68,7 +68,7 @@ fn status(dir: &Path) -> Arc<StatusStore> {
     ))
 }
 
-fn wording() -> PlanFormatter {
+fn formatter() -> PlanFormatter {
     PlanFormatter { vocabulary: ostler_planner::Vocabulary::Ray, failures: std::collections::BTreeMap::new() }
 }
 
@@ -95,7 +95,7 @@ async fn writes_are_retried_until_a_full_disk_has_room() {
     let (writer, mut lost) = started.expect("it starts");
     full.store(true, Ordering::Relaxed);
     for _ in 0..4 {
-        writer.commit("w".into(), 0, plan(), wording());
+        writer.commit("w".into(), 0, plan(), formatter());
         assert_eq!(inputs.recv().await, Some(Input::CommitRefused { workload: "w".into() }));
     }
     assert_eq!(status.status().notices.len(), 1, "{:?}", status.status().notices);
@@ -103,7 +103,7 @@ async fn writes_are_retried_until_a_full_disk_has_room() {
     assert!(lost.try_recv().is_err(), "a lease that cannot be renewed for a while is not lost");
 
     full.store(false, Ordering::Relaxed);
-    writer.commit("w".into(), 0, plan(), wording());
+    writer.commit("w".into(), 0, plan(), formatter());
     assert_eq!(inputs.recv().await, Some(Input::Committed { workload: "w".into(), version: 1 }));
     assert_eq!(status.status().notices, Vec::<String>::new());
     writer.stop();

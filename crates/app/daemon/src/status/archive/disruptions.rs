@@ -24,7 +24,7 @@ pub(crate) struct ClusterView<'a> {
     pub(crate) report: &'a Report,
 }
 
-/// What [`update`] has found.
+/// The result of [`update`].
 pub(super) struct Update {
     /// Whether any disruption was added or changed, so that the archive must be saved.
     pub(super) has_changed: bool,

@@ -27,6 +27,11 @@ const RETRY_DELAY: Duration = Duration::from_secs(15);
 /// How long Ostler's startup waits for the first load, and its shutdown for the last save.
 const WAIT_TIMEOUT: Duration = Duration::from_secs(3);
 
+/// The argument with which [`Archive::seal`] leaves the disruptions that are in progress in the head.
+const ONLY_FINISHED: bool = false;
+/// The argument with which [`Archive::seal`] moves all disruptions out of the head.
+const INCLUDING_UNFINISHED: bool = true;
+
 /// The handle of the thread that saves the archive. The thread ends when the handle is stopped or dropped.
 #[derive(Debug)]
 pub(crate) struct ArchiveSaver {
@@ -53,12 +58,12 @@ impl ArchiveSaver {
         {
             let mut worker = Worker { config, status, leases, pages: None, unwritten_pages: BTreeMap::new() };
             std::thread::spawn(move || {
-                let mut delay = worker.load_or_save(false);
+                let mut delay = worker.load_or_save(SaveMode::IfDue);
                 drop(first_attempt_sender);
                 while stop_receiver.recv_timeout(delay) == Err(RecvTimeoutError::Timeout) {
-                    delay = worker.load_or_save(false);
+                    delay = worker.load_or_save(SaveMode::IfDue);
                 }
-                worker.load_or_save(true);
+                worker.load_or_save(SaveMode::Final);
                 let _ = finished_sender.send(());
             });
             let _ = tokio::time::timeout(WAIT_TIMEOUT, first_attempt).await;
@@ -71,6 +76,15 @@ impl ArchiveSaver {
         drop(self.stop_sender);
         let _ = tokio::time::timeout(WAIT_TIMEOUT, self.finished).await;
     }
+}
+
+/// When unsaved changes are written.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum SaveMode {
+    /// Once their scheduled time has come.
+    IfDue,
+    /// At once, because the thread is stopping.
+    Final,
 }
 
 /// The state of the saver's thread.
@@ -88,8 +102,8 @@ struct Worker {
 impl Worker {
     /// Loads the stored archive if that has not succeeded yet, and saves the changes otherwise. Returns the wait before
     /// the next call.
-    fn load_or_save(&mut self, is_stopping: bool) -> Duration {
-        let result = if self.pages.is_some() { self.save(is_stopping) } else { self.load() };
+    fn load_or_save(&mut self, mode: SaveMode) -> Duration {
+        let result = if self.pages.is_some() { self.save(mode) } else { self.load() };
 
         let mut state = self.status.archive.0.lock();
         if let Err(error) = &result
@@ -100,7 +114,7 @@ impl Worker {
 
         // While there is no storage, seal here, so that the ring buffer still bounds the archive's memory.
         if self.pages.is_none() {
-            state.archive.seal(false);
+            state.archive.seal(ONLY_FINISHED);
         }
         state.storage_error = result.err();
         if state.storage_error.is_some() { RETRY_DELAY } else { SAVE_INTERVAL }
@@ -133,9 +147,9 @@ impl Worker {
     }
 
     /// Saves the changes if their save is due, or if the thread is stopping.
-    fn save(&mut self, is_stopping: bool) -> Result<(), String> {
+    fn save(&mut self, mode: SaveMode) -> Result<(), String> {
         let mut state = self.status.archive.0.lock();
-        if !state.save_at.is_some_and(|at| is_stopping || at <= now()) {
+        if !state.save_at.is_some_and(|at| mode == SaveMode::Final || at <= now()) {
             return Ok(());
         }
         state.save_at = None;
@@ -146,7 +160,7 @@ impl Worker {
         }
 
         // Serialize a copy, so that the main loop does not wait for the lock meanwhile.
-        self.unwritten_pages.extend(state.archive.seal(false));
+        self.unwritten_pages.extend(state.archive.seal(ONLY_FINISHED));
         let archive = state.archive.clone();
         drop(state);
         let mut head = archive.packed_head();
@@ -155,7 +169,7 @@ impl Worker {
         // drains continue in new ones.
         if head.len() > PAGE_BYTES_MAX {
             let mut state = self.status.archive.0.lock();
-            self.unwritten_pages.extend(state.archive.seal(true));
+            self.unwritten_pages.extend(state.archive.seal(INCLUDING_UNFINISHED));
             head = state.archive.packed_head();
         }
 
