@@ -56,26 +56,15 @@ impl RayClusterSource {
         }
     }
 
-    /// Polls the RayCluster in the background, and sends each changed configuration or new validation error. `current`
-    /// is the configuration that is in use.
-    pub fn watch(self, mut current: Configuration) -> Reloads {
+    /// Polls the RayCluster in the background. Sends each changed configuration, each new validation error, and the
+    /// configuration again once an error is corrected. `current` is the configuration that is in use.
+    pub fn watch(self, current: Configuration) -> Reloads {
         let (sender, reloads) = mpsc::channel(1);
         tokio::spawn(async move {
-            let mut last_error = String::new();
+            let mut changes = ChangeDetector { last_valid: current, last_error: None };
             while !sender.is_closed() {
                 tokio::time::sleep(POLL_INTERVAL).await;
-                let reload = match self.read().await {
-                    Ok(loaded) if loaded.configuration != current => {
-                        current = loaded.configuration.clone();
-                        Ok(log_warnings(loaded))
-                    }
-                    Err(ReadError::Invalid(error)) if error != last_error => {
-                        last_error.clone_from(&error);
-                        Err(error)
-                    }
-                    // Either nothing has changed, or the API server is unreachable, which the provider already reports.
-                    _ => continue,
-                };
+                let Some(reload) = changes.next_reload(self.read().await) else { continue };
                 let _ = sender.send(reload).await; // if the receiver is gone, the loop ends
             }
         });
@@ -88,6 +77,41 @@ impl RayClusterSource {
         let env = |name: &str| std::env::var(name).ok();
         ostler_config::load_kuberay(&cluster, &self.options, &env, &self.overrides)
             .map_err(|errors| ReadError::Invalid(errors.to_string()))
+    }
+}
+
+/// Remembers what was last sent to the main loop, so that only changes are sent.
+struct ChangeDetector {
+    /// The newest valid configuration.
+    last_valid: Configuration,
+    /// Why the RayCluster was invalid when it was last read. `None` if it was valid.
+    last_error: Option<String>,
+}
+
+impl ChangeDetector {
+    /// The reload for the result of one read. `None` if there is nothing new to report.
+    fn next_reload(&mut self, result: Result<Loaded, ReadError>) -> Option<Result<Configuration, String>> {
+        match result {
+            Ok(loaded) => {
+                // The status shows an error until a reload succeeds, so a correction is sent even if it only restores
+                // the configuration in use.
+                let was_invalid = self.last_error.take().is_some();
+                if !was_invalid && loaded.configuration == self.last_valid {
+                    return None;
+                }
+                self.last_valid = loaded.configuration.clone();
+                Some(Ok(log_warnings(loaded)))
+            }
+            Err(ReadError::Invalid(error)) => {
+                if self.last_error.as_ref() == Some(&error) {
+                    return None;
+                }
+                self.last_error = Some(error.clone());
+                Some(Err(error))
+            }
+            // The provider already reports an unreachable API server.
+            Err(ReadError::Unreadable(_)) => None,
+        }
     }
 }
 
@@ -107,4 +131,28 @@ fn log_warnings(loaded: Loaded) -> Configuration {
         }
     }
     loaded.configuration
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::configuration::reload::tests::configuration;
+
+    #[test]
+    fn a_corrected_error_is_cleared_and_is_reported_again_if_it_returns() {
+        let config = configuration(
+            "workloads: {w: {kind: ray, address: '127.0.0.1:1', pools: {p: {provider: here, max: 3, resources: {CPU: 1}}}}}\n\
+             providers: {here: {type: process, command: 'true'}}",
+        );
+        let valid = || Ok(Loaded { configuration: config.clone(), warnings: Vec::new() });
+        let invalid = || Err(ReadError::Invalid("bad".to_owned()));
+        let mut changes = ChangeDetector { last_valid: config.clone(), last_error: None };
+
+        for _ in 0..2 {
+            assert_eq!(changes.next_reload(valid()), None);
+            assert_eq!(changes.next_reload(invalid()), Some(Err("bad".to_owned())));
+            assert_eq!(changes.next_reload(invalid()), None);
+            assert_eq!(changes.next_reload(valid()), Some(Ok(config.clone())));
+        }
+    }
 }
