@@ -23,7 +23,7 @@ pub enum DaemonError {
         /// The operating system's error message.
         reason: String,
     },
-    /// A thread, channel or lease that the daemon cannot run without has ended. The text names it.
+    /// A thread or channel that the daemon cannot run without has ended. The text names it.
     #[error("{0} stopped unexpectedly. This is a bug in Ostler [OSTLER-D002]")]
     ComponentStopped(&'static str),
 }

@@ -345,11 +345,7 @@ impl Worker {
                 status.archive.confirm_journal_entries(&workload, pending_count);
                 Input::Committed { workload, version }
             }
-            Err(CommitError::TermLost { .. }) => {
-                return Err(DaemonError::ComponentStopped(
-                    "the lease on the store (another Ostler took it over), which",
-                ));
-            }
+            Err(CommitError::TermLost { current }) => return Err(LeaderError::TermLost { current }.into()),
             Err(CommitError::Failed(error)) => {
                 self.failures.report_and_back_off(&error);
                 Input::CommitRefused { workload }

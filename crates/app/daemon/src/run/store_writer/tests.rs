@@ -1,4 +1,4 @@
-//! Tests that the store's thread survives a full disk, and stops renewing its lease when the main loop hangs.
+//! Tests how the store's thread handles a full disk, a hung main loop, and a takeover by another Ostler.
 
 use super::*;
 use crate::clients::connect::ClientFactory;
@@ -139,4 +139,30 @@ async fn the_lease_is_not_renewed_while_the_main_loop_hangs() {
         writer.stop();
         assert_eq!((renewed.load(Ordering::Relaxed), heartbeat.hung_for().is_some()), (!hangs, hangs));
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_commit_after_a_takeover_reports_the_takeover_and_no_bug() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let mut store = FlakyStore::default();
+    let old_term = store.acquire("old", now(), Millis(300)).expect("the store is free");
+    store.acquire("new", now(), Millis(300)).expect("the same handle may acquire it again");
+
+    // A lease of length zero is never renewed, so only the commit can notice the newer term.
+    let (sender, _inputs) = mpsc::channel(8);
+    let (writer, error) = StoreWriter::start(
+        Box::new(store),
+        old_term,
+        Millis(0),
+        HeldLeases::default(),
+        Heartbeat::default(),
+        status(dir.path()),
+        sender,
+    )
+    .expect("the thread starts");
+    writer.commit("w".into(), 0, plan(), formatter());
+
+    let message = error.await.expect("the thread stops with an error").to_string();
+    assert!(message.ends_with("[OSTLER-S011]"), "{message}");
+    writer.stop();
 }
