@@ -238,10 +238,11 @@ impl MainLoop {
         }
     }
 
-    /// Brings the pollers, the status, the request broker and the engine in line with the current configuration.
+    /// Brings the background tasks, the status and the engine in line with the current configuration.
     fn apply_configuration(&mut self) {
         self.pollers.sync_with_configuration();
         self.status.remove_unconfigured();
+        self.publisher.remove_unconfigured();
         self.request_broker.sync_with_configuration(&self.connections);
         self.restrictions = self.connections.restrictions();
         self.handle_input(Input::Configured(self.connections.setups()));

@@ -33,7 +33,7 @@ pub(crate) struct Publisher {
     deliveries: BTreeMap<WorkloadId, Delivery>,
 }
 
-/// The mailbox of one workload, and the task that empties it.
+/// The mailbox of one workload, and the task that empties it. Dropping the value stops the task.
 #[derive(Debug)]
 struct Delivery {
     mailbox: Arc<Mailbox>,
@@ -51,6 +51,11 @@ struct Mailbox {
 impl Publisher {
     pub(crate) fn new(connections: Arc<Connections>) -> Self {
         Self { connections, deliveries: BTreeMap::new() }
+    }
+
+    /// Stops the tasks of workloads that are no longer configured, and drops their undelivered updates.
+    pub(crate) fn remove_unconfigured(&mut self) {
+        self.deliveries.retain(|workload, _| self.connections.workload(workload).is_some());
     }
 
     /// Queues an update. If an earlier one is still waiting, only its events are kept.
@@ -71,11 +76,9 @@ impl Publisher {
     }
 }
 
-impl Drop for Publisher {
+impl Drop for Delivery {
     fn drop(&mut self) {
-        for delivery in self.deliveries.values() {
-            delivery.task.abort();
-        }
+        self.task.abort();
     }
 }
 
@@ -298,6 +301,8 @@ fn infeasible_demand(demand: &Demand, report: &Report) -> Demand {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::clients::connect::ClientFactory;
+    use crate::configuration::reload::tests::configuration;
     use ostler_lifecycle::Event;
     use ostler_model::NodeKind;
 
@@ -314,5 +319,26 @@ mod tests {
         let gone = || Event::MachineGone { cause: RemovalCause::Vanished };
         assert!(after(&[gone()]));
         assert!(!after(&[Event::NodeUp { node: "n".into() }, gone()]));
+    }
+
+    #[tokio::test]
+    async fn the_task_of_a_removed_workload_is_stopped() {
+        let dir = tempfile::tempdir().expect("a directory");
+        let config = configuration(&format!(
+            "workloads: {{w: {{kind: ray, address: '127.0.0.1:1', pools: {{p: {{provider: here, max: 3, resources: {{CPU: 1}}}}}}}}}}\n\
+             providers: {{here: {{type: process, command: 'true', state_dir: {}}}}}",
+            dir.path().display()
+        ));
+        let connections =
+            Connections::new(Arc::new(ClientFactory::default()), config).expect("a usable configuration");
+        let mut publisher = Publisher::new(Arc::new(connections));
+
+        // The test never yields, so no task runs and no update is sent.
+        publisher.publish(&"w".into(), StatusUpdate::default());
+        publisher.publish(&"removed".into(), StatusUpdate::default());
+        publisher.remove_unconfigured();
+
+        let remaining: Vec<&str> = publisher.deliveries.keys().map(WorkloadId::as_str).collect();
+        assert_eq!(remaining, ["w"]);
     }
 }
