@@ -273,9 +273,9 @@ impl PoolArgs {
     }
 }
 
-/// The instance records whose id, provider id, node name or node address is `name`, or whose Ray node id `ostler
-/// status` shortens to `name`. Unlike in `ostler explain`, other prefixes do not match: `node-1` must never drain
-/// `node-10`.
+/// The instance records whose id, provider id, node name or node address is `name`. A Ray node id also matches in the
+/// shortened form that `ostler status` shows. Unlike in `ostler explain`, other prefixes do not match: `node-1` must
+/// never drain `node-10`.
 fn find_instances<'s>(workload: &'s WorkloadStatus, name: &str) -> impl Iterator<Item = &'s InstanceReport> {
     let nodes = workload.nodes.iter().map(|line| &line.node);
     let at_address: HashSet<_> =

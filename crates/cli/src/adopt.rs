@@ -1,7 +1,7 @@
 //! `ostler adopt`: makes Ostler manage machines that it leaves alone because it has no proof that they belong to this
 //! cluster, for example after the store was lost.
 
-use crate::api::Api;
+use crate::api::{Api, StatusResponse};
 use crate::args::{ApiArgs, Format};
 use crate::configuration::{ConfigurationArgs, FileLoader};
 use crate::exit::{CliError, Exit};
@@ -102,10 +102,10 @@ fn adopt_through_api(
     let token_file = configuration.api.admin_token_file.clone().ok_or(CliError::NoAdminToken)?;
     let address = crate::local_config::api_address(configuration);
     let api = Api::new(&ApiArgs { api: format!("http://{address}"), token_file: Some(token_file) })?;
-    let (status, leader) = api.status_and_leader()?;
+    let StatusResponse { status, forwarded_to } = api.status_response()?;
     // Check that this Ostler runs with the given file. A standby forwards its leader's status, and the leader may have
     // another copy of the file, so the check is skipped then.
-    if !claimant.is_exempt() && args.configuration.ray().is_none() && leader.is_none() {
+    if !claimant.is_exempt() && args.configuration.ray().is_none() && forwarded_to.is_none() {
         claimant.file.check_running_file(&status)?;
     }
 

@@ -61,6 +61,20 @@ impl ApiCall<'_> {
 
 type ApiResponse = Response<Vec<u8>>;
 
+/// A status, and which replica it is from.
+pub(crate) struct StatusResponse {
+    pub(crate) status: Status,
+    /// The leader's name, if a standby forwarded the request to it. `None` if the addressed replica answered itself.
+    pub(crate) forwarded_to: Option<String>,
+}
+
+/// Whether a query of the journal also returns older entries from the archive of disruptions.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Archive {
+    Include,
+    Exclude,
+}
+
 impl Api {
     /// A client that connects directly to the address in `args`.
     pub(crate) fn new(args: &ApiArgs) -> Result<Self, CliError> {
@@ -135,7 +149,7 @@ impl Api {
     pub(crate) fn status(&self) -> Result<Status, CliError> {
         let started = Instant::now();
         loop {
-            let (status, _) = self.status_and_leader()?;
+            let status = self.status_response()?.status;
             let is_unobserved =
                 |workload: &WorkloadStatus| workload.report.is_none() && workload.failure.is_none();
             let is_starting = status.workloads.is_empty() || status.workloads.iter().any(is_unobserved);
@@ -146,22 +160,22 @@ impl Api {
         }
     }
 
-    /// Fetches the status without waiting. The name of the leader is returned if a standby forwarded the request.
-    pub(crate) fn status_and_leader(&self) -> Result<(Status, Option<String>), CliError> {
+    /// Fetches the status once, without waiting for a first plan.
+    pub(crate) fn status_response(&self) -> Result<StatusResponse, CliError> {
         let response = self.fetch("/api/v1/status")?;
         let status = parse_status(&String::from_utf8_lossy(response.body()))
             .map_err(|reason| self.not_ostler_error(reason))?;
-        Ok((status, header(&response, LEADER_HEADER).map(str::to_owned)))
+        Ok(StatusResponse { status, forwarded_to: header(&response, LEADER_HEADER).map(str::to_owned) })
     }
 
-    /// Queries the journal. With `archived`, the result includes older entries from the archive of disruptions.
+    /// Fetches the journal entries that match `query`.
     pub(crate) fn journal(
         &self,
         query: &JournalQuery,
-        archived: bool,
+        archive: Archive,
     ) -> Result<Vec<JournalRecord>, CliError> {
         let mut query = EntryQuery::from(query);
-        query.archived = archived;
+        query.archived = archive == Archive::Include;
         self.get("/api/v1/entries", &query)
     }
 

@@ -145,8 +145,8 @@ fn print_result(
 }
 
 fn format_problem(problem: &LiveProblem) -> String {
-    let LiveProblem { kind, name, offering: pool, message } = problem;
-    let pool = pool.as_ref().map(|pool| format!(", pool {pool}")).unwrap_or_default();
+    let LiveProblem { kind, name, offering, message } = problem;
+    let pool = offering.as_ref().map(|offering| format!(", pool {offering}")).unwrap_or_default();
     format!("{kind} {name}{pool}: {message}")
 }
 
@@ -244,8 +244,8 @@ fn to_json_diagnostic(diagnostic: &Diagnostic) -> JsonDiagnostic<'_> {
         severity: if diagnostic.severity == Severity::Error { "error" } else { "warning" },
         code: diagnostic.code.text(),
         file: &diagnostic.file,
-        line: diagnostic.location.map(|place| place.line),
-        column: diagnostic.location.map(|place| place.column),
+        line: diagnostic.location.map(|location| location.line),
+        column: diagnostic.location.map(|location| location.column),
         message: &diagnostic.message,
         hint: &diagnostic.hint,
     }

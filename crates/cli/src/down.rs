@@ -69,9 +69,9 @@ impl DownArgs {
 /// Runs `ostler down`: makes the safety checks, stops a running Ostler, takes its Leases, and terminates the machines.
 pub(crate) fn down(args: &DownArgs, out: &mut Output) -> Result<Exit, CliError> {
     init_logging(Format::Text, "error");
-    let files = FileLoader::new(args.configuration.clone(), Overrides::default());
+    let loader = FileLoader::new(args.configuration.clone(), Overrides::default());
     let can_confirm = args.yes || io::stdin().is_terminal();
-    let mut configuration = match files.read() {
+    let mut configuration = match loader.read() {
         Ok(configuration) => configuration,
         Err(_) if !can_confirm => return Err(CliError::Unconfirmed),
         Err(diagnostics) => return Err(CliError::Configuration(diagnostics)),
@@ -144,7 +144,7 @@ async fn terminate_machines(
     let interrupted = shutdown_signal()?;
     let store_path = configuration.store.path.clone();
     let (mut store, term) = acquire_store(&configuration, claimant, leases).await?;
-    let lease = ostler_daemon::store_lease_duration(&configuration.store, leases);
+    let lease_duration = ostler_daemon::store_lease_duration(&configuration.store, leases);
 
     // Find out what exists, from the records and from the providers.
     let unconfigured = unconfigured_workloads(&*store, &configuration)?;
@@ -173,17 +173,18 @@ async fn terminate_machines(
 
     // Switch to the policy that launches nothing and removes every machine. A launch that was in progress when Ostler
     // stopped may still produce a machine, so the watch then waits for that.
-    connections.shut_down(!args.now);
+    let drain = !args.now;
+    connections.shut_down(drain);
     let is_launching = inventory.records().any(|(_, record)| record.attempt() > 0 && is_open_launch(record));
     let appears_within = if is_launching { connections.appears_within() } else { Millis(0) };
-    let must_drain = !args.now && !args.cluster_gone;
+    let must_drain = drain && !args.cluster_gone;
     let watch =
         ShutdownWatch { connections: connections.clone(), workloads, grace, must_drain, appears_within };
     let options = Options {
         connections,
         store,
         term,
-        lease_duration: lease,
+        lease_duration,
         leases: HeldLeases::new(leases),
         heartbeat,
         record_dir: None,
@@ -271,6 +272,8 @@ impl ExpectedMachines {
             .launched_machines()
             .map(|machine| (&machine.workload, &machine.offering, &machine.id))
             .collect();
+
+        // A record in state `Terminating` whose machine is no longer listed is left over from an earlier run.
         let mut already_terminated = 0;
         for (workload, record) in inventory.records() {
             if matches!(record.state(), State::Terminating { cloud, .. } if !listed_ids.contains(cloud)) {
@@ -297,6 +300,7 @@ impl ExpectedMachines {
         for workload in &configuration.workloads {
             let records = store.load(&workload.id)?.instances;
             for record in records.iter().filter_map(|(_, text)| record_from_text(text).ok()) {
+                // An adopted machine has no launch cause. If Ostler launched it, it has the name of an earlier record.
                 let is_launched = record.launch_cause().is_some() || record.name() != record.id();
                 if is_launched && let Some(cloud) = record.state().cloud() {
                     owned
@@ -351,8 +355,9 @@ fn print_summary(
 ) -> Result<Exit, CliError> {
     let options = args.configuration.to_shell();
     let mut warnings = Vec::new();
+    let stop_first = false; // Ostler has already been stopped, so the notice need not ask for that.
     for (workload, report) in &outcome.unowned {
-        warnings.extend(unowned_notice(workload, report, &options, false));
+        warnings.extend(unowned_notice(workload, report, &options, stop_first));
     }
     for reason in &outcome.unreadable {
         warnings.push(format!("a machine with Ostler's tags was left alone: {reason}"));

@@ -69,7 +69,7 @@ impl ExplainArgs {
 /// Runs `ostler explain`, for up to [`SHOWN_MAX`] matches. The result is negative if nothing matches.
 pub(crate) fn explain(args: &ExplainArgs, out: &mut Output) -> Result<Exit, CliError> {
     let term = args.search_term()?;
-    let wanted = ExplainQuery::new(&term, args.workload.as_deref());
+    let search = ExplainQuery::new(&term, args.workload.as_deref());
     let api = Api::for_reading(&args.target, args.file.as_deref())?;
     let status = api.status()?;
     local_config::warn_of_other_ostler(&api, &status, &args.target.api, args.file.as_deref());
@@ -78,25 +78,27 @@ pub(crate) fn explain(args: &ExplainArgs, out: &mut Output) -> Result<Exit, CliE
 
     // Only Kubernetes workloads have a history of disruptions.
     let has_pods = status.workloads.iter().any(|workload| workload.kind == "kubernetes");
-    let past = if has_pods && PastDisruptions::applies_to(&wanted) {
-        api.past_disruptions(&term, wanted.workload())?
+    let past = if has_pods && PastDisruptions::applies_to(&search) {
+        api.past_disruptions(&term, search.workload())?
     } else {
         None
     };
-    let (found, disruptions) = explain::find_with_past(&status, past.as_ref(), &wanted);
+    let (found, disruptions) = explain::find_with_past(&status, past.as_ref(), &search);
 
     let mut explanations = Vec::new();
-    for item in found.iter().take(SHOWN_MAX) {
-        let explanation = explain::explanation(item, &status);
+    for result in found.iter().take(SHOWN_MAX) {
+        let explanation = explain::explanation(result, &status);
         let log = explanation.details.as_deref().and_then(read_log_tail);
-        explanations.push(Explanation { log, journal: recent_entries(&journal, item)?, ..explanation });
+        explanations.push(Explanation { log, journal: recent_entries(&journal, result)?, ..explanation });
     }
-    if found.is_empty() && !past.as_ref().is_some_and(|past| past.matches_pod(&wanted)) {
-        explanations = terminated::explain_from_journal(&journal, &wanted, &status)?;
+
+    // Search the journal only if the name is neither in the status nor that of an evicted pod.
+    if found.is_empty() && !past.as_ref().is_some_and(|past| past.matches_pod(&search)) {
+        explanations = terminated::explain_from_journal(&journal, &search, &status)?;
     }
     explanations.extend(disruptions);
     if explanations.is_empty() {
-        return report_no_match(&term, &wanted, &status, past.as_ref());
+        return report_no_match(&term, &search, &status, past.as_ref());
     }
 
     // An Ostler in a cluster reports paths in its pod, so a file with the same path on this host is not that log.
@@ -118,17 +120,17 @@ pub(crate) fn explain(args: &ExplainArgs, out: &mut Output) -> Result<Exit, CliE
 /// Prints that nothing matches, with the most similar name, and with a warning if Ostler's view is incomplete.
 fn report_no_match(
     term: &str,
-    wanted: &ExplainQuery<'_>,
+    search: &ExplainQuery<'_>,
     status: &Status,
     past: Option<&PastDisruptions>,
 ) -> Result<Exit, CliError> {
-    match wanted.why_incomplete(status) {
+    match search.why_incomplete(status) {
         Some(why) if status.workloads.is_empty() => return Err(CliError::Unavailable { why }),
         Some(why) => print_stderr(&format!("warning: it may exist without Ostler knowing. {why}")),
         None => {}
     }
 
-    let nearest = explain::most_similar_name(status, wanted);
+    let nearest = explain::most_similar_name(status, search);
     let suggestion = nearest.map_or_else(String::new, |name| format!(" Did you mean `{name}`?"));
     let period = past
         .map(|past| format!(": not now, and not in {}", past.searched_period(status.at)))

@@ -115,7 +115,7 @@ fn hand_over_in_place(args: &HandoverArgs, out: &mut Output) -> Result<Exit, Cli
     build_runtime()?.block_on(async {
         let prepared = match prepare(args).await {
             Ok(prepared) => prepared,
-            Err(halt) => return report_halt(halt, "Nothing was changed", out),
+            Err(error) => return report_failure(error, "Nothing was changed", out),
         };
         out.lines(prepared.preview().await)?;
         if args.dry_run {
@@ -127,7 +127,7 @@ fn hand_over_in_place(args: &HandoverArgs, out: &mut Output) -> Result<Exit, Cli
         out.flush()?;
         let (outcome, released) = match prepared.execute(args.timeout).await {
             Ok(result) => result,
-            Err(halt) => return report_halt(halt, "Repeat the command to continue, or reverse it", out),
+            Err(error) => return report_failure(error, "Repeat the command to continue, or reverse it", out),
         };
 
         out.line(&outcome.summary)?;
@@ -166,8 +166,8 @@ fn problem_lines(title: &str, problems: &BTreeMap<String, String>) -> Vec<String
 }
 
 /// Reports why the handover stopped, followed by `advice`. A refusal is a negative result, and a failure an error.
-fn report_halt(halt: HandoverError, advice: &str, out: &mut Output) -> Result<Exit, CliError> {
-    match halt {
+fn report_failure(error: HandoverError, advice: &str, out: &mut Output) -> Result<Exit, CliError> {
+    match error {
         HandoverError::Refused(reason) => {
             out.line(&format!("Stopped: {reason}. {advice}."))?;
             Ok(Exit::Negative)

@@ -76,6 +76,8 @@ fn read_headers(
                 header.cluster
             )));
         }
+
+        // Take the identity from later files until one has the cluster's name.
         if known.name.is_empty() && header.cluster != ClusterIdentity::default() {
             *known = header.cluster;
         }
@@ -90,19 +92,19 @@ fn read_headers(
 /// Reads change files into histories. `paths` must be sorted by name: a workload's file names end with their start
 /// time, so they are then in chronological order.
 fn read_changes(paths: &[PathBuf], warnings: &mut Vec<String>) -> BTreeMap<WorkloadId, History> {
-    let mut readings = BTreeMap::new();
+    let mut builders = BTreeMap::new();
     for (index, path) in paths.iter().enumerate() {
         progress::set_bar("Reading", (index * 100 / paths.len()) as u64);
         match open(path) {
             Ok(reader) => {
-                if let Some(warning) = append(reader, &mut readings) {
+                if let Some(warning) = append_frames(reader, &mut builders) {
                     warnings.push(format!("{} {warning}", file_name(path)));
                 }
             }
             Err(error) => warnings.push(format!("A file is not used: {error}")),
         }
     }
-    readings.into_iter().filter_map(|(id, reading)| Some((id, reading.finish()?))).collect()
+    builders.into_iter().filter_map(|(id, builder)| Some((id, builder.finish()?))).collect()
 }
 
 fn open(path: &Path) -> Result<Reader<File>, CliError> {
@@ -114,14 +116,15 @@ fn open(path: &Path) -> Result<Reader<File>, CliError> {
 
 /// Appends the frames of one file to its workload's history. If something is wrong with the file, returns the rest of a
 /// sentence that begins with the file's name.
-fn append(
+fn append_frames(
     mut reader: Reader<File>,
-    readings: &mut BTreeMap<WorkloadId, HistoryBuilder>,
+    builders: &mut BTreeMap<WorkloadId, HistoryBuilder>,
 ) -> Option<&'static str> {
     let header = reader.header.clone();
-    let new = || HistoryBuilder::new(header.workload.clone(), header.kind);
-    let reading = readings.entry(header.workload.clone()).or_insert_with(new);
-    if reading.kind() != header.kind {
+    let builder = builders
+        .entry(header.workload.clone())
+        .or_insert_with(|| HistoryBuilder::new(header.workload.clone(), header.kind));
+    if builder.kind() != header.kind {
         return Some("is of another kind of workload than the files before it, and is not used");
     }
 
@@ -129,11 +132,11 @@ fn append(
     let Some(mut first) = reader.next().filter(|first| first.is_whole) else {
         return Some("ends before its first state, and is not used");
     };
-    first.after_gap = header.follows.is_none() || header.follows != reading.last_at();
+    first.after_gap = header.follows.is_none() || header.follows != builder.last_at();
 
     // If the file overlaps the previous one, fold the overlapping frames into its first state.
     let mut frames = reader.by_ref().peekable();
-    if let Some(last) = reading.last_at().filter(|&last| first.at < last) {
+    if let Some(last) = builder.last_at().filter(|&last| first.at < last) {
         while let Some(frame) = frames.next_if(|frame| frame.at <= last) {
             first.advance(frame);
         }
@@ -144,7 +147,7 @@ fn append(
     }
 
     for frame in std::iter::once(first).chain(frames) {
-        reading.add(frame);
+        builder.add(frame);
     }
     reader.is_truncated().then_some("is cut off or still being written, and is used as far as it is whole")
 }

@@ -14,23 +14,23 @@ pub(crate) async fn with_leases<T>(
     configuration: &Configuration,
     work: impl AsyncFnOnce(&[HeldLease], Heartbeat) -> Result<T, CliError>,
 ) -> Result<T, CliError> {
-    let duration = |kind: &WorkloadKind| match kind {
+    let duration_ms = |kind: &WorkloadKind| match kind {
         WorkloadKind::Kubernetes(kind) => kind.lease.as_ref().map(|lease| lease.duration.0),
         _ => None,
     };
-    let longest = configuration.workloads.iter().filter_map(|workload| duration(&workload.kind)).max();
+    let longest = configuration.workloads.iter().filter_map(|workload| duration_ms(&workload.kind)).max();
     let timeout = Duration::from_millis(2 * longest.unwrap_or_default());
 
     let heartbeat = Heartbeat::default();
-    let standby = Arc::new(ReplicaStatus::default());
+    let replica_status = Arc::new(ReplicaStatus::default());
     let leases = match tokio::time::timeout(
         timeout,
-        ostler_daemon::acquire_leases(configuration, &heartbeat, &standby),
+        ostler_daemon::acquire_leases(configuration, &heartbeat, &replica_status),
     )
     .await
     {
         Ok(leases) => leases.map_err(CliError::daemon)?,
-        Err(_) => return Err(lease_timeout_error(&standby)),
+        Err(_) => return Err(lease_timeout_error(&replica_status)),
     };
     let result = work(&leases, heartbeat).await;
     for lease in leases {
@@ -40,8 +40,8 @@ pub(crate) async fn with_leases<T>(
 }
 
 /// The error for Leases that were not acquired in time: either the request failed, or another Ostler holds them.
-fn lease_timeout_error(standby: &ReplicaStatus) -> CliError {
-    match standby.failure() {
+fn lease_timeout_error(replica_status: &ReplicaStatus) -> CliError {
+    match replica_status.failure() {
         Some(failure) => CliError::NoLease { failure },
         None => CliError::StillRunning { holder: "it holds the Lease".to_owned() },
     }
@@ -54,11 +54,12 @@ pub(crate) async fn acquire_store(
     leases: &[HeldLease],
 ) -> Result<(Box<dyn Store>, Term), CliError> {
     let mut store = ostler_daemon::open_store(&configuration.store).await?;
-    let lease = ostler_daemon::store_lease_duration(&configuration.store, leases);
-    let term = ostler_daemon::acquire_store(&mut *store, lease).await.map_err(|error| match error {
-        LeaderError::HeldBy { holder, .. } => CliError::StillRunning { holder },
-        error => CliError::daemon(error),
-    })?;
+    let lease_duration = ostler_daemon::store_lease_duration(&configuration.store, leases);
+    let term =
+        ostler_daemon::acquire_store(&mut *store, lease_duration).await.map_err(|error| match error {
+            LeaderError::HeldBy { holder, .. } => CliError::StillRunning { holder },
+            error => CliError::daemon(error),
+        })?;
     validate_or_release(store, term, &configuration.store, configuration, Some(claimant))
 }
 

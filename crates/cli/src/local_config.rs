@@ -2,7 +2,7 @@
 //!
 //! Without `-f`, the commands that only read use `./ostler.yaml`.
 
-use crate::api::Api;
+use crate::api::{Api, StatusResponse};
 use crate::args::ApiArgs;
 use crate::configuration::{self, Source};
 use crate::exit::{CliError, print_stderr};
@@ -35,9 +35,8 @@ pub(crate) fn api_for_actions(path: &Path, given: &ApiArgs) -> Result<Api, CliEr
     if given.has_address_flag() || configuration.store.kubernetes.is_some() {
         return Ok(api);
     }
-    // A standby forwards the status of its leader, which may have another copy of the file, so check only a leader's
-    // own.
-    if let (status, None) = api.status_and_leader()? {
+    // Also skip it if a standby has forwarded the request, because its leader may have another copy of the file.
+    if let StatusResponse { status, forwarded_to: None } = api.status_response()? {
         ConfigurationFile::from_path(path).check_running_file(&status)?;
     }
     Ok(api)

@@ -44,8 +44,8 @@ pub(crate) fn run(args: RunArgs) -> Result<Exit, CliError> {
     let listen = args.listen.map(|address| format!(" --listen {address}")).unwrap_or_default();
     let adopt_options = format!("{}{listen}", args.configuration.to_shell());
 
-    let files = Arc::new(FileLoader::new(args.configuration.clone(), overrides));
-    let configuration = files.read().map_err(CliError::Configuration)?;
+    let loader = Arc::new(FileLoader::new(args.configuration.clone(), overrides));
+    let configuration = loader.read().map_err(CliError::Configuration)?;
     let claimant = Claimant::new(&args.configuration, &configuration);
     claimant.check(&configuration.store_to_run())?;
 
@@ -56,7 +56,7 @@ pub(crate) fn run(args: RunArgs) -> Result<Exit, CliError> {
             let file = configuration.api.admin_token_file.clone().ok_or_else(needs_file)?;
             secret.copy_to(file).await.map_err(CliError::daemon)?;
         }
-        let reloads = ostler_daemon::watch_configuration(files);
+        let reloads = ostler_daemon::watch_configuration(loader);
         run_daemon(DaemonInputs {
             configuration,
             claimant: Some(claimant),
@@ -127,32 +127,38 @@ pub(crate) async fn run_daemon(inputs: DaemonInputs) -> Result<Exit, CliError> {
         CliError::daemon(ostler_daemon::DaemonError::Listen { address: api.listen, reason })
     })?;
     let address = listener.local_addr().unwrap_or(api.listen);
-    let (stop, stopped) = watch::channel(false);
+    let (stop_servers, servers_stopped) = watch::channel(false);
     let is_shadow = configuration.is_shadow();
     let store_config = configuration.store_to_run();
     let store_file = if store_config.kubernetes.is_none() { Some(store_config.path.clone()) } else { None };
     let configuration_file = claimant.as_ref().map(|claimant| claimant.file.to_string());
-    let standby = Arc::new(ReplicaStatus::new(address, store_file, configuration_file));
+    let replica_status = Arc::new(ReplicaStatus::new(address, store_file, configuration_file));
     if let Some(metrics_listener) = crate::kuberay::metrics_listener(&configuration).await {
         tokio::spawn(ostler_console::serve_metrics(
             metrics_listener,
-            standby.clone(),
-            wait_until_set(stopped.clone()),
+            replica_status.clone(),
+            wait_until_set(servers_stopped.clone()),
         ));
     }
-    let console =
-        tokio::spawn(ostler_console::serve(listener, standby.clone(), tokens, wait_until_set(stopped)));
+    let console = tokio::spawn(ostler_console::serve(
+        listener,
+        replica_status.clone(),
+        tokens,
+        wait_until_set(servers_stopped),
+    ));
 
     // Wait until this process holds all Leases, and then until it is the store's only writer.
     let leases = tokio::select! {
-        leases = ostler_daemon::acquire_leases(&configuration, &heartbeat, &standby) => leases.map_err(CliError::daemon)?,
+        leases = ostler_daemon::acquire_leases(&configuration, &heartbeat, &replica_status) => {
+            leases.map_err(CliError::daemon)?
+        }
         () = &mut shutdown => return Ok(Exit::Success),
     };
     let store_path = store_config.path.clone();
-    let lease = ostler_daemon::store_lease_duration(&store_config, &leases);
+    let lease_duration = ostler_daemon::store_lease_duration(&store_config, &leases);
     let acquire_store = async {
         let mut store = ostler_daemon::open_store(&store_config).await.map_err(CliError::daemon)?;
-        let acquired = ostler_daemon::acquire_store(&mut *store, lease).await;
+        let acquired = ostler_daemon::acquire_store(&mut *store, lease_duration).await;
         // If an Ostler with another file has started at the same moment and won, the error should name that file.
         if acquired.is_err()
             && let Some(claimant) = &claimant
@@ -163,11 +169,11 @@ pub(crate) async fn run_daemon(inputs: DaemonInputs) -> Result<Exit, CliError> {
         let (store, term) =
             validate_or_release(store, term, &store_config, &configuration, claimant.as_ref())?;
         // Read Karpenter's NodePools only now, because a standby may have waited for weeks.
-        let followed =
+        let (configuration, reloads) =
             ostler_daemon::follow_node_pools(configuration, reloads).await.map_err(CliError::daemon)?;
-        Ok::<_, CliError>((store, term, followed))
+        Ok::<_, CliError>((store, term, configuration, reloads))
     };
-    let (store, term, (configuration, reloads)) = tokio::select! {
+    let (store, term, configuration, reloads) = tokio::select! {
         store = acquire_store => store?,
         () = &mut shutdown => return Ok(Exit::Success),
     };
@@ -188,7 +194,7 @@ pub(crate) async fn run_daemon(inputs: DaemonInputs) -> Result<Exit, CliError> {
         connections,
         store,
         term,
-        lease_duration: lease,
+        lease_duration,
         leases: HeldLeases::new(&leases),
         heartbeat,
         record_dir,
@@ -210,7 +216,7 @@ pub(crate) async fn run_daemon(inputs: DaemonInputs) -> Result<Exit, CliError> {
             status.set_adopt_options(adopt_options);
             last_status = Some(status.clone());
             tokio::spawn(takeover.run(status.clone()));
-            standby.set_leader_status(status);
+            replica_status.set_leader_status(status);
             notify_ready();
         },
         stop_condition,
@@ -221,7 +227,7 @@ pub(crate) async fn run_daemon(inputs: DaemonInputs) -> Result<Exit, CliError> {
     for lease in leases {
         lease.release().await;
     }
-    let _ = stop.send(true);
+    let _ = stop_servers.send(true);
     let _ = console.await;
     loop_result.map_err(CliError::daemon)?;
     match loss {

@@ -186,10 +186,10 @@ fn print_details(
     }
     out.line(&format!("in use     {} %", score.utilization))?;
 
-    for (row, RemainingMachines { offering: pool, count, reason: why }) in
+    for (row, RemainingMachines { offering, count, reason }) in
         result.remaining.iter().take(REASONS_MAX).enumerate()
     {
-        out.line(&format!("{:11}{count} × {pool}: {why}", if row == 0 { "remaining" } else { "" }))?;
+        out.line(&format!("{:11}{count} × {offering}: {reason}", if row == 0 { "remaining" } else { "" }))?;
     }
     let others: u32 = result.remaining.iter().skip(REASONS_MAX).map(|group| group.count).sum();
     if others > 0 {

@@ -4,7 +4,7 @@
 
 mod daily_costs;
 
-use crate::api::Api;
+use crate::api::{Api, StatusResponse};
 use crate::args::{Format, FormatArgs, TargetArgs};
 use crate::exit::{CliError, Exit};
 use crate::output::Output;
@@ -25,7 +25,8 @@ use std::time::Duration;
 const WATCH_INTERVAL: Duration = Duration::from_secs(1);
 /// How many rows of each list are shown without `--verbose`, so that a cluster of any size fits on a screen.
 const ROWS_MAX: usize = 10;
-/// The reason code of shadow mode. It pauses scaling like the other holds, but is a setting and not a problem.
+/// The reason code of shadow mode. The status reports that mode as a `hold`, a reason why the workload is not scaled.
+/// Unlike the other holds, it is a setting and not a problem.
 const SHADOW_CODE: &str = "shadow";
 
 /// Arguments of `ostler status`.
@@ -79,15 +80,18 @@ pub(crate) fn status(args: &StatusArgs, out: &mut Output) -> Result<Exit, CliErr
 /// Fetches the status once, and prints it.
 fn fetch_and_print(api: &Api, args: &StatusArgs, out: &mut Output) -> Result<(), CliError> {
     // In a cluster, requests always go to the leader. A direct address may be that of a standby.
-    let (status, leader) =
-        if api.cluster().is_some() { (api.status()?, None) } else { api.status_and_leader()? };
+    let StatusResponse { status, forwarded_to } = if api.cluster().is_some() {
+        StatusResponse { status: api.status()?, forwarded_to: None }
+    } else {
+        api.status_response()?
+    };
     crate::local_config::warn_of_other_ostler(api, &status, &args.target.api, args.file.as_deref());
 
     match args.format.format {
         Format::Json if args.watch => out.json_line(&status)?,
         Format::Json => out.json(&status)?,
         Format::Text => {
-            if let Some(leader) = leader {
+            if let Some(leader) = forwarded_to {
                 out.line(&format!("Standing by: {leader} leads, and this is its answer"))?;
             }
             print_view(&view(&status), status.configuration.as_deref(), args.verbose, out)?;
@@ -190,8 +194,8 @@ fn workload_problems(workload: &WorkloadView) -> Vec<String> {
 
 /// Prints a workload's heading and notes, and its tables of pools, machines, nodes and demand.
 fn print_workload(workload: &WorkloadView, verbose: bool, limit: usize, out: &mut Output) -> io::Result<()> {
-    let WorkloadView { name, kind, observed: seen, planned, .. } = workload;
-    out.heading(&format!("Workload {name} ({kind}), observed {seen}, planned {planned}"))?;
+    let WorkloadView { name, kind, observed, planned, .. } = workload;
+    out.heading(&format!("Workload {name} ({kind}), observed {observed}, planned {planned}"))?;
     if verbose && !workload.session.is_empty() {
         out.line(&format!("  Session {}", workload.session))?;
     }
@@ -203,7 +207,8 @@ fn print_workload(workload: &WorkloadView, verbose: bool, limit: usize, out: &mu
     out.lines(workload.target.iter().chain(&workload.last_launch).chain(&workload.headroom).map(indented))?;
     out.lines(workload.pinned.iter().map(indented))?;
 
-    // The headers use the workload's own terms, such as "node type" for Ray. Empty pools are omitted first.
+    // The headers use the workload's own terms, such as "node type" for Ray. If the table is too long, pools without
+    // nodes are omitted first. An offering has the rank of its pool, so that the two stay together.
     let pool_header = workload.pool_term.to_uppercase();
     let nodes_header = format!("{}S", workload.node_term.to_uppercase());
     let pools = workload.pools.iter().map(|row| match parent_pool(row, &workload.pools) {
@@ -226,7 +231,7 @@ fn print_workload(workload: &WorkloadView, verbose: bool, limit: usize, out: &mu
         print_ranked_table(out, &headers, workload.nodes.iter().map(|node| ((), node_row(node))), limit)?;
     }
 
-    // Demand that cannot be placed is omitted last.
+    // If the table is too long, keep the demand that no pool can take.
     let demand = workload.demand.iter().map(|demand| (demand.unplaced == 0, demand_row(demand)));
     print_ranked_table(out, &["DEMAND", "COUNT", "STATE"], demand, limit)
 }

@@ -236,6 +236,8 @@ impl ClusterClient {
                         "pod {pod} holds the Lease of Ostler {self}: {problem}"
                     )));
                 }
+
+                // Match on whether the pod is healthy, and on its `leads` field, which older releases do not send.
                 match response
                     .map(|response| (response.status().is_success(), json_body(&response)["leads"].as_bool()))
                 {

@@ -13,6 +13,7 @@ const RELEASE_LABEL: &str = "app.kubernetes.io/instance";
 const DEFAULT_NAME: &str = "ostler";
 /// The name of the container's API port, and of the volume with the read token.
 const API: &str = "api";
+/// The most pods that one listing returns. Further pages are not fetched.
 const PODS_MAX: u32 = 500;
 
 /// One installation of Ostler: a Helm release, or the plain manifests.

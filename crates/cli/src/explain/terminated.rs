@@ -15,10 +15,10 @@ const JOURNAL_LINES: u32 = 20;
 /// provider's machine id, or a node name.
 pub(super) fn explain_from_journal(
     source: &JournalSource<'_>,
-    wanted: &ExplainQuery<'_>,
+    search: &ExplainQuery<'_>,
     status: &Status,
 ) -> Result<Vec<Explanation>, CliError> {
-    if !wanted.includes_kind("node") && !wanted.includes_kind("instance") {
+    if !search.includes_kind("node") && !search.includes_kind("instance") {
         return Ok(Vec::new());
     }
 
@@ -26,7 +26,7 @@ pub(super) fn explain_from_journal(
     let is_unobserved = |workload: &WorkloadId| {
         ExplainQuery::new("", Some(workload.as_str())).why_incomplete(status).is_some()
     };
-    let workload = wanted.workload().map(WorkloadId::from);
+    let workload = search.workload().map(WorkloadId::from);
     let query = JournalQuery { workload, limit: MAX_QUERY_LIMIT, ..JournalQuery::default() };
 
     let mut found: Vec<(WorkloadId, Subject)> = Vec::new();
@@ -35,8 +35,8 @@ pub(super) fn explain_from_journal(
             .iter()
             .any(|(found_workload, subject)| *found_workload == workload && *subject == entry.subject);
         // The ids of the machine and of its node occur only as strings in the entry's JSON data.
-        let is_match = entry.subject.id.starts_with(wanted.name())
-            || entry.data.contains(&format!("\"{}\"", wanted.name()));
+        let is_match = entry.subject.id.starts_with(search.name())
+            || entry.data.contains(&format!("\"{}\"", search.name()));
         if entry.subject.kind == "instance"
             && is_match
             && !is_duplicate

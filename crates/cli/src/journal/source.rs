@@ -1,9 +1,10 @@
 //! Reads the journal either from a store or through the API of a running Ostler, behind one interface.
 
-use crate::api::Api;
+use crate::api::{Api, Archive};
 use crate::exit::CliError;
 use ostler_store::{JournalQuery, JournalRecord, Store};
 
+/// Where journal entries are read from.
 #[derive(Debug)]
 pub(crate) enum JournalSource<'a> {
     Store(&'a dyn Store),
@@ -15,7 +16,7 @@ impl JournalSource<'_> {
     pub(crate) fn read(&self, query: &JournalQuery) -> Result<Vec<JournalRecord>, CliError> {
         match self {
             Self::Store(store) => Ok(store.journal(query)?),
-            Self::Api(api) => api.journal(query, true),
+            Self::Api(api) => api.journal(query, Archive::Include),
         }
     }
 
@@ -23,7 +24,7 @@ impl JournalSource<'_> {
     /// cannot serve them, as on an older Ostler or a standby.
     pub(crate) fn read_if_served(&self, query: &JournalQuery) -> Result<Vec<JournalRecord>, CliError> {
         let Self::Api(api) = self else { return self.read(query) };
-        match api.journal(query, false) {
+        match api.journal(query, Archive::Exclude) {
             Err(CliError::NotOstler { .. } | CliError::Unavailable { .. }) => Ok(Vec::new()),
             read => read,
         }

@@ -115,9 +115,9 @@ impl Comparison {
     }
 
     /// Simulates one configuration, and adds its rows. The first call also fills in `relaxations` and `sources`.
-    pub(super) fn simulate(&mut self, name: &str, trial: &ReplayCase<'_>) {
-        let restrictions = trial.restrictions();
-        let mut outcomes = self.run_simulations(name, trial, &restrictions);
+    pub(super) fn simulate(&mut self, name: &str, case: &ReplayCase<'_>) {
+        let restrictions = case.restrictions();
+        let mut outcomes = self.run_simulations(name, case, &restrictions);
 
         // Other things may keep the same nodes as the pools' minimums. So attribute no more cost to the minimums than
         // the simulation without them saves.
@@ -128,7 +128,7 @@ impl Comparison {
         }
 
         // Keep a relaxation only if its cost differs noticeably from that of the last one that was kept.
-        let caveat = |outcome: &Outcome| outcome.caveat(&self.actual, trial.history);
+        let caveat = |outcome: &Outcome| outcome.caveat(&self.actual, case.history);
         let headline = &outcomes[0];
         let mut relaxations: Vec<Relaxation> = Vec::new();
         for (&lifted, outcome) in restrictions.iter().zip(&outcomes[1..]) {
@@ -146,17 +146,17 @@ impl Comparison {
         }
 
         // The configuration gets a second row if allowing spot, Arm or burstable machines changes its cost.
-        let new_row = |outcome: &Outcome, keeps_machine_classes| Row {
+        let new_row = |outcome: &Outcome| Row {
             name: name.to_owned(),
-            keeps_machine_classes,
+            keeps_machine_classes: true,
             caveat: caveat(outcome),
             outcome: outcome.clone(),
         };
-        self.rows.push(new_row(headline, true));
+        self.rows.push(new_row(headline));
         if let Some(relaxed) =
             relaxations.iter().rfind(|relaxation| Restriction::MACHINE_CLASS.contains(&relaxation.lifted))
         {
-            self.rows.push(new_row(&relaxed.outcome, false));
+            self.rows.push(Row { keeps_machine_classes: false, ..new_row(&relaxed.outcome) });
         }
     }
 
@@ -164,7 +164,7 @@ impl Comparison {
     fn run_simulations(
         &mut self,
         name: &str,
-        trial: &ReplayCase<'_>,
+        case: &ReplayCase<'_>,
         restrictions: &[Restriction],
     ) -> Vec<Outcome> {
         // Configurations after the first show only their two rows, so they need no simulations beyond the last
@@ -173,8 +173,8 @@ impl Comparison {
             self.rows.is_empty() || Restriction::MACHINE_CLASS.contains(restriction)
         };
         let lifted_max = restrictions.iter().rposition(is_shown).map_or(0, |last| last + 1);
-        let trials = Vec::from_iter((0..=lifted_max).map(|lifted| trial.restricted(&restrictions[lifted..])));
-        let results = simulations::run(&trials, self.actual.node_hours);
+        let cases = Vec::from_iter((0..=lifted_max).map(|lifted| case.restricted(&restrictions[lifted..])));
+        let results = simulations::run(&cases, self.actual.node_hours);
 
         self.step = results[0].step;
         if let Some(fault) = results.iter().find_map(|result| result.fault.as_ref()) {

@@ -48,8 +48,8 @@ pub(super) fn savings(
     let recorded = histories::read(from, ReadSnapshots::AsLastResort)?;
     let history = select_history(&recorded.histories, args.workload.as_deref())?;
 
-    // The headline uses the settings of a file, or else those of the Ostler that recorded, or else those converted from
-    // the recorded autoscaler, or else the defaults.
+    // The main estimate, the headline, uses the settings of a file, or else those of the Ostler that recorded, or else
+    // those converted from the recorded autoscaler, or else the defaults.
     let source = args.file.as_deref().map(Source::File).or(args.ray.as_deref().map(Source::Ray));
     let mut headline = Settings::load(source, history, user_prices)?;
     let has_settings = source.is_some() || history.setup.is_some();
@@ -60,17 +60,17 @@ pub(super) fn savings(
         others.push((path, Settings::load(Some(Source::File(path)), history, user_prices)?));
     }
 
-    let mut trial = headline
+    let mut case = headline
         .with_prices(|prices| ReplayCase::new(history, &headline.policy, &headline.offerings, prices));
     if headline.converted_from.is_some() {
-        trial.fleet.mark_converted();
+        case.fleet.mark_converted();
     }
-    let nodes = trial.kube_nodes();
+    let nodes = case.kube_nodes();
     if !nodes.is_empty() && headline.pricing.needs_a_region(&nodes) {
         return Err(super::missing_region_error());
     }
 
-    let mut comparison = Comparison::new(history, trial.actual_outcome());
+    let mut comparison = Comparison::new(history, case.actual_outcome());
     comparison.cluster = args
         .name
         .clone()
@@ -79,20 +79,20 @@ pub(super) fn savings(
     comparison.converted_from = headline.converted_from;
     comparison.guesses_spot_prices = headline.pricing.guesses_spot_prices(&nodes);
     comparison.prices = headline.pricing.sources(&nodes);
-    if trial.fleet.has_prices {
+    if case.fleet.has_prices {
         comparison.currency = currency.or_else(|| built_in_currency(&comparison.prices));
     }
     comparison.left_out.extend(recorded.warnings);
     comparison.left_out.extend(conversion_warning);
-    comparison.left_out.extend(trial.restricted(&trial.restrictions()).omissions());
+    comparison.left_out.extend(case.restricted(&case.restrictions()).omissions());
 
     let has_nodes = comparison.actual.node_hours > 0.0;
     if has_nodes {
-        comparison.simulate("Ostler", &trial);
+        comparison.simulate("Ostler", &case);
         for (path, other) in &others {
-            let trial =
-                other.with_prices(|prices| trial.with_configuration(&other.policy, &other.offerings, prices));
-            comparison.simulate(&path.display().to_string(), &trial);
+            let case =
+                other.with_prices(|prices| case.with_configuration(&other.policy, &other.offerings, prices));
+            comparison.simulate(&path.display().to_string(), &case);
         }
     }
 

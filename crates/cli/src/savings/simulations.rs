@@ -10,25 +10,25 @@ use std::{io, thread};
 
 /// How many simulations run at the same time. Each holds a copy of the cluster in memory.
 const THREADS_MAX: usize = 3;
-/// For a recording of at least this many node-hours, progress is printed even without a terminal, as under `kubectl
-/// exec`.
+/// For a recording of at least this many node-hours, progress is printed even without a terminal, for example under
+/// `kubectl exec`.
 const LONG_NODE_HOURS: f64 = 1000.0;
 
-/// Simulates each trial, and returns the results in the order of `trials`. `node_hours` is the size of the recording.
-pub(super) fn run(trials: &[ReplayCase<'_>], node_hours: f64) -> Vec<ReplayResult> {
+/// Simulates each case, and returns the results in the order of `cases`. `node_hours` is the size of the recording.
+pub(super) fn run(cases: &[ReplayCase<'_>], node_hours: f64) -> Vec<ReplayResult> {
     let progress = CombinedProgress {
-        percents: Mutex::new(vec![0; trials.len()]),
+        percents: Mutex::new(vec![0; cases.len()]),
         prints_lines: node_hours >= LONG_NODE_HOURS && !terminal::is_interactive(&io::stderr()),
     };
 
-    // Later trials have fewer restrictions, and so more offerings and a longer simulation. Start those first.
-    let queue = Mutex::new(trials.iter().enumerate());
+    // Later cases have fewer restrictions, and so more offerings and a longer simulation. Start those first.
+    let queue = Mutex::new(cases.iter().enumerate());
     let results = Mutex::new(BTreeMap::new());
     let worker = || {
         loop {
-            let Some((index, trial)) = queue.lock().next_back() else { break };
+            let Some((index, case)) = queue.lock().next_back() else { break };
             let result =
-                replay(std::slice::from_ref(trial), Detail::Bill, &|percent| progress.update(index, percent));
+                replay(std::slice::from_ref(case), Detail::Bill, &|percent| progress.update(index, percent));
             results.lock().insert(index, result);
         }
     };
@@ -46,17 +46,18 @@ pub(super) fn run(trials: &[ReplayCase<'_>], node_hours: f64) -> Vec<ReplayResul
 
 /// Shows the mean progress of all simulations.
 struct CombinedProgress {
-    /// The progress of each trial, in percent.
+    /// The progress of each case, in percent.
     percents: Mutex<Vec<u64>>,
     /// Whether to print a line at every 5 %, because there is no terminal for the progress bar.
     prints_lines: bool,
 }
 
 impl CombinedProgress {
-    fn update(&self, trial: usize, percent: u64) {
+    /// Records the progress of the case with this index, and shows the new mean.
+    fn update(&self, index: usize, percent: u64) {
         let mut percents = self.percents.lock();
         let before = mean(&percents);
-        percents[trial] = percent;
+        percents[index] = percent;
         let now = mean(&percents);
 
         progress::set_bar("Simulating", now);

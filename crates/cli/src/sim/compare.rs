@@ -69,48 +69,42 @@ pub(crate) fn compare_recording(
     let configuration = load_configuration(other)?;
     let as_recorded: Vec<ReplayCase<'_>> =
         recorded.histories.iter().map(|history| ReplayCase::as_recorded(history, PriceList::NONE)).collect();
-    let changed: Vec<ReplayCase<'_>> = as_recorded
-        .iter()
-        .map(|trial| with_settings(trial, &configuration, as_recorded.len() == 1))
-        .collect();
+    let changed: Vec<ReplayCase<'_>> =
+        as_recorded.iter().map(|case| with_settings(case, &configuration, as_recorded.len() == 1)).collect();
     for note in recorded.warnings.into_iter().chain(as_recorded.iter().flat_map(ReplayCase::omissions)) {
         print_stderr(&format!("note: {note}"));
     }
 
     let rows = vec![
-        simulate_trials("as recorded".to_owned(), &as_recorded),
-        simulate_trials(other.display().to_string(), &changed),
+        simulate_cases("as recorded".to_owned(), &as_recorded),
+        simulate_cases(other.display().to_string(), &changed),
     ];
     print_comparisons(&[Comparison { scenario: path.display().to_string(), rows }], chart, format, out)
 }
 
 /// Simulates all recorded workloads together. `settings` labels the row.
-fn simulate_trials(settings: String, trials: &[ReplayCase<'_>]) -> Row {
-    let result = replay(trials, Detail::Score, &|percent| progress::set_bar("Replaying", percent));
+fn simulate_cases(settings: String, cases: &[ReplayCase<'_>]) -> Row {
+    let result = replay(cases, Detail::Score, &|percent| progress::set_bar("Replaying", percent));
     Row { settings, score: result.score, removed: result.removed }
 }
 
 /// Gives a recorded workload the settings of the workload in `other` that has the same kind and name. If both sides
 /// have only one workload, the names need not match.
-fn with_settings<'h>(
-    trial: &ReplayCase<'h>,
-    other: &Configuration,
-    is_only_recorded: bool,
-) -> ReplayCase<'h> {
-    let history = trial.history;
-    let is_only = is_only_recorded && other.workloads.len() == 1;
+fn with_settings<'h>(case: &ReplayCase<'h>, other: &Configuration, is_only_recorded: bool) -> ReplayCase<'h> {
+    let history = case.history;
+    let ignores_names = is_only_recorded && other.workloads.len() == 1;
     let mut same_kind =
         other.workloads.iter().filter(|workload| Kind::from_policy(&workload.policy) == history.kind);
-    let Some(workload) = same_kind.find(|workload| is_only || workload.id == history.workload) else {
+    let Some(workload) = same_kind.find(|workload| ignores_names || workload.id == history.workload) else {
         print_stderr(&format!(
             "warning: the file has no settings for workload {}, so it keeps its own",
             history.workload
         ));
-        return trial.clone();
+        return case.clone();
     };
 
     let offerings: Vec<_> = workload.offerings.iter().map(|configured| configured.offering.clone()).collect();
-    trial.with_configuration(&workload.policy, &offerings, PriceList::NONE)
+    case.with_configuration(&workload.policy, &offerings, PriceList::NONE)
 }
 
 /// Simulates the scenario with the YAML `text` under one variant.
@@ -166,13 +160,15 @@ fn load_configuration(path: &Path) -> Result<Configuration, CliError> {
 /// Replaces the policy and pools of each workload in the scenario with those of the workload in `other` that has the
 /// same name. If both sides have only one workload, the names need not match.
 fn apply_configuration(scenario: &mut Scenario, other: &Configuration) {
-    let is_only = scenario.workloads.len() == 1 && other.workloads.len() == 1;
+    let ignores_names = scenario.workloads.len() == 1 && other.workloads.len() == 1;
     let first_provider = scenario.providers.values().next().cloned();
     let slowest_boot =
         scenario.machine_behaviours.values().map(|behaviour| behaviour.boot).max().unwrap_or(Millis::secs(1));
 
     for workload in &mut scenario.workloads {
-        let Some(new) = other.workloads.iter().find(|new| is_only || new.id == workload.id) else { continue };
+        let Some(new) = other.workloads.iter().find(|new| ignores_names || new.id == workload.id) else {
+            continue;
+        };
         let mut offerings = new.offerings.clone();
         for configured in &mut offerings {
             let offering = &mut configured.offering;
@@ -225,7 +221,8 @@ fn print_comparisons(
             "IN USE",
             "EVICTIONS",
         ];
-        // Only pods are evicted, so omit the last column if there are none. Only Kubernetes clusters have a `floor`.
+        // Only pods are evicted, so omit the last column without them. A score has a `floor` (a lower bound on the
+        // cost) only if all workloads are Kubernetes clusters.
         let has_pods = comparison.rows.iter().any(|row| row.score.floor.is_some() || row.score.evictions > 0);
         let columns = headers.len() - usize::from(!has_pods);
         let rows: Vec<_> = comparison.rows.iter().map(|row| cells(row)[..columns].to_vec()).collect();

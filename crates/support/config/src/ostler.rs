@@ -60,10 +60,11 @@ pub(crate) fn read(root: &Cursor<'_>, read_file: ReadFile<'_>) -> Option<Configu
     let providers_cursor = root.key("providers");
     let mut providers = Providers::new();
     let mut call_limits = BTreeMap::new();
-    let mut chosen_sites = BTreeSet::new();
+    let mut providers_with_custom_site = BTreeSet::new();
     for (name, mut config) in settings.providers.0 {
+        // Check this before `complete`, which makes an empty `site` the provider's name.
         if config.settings_mut().site().is_some_and(|site| !site.is_empty() && *site != name) {
-            chosen_sites.insert(name.as_str().into());
+            providers_with_custom_site.insert(name.as_str().into());
         }
         let cursor = providers_cursor.key(&name);
         check_name(&cursor, &name);
@@ -105,7 +106,7 @@ pub(crate) fn read(root: &Cursor<'_>, read_file: ReadFile<'_>) -> Option<Configu
         workloads,
         providers,
         call_limits,
-        providers_with_custom_site: chosen_sites,
+        providers_with_custom_site,
         store,
         api,
         deadlines: settings.deadlines,

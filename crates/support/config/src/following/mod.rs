@@ -102,17 +102,14 @@ impl Following {
             .filter(|config| config.template["node_pool"]["followed"] == true)
             .map(|config| config.offering.pool.name.as_str())
             .collect();
-        let with_karpenter = settings
+        let scaled_by_karpenter = settings
             .scaled_by_karpenter
             .iter()
             .filter(|name| followed_pools.contains(name.as_str()))
             .cloned()
             .collect();
-        configuration.following = Some(Self {
-            node_classes: settings.node_classes.clone(),
-            scaled_by_karpenter: with_karpenter,
-            ..self.clone()
-        });
+        configuration.following =
+            Some(Self { node_classes: settings.node_classes.clone(), scaled_by_karpenter, ..self.clone() });
         Ok(loaded)
     }
 

@@ -134,8 +134,9 @@ pub(crate) fn read_template<T: Settings>(template: &Json) -> Result<T, String> {
     cursor.key = "template";
     let settings = cursor.section(None);
 
-    if let Err(problems) = file.into_result() {
-        let messages: Vec<String> = problems.all.into_iter().map(|problem| problem.message).collect();
+    if let Err(diagnostics) = file.into_result() {
+        let messages: Vec<String> =
+            diagnostics.all.into_iter().map(|diagnostic| diagnostic.message).collect();
         return Err(messages.join("; "));
     }
     Ok(settings.expect("a section that cannot be read causes an error"))

@@ -31,7 +31,7 @@ pub(crate) fn cluster_file_connection(
     file: &SourceFile<'_>,
 ) -> RayConfig {
     let mut settings = settings.clone();
-    if settings.auth.mode == AuthMode::AutoSetting
+    if settings.auth.mode == AuthMode::Auto
         && let Some(RayAuthMode(mode)) = auth_mode
     {
         settings.auth.mode = mode;
@@ -110,10 +110,10 @@ fn required_tls_path(name: &str, file: &SourceFile<'_>) -> Option<PathBuf> {
 fn token_source(settings: &Auth, file: &SourceFile<'_>) -> RayAuth {
     let env_mode = file.env_var("RAY_AUTH_MODE").map(|mode| mode.to_lowercase());
     let is_required = match (settings.mode, env_mode.as_deref()) {
-        (AuthMode::None, _) | (AuthMode::AutoSetting, Some("disabled")) => return RayAuth::None,
-        (AuthMode::Token, _) | (AuthMode::AutoSetting, Some("token")) => true,
-        (AuthMode::AutoSetting, None) => false,
-        (AuthMode::AutoSetting, Some(other)) => {
+        (AuthMode::None, _) | (AuthMode::Auto, Some("disabled")) => return RayAuth::None,
+        (AuthMode::Token, _) | (AuthMode::Auto, Some("token")) => true,
+        (AuthMode::Auto, None) => false,
+        (AuthMode::Auto, Some(other)) => {
             let message = format!("`RAY_AUTH_MODE`: `{other}` is not a valid value");
             file.external_error("environment", Code::BadVariable, message, "use `token` or `disabled`");
             false

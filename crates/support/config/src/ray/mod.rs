@@ -182,7 +182,7 @@ settings! {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum AuthMode {
     /// Follow `$RAY_AUTH_MODE`. If it is not set, send a token if there is one.
-    AutoSetting,
+    Auto,
     /// Send no token.
     None,
     /// Require a token.
@@ -195,7 +195,7 @@ pub(crate) struct RayAuthMode(AuthMode);
 
 choices! {
     RayAuthMode: [("token", RayAuthMode(AuthMode::Token)), ("disabled", RayAuthMode(AuthMode::None))];
-    AuthMode: [("auto", AuthMode::AutoSetting), ("none", AuthMode::None), ("token", AuthMode::Token)];
+    AuthMode: [("auto", AuthMode::Auto), ("none", AuthMode::None), ("token", AuthMode::Token)];
     Scoring: [("ray", Scoring::Ray), ("ray-exact", Scoring::RayExact)];
 }
 

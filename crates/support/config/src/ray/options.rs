@@ -174,7 +174,7 @@ pub(crate) fn apply_annotation(
         }
     }
 
-    let (problems, outcome) = match annotation_file.into_result() {
+    let (diagnostics, outcome) = match annotation_file.into_result() {
         Ok(warnings) => (warnings, ""),
         Err(errors) => {
             // Undo the options that were valid too.
@@ -184,9 +184,9 @@ pub(crate) fn apply_annotation(
             (errors.all, " is ignored")
         }
     };
-    for problem in problems {
-        let message = format!("annotation `{ANNOTATION}`{outcome}: {}", problem.message);
-        let hint = if problem.hint.is_empty() { "correct it in the RayCluster" } else { &problem.hint };
-        file.general_warning(problem.code, message, hint);
+    for diagnostic in diagnostics {
+        let message = format!("annotation `{ANNOTATION}`{outcome}: {}", diagnostic.message);
+        let hint = if diagnostic.hint.is_empty() { "correct it in the RayCluster" } else { &diagnostic.hint };
+        file.general_warning(diagnostic.code, message, hint);
     }
 }

@@ -78,6 +78,7 @@ impl NodeTypePrices {
                 ("GPU", machine.devices().get("nvidia.com/gpu").to_f64()),
             ];
             let shares = capacity.map(|(name, total)| offering.resources.get(name).to_f64() / total.max(1.0));
+            // The share is the largest of the three, within 1% and 100%.
             self.set_list_price(offering, shares.into_iter().fold(0.01, f64::max).min(1.0));
         }
     }

@@ -267,8 +267,8 @@ impl RayProvider {
         }
     }
 
-    /// Validates the rest of the cluster file for this provider: settings without an effect, and problems with `ray
-    /// up`.
+    /// Reports the settings of the cluster file that have no effect with this provider, and those that would cause
+    /// problems with `ray up`.
     pub(crate) fn check_cluster(&self, cluster: &RayCluster, root: &Cursor<'_>) {
         let uses_ray_up = matches!(self, Self::Hosts(_) | Self::NodeProvider(..));
         // The user is checking a file that they will pass to `ray up`.

@@ -222,7 +222,7 @@ pub(crate) fn check_refusals(cluster: &RayCluster, root: &Cursor<'_>, requires_r
         report(&docker, "an incomplete container", "set both `image` and `container_name`".to_owned());
     }
 
-    // Ostler takes a single node type for that of the head, but `ray up` looks for its own default name.
+    // Without `head_node_type`, Ostler uses the only node type for the head, but `ray up` requires its default name.
     let types = &cluster.available_node_types.0;
     if requires_ray_up
         && cluster.head_node_type.is_none()

@@ -124,16 +124,16 @@ impl fmt::Display for Diagnostic {
         let severity = if self.severity == Severity::Error { "error" } else { "warning" };
         write!(f, "{severity}: {} [{}]", self.message, self.code)?;
         match self.location {
-            Some(place) => {
-                let number = place.line.to_string();
+            Some(location) => {
+                let number = location.line.to_string();
                 let indent = " ".repeat(number.len());
-                write!(f, "\n{indent}--> {}:{}:{}", self.file, place.line, place.column)?;
+                write!(f, "\n{indent}--> {}:{}:{}", self.file, location.line, location.column)?;
                 if !self.snippet.is_empty() {
-                    let carets = "^".repeat(place.length.clamp(1, SNIPPET_CHARS));
+                    let carets = "^".repeat(location.length.clamp(1, SNIPPET_CHARS));
                     write!(f, "\n{number} | {}", self.snippet)?;
                     // Omit the carets if the column is in the part of the line that was truncated or redacted.
-                    if place.column <= self.snippet.chars().count() + 1 {
-                        write!(f, "\n{indent} | {}{carets}", " ".repeat(place.column.saturating_sub(1)))?;
+                    if location.column <= self.snippet.chars().count() + 1 {
+                        write!(f, "\n{indent} | {}{carets}", " ".repeat(location.column.saturating_sub(1)))?;
                     }
                 }
             }

@@ -13,6 +13,13 @@ pub(crate) const CENTURY: u64 = 3_200_000_000_000;
 const NO_LIMIT: [&str; 9] =
     ["never", "none", "inf", ".inf", "infinite", "infinity", "forever", "unlimited", "disabled"];
 
+/// Whether a duration setting also accepts the word `never`.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Never {
+    Accepted,
+    Rejected,
+}
+
 /// Parses a duration such as `1h30m`.
 ///
 /// # Errors
@@ -43,8 +50,9 @@ pub fn parse_duration(text: &str) -> Result<Duration, String> {
 
 /// Reads a duration setting and checks its range. Returns `None` if it is invalid, which is reported.
 ///
-/// `may_be_never` only changes the hints. The caller handles the word `never` itself.
-pub(crate) fn read_duration(cursor: &Cursor<'_>, may_be_never: bool) -> Option<Millis> {
+/// The `never` argument only changes the hints. The caller handles the word itself.
+pub(crate) fn read_duration(cursor: &Cursor<'_>, never: Never) -> Option<Millis> {
+    let may_be_never = never == Never::Accepted;
     let value = &cursor.node?.value;
     let (text, is_bare_number) = match value {
         Value::Text(text) => (text.clone(), text.parse::<u64>().is_ok()),

@@ -1,8 +1,9 @@
 //! The analyzed `requirements` of one pool, and how to build an offering from each instance type that meets them.
 //!
-//! Requirements on the instance type, zone and capacity type become a query of the catalogue. Those on custom labels
-//! become variants if they list a few values, and otherwise open labels or requirements that are passed on to
-//! Karpenter.
+//! Requirements on the instance type, zone and capacity type become a query of the catalogue. A requirement on a custom
+//! label that lists a few values, such as `team In [red, blue]`, gives one variant of each offering per value. Any
+//! other requirement is passed on to Karpenter, and its label may be an [open label](open_labels), whose value is
+//! chosen by the pods that select it.
 
 use super::labels::{TypeLabels, ZONE_ID};
 use super::open_labels::{self, OpenLabels};
@@ -96,10 +97,10 @@ impl PoolRequirements {
             ..catalogue
         };
 
-        // Open labels need a launcher that can set labels on a Kubernetes node.
         let CustomLabels { variants, passed_on } =
             expand_custom_labels(&requirements, &placeholder.offering.labels);
-        let open = if is_kubernetes && !launcher.is_ec2() {
+        // Open labels need a launcher that can set labels on a Kubernetes node.
+        let open_labels = if is_kubernetes && !launcher.is_ec2() {
             OpenLabels(
                 passed_on.iter().filter(|requirement| is_custom_label(&requirement.key)).cloned().collect(),
             )
@@ -108,6 +109,7 @@ impl PoolRequirements {
         };
         let time_slices = read_time_slices(&cursor.key("time_slices"));
 
+        // Only Kubernetes nodes get labels from their instance type, and which ones depends on the launcher.
         let labels = if !is_kubernetes {
             TypeLabels::default()
         } else if launcher.is_ec2() {
@@ -123,7 +125,7 @@ impl PoolRequirements {
         let query = Wish {
             preferences: default_preferences(&requirements, &launcher, is_kubernetes),
             requirements,
-            shape: if is_kubernetes { read_node_shape(cursor) } else { ResourceModel::Worker },
+            shape: if is_kubernetes { read_resource_model(cursor) } else { ResourceModel::Worker },
             // A followed pool keeps the types that exceed its limits, so that a pending pod can report the limit as its
             // reason.
             limits: if is_followed { Resources::default() } else { placeholder.offering.pool.limits.clone() },
@@ -138,7 +140,7 @@ impl PoolRequirements {
             undecided,
             passed_on,
             variants,
-            open_labels: open,
+            open_labels,
             is_followed,
             time_slices,
             labels,
@@ -464,7 +466,7 @@ fn read_time_slices(cursor: &Cursor<'_>) -> u32 {
 }
 
 /// Reads the settings of a Kubernetes pool that determine the allocatable resources of each instance type.
-fn read_node_shape(pool: &Cursor<'_>) -> ResourceModel {
+fn read_resource_model(pool: &Cursor<'_>) -> ResourceModel {
     ResourceModel::Node {
         fixed: pool.key("resources").read_if_set::<NodeResources>().unwrap_or_default().0,
         local_disks: pool.key("local_disks").read_if_set().unwrap_or_default(),

@@ -85,8 +85,8 @@ fn parse_document(cursor: &Cursor<'_>, number: usize, text: &str) -> Option<Json
     let file = SourceFile::for_scenario(Path::new(&name), text, &|_| None, &overrides);
     let root = yaml::parse(text, Dialect::Ostler, &file);
 
-    if let Err(problems) = file.into_result() {
-        cursor.error(Code::BadForm, format!("{cursor}: {name} is not valid YAML"), problems.to_string());
+    if let Err(diagnostics) = file.into_result() {
+        cursor.error(Code::BadForm, format!("{cursor}: {name} is not valid YAML"), diagnostics.to_string());
         return None;
     }
     Some(root?.to_json())

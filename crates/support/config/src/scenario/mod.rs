@@ -144,10 +144,10 @@ fn read_scenario(root: &Cursor<'_>, check_objects: CheckObjects) -> Option<Scena
 
     let provider_configs = as_kwok_providers(&providers, &root.key("providers"));
     let workloads = build_workloads(workloads, root, &provider_configs);
-    let mut behaviours = BTreeMap::new();
+    let mut machine_behaviours = BTreeMap::new();
     for workload in &workloads {
         for config in &workload.offerings {
-            behaviours.insert(
+            machine_behaviours.insert(
                 (workload.id.clone(), config.offering.id.clone()),
                 MachineBehaviour::from_offering(config),
             );
@@ -167,7 +167,7 @@ fn read_scenario(root: &Cursor<'_>, check_objects: CheckObjects) -> Option<Scena
         seed: seed.into(),
         end,
         workloads,
-        machine_behaviours: behaviours,
+        machine_behaviours,
         providers: providers.0.into_iter().map(|(name, provider)| (name.into(), provider)).collect(),
         machines,
         speed,

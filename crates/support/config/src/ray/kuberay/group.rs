@@ -190,7 +190,8 @@ impl Group {
         Ok(())
     }
 
-    /// Adds the resources of the first container that `resources` does not have yet. Limits take precedence over requests.
+    /// Adds the resources of the first container that `resources` does not have yet. Limits take precedence over
+    /// requests.
     fn add_container_resources(&self, resources: &mut Resources) -> Result<(), String> {
         let container = self.template.spec.containers.first().ok_or("its pod template has no containers")?;
         for (key, amount) in container.resources.limits.iter().chain(&container.resources.requests) {

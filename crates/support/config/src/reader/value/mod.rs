@@ -8,7 +8,7 @@ pub(crate) use text::{Address, Text, choices, read_choice, text_values};
 use crate::reader::cursor::Cursor;
 use crate::reader::diagnostic::Code;
 use crate::reader::document::section_schema;
-use crate::reader::duration::{CENTURY, parse_duration, read_duration};
+use crate::reader::duration::{CENTURY, Never, parse_duration, read_duration};
 use crate::reader::hints::variable_hint;
 use crate::reader::quantity::{read_node_resource, read_quantity};
 use crate::reader::settings::{Range, Section, Settings};
@@ -128,12 +128,12 @@ values! {
         read_scaled(cursor, 60_000, CENTURY).map(|n| Self(Millis(n)))
     };
     Millis: "a duration such as `30s`", |_| json!({ "type": "string", "pattern": DURATION_PATTERN }),
-        |cursor| read_duration(cursor, false);
+        |cursor| read_duration(cursor, Never::Rejected);
     OrNever: "a duration such as `30s`, or `never`",
         |_| json!({ "anyOf": [{ "const": "never" }, { "type": "string", "pattern": DURATION_PATTERN }] }),
         |cursor| match cursor.value()? {
             yaml::Value::Text(text) if text == "never" => Some(Self(None)),
-            _ => read_duration(cursor, true).map(|limit| Self(Some(limit))),
+            _ => read_duration(cursor, Never::Accepted).map(|limit| Self(Some(limit))),
         };
     String: "text", |_| json!({ "type": "string", "minLength": 1 }), |cursor| {
         let text = cursor.text()?;

@@ -15,6 +15,12 @@ use std::borrow::Cow;
 use std::collections::HashMap;
 use std::rc::Rc;
 
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum CollectionKind {
+    List,
+    Map,
+}
+
 /// A list or mapping whose end has not been reached yet.
 #[derive(Default)]
 struct OpenCollection {
@@ -40,6 +46,7 @@ struct PendingKey {
     is_merge: bool,
 }
 
+/// Receives the events of one YAML text in order, and assembles its tree.
 pub(super) struct TreeBuilder<'n> {
     file: &'n SourceFile<'n>,
     dialect: Dialect,
@@ -111,8 +118,12 @@ impl<'n> TreeBuilder<'n> {
             Event::Scalar(text, style, anchor, tag) => {
                 self.add_scalar(text, style, anchor, tag.as_deref(), location)
             }
-            Event::SequenceStart(_, anchor, _) => self.open_collection(location, anchor, false)?,
-            Event::MappingStart(_, anchor, _) => self.open_collection(location, anchor, true)?,
+            Event::SequenceStart(_, anchor, _) => {
+                self.open_collection(location, anchor, CollectionKind::List)?
+            }
+            Event::MappingStart(_, anchor, _) => {
+                self.open_collection(location, anchor, CollectionKind::Map)?
+            }
             Event::SequenceEnd | Event::MappingEnd => self.close_collection(),
             _ => {}
         }
@@ -170,7 +181,7 @@ impl<'n> TreeBuilder<'n> {
     }
 
     /// Starts a list or a mapping. Returns `None` if none is allowed here, which is reported.
-    fn open_collection(&mut self, location: Location, anchor: usize, is_map: bool) -> Option<()> {
+    fn open_collection(&mut self, location: Location, anchor: usize, kind: CollectionKind) -> Option<()> {
         if self.stack.len() >= MAX_DEPTH {
             report_too_deep(self.file, location);
             return None;
@@ -182,6 +193,7 @@ impl<'n> TreeBuilder<'n> {
         }
 
         let location = Location { length: 1, ..location };
+        let is_map = kind == CollectionKind::Map;
         self.stack.push(OpenCollection { location, anchor, is_map, ..OpenCollection::default() });
         Some(())
     }

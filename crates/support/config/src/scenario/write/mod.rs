@@ -1,5 +1,5 @@
-//! Writes a workload as YAML for a scenario file, such that reading it back gives the same policy and pools. `ostler
-//! sim --from` uses this to turn a recording into a scenario.
+//! Writes a workload as YAML for a scenario file, such that reading it back gives the same policy and pools.
+//! `ostler sim --from` uses this to turn a recording into a scenario.
 //!
 //! Each struct of the model is destructured without `..`. A new field therefore does not compile until it is written
 //! here, reported as left out, or ignored with a reason.

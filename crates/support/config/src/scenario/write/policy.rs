@@ -110,7 +110,7 @@ fn ray_settings(policy: &RayPolicy, left_out: &mut LeftOut) -> Json {
         scoring,
         idle_timeout,
         pending_idle_timeout,
-        removes_unneeded_on_join: gives_up_unneeded,
+        removes_unneeded_on_join,
         consolidate,
         conserve_gpu,
         not_taken_after,
@@ -130,9 +130,9 @@ fn ray_settings(policy: &RayPolicy, left_out: &mut LeftOut) -> Json {
         left_out.insert("`idle_stop`");
     }
 
-    // Setting `pending_idle_timeout` at all turns `gives_up_unneeded` off.
+    // Setting `pending_idle_timeout` at all turns `removes_unneeded_on_join` off.
     let pending_idle_timeout =
-        if *gives_up_unneeded { None } else { Some(format_timeout(*pending_idle_timeout)) };
+        if *removes_unneeded_on_join { None } else { Some(format_timeout(*pending_idle_timeout)) };
 
     json!({
         "shadow": shadow,
@@ -148,8 +148,8 @@ fn ray_settings(policy: &RayPolicy, left_out: &mut LeftOut) -> Json {
 }
 
 fn polars_settings(policy: &PolarsPolicy, left_out: &mut LeftOut) -> Json {
-    let PolarsPolicy { untargetable_offerings: blind_pools, shadow } = policy;
-    if !blind_pools.is_empty() {
+    let PolarsPolicy { untargetable_offerings, shadow } = policy;
+    if !untargetable_offerings.is_empty() {
         left_out.insert("that a provider chooses by itself which machine it terminates");
     }
     json!({ "shadow": shadow })

@@ -21,7 +21,7 @@ pub(super) fn settings(policy: &Policy, offering: &Offering, boot: Millis, left_
         labels,
         min,
         max,
-        price: hourly_price,
+        price,
         instance_type,
         capacity_type,
         node,
@@ -61,8 +61,8 @@ pub(super) fn settings(policy: &Policy, offering: &Offering, boot: Millis, left_
         section["priority"] = json!(priority);
     }
     // A limit on costs requires a price for every pool, even if it is zero.
-    if !hourly_price.is_zero() || policy.limits.is_some() {
-        section["price"] = price_to_json(*hourly_price);
+    if !price.is_zero() || policy.limits.is_some() {
+        section["price"] = price_to_json(*price);
     }
     if boot != MachineBehaviour::default().boot {
         section["template"] = json!({ "boot": format_duration(boot) });
@@ -162,7 +162,7 @@ fn add_rules(section: &mut Json, rules: &PoolRules, left_out: &mut LeftOut) {
     section["rollout_taints"] = json!(rollout_taints);
     section["renewal_room"] = json!(renewal_room);
 
-    // A suspended pool keeps its nodes, and the settings for replacing nodes are not valid in such a pool.
+    // The settings for replacing nodes are not valid in a pool that keeps all its nodes, as a suspended pool does.
     if !keep {
         section["max_age"] = json!(max_age.map(format_duration));
         if *drain_first {

@@ -51,11 +51,11 @@ pub(super) fn price_to_json(price: Price) -> Json {
 
 /// Adds the settings of a time window to the section of a disruption budget or a schedule entry.
 pub(super) fn add_window(section: &mut Json, window: &Window) {
-    let Window { days, from, duration: lasts, zone } = window;
+    let Window { days, from, duration, zone } = window;
     let minutes = from.0 / 60_000;
     section["days"] = days.iter().filter_map(|day| DAYS.get(usize::from(*day))).copied().collect();
     section["from"] = json!(format!("{:02}:{:02}", minutes / 60, minutes % 60));
-    section["lasts"] = json!(format_duration(*lasts));
+    section["lasts"] = json!(format_duration(*duration));
     section["time_zone"] = json!(zone);
 }
 
