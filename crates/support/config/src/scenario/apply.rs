@@ -13,7 +13,8 @@ use std::path::Path;
 use std::sync::Arc;
 
 settings! {
-    /// Objects are applied to a Kubernetes cluster, as with `kubectl apply`. A workload becomes the app of its name.
+    /// Objects are applied to a Kubernetes cluster, as with `kubectl apply`. A Deployment or a similar object becomes
+    /// an app of the same name.
     struct Apply("event: apply") {
         /// The time of the event, and how often it repeats.
         when: When = flat;

@@ -18,7 +18,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 settings! {
-    /// A world, and what happens in it.
+    /// A scenario describes simulated clusters and providers, a timeline of events, and the expected result.
     struct ScenarioFile("Scenario files") {
         /// Random seed, for example for how long calls take. The same file always gives the same run.
         seed: u32 [0..=4_294_967_295] = 0;
@@ -30,14 +30,14 @@ settings! {
         providers: Named<Cloud> = required;
         /// Machines that run when Ostler starts, as after a handover: a number for each pool or offering.
         machines: BTreeMap<OfferingId, u32> = ("none");
-        /// How fast things are.
+        /// The poll interval, and the latencies of calls and clusters.
         speed: Speed = ("defaults");
         /// How kube-scheduler chooses between nodes: `LeastAllocated` prefers the emptiest, `MostAllocated` the
         /// fullest.
         scoring: Scoring = "LeastAllocated";
-        /// What happens, in any order.
+        /// The events, in any order.
         timeline: Timeline = ("nothing");
-        /// What must be true at the end.
+        /// The assertions on the result.
         expect: Expect = ("nothing");
     }
 
@@ -49,27 +49,27 @@ settings! {
         boots: Millis [0..=DAY] = "2s";
         /// Time from a termination until the machine is gone.
         stops: Millis [0..=DAY] = "1s";
-        /// Machines have another id until they are running.
+        /// The id of a machine changes when it starts running.
         renames: bool = false;
-        /// Its pools are groups that the configuration names, such as Auto Scaling groups.
+        /// The provider's pools are groups that the configuration names, such as Auto Scaling groups.
         groups: bool = false;
-        /// It says which Kubernetes node each machine has joined as, like Cluster API.
+        /// The provider reports the Kubernetes node of each machine, as Cluster API does.
         knows_nodes: bool = false;
-        /// Its machines join a Ray cluster only when Ostler sets them up, as over SSH.
+        /// Machines join a Ray cluster only after Ostler has set them up, as over SSH.
         sets_up: bool = false;
-        /// Its listings can lack machines without an error, like those of a script. So Ostler doubts one that lacks
-        /// many.
+        /// The provider's listings can be incomplete without an error, like those of a script. Ostler then distrusts a
+        /// listing from which many machines are missing.
         may_omit_machines: bool = false;
         /// Prices and instance types for pools with `requirements`, as in `ostler.yaml`.
         prices: Option<String> = ("EC2's built-in ones");
-        /// Discounts for these pools, as in `ostler.yaml`.
+        /// Discounts for pools with `requirements`, as in `ostler.yaml`.
         discounts: Vec<DiscountRule> = ("none");
     }
 
-    /// How fast things are.
+    /// The poll interval, and the latencies of calls and clusters.
     struct Speed("speed") {
-        /// Time between two looks at a workload or a provider. In a scenario of more than an hour it is longer unless
-        /// you set it: there are 3,600 looks, at least one every 30 seconds.
+        /// Time between two polls of a workload or a provider. In a scenario of more than an hour, the default is
+        /// 1/3600 of its length, but at most 30 seconds.
         poll: Millis [100..=DAY] = "1s";
         /// How long a call takes, one way.
         call: Millis [0..=DAY] = "20ms";
@@ -79,13 +79,13 @@ settings! {
         restart: Millis [0..=DAY] = "2s";
         /// Time until a Ray cluster reports a new request.
         reports: Millis [0..=DAY] = "300ms";
-        /// Time until a Ray node that has nothing to do leaves after a drain.
+        /// Time from the drain of an idle Ray node until it leaves the cluster.
         drains: Millis [0..=DAY] = "300ms";
         /// Time until a Ray cluster notices that a machine is gone.
         notices: Millis [0..=DAY] = "1s";
     }
 
-    /// What must be true at the end. Everything that is set is checked.
+    /// The assertions on the result. Only those that are set are checked.
     struct Expect("expect") {
         /// Number of machines of each pool or offering at the end.
         machines: BTreeMap<OfferingId, u32> = ("not checked");
@@ -97,28 +97,29 @@ settings! {
         launched: Option<u32> = ("not checked");
         /// Maximum number of launch attempts, including those that the provider refuses.
         attempts: Option<u32> = ("not checked");
-        /// The longest that a request waits.
+        /// Maximum time that any request waits.
         wait: Option<Millis> = ("not checked");
         /// Maximum total cost, in the currency of `price`.
         cost: Option<Price> = ("not checked");
         /// Maximum number of pods that Ostler evicts.
         evictions: Option<u32> = ("not checked");
-        /// For apps in a Kubernetes cluster: how many pods of each always run, once all of them have.
+        /// For each app in a Kubernetes cluster: the number of pods that must keep running, from the time at which all
+        /// of its pods have first run.
         available: BTreeMap<String, u32> = ("not checked");
-        /// Reasons that Ostler gives at some time, by their codes, such as `launch_refused`.
+        /// The codes of reasons that Ostler must report at some time, such as `launch_refused`.
         /// `docs/reference/reasons.md` lists them.
         reasons: BTreeSet<Arc<str>> = ("not checked");
     }
 
-    /// When it happens, and to what.
+    /// The time of an event, how often it repeats, and the workload that it applies to.
     struct When("") {
         /// Time since the start.
         at: Millis [0..=30 * DAY] = required;
-        /// Repeat it at this interval.
+        /// Repeat the event at this interval.
         every: Option<Millis> [100..=DAY] = ("once");
-        /// Stop repeating it at this time.
+        /// Stop repeating the event at this time.
         until: Option<Millis> = ("the end");
-        /// The workload. Needed only if there is more than one to choose from.
+        /// The workload that the event applies to. Needed only if there is more than one to choose from.
         workload: Option<String> = ("the only one");
     }
 
@@ -126,13 +127,13 @@ settings! {
     struct Tasks("event: tasks") {
         /// The time of the event, and how often it repeats.
         when: When = flat;
-        /// How many.
+        /// Number of tasks.
         count: u32 = 1;
-        /// What each of them needs, such as `{CPU: 1}`.
+        /// The resources that each task needs, such as `{CPU: 1}`.
         shape: Resources = required;
         /// Labels that the node must have.
         labels: Labels = ("any node");
-        /// How long each of them runs.
+        /// How long each task runs.
         lasts: Millis = "1min";
     }
 
@@ -140,13 +141,13 @@ settings! {
     struct PlacementGroup("event: placement_group") {
         /// The time of the event, and how often it repeats.
         when: When = flat;
-        /// How its bundles are placed.
+        /// Ray's strategy for placing the bundles.
         strategy: Strategy = "PACK";
         /// Number of bundles.
         count: u32 = required;
         /// What each bundle needs.
         shape: Resources = required;
-        /// How long it runs.
+        /// How long the placement group runs.
         lasts: Millis = "1min";
     }
 
@@ -158,7 +159,7 @@ settings! {
         count: u32 = 1;
         /// What each bundle needs.
         shape: Resources = required;
-        /// How long the request stands.
+        /// How long the request stays in effect.
         lasts: Millis = "1min";
     }
 
@@ -166,18 +167,18 @@ settings! {
     struct Pods("event: pods") {
         /// The time of the event, and how often it repeats.
         when: When = flat;
-        /// The app. A later event with the same name changes it.
+        /// The name of the app. A later event with the same name updates the app.
         app: String = required;
-        /// How many pods it has from now on.
+        /// Number of pods from now on.
         replicas: u32 = required;
         /// What each pod requests.
         requests: NodeResources = ("as before");
         /// Replicas that must be available, as in a PodDisruptionBudget.
         min_available: Option<u32> = ("as before");
-        /// They belong to a Job, and are not moved.
+        /// The pods belong to a Job, and are not moved.
         job: bool = false;
-        /// They have `restartPolicy: Never` and belong to another kind of controller, such as a workflow. They are not
-        /// moved either.
+        /// The pods have `restartPolicy: Never` and belong to a controller other than a Job, such as a workflow. They
+        /// are not moved.
         runs_once: bool = false;
         /// Labels that the node must have (`nodeSelector`).
         node_selector: Labels = ("as before");
@@ -192,22 +193,22 @@ settings! {
         anti_affinity: Option<String> = ("as before");
         /// The pods are spread evenly over the values of this node label, such as `topology.kubernetes.io/zone`.
         spread: Option<String> = ("as before");
-        /// For `spread`: over at least so many values, also if no node has them yet (`minDomains`).
+        /// For `spread`: the minimum number of label values, including those that no node has yet (`minDomains`).
         min_domains: u32 = 0;
         /// The pods form a PodGroup: the scheduler places all of them or none.
         gang: bool = false;
         /// The pods have a scheduling gate, like those over a quota: they wait for something other than a node.
         gated: bool = false;
-        /// Their priority. Pods with a higher one are scheduled first, and preempt others.
+        /// The priority of the pods. Pods with a higher one are scheduled first, and preempt others.
         priority: Option<i32> = ("as before");
         /// Time from the placement of a pod until it is available.
         startup: Option<Millis> [0..=DAY] = ("as before");
         /// Time that a pod takes to stop once it is deleted or evicted. It keeps its room until then, unless it is
         /// preempted.
         grace_period: Option<Millis> [0..=DAY] = ("as before");
-        /// The kubelet cannot end the pods, so they stay terminating after their grace period.
+        /// The kubelet cannot stop the pods, so they stay terminating after their grace period.
         stuck: Option<bool> = ("as before");
-        /// If the app has one replica, its successor starts before it is moved, as with the annotation
+        /// If the app has one replica, start a replacement before that pod is evicted, as with the annotation
         /// `ostler.dev/surge`.
         surge: Option<bool> = ("as before");
         /// Replace the pods by a rolling update, with `maxSurge` and `maxUnavailable` of 25 %. Without it, the other
@@ -215,7 +216,7 @@ settings! {
         rollout: bool = false;
     }
 
-    /// A DaemonSet of a Kubernetes cluster: one pod on each node that suits it and has room.
+    /// A DaemonSet of a Kubernetes cluster. It runs one pod on each matching node that has room.
     struct DaemonSet("event: daemon_set") {
         /// The time of the event, and how often it repeats.
         when: When = flat;
@@ -231,9 +232,9 @@ settings! {
     struct Query("event: query") {
         /// The time of the event, and how often it repeats.
         when: When = flat;
-        /// Number of workers that it needs.
+        /// Number of workers that the query needs.
         workers: u32 [1..=100_000] = 1;
-        /// How long it runs.
+        /// How long the query runs.
         lasts: Millis = "1min";
     }
 
@@ -241,50 +242,51 @@ settings! {
     struct Refuse("event: refuse") {
         /// The time of the event, and how often it repeats.
         when: When = flat;
-        /// The pool.
+        /// The pool whose launches fail.
         pool: String = required;
-        /// Only those of its offerings that have these labels.
+        /// Restrict the event to the offerings of the pool that have these labels.
         labels: Labels = ("all offerings");
-        /// What it says. With `requirements`, a `quota` is said to cover the offerings that share it on EC2.
+        /// The error that the provider returns. In a pool with `requirements`, a `quota` error applies to all offerings
+        /// that share the quota on EC2.
         error: FailureClass = "out_of_capacity";
-        /// For how long.
+        /// How long launches fail.
         lasts: Millis = "1min";
     }
 
-    /// The next calls to a provider go wrong.
+    /// A fault is injected into the next calls to a provider.
     struct Calls("event: calls") {
         /// The time of the event, and how often it repeats.
         when: When = flat;
-        /// The provider.
+        /// The provider whose calls are affected.
         provider: Option<String> = ("all of them");
-        /// Which calls.
+        /// The kind of call that is affected.
         call: ProviderCall = "launch";
-        /// What goes wrong. A `queued` launch stays open at the provider, and gets its machine later unless Ostler
+        /// The fault to inject. A `queued` launch stays open at the provider, and gets its machine later unless Ostler
         /// cancels it.
         fault: CallFault = "lost";
-        /// For `slow`, `late` and `queued`: by how much.
+        /// The delay for `slow`, `late` and `queued`.
         by: Millis [0..=DAY] = "5s";
-        /// How many calls.
+        /// Number of calls that are affected.
         times: u32 = 1;
     }
 
-    /// A provider cannot be listed.
+    /// The machines of a provider cannot be listed.
     struct Outage("event: outage") {
         /// The time of the event, and how often it repeats.
         when: When = flat;
-        /// The provider.
+        /// The provider that has the outage.
         provider: Option<String> = ("all of them");
-        /// For how long.
+        /// How long the outage lasts.
         lasts: Millis = "1min";
     }
 
-    /// A provider finds its machines outside the groups that the configuration names.
+    /// A provider reports that its machines are outside the groups that the configuration names.
     struct Strays("event: strays") {
         /// The time of the event, and how often it repeats.
         when: When = flat;
         /// The provider whose machines are affected.
         provider: Option<String> = ("all of them");
-        /// For how long.
+        /// How long the machines stay outside their groups.
         lasts: Millis = "1min";
     }
 
@@ -295,33 +297,33 @@ settings! {
         when: When = flat;
         /// The pool, with all of its offerings.
         pool: String = required;
-        /// For how long.
+        /// How long the other autoscaler runs the pool.
         lasts: Millis = "1min";
     }
 
-    /// A machine stops by itself.
+    /// A machine crashes without notice.
     struct Kill("event: kill") {
         /// The time of the event, and how often it repeats.
         when: When = flat;
         /// The pool. Its oldest machine is terminated.
         pool: String = required;
-        /// Only those of its offerings that have these labels.
+        /// Restrict the event to the offerings of the pool that have these labels.
         labels: Labels = ("all offerings");
-        /// Only a machine that was launched less than this long ago. With `every`, new machines keep crashing.
+        /// Crash only a machine that is younger than this. With `every`, new machines keep crashing.
         younger_than: Option<Millis> = ("any age");
     }
 
-    /// The provider announces that it takes a machine away, and does so, as with spot instances.
+    /// A spot interruption: the provider announces that it will terminate a machine, and then does so.
     struct Reclaim("event: reclaim") {
         /// The time of the event, and how often it repeats.
         when: When = flat;
         /// The pool. Its oldest machine is terminated.
         pool: String = required;
-        /// Only those of its offerings that have these labels.
+        /// Restrict the event to the offerings of the pool that have these labels.
         labels: Labels = ("all offerings");
-        /// Take all machines of the oldest one's instance type and zone, each with its own notice.
+        /// Interrupt all machines that have the oldest one's instance type and zone, each with its own notice.
         whole_market: bool = false;
-        /// Time between the announcement and the end.
+        /// Time from the announcement until the termination.
         notice: Millis [0..=DAY] = "2min";
     }
 
@@ -331,65 +333,65 @@ settings! {
         when: When = flat;
         /// How long there is no head.
         down: Millis = "3s";
-        /// What becomes of the other nodes.
+        /// What happens to the workers: they rejoin as the `same` nodes, as `new` nodes, or `never`.
         nodes: Rejoin = "same";
-        /// How long after that they are back.
+        /// Time from the start of the new head until the workers rejoin.
         after: Millis = "2s";
     }
 
-    /// The next machines never become nodes.
+    /// The next machines that are launched never join the cluster.
     struct NeverJoin("event: never_join") {
         /// The time of the event, and how often it repeats.
         when: When = flat;
-        /// How many machines.
+        /// Number of machines that never join.
         count: u32 = 1;
     }
 
-    /// The next drains are refused.
+    /// The cluster rejects the next drains.
     struct RejectDrains("event: reject_drains") {
         /// The time of the event, and how often it repeats.
         when: When = flat;
-        /// How many drains.
+        /// Number of drains that are rejected.
         count: u32 = 1;
     }
 
-    /// The control plane (GCS, API server) does not answer. The cluster goes on working.
+    /// The control plane (GCS, API server) does not answer. The work in the cluster keeps running.
     struct Silence("event: silence") {
         /// The time of the event, and how often it repeats.
         when: When = flat;
-        /// For how long.
+        /// How long the control plane does not answer.
         lasts: Millis = "1min";
     }
 
-    /// Nodes lose touch with the control plane, which shows them as not ready. They go on working.
+    /// Nodes lose their connection to the control plane, which shows them as not ready. Their work keeps running.
     struct NotReady("event: not_ready") {
         /// The time of the event, and how often it repeats.
         when: When = flat;
-        /// How many of the nodes, as a percentage.
+        /// The percentage of nodes that are affected.
         percent: u32 [1..=100] = 100;
-        /// For how long.
+        /// How long the nodes are not ready.
         lasts: Millis = "1min";
     }
 
-    /// Somebody deletes Node objects. The machines go on working, and Kubernetes deletes their pods after a minute.
+    /// A third party deletes Node objects. The machines keep running, and Kubernetes deletes their pods after a minute.
     struct DeleteNodes("event: delete_nodes") {
         /// The time of the event, and how often it repeats.
         when: When = flat;
-        /// How many of the nodes, as a percentage.
+        /// The percentage of nodes that are deleted.
         percent: u32 [1..=100] = 100;
         /// Time until the nodes register again.
         lasts: Millis = "1min";
     }
 
-    /// The control plane shows nodes with a status or amounts that make no sense.
+    /// The control plane reports nodes with an invalid status or invalid amounts of resources.
     struct BadRecords("event: bad_records") {
         /// The time of the event, and how often it repeats.
         when: When = flat;
-        /// For how long.
+        /// How long the invalid nodes are reported.
         lasts: Millis = "1min";
     }
 
-    /// A node takes no more work, and nobody notices.
+    /// A node stops accepting work, but still appears healthy.
     struct Hang("event: hang") {
         /// The time of the event, and how often it repeats.
         when: When = flat;
@@ -397,21 +399,22 @@ settings! {
         pool: String = required;
     }
 
-    /// Some nodes of a pool are not as it declares.
+    /// Some nodes have other resources or taints than their pool declares.
     struct OddNodes("event: odd_nodes") {
         /// The time of the event, and how often it repeats.
         when: When = flat;
-        /// The pool.
+        /// The pool whose nodes are affected.
         pool: String = required;
-        /// Only those of its offerings that have these labels.
+        /// Restrict the event to the offerings of the pool that have these labels.
         labels: Labels = ("all offerings");
-        /// How many nodes.
+        /// Number of nodes that are affected.
         count: u32 = 1;
-        /// What they have in place of the declared amounts. For Ray too, write `cpu` and `nvidia.com/gpu`.
+        /// The resources of these nodes, in place of the declared amounts. For Ray too, write `cpu` and
+        /// `nvidia.com/gpu`.
         resources: NodeResources = ("as declared");
-        /// Taints that they have too, written as for `kubectl taint`. Only in Kubernetes.
+        /// Additional taints of these nodes, written as for `kubectl taint`. Only in Kubernetes.
         taints: Vec<Taint> = ("none");
-        /// It happens to the oldest nodes that run, not to the next ones that join. Only in Kubernetes.
+        /// Change the oldest running nodes, instead of the next ones that join. Only in Kubernetes.
         running: bool = false;
     }
 
@@ -419,15 +422,15 @@ settings! {
     struct DenyWrites("event: deny_writes") {
         /// The time of the event, and how often it repeats.
         when: When = flat;
-        /// For how long.
+        /// How long writes are denied.
         lasts: Millis = "1min";
     }
 
-    /// The configuration is changed: other bounds of a pool.
+    /// The configuration is changed: a pool gets a new minimum and maximum.
     struct Bounds("event: bounds") {
         /// The time of the event, and how often it repeats.
         when: When = flat;
-        /// The pool.
+        /// The pool to change.
         pool: String = required;
         /// The new minimum.
         min: u32 = 0;
@@ -439,27 +442,28 @@ settings! {
     struct RemovePool("event: remove_pool") {
         /// The time of the event, and how often it repeats.
         when: When = flat;
-        /// The pool.
+        /// The pool to remove or rename.
         pool: String = required;
-        /// Its new name.
+        /// The new name of the pool.
         rename: Option<String> = ("it is removed");
     }
 
-    /// The configuration is changed: machines of a pool are now made in another way.
+    /// The configuration is changed: a pool gets new launch settings, so that its machines become outdated.
     struct Outdate("event: outdate") {
         /// The time of the event, and how often it repeats.
         when: When = flat;
-        /// The pool.
+        /// The pool whose machines become outdated.
         pool: String = required;
     }
 
-    /// Ostler's store has trouble.
+    /// A fault is injected into Ostler's store.
     struct StoreFailure("event: store") {
         /// The time of the event, and how often it repeats.
         when: When = flat;
-        /// What goes wrong.
+        /// `full`: writes fail. `locked`: reads and writes fail. `unsure`: writes take effect, but are reported as
+        /// failed.
         fault: StoreFault = "full";
-        /// For how long.
+        /// How long the fault lasts.
         lasts: Millis = "10s";
     }
 
@@ -467,23 +471,23 @@ settings! {
     struct Restart("event: restart") {
         /// The time of the event, and how often it repeats.
         when: When = flat;
-        /// What the next Ostler finds in its store.
+        /// The records that are in the store after the restart: `all`, `nothing`, or `old` ones as from a backup.
         records: SurvivingRecords = "all";
         /// For `old`: how old the records are.
         age: Millis = "1min";
-        /// Calls that were under way still arrive, as they do when a leader loses touch.
+        /// Calls that were in progress still arrive, as they do when a leader loses its connection.
         late_calls: bool = false;
     }
 
-    /// Ostler is stopped and goes on later, as after a suspend.
+    /// Ostler's process is frozen and later continues, as when its host is suspended.
     struct Pause("event: pause") {
         /// The time of the event, and how often it repeats.
         when: When = flat;
-        /// For how long.
+        /// How long the process is frozen.
         lasts: Millis = "1min";
     }
 
-    /// An operator acts by hand. All actions are taken back once the last one has lasted its time.
+    /// An operator takes a manual action. All actions are undone when the `lasts` of the last one has passed.
     struct Operate("event: operator") {
         /// The time of the event, and how often it repeats.
         when: When = flat;
@@ -492,15 +496,15 @@ settings! {
         /// (`ostler.dev/do-not-disrupt`), unless a Kubernetes node is being drained. `disable_scale_down` and
         /// `zero_budget` change the configuration. The last three are only for Kubernetes.
         action: Operation = required;
-        /// The pool.
+        /// The pool that the action applies to.
         pool: String = required;
         /// The maximum for `cap`.
         max: u32 = 0;
-        /// For how long.
+        /// Time until the action is undone.
         lasts: Millis = "1min";
     }
 
-    /// An operator gets one thing wrong, and corrects it later. Another mistake in that time is left out.
+    /// An operator makes a mistake, and corrects it later. Any other `mistake` event during that time is ignored.
     struct Mistake("event: mistake") {
         /// The time of the event, and how often it repeats.
         when: When = flat;
@@ -511,7 +515,7 @@ settings! {
         /// and launches none. `down_elsewhere`: a shutdown runs on the store, while the kubeconfig leads Ostler and its
         /// provider to a second site.
         kind: MistakeKind = required;
-        /// For how long.
+        /// Time until the mistake is corrected.
         lasts: Millis = "2min";
     }
 
@@ -519,9 +523,9 @@ settings! {
     struct Clock("event: clock") {
         /// The time of the event, and how often it repeats.
         when: When = flat;
-        /// Set it forward by this.
+        /// Move the clock forward by this much.
         forward: Millis [0..=DAY] = "0s";
-        /// Set it back by this.
+        /// Move the clock back by this much.
         back: Millis [0..=DAY] = "0s";
     }
 }

@@ -4,15 +4,15 @@ use super::events::When;
 use crate::reader::settings::settings;
 
 settings! {
-    /// A provider is asked for its prices. They apply to pools with `requirements`.
+    /// A provider reports new prices. They apply to pools with `requirements`.
     struct PriceChange("event: prices") {
         /// The time of the event, and how often it repeats.
         when: When = flat;
-        /// Whose prices change.
+        /// The provider whose prices change.
         provider: Option<String> = ("all");
-        /// Its answer, written like a `prices_file`.
+        /// The new prices, written like a `prices_file`.
         table: Option<String> = ("the last one");
-        /// Each spot price of the answer is up to so many percent higher or lower, at random.
+        /// Raise or lower each spot price in the table at random, by up to this percentage.
         wander: u32 [0..=90] = 0;
     }
 }
