@@ -1,15 +1,14 @@
 //! Overrides settings of a scenario from the command line, so that the results of different settings can be compared.
 
+use super::events::ScenarioFile;
 use crate::configuration::Overrides;
 use crate::reader::diagnostic::{Code, Diagnostics, Location, suggest};
 use crate::reader::file::SourceFile;
+use crate::reader::settings::Section;
 use crate::reader::yaml::{self, Dialect, Entry, Node, Value};
 use serde_json::Value as Json;
 use std::path::Path;
 use std::rc::Rc;
-
-/// The first keys that make a path absolute. Any other path is relative to the workloads.
-const TOP_LEVEL_KEYS: [&str; 7] = ["seed", "end", "workloads", "providers", "speed", "timeline", "expect"];
 
 /// An override of one setting of a scenario.
 #[derive(Debug, Clone, PartialEq)]
@@ -42,7 +41,7 @@ impl Change {
 pub(super) fn apply(root: &Rc<Node>, change: &Change, file: &SourceFile<'_>) -> Rc<Node> {
     let path: Vec<&str> = change.path.split('.').collect();
     let value = Node::from_json(&change.value, Location::default());
-    if TOP_LEVEL_KEYS.contains(&path[0]) {
+    if is_top_level_key(path[0]) {
         return set_path(Some(root), &path, &value);
     }
 
@@ -71,6 +70,12 @@ pub(super) fn apply(root: &Rc<Node>, change: &Change, file: &SourceFile<'_>) -> 
         changed = set_path(Some(&changed), &absolute_path, &value);
     }
     changed
+}
+
+/// Whether `key` is a setting of the scenario itself, such as `seed`. A path that begins with one is absolute, and any
+/// other path is relative to the workloads.
+fn is_top_level_key(key: &str) -> bool {
+    Section::new::<ScenarioFile>().settings.iter().any(|setting| setting.spec.name == key)
 }
 
 fn has_kind(workload: &Entry, kind: &str) -> bool {

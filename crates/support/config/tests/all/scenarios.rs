@@ -1,7 +1,9 @@
 //! Scenario files: contradictions, changes from the command line, and workloads that are written as text again.
 
 use expect_test::{Expect, expect};
-use ostler_config::scenario::{Change, Scenario, load_changed_scenario, load_scenario, write_workload};
+use ostler_config::scenario::{
+    Change, Scenario, Scoring, load_changed_scenario, load_scenario, write_workload,
+};
 use ostler_model::Offering;
 use std::path::Path;
 
@@ -21,6 +23,15 @@ const SMALL: &str = "
 providers: {cloud: {}}
 workloads: {train: {kind: ray, pools: {b: {provider: cloud, resources: {CPU: 1}, max: 1}, a: {provider: cloud, resources: {CPU: 1}, max: 2}}}}
 ";
+
+#[test]
+fn scoring_and_machines_can_be_changed() {
+    let changes = [("scoring", "MostAllocated"), ("machines.a", "2")]
+        .map(|(path, value)| Change::new(path, value, None).expect("a value"));
+    let scenario = load_changed_scenario(SMALL, Path::new("s.yaml"), &changes).expect("a valid scenario");
+    assert_eq!(scenario.scoring, Scoring::MostAllocated);
+    assert_eq!(scenario.machines, [("a".into(), 2)].into());
+}
 
 #[test]
 fn contradictions() {
