@@ -23,7 +23,7 @@ pub(crate) const PARTS: usize = 4;
 const COMMIT_LOG_BYTES_MAX: usize = 128 * 1024;
 /// The maximum number of journal entries to retain. It is lower than for SQLite, because etcd has little room.
 const JOURNAL_ENTRIES_MAX: u32 = 5_000;
-/// How often an operation is attempted if it conflicts with another writer. Two attempts are usually enough.
+/// How many times an operation is attempted if it conflicts with another writer. Two attempts are usually enough.
 const ATTEMPTS_MAX: u32 = 5;
 
 /// A store in ConfigMaps. Its methods block on requests to the API server.

@@ -11,7 +11,7 @@ use std::collections::{BTreeMap, VecDeque};
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct Contents {
     workloads: BTreeMap<WorkloadId, StoredWorkload>,
-    /// Oldest first.
+    /// The retained journal entries, oldest first.
     journal: VecDeque<JournalRecord>,
     /// The number of journal entries ever written, which is also the newest sequence number.
     written: u64,

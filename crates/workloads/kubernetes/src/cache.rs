@@ -135,7 +135,8 @@ impl Cache {
         self.lock().facts.nodes.parsed.values().cloned().collect()
     }
 
-    /// Calls `read` with the cached objects, or returns `None` until all kinds have synced. This blocks all watches.
+    /// Calls `read` with the cached objects, or returns `None` until all kinds have synced. The cache is locked while
+    /// `read` runs, which blocks all watches.
     pub(crate) fn read<T>(&self, read: impl FnOnce(&Facts) -> T) -> Option<T> {
         let state = self.lock();
         state.unsynced.is_empty().then(|| read(&state.facts))
@@ -334,6 +335,7 @@ impl Cache {
         self.lock().facts.scalables.get(reference).cloned()
     }
 
+    /// The nodes whose drains may evict pods, each with the cause of its removal.
     pub(crate) fn permits(&self) -> PermittedDrains {
         self.permits.lock().clone()
     }
@@ -346,6 +348,7 @@ impl Cache {
         }
     }
 
+    /// The Ray workers and single-replica pods that a drain wants to move without an eviction.
     pub(crate) fn move_requests(&self) -> BTreeSet<Key> {
         self.move_requests.lock().clone()
     }
@@ -363,6 +366,8 @@ impl Cache {
 #[derive(Debug, Clone)]
 pub(crate) struct CacheSnapshot {
     pub(crate) facts: Arc<Facts>,
+    /// A counter that is incremented by every change of `facts`.
     pub(crate) version: i64,
+    /// The UID of the namespace `kube-system`, which identifies the cluster.
     pub(crate) session: String,
 }

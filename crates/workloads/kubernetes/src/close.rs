@@ -1,9 +1,10 @@
-//! The background task that closes and opens nodes. A closed node has `PreferNoSchedule` taints, so the scheduler
-//! places new pods elsewhere if it can. An open node has none of these taints.
+//! The background task that steers new pods away from nodes that should become empty. It "closes" such a node with
+//! `PreferNoSchedule` taints, called closing taints, and "opens" it again by removing them.
 //!
-//! Each plan lists the taints that each of Ostler's machines should have. Whenever the plan or the cluster changes, the
-//! task compares that list with the cached nodes, and patches the differing nodes one at a time. The list also covers
-//! machines that have not joined yet, so a new node can be closed as soon as it registers, before it is ready for pods.
+//! Each plan lists the taints that each of Ostler's machines should have ([`ScaleDownTaints`]). Whenever the plan or
+//! the cluster changes, the task compares that list with the cached nodes, and patches the differing nodes one at a
+//! time. The list also covers machines that have not joined yet, so a new node can be closed as soon as it registers,
+//! before it is ready for pods.
 
 use crate::cache::Cache;
 use crate::nodes::NodeWriter;
@@ -45,9 +46,9 @@ impl NodeCloser {
     }
 
     /// Stores the taints of a new plan, and wakes the task if they have changed.
-    pub(crate) fn set_desired(&self, closing: &[ScaleDownTaints]) {
-        if *self.desired.borrow() != closing {
-            self.desired.send_replace(closing.to_vec());
+    pub(crate) fn set_desired(&self, desired: &[ScaleDownTaints]) {
+        if *self.desired.borrow() != desired {
+            self.desired.send_replace(desired.to_vec());
             self.cache.wake_closer.notify_one();
         }
     }
@@ -76,7 +77,7 @@ impl NodeCloser {
     /// Patches each node whose taints differ from the plan, unless the node is backing off after a failed patch.
     async fn reconcile(&self, retries: &mut Retries<NodeId>) {
         let plan = self.desired.subscribe();
-        let mut updates = self.needed_updates(|closing| closing.taints);
+        let mut updates = self.needed_updates(|planned| planned.taints);
 
         let nodes_to_update: BTreeSet<&NodeId> = updates.iter().map(|update| &update.node).collect();
         retries.retain(|node| nodes_to_update.contains(node));
@@ -107,9 +108,9 @@ impl NodeCloser {
     ) -> Vec<TaintUpdate> {
         let desired = self.desired.borrow();
         let by_node: BTreeMap<&NodeId, &ScaleDownTaints> =
-            desired.iter().filter_map(|closing| Some((closing.node.as_ref()?, closing))).collect();
+            desired.iter().filter_map(|planned| Some((planned.node.as_ref()?, planned))).collect();
         let by_machine: BTreeMap<&CloudId, &ScaleDownTaints> =
-            desired.iter().map(|closing| (&closing.cloud, closing)).collect();
+            desired.iter().map(|planned| (&planned.cloud, planned)).collect();
 
         let mut updates = Vec::new();
         for facts in self.cache.nodes() {
@@ -118,10 +119,10 @@ impl NodeCloser {
                 continue;
             }
             // The plan knows a node that has just registered only by the id of its machine.
-            let closing = by_node.get(&facts.node.id).or_else(|| by_machine.get(facts.cloud.as_ref()?));
-            let Some(closing) = closing else { continue };
+            let planned = by_node.get(&facts.node.id).or_else(|| by_machine.get(facts.cloud.as_ref()?));
+            let Some(planned) = planned else { continue };
 
-            let taints = target_taints(closing);
+            let taints = target_taints(planned);
             if facts.closing_taints != taints {
                 updates.push(TaintUpdate { node: facts.node.id.clone(), taints });
             }

@@ -13,6 +13,7 @@ pub struct Config {
     pub connection: Connection,
     /// The namespace of Ostler's status ConfigMap and Lease.
     pub namespace: String,
+    /// The timeouts and eviction rules of node drains.
     pub drain: Settings,
     /// Whether pods are evicted only from the nodes passed to `permit_drains`, instead of from every draining node.
     pub needs_permits: bool,
@@ -22,7 +23,7 @@ pub struct Config {
     pub batch_max: Duration,
     /// Observations fail once the API server has not responded, or any cached kind has been stale, for this long.
     pub outage: Duration,
-    /// The node conditions that mark a node as broken, as `TYPE=STATUS_CONFIG_MAP`.
+    /// The node conditions that mark a node as broken, as `TYPE=STATUS`.
     pub conditions: BTreeSet<Arc<str>>,
     /// The value of `scale_down.unneeded`, which paces the writes of `pod-deletion-cost`. `None` disables these writes.
     pub deletion_costs: Option<Millis>,

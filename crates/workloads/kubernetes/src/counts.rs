@@ -10,8 +10,10 @@ use std::collections::HashSet;
 /// Bounds the buffer of evictions. The daemon empties it every second, so only a client that never does reaches this.
 const EVICTIONS_MAX: usize = 10_000;
 
+/// The pod statistics that the watch on pods and the evictor update.
 #[derive(Debug, Default)]
 pub(crate) struct Counts {
+    /// The running totals since the workload started.
     pub(crate) pods: PodCounts,
     /// The evictions since the daemon last collected them.
     pub(crate) evictions: Vec<Eviction>,

@@ -12,6 +12,7 @@ use std::time::{Duration, Instant};
 #[derive(Debug, Default)]
 pub(crate) struct Freshness(BTreeMap<&'static str, Lag>);
 
+/// How long a kind has been stale, and why.
 #[derive(Debug)]
 struct Lag {
     /// When the kind was last known to be current.

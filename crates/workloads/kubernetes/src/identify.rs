@@ -46,6 +46,7 @@ pub async fn cluster_id(
     let namespaces: Api<Namespace> = Api::all(config.connection.client().map_err(to_workload_error)?);
     let system = ListParams::default().fields("metadata.name=kube-system");
 
+    // Remember the last error that came from a server. A timeout or a network error counts as no response.
     let mut refusal = None;
     for attempt in 1..=attempts {
         let error = match tokio::time::timeout(deadline, namespaces.list(&system)).await {

@@ -25,7 +25,8 @@ use tokio::sync::{oneshot, watch};
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
 
-/// With the default duration, this is a renewal every two seconds, as for Kubernetes' own components.
+/// How many times the Lease is renewed within its duration. With the default duration, that is every two seconds, as
+/// for Kubernetes' own components.
 const RENEWALS_PER_DURATION: u32 = 5;
 /// The delay before a failed renewal is retried.
 const RENEW_RETRY_DELAY: Duration = Duration::from_millis(500);
@@ -67,9 +68,9 @@ fn since_boot() -> Duration {
 /// When a request to acquire or renew the Lease was sent, on both clocks.
 #[derive(Clone, Copy)]
 struct SentAt {
-    /// For timers.
+    /// The monotonic clock, which Tokio's timers use.
     instant: Instant,
-    /// For [`ValidUntil`].
+    /// The boot clock, which [`ValidUntil`] uses.
     since_boot: Duration,
 }
 
@@ -313,6 +314,7 @@ impl Lease {
         }
     }
 
+    /// Spawns the task that renews the Lease `object`, which a request sent at `sent_at` has just acquired.
     fn start_renewing(
         &self,
         thread: BackgroundRuntime,
@@ -354,7 +356,7 @@ fn holder_api_address(lease: &LeaseObject) -> Option<SocketAddr> {
     if name == holder { address.parse().ok() } else { None }
 }
 
-/// A conflict is no error here. It means that another process has written the Lease first.
+/// Converts a conflict to `Ok(None)`, because it only means that another process has written the Lease first.
 fn none_on_conflict(result: Result<LeaseObject, kube::Error>) -> Result<Option<LeaseObject>, kube::Error> {
     match result {
         Err(error) if status_code(&error) == Some(409) => Ok(None),
@@ -378,7 +380,8 @@ impl Renewer {
         self.renewed_at.instant + self.lease.duration * 2 / 3
     }
 
-    /// Counts from when the last renewal was sent, so that a slow response does not shorten the time for the next one.
+    /// When the next renewal is due. The interval counts from when the last one was sent, so that a slow response does
+    /// not shorten the time for the next one.
     fn next_renewal(&self) -> Instant {
         self.renewed_at.instant + self.lease.duration / RENEWALS_PER_DURATION
     }

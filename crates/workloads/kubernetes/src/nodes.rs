@@ -21,7 +21,7 @@ use ostler_workload::{DrainCause, DrainRequest};
 use serde_json::{Map, Value, json};
 use std::time::Duration;
 
-/// How often a patch is retried after a conflict with another writer.
+/// How many times a patch is retried after a conflict with another writer.
 const CONFLICT_RETRIES_MAX: u32 = 10;
 /// The maximum length of the annotation [`DRAIN_REASON`].
 const REASON_BYTES_MAX: usize = 200;
@@ -82,9 +82,8 @@ impl NodeWriter {
         let cause = request.cause.taint_value();
         let saving = if request.cause.motive() == DrainMotive::Saving { Some("true") } else { None };
         let renewal = match request.cause {
-            DrainCause::Renewal { drain_first: goes_first } => {
-                Some(if goes_first { DRAIN_FIRST } else { "true" })
-            }
+            DrainCause::Renewal { drain_first: true } => Some(DRAIN_FIRST),
+            DrainCause::Renewal { drain_first: false } => Some("true"),
             _ => None,
         };
         let reason = truncate(&request.message, REASON_BYTES_MAX);

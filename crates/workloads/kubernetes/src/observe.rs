@@ -26,8 +26,8 @@ struct ObserverState {
     /// The version of the cache from which `last` was built.
     cache_version: i64,
     built_at: Timestamp,
-    /// How often the state has changed only because a deadline passed. This is added to the cache's version, so that
-    /// different states have different versions.
+    /// How many times the state has changed only because a deadline passed. This is added to the cache's version, so
+    /// that different states have different versions.
     timed_changes: i64,
     /// Since when each idle node, and each empty draining node, has had no pods to run.
     idle_since: BTreeMap<NodeId, Timestamp>,

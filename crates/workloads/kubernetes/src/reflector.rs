@@ -82,6 +82,7 @@ struct Reflector<'a, T> {
 }
 
 impl<T: PartialEq + Send + Sync + 'static> Reflector<'_, T> {
+    /// Lists the kind, and then runs one watch after another. Lists again if a watch cannot resume. Returns on a 404.
     async fn run(mut self) {
         loop {
             self.cache.mark_stale(self.kind.name);
@@ -175,6 +176,7 @@ impl<T: PartialEq + Send + Sync + 'static> Reflector<'_, T> {
 
         // Any other watch is current once it has stayed open long enough to deliver the missed events.
         if let Ok(ended) = timeout(CATCH_UP_TIME, self.apply_all(&mut events, idle_timeout)).await {
+            // A watch that ends this early counts as failed, so that the next one starts only after a backoff.
             return ended.and(Err(client_error("the watch was closed at once")));
         }
 

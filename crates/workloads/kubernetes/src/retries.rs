@@ -36,17 +36,24 @@ impl<K: Ord> Retries<K> {
 
     /// Records the outcome of a write. A success clears the object's backoff, and a failure doubles it.
     pub(crate) fn record(&mut self, key: K, has_succeeded: bool) {
-        let previous_failures = self.0.remove(&key).map_or(0, |retry| retry.consecutive_failures);
-        if !has_succeeded {
-            let consecutive_failures = previous_failures.saturating_add(1);
-            self.0.insert(
-                key,
-                Retry {
-                    consecutive_failures,
-                    due_at: Instant::now() + BACKOFF.duration_after(consecutive_failures),
-                },
-            );
+        if has_succeeded {
+            self.reset(&key);
+        } else {
+            self.record_failure(key);
         }
+    }
+
+    /// Starts or doubles the object's backoff.
+    pub(crate) fn record_failure(&mut self, key: K) {
+        let previous_failures = self.0.get(&key).map_or(0, |retry| retry.consecutive_failures);
+        let consecutive_failures = previous_failures.saturating_add(1);
+        let due_at = Instant::now() + BACKOFF.duration_after(consecutive_failures);
+        self.0.insert(key, Retry { consecutive_failures, due_at });
+    }
+
+    /// Ends the object's backoff, if it has one.
+    pub(crate) fn reset(&mut self, key: &K) {
+        self.0.remove(key);
     }
 
     /// Forgets the objects that no longer need a write.

@@ -67,8 +67,8 @@ impl Workload for PolarsWorkload {
         Ok(())
     }
 
-    fn update_machines(&self, provider: &ProviderId, listed: Option<&[CloudInstance]>) {
-        self.prober.update_machines(provider, listed);
+    fn update_machines(&self, provider: &ProviderId, listing: Option<&[CloudInstance]>) {
+        self.prober.update_machines(provider, listing);
     }
 
     fn scale_requests(&self) -> Option<&ScaleRequests> {

@@ -35,17 +35,18 @@ impl Service {
         requests: &Arc<ScaleRequests>,
     ) -> Result<Vec<(SocketAddr, Self)>, PolarsError> {
         let tls = config.tls.clone().map(Tls::from_files).transpose().map_err(PolarsError::Tls)?;
-        let secured = tls.as_ref().map_or(SecurityLevel::Plain, |tls| tls.security());
+        let security = tls.as_ref().map_or(SecurityLevel::Plain, |tls| tls.security());
 
         let mut services = Vec::new();
         if let Some(rest) = &config.rest {
-            let access = access_rules(config, rest.listen, secured, rest.secret)?;
+            let access = access_rules(config, rest.listen, security, rest.secret)?;
             let router = rest::router(requests.clone(), config.max_body_bytes);
             let service = Self { path: Some(rest.path.clone()), router, access, tls: tls.clone() };
             services.push((rest.listen, service));
         }
         if let Some(address) = config.grpc {
-            let access = access_rules(config, address, secured, false)?;
+            let has_secret_path = false;
+            let access = access_rules(config, address, security, has_secret_path)?;
             let router = grpc::router(requests.clone(), config.max_body_bytes);
             services.push((address, Self { path: None, router, access, tls }));
         }
@@ -65,11 +66,11 @@ impl Service {
 fn access_rules(
     config: &Config,
     address: SocketAddr,
-    secured: SecurityLevel,
+    security: SecurityLevel,
     has_secret_path: bool,
 ) -> Result<Access, PolarsError> {
     let has_credentials =
-        config.token.is_some() || secured == SecurityLevel::Authenticated || has_secret_path;
+        config.token.is_some() || security == SecurityLevel::Authenticated || has_secret_path;
     let is_guarded = has_credentials || !config.networks.is_empty() || config.insecure;
     if !is_guarded && !address.ip().is_loopback() {
         return Err(PolarsError::Unprotected { address });
@@ -80,7 +81,7 @@ fn access_rules(
     Ok(Access {
         token: config.token.clone(),
         networks: config.networks.clone(),
-        min_security: secured,
+        min_security: security,
         host_names,
     })
 }
@@ -92,21 +93,21 @@ pub(crate) async fn dispatch(listener: Weak<Listener>, mut request: Request<Body
         |problem: Problem| if is_grpc { grpc::error_response(problem) } else { problem.into_response() };
 
     let found = listener.upgrade().and_then(|listener| listener.find(is_grpc, request.uri().path()));
-    let Some((length, service)) = found else { return respond(problem::not_found()) };
+    let Some((base_path_len, service)) = found else { return respond(problem::not_found()) };
     if let Err(refusal) = service.access.check(&request) {
         return disconnect(respond(problem::access_denied(refusal)));
     }
 
-    if length > 0 {
-        strip_base_path(&mut request, length);
+    if base_path_len > 0 {
+        strip_base_path(&mut request, base_path_len);
     }
     service.router.clone().oneshot(request).await.into_response()
 }
 
-/// Moves the first `length` bytes of the request's path into a [`BasePath`] extension, so that the routes match.
-fn strip_base_path(request: &mut Request<Body>, length: usize) {
+/// Moves the first `base_path_len` bytes of the request's path into a [`BasePath`] extension, so that the routes match.
+fn strip_base_path(request: &mut Request<Body>, base_path_len: usize) {
     let target = request.uri().path_and_query().map_or("", |target| target.as_str());
-    let (base, remainder) = target.split_at(length);
+    let (base, remainder) = target.split_at(base_path_len);
     let base = BasePath(base.to_owned());
     let slash = if remainder.starts_with('/') { "" } else { "/" };
     if let Ok(uri) = format!("{slash}{remainder}").parse() {

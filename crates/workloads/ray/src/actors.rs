@@ -120,7 +120,7 @@ fn display_name(ActorTableData { name, class_name, .. }: &ActorTableData) -> Str
     full_name.chars().filter(|character| !character.is_control()).take(NAME_LENGTH_MAX).collect()
 }
 
-/// Describes a node's actors for its activity text, such as `ActorCache: A, B, C and 2 more.`
+/// Describes a node's actors for its activity text, such as `Actors: A, B, C and 2 more.`
 fn describe_actors(names: &[String]) -> String {
     match names.split_at(names.len().min(NAMED_MAX)) {
         (named, []) => format!("Actors: {}.", named.join(", ")),

@@ -47,6 +47,7 @@ impl LogLayout {
         }
     }
 
+    /// Wraps log lines in a pub/sub message for Ray's log channel, whose number and field depend on the version.
     fn message(self, batch: LogBatch) -> PubMessage {
         let channel_type = if self == Self::V2_57 { 7 } else { 8 };
         let empty = PubMessage { channel_type, ..PubMessage::default() };

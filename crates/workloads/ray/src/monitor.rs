@@ -21,7 +21,7 @@ pub(crate) struct MonitorDetector {
     /// The Ray session for which `/proc` had no monitor. One search is enough, since a monitor starts before the head
     /// node does.
     searched_session: Option<String>,
-    /// The Ray session whose head runs on this host. If that has no monitor process, a status in the GCS is left over.
+    /// The Ray session whose head runs on this host. Without a monitor process here, any status in the GCS is outdated.
     local_session: Option<String>,
     last_status: Option<StatusTime>,
 }
@@ -72,6 +72,7 @@ impl MonitorDetector {
         let reported = status["time"].to_string();
         let written_at = match self.last_status.take() {
             Some(last) if last.reported == reported => last.written_at,
+            // A status that differs from the last one was written since the previous poll.
             Some(_) => Some(now),
             // The first status is dated by the head's clock. If that is skewed, the next status corrects the estimate.
             None => {

@@ -184,8 +184,8 @@ fn monitor_from_metrics(metrics: &str, host: &str, state: &WorkloadState) -> Opt
         return None;
     }
 
-    // A monitor without a cluster file cannot launch nodes. It shows by node types that are generated, or by Ray's
-    // default head type being the only type or not the real head's.
+    // A monitor without a cluster file cannot launch nodes. Such a monitor reports generated node types, or reports
+    // Ray's default head type, either as the only type or although the real head has another one.
     let head_type = state.nodes.iter().find(|node| node.head).and_then(|node| node.offering.as_ref());
     let has_default_config = node_types.contains(DEFAULT_HEAD_TYPE)
         && (node_types.len() == 1 || head_type.is_some_and(|name| name.as_str() != DEFAULT_HEAD_TYPE));

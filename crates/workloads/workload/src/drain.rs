@@ -38,7 +38,7 @@ pub enum DrainCause {
         /// How long the node has been idle.
         unused: Millis,
     },
-    /// An operator has requested the drain, or the node is broken.
+    /// The drain is mandatory, for example because an operator has requested it or the node is broken.
     Preemption,
     /// The node is removed to save money. The last ready replica of an app is evicted only once another is ready, and
     /// the drain's timeout restarts whenever a pod has been moved.

@@ -43,7 +43,7 @@ pub struct StatusUpdate {
 }
 
 /// The taints that steer new pods away from a Kubernetes node so that it can become empty. The manual calls a node
-/// with these taints "closed". They may be decided before the node has joined.
+/// with these taints "closed", so they are also called closing taints. They may be decided before the node has joined.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ScaleDownTaints {
     /// The provider's id of the machine.

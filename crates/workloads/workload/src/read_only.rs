@@ -45,8 +45,8 @@ impl Workload for ReadOnlyWorkload {
         self.inner.observe().await
     }
 
-    fn update_machines(&self, provider: &ProviderId, listed: Option<&[CloudInstance]>) {
-        self.inner.update_machines(provider, listed);
+    fn update_machines(&self, provider: &ProviderId, listing: Option<&[CloudInstance]>) {
+        self.inner.update_machines(provider, listing);
     }
 
     fn join_variables(&self) -> BTreeMap<String, String> {

@@ -207,18 +207,18 @@ impl<K, V> Delta<K, V> {
 }
 
 impl<K: Ord + Clone, V> Delta<K, V> {
-    /// Replaces the contents of `known` with `entries`, and returns the difference.
-    fn update(known: &mut BTreeMap<K, V>, entries: impl IntoIterator<Item = (K, V)>) -> Self
+    /// Replaces the contents of `map` with `entries`, and returns the difference.
+    fn update(map: &mut BTreeMap<K, V>, entries: impl IntoIterator<Item = (K, V)>) -> Self
     where
         V: PartialEq + Clone,
     {
-        let mut before = std::mem::take(known);
+        let mut before = std::mem::take(map);
         let mut set = Vec::new();
         for (key, value) in entries {
             if before.remove(&key).as_ref() != Some(&value) {
                 set.push((key.clone(), value.clone()));
             }
-            known.insert(key, value);
+            map.insert(key, value);
         }
         Self { set, gone: before.into_keys().collect() }
     }
@@ -234,13 +234,13 @@ impl<K: Ord + Clone, V> Delta<K, V> {
         self.set.extend(next.set);
     }
 
-    /// The keys to remove from `known` when applying this delta. `is_whole` is [`Frame::is_whole`]: a full frame
+    /// The keys to remove from `map` when applying this delta. `is_whole` is [`Frame::is_whole`]: a full frame
     /// removes every key that it does not list.
-    pub fn removed_keys<T>(&self, known: &BTreeMap<K, T>, is_whole: bool) -> Vec<K> {
+    pub fn removed_keys<T>(&self, map: &BTreeMap<K, T>, is_whole: bool) -> Vec<K> {
         if !is_whole {
             return self.gone.clone();
         }
         let present: BTreeSet<&K> = self.set.iter().map(|(key, _)| key).collect();
-        known.keys().filter(|key| !present.contains(key)).cloned().collect()
+        map.keys().filter(|key| !present.contains(key)).cloned().collect()
     }
 }

@@ -161,7 +161,7 @@ impl DeviceInventory {
         }
     }
 
-    /// An error completes the sentence "its device claim NAME …".
+    /// Adds the requests and affinity rules for one claim. An error completes the sentence "its device claim NAME …".
     fn add_claim(&self, entry: &DeviceClaim, spec: &mut PodSpec) -> Result<(), String> {
         // Use the template until the pod's ResourceClaim has been created from it.
         let name = entry.claim.as_deref().unwrap_or_default();

@@ -75,12 +75,13 @@ struct PodSource {
     spec_id: SpecId,
 }
 
+/// A DaemonSet, and the spec of its pods.
 struct DaemonSetEntry {
     name: Arc<str>,
     spec_id: SpecId,
 }
 
-/// A CapacityBuffer, which requests free room for `count` pods.
+/// A CapacityBuffer, which requests spare capacity for `count` pods.
 struct HeadroomEntry {
     name: Arc<str>,
     spec_id: SpecId,
@@ -386,6 +387,7 @@ impl StateBuilder {
             kube_nodes.push(self.specs.devices.add_to_node(kube_node));
         }
 
+        // A terminating pod counts as stuck only after its deadline, so rebuild the state a millisecond later.
         for deadline in deadlines {
             self.schedule_change(deadline + Millis(1));
         }

@@ -9,8 +9,9 @@ use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+/// The maximum number of replicas of one object.
 const REPLICAS_MAX: u64 = 100_000;
-/// The lower limit for a StatefulSet with `volumeClaimTemplates`, because each of its replicas has its own spec.
+/// The maximum for a StatefulSet with `volumeClaimTemplates`. It is smaller, because each replica has its own spec.
 const REPLICAS_WITH_CLAIMS_MAX: u64 = 1_000;
 const IS_DEFAULT_CLASS: &str = "storageclass.kubernetes.io/is-default-class";
 
@@ -187,7 +188,7 @@ impl Manifests {
         Ok(())
     }
 
-    /// Returns `None` if the object creates no pods, or is a DaemonSet.
+    /// Converts a pod controller or a bare pod. Returns `None` if the object creates no pods, or is a DaemonSet.
     fn workload(
         &self,
         facts: &Facts,
@@ -270,6 +271,7 @@ pub fn pod_manifest(object: &Value, ordinal: usize) -> Result<Value, String> {
     let mut spec = template["spec"].as_object().ok_or("it has no spec for its pods")?.clone();
     let name = format!("{}-{ordinal}", name_of(object));
 
+    // A StatefulSet's pod gets a volume for each claim template. The claim is named `TEMPLATE-POD`.
     let volumes = spec.get("volumes").and_then(Value::as_array).into_iter().flatten().cloned();
     let claims = claim_templates(object).iter().map(name_of);
     let claims = claims.map(

@@ -48,7 +48,8 @@ pub struct PodFacts {
     pub deletion_timestamp: Option<Timestamp>,
     /// Whether the condition `Ready` is true.
     pub is_ready: bool,
-    /// If no container has started yet: the kubelet's reason, such as `ImagePullBackOff`, and the pod's start time.
+    /// The kubelet's reason for waiting, such as `ImagePullBackOff`, and the pod's start time. Set only while the pod
+    /// is in the phase `Pending` and none of its containers is running.
     pub unstarted: Option<Box<(Arc<str>, Timestamp)>>,
     /// Why the pod triggers no scale-up while it is pending, for example because it has scheduling gates.
     pub hold_reason: Option<Arc<str>>,
@@ -112,6 +113,7 @@ pub fn parse_pod(object: Value, release: Release) -> Result<Option<PodFacts>, St
             .map(|delay| created_at + delay);
     }
 
+    let is_template = false;
     Ok(Some(PodFacts {
         uid: metadata.uid.as_deref().unwrap_or_default().into(),
         claims: volume_claims(&spec, &name),
@@ -130,7 +132,7 @@ pub fn parse_pod(object: Value, release: Release) -> Result<Option<PodFacts>, St
         deletion_timestamp: to_timestamp(metadata.deletion_timestamp.as_ref()),
         scale_up_delay_end: delay_end,
         nominated,
-        spec: Arc::new(pod_spec(&metadata, spec, resize_status, false, release)?),
+        spec: Arc::new(pod_spec(&metadata, spec, resize_status, is_template, release)?),
         name,
         node,
         created_at,

@@ -24,7 +24,8 @@ pub(super) fn effective_requests(
     release: Release,
 ) -> Result<Resources, String> {
     let mut total = match status {
-        None => aggregate(spec, |container| desired_requests(container, is_template))?,
+        None if is_template => aggregate(spec, template_requests)?,
+        None => aggregate(spec, desired_requests)?,
         Some(status) if release.sums_before_max() => max_of_sums(spec, status)?,
         Some(status) => aggregate(spec, |container| container_max(spec, container, status))?,
     };
@@ -54,11 +55,7 @@ fn max_of_sums(spec: &PodSpec, status: &PodStatus) -> Result<Amounts, String> {
         ),
     };
 
-    let mut max = if is_infeasible {
-        Amounts::new()
-    } else {
-        aggregate(spec, |container| desired_requests(container, false))?
-    };
+    let mut max = if is_infeasible { Amounts::new() } else { aggregate(spec, desired_requests)? };
     raise_to(&mut max, &allocated);
     raise_to(&mut max, &actual);
     Ok(max)
@@ -66,7 +63,7 @@ fn max_of_sums(spec: &PodSpec, status: &PodStatus) -> Result<Amounts, String> {
 
 /// The maximum of one container's desired, allocated and actual requests, as releases before 1.37 count it.
 fn container_max(spec: &PodSpec, container: &Container, status: &PodStatus) -> Result<Amounts, String> {
-    let desired = desired_requests(container, false)?;
+    let desired = desired_requests(container)?;
 
     // The status counts only once it has the actual resources, and never for an ordinary init container.
     let is_ordinary_init = !is_sidecar(container)
@@ -119,14 +116,18 @@ pub(super) fn is_sidecar(container: &Container) -> bool {
     container.restart_policy.as_deref() == Some("Always")
 }
 
-/// The requests in the container's spec. In a template, a missing request defaults to the limit.
-fn desired_requests(container: &Container, is_template: bool) -> Result<Amounts, String> {
+/// The requests in the container's spec.
+fn desired_requests(container: &Container) -> Result<Amounts, String> {
+    let Some(resources) = &container.resources else { return Ok(Amounts::new()) };
+    parse_amounts(resources.requests.as_ref())
+}
+
+/// The requests of a container in a pod template, where a missing request defaults to the limit.
+fn template_requests(container: &Container) -> Result<Amounts, String> {
     let Some(resources) = &container.resources else { return Ok(Amounts::new()) };
     let mut requests = parse_amounts(resources.requests.as_ref())?;
-    if is_template {
-        for (name, limit) in parse_amounts(resources.limits.as_ref())? {
-            requests.entry(name).or_insert(limit);
-        }
+    for (name, limit) in parse_amounts(resources.limits.as_ref())? {
+        requests.entry(name).or_insert(limit);
     }
     Ok(requests)
 }
@@ -145,7 +146,7 @@ fn allocated_requests(
     match find_status(container, status).and_then(|status| status.allocated_resources.as_ref()) {
         Some(allocated) => parse_amounts(Some(allocated)),
         None if is_infeasible => Ok(Amounts::new()),
-        None => desired_requests(container, false),
+        None => desired_requests(container),
     }
 }
 

@@ -152,6 +152,7 @@ impl SpecTable {
         true
     }
 
+    /// The id of a pod's spec, including the constraints of its claims.
     pub(super) fn id_for_pod(&mut self, pod: &Arc<PodFacts>) -> SpecId {
         if pod.claims.is_empty() && pod.devices.is_empty() {
             return self.id_for_spec(&pod.spec);

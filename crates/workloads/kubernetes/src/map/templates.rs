@@ -81,7 +81,9 @@ fn convert_template(
     let spec = template.spec.ok_or("its template has no spec")?;
     let claims = volume_claims(&spec, owner.name.as_deref().unwrap_or_default());
     let devices = device_claims(&spec, None);
-    Ok(TemplateFacts { spec: Arc::new(pod_spec(&meta, spec, None, true, release)?), claims, devices })
+    let is_template = true;
+    let spec = pod_spec(&meta, spec, None, is_template, release)?;
+    Ok(TemplateFacts { spec: Arc::new(spec), claims, devices })
 }
 
 /// The pod template and replica count of a workload that a CapacityBuffer refers to.

@@ -332,7 +332,10 @@ impl VolumeResolver<'_> {
         let Some(facts) = self.claims.get(namespace, &claim.name) else {
             let Some(Some(class_name)) = &claim.ephemeral_class else { return missing("does not exist") };
             return match self.classes.get("", class_name) {
-                Some(class) if class.waits_for_consumer => unbound(name, class, class.nodes.clone(), false),
+                Some(class) if class.waits_for_consumer => {
+                    let exclusive = false;
+                    unbound(name, class, class.nodes.clone(), exclusive)
+                }
                 Some(_) => missing("does not exist yet"),
                 None => missing(&format!("needs StorageClass {class_name}, which does not exist")),
             };

@@ -89,9 +89,9 @@ pub(crate) struct SurgeController {
     /// `None` in shadow mode, in which Deployments are only read.
     events: Option<EventRecorder>,
     warnings: Warnings,
-    /// By pod UID.
+    /// The last result for each candidate, by pod UID.
     last_checks: BTreeMap<Arc<str>, LastCheck>,
-    /// By namespace.
+    /// Whether Ostler may patch Deployments, by namespace.
     permission_checks: BTreeMap<Arc<str>, PermissionCheck>,
     /// The backoff after failed requests, by pod UID.
     retries: Retries<Arc<str>>,
@@ -148,7 +148,7 @@ impl SurgeController {
 
         for (_, candidate) in due.into_iter().take(READS_PER_PASS_MAX) {
             match tokio::time::timeout(RECONCILE_TIMEOUT, self.reconcile(candidate)).await {
-                Ok(Ok(())) => self.retries.record(candidate.pod.uid.clone(), true),
+                Ok(Ok(())) => self.retries.reset(&candidate.pod.uid),
                 Ok(Err(error)) => self.record_failure(candidate, &error),
                 Err(_) => {
                     tracing::debug!(deployment = candidate.surge.deployment, "the API server did not answer")
@@ -233,8 +233,11 @@ impl SurgeController {
         let uid = &candidate.pod.uid;
 
         // A conflict needs no backoff. It only means that the Deployment must be read again, which the next pass does.
-        let is_conflict = status_code(error) == Some(409);
-        self.retries.record(uid.clone(), is_conflict);
+        if status_code(error) == Some(409) {
+            self.retries.reset(uid);
+        } else {
+            self.retries.record_failure(uid.clone());
+        }
 
         // A transient error says nothing about the Deployment, and a surge that has begun is never abandoned.
         let is_transient = matches!(status_code(error), None | Some(409 | 429 | 500..));

@@ -1,4 +1,4 @@
-//! The REST API of the scaling service: `GET /scale_config`, `POST /scale_to` and `GET /openapi.json_response`.
+//! The REST API of the scaling service: `GET /scale_config`, `POST /scale_to` and `GET /openapi.json`.
 
 mod openapi;
 mod scale_to;

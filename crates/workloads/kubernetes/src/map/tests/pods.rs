@@ -217,8 +217,8 @@ fn counted(yaml: &str, minor: &str) -> String {
     facts.spec.requests.to_string()
 }
 
-/// The most for each container before 1.37, and the most of the sums from then on; a pod as a whole is resized from 1.36
-/// on. The sums are those of `k8s.io/component-helpers/resource` of each release.
+/// Releases before 1.37 take the maximum for each container, and later ones the maximum of the sums. Pod-level
+/// resources can be resized from 1.36 on. The sums are those of `k8s.io/component-helpers/resource` of each release.
 #[test]
 fn resizing_counts_differently_from_release_to_release() {
     let two_containers = r#"
