@@ -155,9 +155,12 @@ pub(crate) fn encode_hex(bytes: &[u8]) -> String {
 
 /// Decodes hex. Returns `None` if the text is not valid hex.
 pub(crate) fn decode_hex(text: &str) -> Option<Vec<u8>> {
-    let digits = text.as_bytes().chunks(2);
-    let byte = |pair: &[u8]| u8::from_str_radix(std::str::from_utf8(pair).ok()?, 16).ok();
-    if text.len().is_multiple_of(2) { digits.map(byte).collect() } else { None }
+    // `from_str_radix` alone would also accept a sign, as in `+1`.
+    if !text.len().is_multiple_of(2) || !text.bytes().all(|byte| byte.is_ascii_hexdigit()) {
+        return None;
+    }
+    let decode_pair = |pair: &[u8]| u8::from_str_radix(std::str::from_utf8(pair).ok()?, 16).ok();
+    text.as_bytes().chunks(2).map(decode_pair).collect()
 }
 
 // ---- demand ----
@@ -290,4 +293,17 @@ fn convert_bundles(requests: &[ray::ResourceRequest]) -> Result<Vec<Bundle>, Str
         tasks.push(Task { shape: convert_shape(request)?, count: 1 });
     }
     Ok(merge_equal_shapes(tasks).into_iter().map(|Task { shape, count }| Bundle { shape, count }).collect())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::decode_hex;
+
+    #[test]
+    fn decode_hex_accepts_only_pairs_of_hex_digits() {
+        assert_eq!(decode_hex("01aB"), Some(vec![0x01, 0xab]));
+        for text in ["+1", "01+f", "abc", "xy"] {
+            assert_eq!(decode_hex(text), None, "{text}");
+        }
+    }
 }
