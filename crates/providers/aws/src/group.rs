@@ -37,6 +37,7 @@ pub(crate) struct Groups {
     ec2: Arc<Api>,
     scaling: AutoScaling,
     eks: Api,
+    /// The name of this installation of Ostler, which its instances carry in a tag.
     site: String,
     /// The state of each group, by the group's name.
     states: Mutex<BTreeMap<String, Arc<GroupState>>>,
@@ -231,13 +232,15 @@ impl Groups {
 
     /// Adds what only Auto Scaling knows to a listing of EC2 `instances`: open launches, minimum sizes, warnings and
     /// lifecycle states. Also reconciles groups that need it, which gives up desired capacity that no launch needs.
+    ///
+    /// `group_offerings` has the workload and offering of each configured group, by the group's name.
     pub(crate) async fn reconcile_listing(
         &self,
-        pools: &BTreeMap<String, (WorkloadId, OfferingId)>,
+        group_offerings: &BTreeMap<String, (WorkloadId, OfferingId)>,
         instances: &[Instance],
         listing: &mut Listing,
     ) -> Result<(), ProviderError> {
-        let names: Vec<&str> = pools.keys().map(String::as_str).collect();
+        let names: Vec<&str> = group_offerings.keys().map(String::as_str).collect();
         let mut roles = BTreeMap::new();
         for group in self.describe(&names, UPDATE_STATUS_TTL).await? {
             let state = self.state(&group.name);
@@ -250,7 +253,7 @@ impl Groups {
                 }
             }
 
-            if let Some((workload, offering)) = pools.get(&group.name) {
+            if let Some((workload, offering)) = group_offerings.get(&group.name) {
                 listing.open_launches.extend(state.ledger.lock().open_launches(workload, offering));
                 if state.unfilled_capacity(&group) > 0 && group.update == UpdateStatus::None {
                     listing.open_launches.push(OpenLaunch {
@@ -277,6 +280,7 @@ impl Groups {
             }
         }
 
+        // Auto Scaling knows before EC2 that an instance is terminating, for example during a lifecycle hook.
         for machine in &mut listing.instances {
             match roles.get(&machine.id) {
                 Some((MemberRole::Counted, blocker)) => {

@@ -94,12 +94,12 @@ pub(crate) async fn hourly_price(
     running: &[Identity],
 ) -> Result<Price, ProviderError> {
     let is_spot = template.capacity_types.first() == Some(&ostler_config::CapacityType::Spot);
-    let first = template.instance_types.first().map(|name| Identity {
+    let preferred = template.instance_types.first().map(|name| Identity {
         instance_type: name.clone(),
         capacity: if is_spot { CapacityType::Spot } else { CapacityType::OnDemand },
         zone: String::new(),
     });
-    let machines = if running.is_empty() { first.as_slice() } else { running };
+    let machines = if running.is_empty() { preferred.as_slice() } else { running };
 
     // Spot prices change, so fetch the current ones.
     let mut catalogue = catalogue(config)?;

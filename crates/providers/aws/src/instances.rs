@@ -219,6 +219,7 @@ impl Instance {
 
 /// The facts that decide whether an instance is managed by this installation of Ostler.
 pub(crate) struct OwnershipContext<'a> {
+    /// The name of the installation, which its instances carry in the tag [`tags::SITE`].
     pub(crate) site: &'a str,
     /// The workload and offering of each configured Auto Scaling group, by the group's name.
     pub(crate) groups: &'a BTreeMap<String, (WorkloadId, OfferingId)>,

@@ -148,7 +148,8 @@ pub(crate) fn request(launches: &[&Launch], option: &LaunchOption, interfaces: &
     let Some(first) = launches.first() else { return Parameters::new() };
     let mut parameters = first.parameters.clone();
 
-    // Accept fewer instances than requested. The caller tries the next option for the rest.
+    // Accept fewer instances than requested, even if the user has set `MinCount`. The caller tries the next option for
+    // the rest.
     parameters.insert("MinCount".to_owned(), "1".to_owned());
     parameters.insert("MaxCount".to_owned(), launches.len().to_string());
 
@@ -222,6 +223,7 @@ pub(crate) fn merge_templates(defaults: &AwsLaunch, spec: &LaunchSpec) -> Result
             text => invalid(text),
         })?;
 
+    // The pool's settings win. Parameters and environment variables are merged by name, while lists are replaced.
     let parameters = defaults.parameters().chain(overrides.parameters());
     let parameters: Map<_, _> = parameters.map(|(name, value)| (name.clone(), value.clone())).collect();
     let reserved = RESERVED_PARAMETERS.iter().find(|(name, _)| parameters.contains_key(*name));

@@ -2,6 +2,9 @@
 //!
 //! A pool either names an Auto Scaling group, which [`Groups`] scales, or gets standalone instances from
 //! `RunInstances`. Concurrent launches and terminations of standalone instances are batched.
+//!
+//! A *site* is one installation of Ostler. It manages the instances that carry its site tag, and the untagged members
+//! of its Auto Scaling groups.
 
 use crate::api::{AUTO_SCALING, Api, EC2, Location, THROTTLE_RETRY_WINDOW, TIMEOUT};
 use crate::batch::Batch;
@@ -45,7 +48,7 @@ pub struct AwsProvider {
     ec2: Arc<Api>,
     groups: Groups,
     /// The workload and offering of each configured Auto Scaling group, by the group's name.
-    group_pools: Mutex<BTreeMap<String, (WorkloadId, OfferingId)>>,
+    group_offerings: Mutex<BTreeMap<String, (WorkloadId, OfferingId)>>,
     /// Pending launches, by [`Launch::batch_key`].
     launch_batches: Mutex<BTreeMap<String, Arc<LaunchBatch>>>,
     /// Pending terminations. Each request is an EC2 instance id.
@@ -93,7 +96,7 @@ impl AwsProvider {
             groups: Groups::new(ec2.clone(), api(AUTO_SCALING)?, api(crate::api::EKS)?, &config.site),
             ec2,
             config,
-            group_pools: Mutex::default(),
+            group_offerings: Mutex::default(),
             launch_batches: Mutex::default(),
             terminations: Batch::default(),
             price_errors: Mutex::default(),
@@ -162,7 +165,7 @@ impl AwsProvider {
         let result_for = |launch: &Launch| match (launched.get(&launch.token), &outcome) {
             (Some(id), _) => Ok(id.clone()),
             (None, Err(error)) => Err(error.clone()),
-            (None, Ok(())) => Err(no_instance()),
+            (None, Ok(())) => Err(no_instance_error()),
         };
         launches.iter().map(result_for).collect()
     }
@@ -252,13 +255,13 @@ impl Provider for AwsProvider {
             self.groups.allow_unprotected(group, pool.template["allow_unprotected"] == true);
             groups.insert(group.to_owned(), (pool.workload.clone(), pool.offering.clone()));
         }
-        *self.group_pools.lock() = groups;
+        *self.group_offerings.lock() = groups;
         self.price_errors.lock().clear();
         Ok(())
     }
 
     async fn list(&self) -> Result<Listing, ProviderError> {
-        let groups = self.group_pools.lock().clone();
+        let groups = self.group_offerings.lock().clone();
         let instances = self.list_instances(&groups.keys().map(String::as_str).collect::<Vec<_>>()).await?;
         let (notices, warnings) = self.events.update(&instances).await;
 
@@ -280,7 +283,7 @@ impl Provider for AwsProvider {
 
     async fn list_read_only(&self, pools: &[ServedPool]) -> Option<Vec<CloudInstance>> {
         self.configure(pools).ok()?;
-        let groups = self.group_pools.lock().clone();
+        let groups = self.group_offerings.lock().clone();
         let instances =
             self.list_instances(&groups.keys().map(String::as_str).collect::<Vec<_>>()).await.ok()?;
         let adopted = self.groups.adopted();
@@ -312,7 +315,7 @@ impl Provider for AwsProvider {
                     batches.entry(launch.batch_key()).or_default().clone()
                 };
                 let result = batch.submit(launch, max_size, |launches| self.launch_batch(launches)).await;
-                result.unwrap_or_else(|| Err(interrupted()))?
+                result.unwrap_or_else(|| Err(interrupted_error()))?
             }
         };
 
@@ -325,9 +328,9 @@ impl Provider for AwsProvider {
     }
 
     async fn cancel(&self, launch: &OpenLaunch) -> Result<(), ProviderError> {
-        let groups = self.group_pools.lock().clone();
-        for (group, (workload, pool)) in groups {
-            if workload == launch.workload && pool == launch.offering {
+        let groups = self.group_offerings.lock().clone();
+        for (group, (workload, offering)) in groups {
+            if workload == launch.workload && offering == launch.offering {
                 return self.groups.cancel(&group, &launch.token, WAIT_TIMEOUT).await;
             }
         }
@@ -351,7 +354,7 @@ impl Provider for AwsProvider {
 
             // An instance without a launch token belongs to Ostler if it is in a configured group.
             let is_adopted = found.token().is_none()
-                && found.group().is_some_and(|group| self.group_pools.lock().contains_key(group));
+                && found.group().is_some_and(|group| self.group_offerings.lock().contains_key(group));
             if !found.belongs_to_site(&self.config.site) && !is_adopted {
                 return Ok(());
             }
@@ -366,7 +369,7 @@ impl Provider for AwsProvider {
             .terminations
             .submit(instance.to_owned(), TERMINATION_BATCH_MAX, |ids| self.terminate_batch(ids))
             .await;
-        result.unwrap_or_else(|| Err(interrupted()))
+        result.unwrap_or_else(|| Err(interrupted_error()))
     }
 
     async fn check(&self, pools: &[ServedPool]) -> Vec<CheckFailure> {
@@ -399,8 +402,12 @@ impl Provider for AwsProvider {
         let token = LaunchToken::from_attempt(&spec.instance, spec.attempt);
         let launch = Launch::new(&self.config.site, &self.config.template, spec, &token)?;
         let template = launch::merge_templates(&self.config.template, spec)?;
+
+        // Only errors matter here, such as an unknown instance type, a missing permission or a bad price file.
         instance_types::minimum_resources(&self.ec2, &template.launch).await?;
         instance_types::hourly_price(&self.ec2, &self.config, &template.launch, &[]).await?;
+
+        // Auto Scaling has no dry runs.
         if launch.group.is_none() {
             self.launcher.dry_run(&launch).await?;
         }
@@ -414,13 +421,13 @@ impl Provider for AwsProvider {
         // Without the size, no machine can be launched for pending work. So a failed price lookup is only a warning.
         let key = (spec.workload.clone(), spec.offering.clone());
         let running = self.running.lock().get(&key).cloned().unwrap_or_default();
-        let cost = instance_types::hourly_price(&self.ec2, &self.config, &template.launch, &running).await;
+        let price = instance_types::hourly_price(&self.ec2, &self.config, &template.launch, &running).await;
         let mut price_errors = self.price_errors.lock();
         price_errors.remove(&key);
-        if let Err(error) = &cost {
+        if let Err(error) = &price {
             price_errors.insert(key, error.clone());
         }
-        Ok(ostler_provider::Offer { price: cost.unwrap_or_default(), ..size })
+        Ok(ostler_provider::Offer { price: price.unwrap_or_default(), ..size })
     }
 
     fn details(&self, id: &CloudId) -> Option<String> {
@@ -433,11 +440,11 @@ impl Provider for AwsProvider {
     }
 }
 
-fn no_instance() -> ProviderError {
+fn no_instance_error() -> ProviderError {
     let message = "RunInstances: AWS accepted the launch and named no instance";
     ProviderError::new(FailureClass::Transient, "OSTLER-P823", message)
 }
 
-fn interrupted() -> ProviderError {
+fn interrupted_error() -> ProviderError {
     ProviderError::new(FailureClass::Transient, "OSTLER-P823", "the call to AWS was interrupted")
 }

@@ -144,7 +144,7 @@ impl ApiError {
     pub(crate) fn to_provider_error(&self) -> ProviderError {
         let Self { action, code, message, .. } = self;
         let text = if self.is_permission_denied() {
-            // Extract the action and resource from "… is not authorized to perform: ACTION on resource: ARN because …".
+            // Extract the action and resource from "not authorized to perform: ACTION on resource: ARN because …".
             let denied = message.split_once("to perform: ").map(|(_, rest)| rest);
             let denied = denied.and_then(|rest| rest.split(" because ").next()).unwrap_or(action);
             format!("AWS does not let Ostler use {denied}. Grant it the permissions in docs/providers/aws.md")

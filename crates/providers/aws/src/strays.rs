@@ -1,4 +1,5 @@
-//! Finds strays: instances that have this site's tags, but are not in the Auto Scaling group that their pool names.
+//! Finds strays: instances that have the tags of this installation of Ostler, but are not in the Auto Scaling group
+//! that their pool names.
 //!
 //! Clusters that are created from one configuration file have the same tags, even if each has its own group. A stray
 //! may therefore belong to another cluster.
@@ -13,11 +14,11 @@ use std::collections::{BTreeMap, BTreeSet};
 pub(crate) fn separate(context: &OwnershipContext<'_>, instances: &[Instance], listing: &mut Listing) {
     let groups: BTreeMap<CloudId, &str> =
         instances.iter().filter_map(|instance| Some((instance.id(), instance.group()?))).collect();
-    let grouped_pools: BTreeSet<_> =
-        context.groups.values().map(|(workload, pool)| (workload, pool)).collect();
+    let offerings_with_group: BTreeSet<_> =
+        context.groups.values().map(|(workload, offering)| (workload, offering)).collect();
     let is_stray = |machine: &CloudInstance| match groups.get(&machine.id) {
         Some(group) => !context.groups.contains_key(*group),
-        None => grouped_pools.contains(&(&machine.workload, &machine.offering)),
+        None => offerings_with_group.contains(&(&machine.workload, &machine.offering)),
     };
     let (strays, others) = std::mem::take(&mut listing.instances).into_iter().partition(is_stray);
     listing.strays = strays;
@@ -26,13 +27,13 @@ pub(crate) fn separate(context: &OwnershipContext<'_>, instances: &[Instance], l
     // Warn once for each combination of pool and group.
     let locations: BTreeSet<_> =
         listing.strays.iter().map(|stray| (&stray.offering, groups.get(&stray.id))).collect();
-    for (pool, group) in locations {
+    for (offering, group) in locations {
         let location = match group {
             Some(group) => format!("in Auto Scaling group {group}, which no pool names"),
             None => "outside its Auto Scaling group".to_owned(),
         };
         listing.warnings.push(format!(
-            "instances with the tags of pool {pool} are {location}. Ostler manages those that its store has launched, and leaves the \
+            "instances with the tags of pool {offering} are {location}. Ostler manages those that its store has launched, and leaves the \
              others alone. If several clusters share the account, give each its own `site`"
         ));
     }

@@ -196,8 +196,8 @@ fn not_json(output: &str) -> String {
     format!("{beginning:?} is not JSON. Answer only with JSON; a command writes messages to standard error")
 }
 
-/// Parses an error response such as `{"error": "…", "class": "out_of_capacity"}`, or returns `None` if `output` is not
-/// one. `default` is the class for a response that names none.
+/// Parses an error response such as `{"error": "…", "class": "out_of_capacity"}`. Returns `None` for any other
+/// `output`. `default` is the class for a response that names none.
 pub(crate) fn parse_error(operation: &str, output: &str, default: FailureClass) -> Option<ProviderError> {
     #[derive(Deserialize)]
     struct ErrorResponse {

@@ -133,7 +133,7 @@ impl Inner {
         }
     }
 
-    /// Calls `list`, and returns all machines in the response, including those of other sites.
+    /// Calls `list`, and returns all machines in the response, including those that Ostler did not launch.
     async fn fetch_machines(&self) -> Result<Vec<protocol::Machine>, ProviderError> {
         protocol::parse_machines(&self.call("list", "", self.launches.open_operation_log("list")?).await?)
     }
@@ -194,7 +194,7 @@ impl Inner {
         Ok(listing)
     }
 
-    /// Terminates a machine only if a listing shows that it belongs to this site.
+    /// Terminates a machine only if a listing shows that this installation of Ostler has launched it.
     async fn terminate(&self, id: &CloudId) -> Result<(), ProviderError> {
         let now = Instant::now();
         let machine = match self.find_active(id, now.checked_sub(LISTING_MAX_AGE).unwrap_or(now)).await? {

@@ -94,13 +94,13 @@ struct Template {
 ///
 /// # Errors
 /// `OSTLER-P301` if the template is invalid.
-pub(crate) fn group_id(pool: &OfferingId, template: &serde_json::Value) -> Result<String, ProviderError> {
+pub(crate) fn group_id(offering: &OfferingId, template: &serde_json::Value) -> Result<String, ProviderError> {
     if template.is_null() {
-        return Ok(pool.to_string());
+        return Ok(offering.to_string());
     }
     let template: Template = serde_json::from_value(template.clone())
-        .map_err(|error| config_error(format!("pool {pool}: {error}")))?;
-    Ok(template.group.unwrap_or_else(|| pool.to_string()))
+        .map_err(|error| config_error(format!("pool {offering}: {error}")))?;
+    Ok(template.group.unwrap_or_else(|| offering.to_string()))
 }
 
 /// Assigns a node group to each of `pools`.

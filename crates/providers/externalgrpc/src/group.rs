@@ -23,7 +23,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::sync::Mutex;
 
-/// How the service behaves and how long to wait for it, for the ledger in `ostler_replicas`.
+/// The behaviour of node groups. [`decide`] overrides `launch_timeout` with [`Timing::give_up_after`].
 const RULES: Rules = Rules {
     replacements: Replacements::Adopted,
     // The protocol does not allow `NodeGroupDecreaseTargetSize` to delete machines.
@@ -148,7 +148,7 @@ impl Service for NodeGroup {
         };
         let GroupDecision { refused, resize } = self.store.change(self.id(), update).await?;
         let explain = |launch: &LaunchToken, refusal: &Refusal| self.explain(max, launch, refusal);
-        let mut results = Responses::new(&self.record().ledger, requests, &refused, explain);
+        let mut responses = Responses::new(&self.record().ledger, requests, &refused, explain);
 
         for id in self.deletions_due(&listing, requests) {
             let previous_error = self.record().deletion_errors.get(&id).cloned();
@@ -160,15 +160,15 @@ impl Service for NodeGroup {
             {
                 tracing::warn!(machine = %id, %error, "cannot delete a machine");
             }
-            results.terminations.insert(id, deleted);
+            responses.terminations.insert(id, deleted);
         }
 
         match resize {
-            Some(Resize::Up { by, before }) => self.increase(by, before, requests, &mut results).await?,
+            Some(Resize::Up { by, before }) => self.increase(by, before, requests, &mut responses).await?,
             Some(Resize::Down { by }) => self.decrease(by).await?,
             None => {}
         }
-        Ok((Observation { listing, record: self.record(), target }, results))
+        Ok((Observation { listing, record: self.record(), target }, responses))
     }
 
     fn poll_interval(&self) -> Duration {
@@ -218,6 +218,7 @@ fn decide(
     record.heads.retain(|launch| ledger.is_waiting(launch) || ledger.machine_of(launch).is_some());
     record.deletions.retain(|id, _| listing.machines.contains_key(id));
     record.deletion_errors.retain(|id, _| listing.machines.contains_key(id));
+    // The error of a machine that could not be created is kept while the server deletes the machine.
     record.failures.retain(|id, _| listing.machines.get(id).is_some_and(MachineStatus::is_deleting));
     for (id, status) in &listing.machines {
         if let Some(creation_error) = &status.creation_error {
@@ -282,7 +283,8 @@ impl NodeGroup {
         record.ledger.terminating().filter(|id| is_due(id)).cloned().collect()
     }
 
-    /// Deletes one machine, unless an earlier call has done so or may still do so.
+    /// Deletes one machine, unless an earlier call has done so or may still do so. The call is recorded in the state
+    /// file before it is made, and its outcome afterwards.
     async fn delete(&self, id: &CloudId) -> Result<(), ProviderError> {
         let target = self.server.client.target_size(self.id()).await?;
         let key = id.clone();
@@ -329,13 +331,13 @@ impl NodeGroup {
         outcome
     }
 
-    /// Sends a recorded increase. If it fails, adds the error to `results` for the affected launches.
+    /// Sends a recorded increase. If it fails, adds the error to `responses` for the affected launches.
     async fn increase(
         &self,
         by: i64,
         before: Option<RecordedIncrease>,
         requests: &Requests,
-        results: &mut Responses,
+        responses: &mut Responses,
     ) -> Result<(), ProviderError> {
         let call = self.increase.call(&self.server.client, self.id(), by, self.timing.increase_within);
         let Err(error) = call.await else { return Ok(()) };
@@ -346,7 +348,7 @@ impl NodeGroup {
             requests
                 .launches
                 .iter()
-                .filter(|launch| !results.launches.contains_key(*launch))
+                .filter(|launch| !responses.launches.contains_key(*launch))
                 .cloned()
                 .collect()
         } else {
@@ -358,7 +360,7 @@ impl NodeGroup {
             };
             self.store.change(self.id(), undo).await?
         };
-        results.launches.extend(affected.into_iter().map(|launch| (launch, Err(error.clone()))));
+        responses.launches.extend(affected.into_iter().map(|launch| (launch, Err(error.clone()))));
         Ok(())
     }
 

@@ -20,7 +20,7 @@ use tonic::{Code, Request, Response, Status};
 #[derive(Debug)]
 pub struct MockServer {
     address: SocketAddr,
-    mock_state: MockService,
+    service: MockService,
     serving: JoinHandle<()>,
 }
 
@@ -147,6 +147,7 @@ impl MockGroup {
         self.machines.iter().filter(|machine| machine.deleted_at.is_none())
     }
 
+    /// Changes the target size, and records the change for [`Self::shown_target`].
     fn resize(&mut self, by: i32, now: Instant) {
         if self.progress.sizes.is_empty() {
             self.progress.sizes.push((now - self.lag, self.target));
@@ -232,37 +233,36 @@ impl MockState {
 
 impl MockServer {
     /// Starts a server with these groups.
-    pub async fn start(fleets: impl IntoIterator<Item = (&'static str, MockGroup)>) -> Self {
-        Self::serve(fleets, None).await
+    pub async fn start(groups: impl IntoIterator<Item = (&'static str, MockGroup)>) -> Self {
+        Self::serve(groups, None).await
     }
 
     /// Starts a server with these groups that requires TLS.
     pub async fn start_tls(
-        fleets: impl IntoIterator<Item = (&'static str, MockGroup)>,
+        groups: impl IntoIterator<Item = (&'static str, MockGroup)>,
         tls: ServerTlsConfig,
     ) -> Self {
-        Self::serve(fleets, Some(tls)).await
+        Self::serve(groups, Some(tls)).await
     }
 
     async fn serve(
-        fleets: impl IntoIterator<Item = (&'static str, MockGroup)>,
+        groups: impl IntoIterator<Item = (&'static str, MockGroup)>,
         tls: Option<ServerTlsConfig>,
     ) -> Self {
-        let fleets = fleets.into_iter().map(|(id, fleet)| (id.to_owned(), fleet)).collect();
-        let mock_state =
-            MockService(Arc::new(Mutex::new(MockState { groups: fleets, ..MockState::default() })));
+        let groups = groups.into_iter().map(|(id, group)| (id.to_owned(), group)).collect();
+        let service = MockService(Arc::new(Mutex::new(MockState { groups, ..MockState::default() })));
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.expect("loopback has a free port");
-        let address = listener.local_addr().expect("it is bound");
+        let address = listener.local_addr().expect("the listener is bound");
         let mut server = Server::builder();
         if let Some(tls) = tls {
             server = server.tls_config(tls).expect("certificates of the test are good");
         }
-        let router = server.add_service(CloudProviderServer::new(mock_state.clone()));
+        let router = server.add_service(CloudProviderServer::new(service.clone()));
         let serving = tokio::spawn(async move {
             let served = router.serve_with_incoming(TcpIncoming::from(listener)).await;
             served.expect("the server serves");
         });
-        Self { address, mock_state, serving }
+        Self { address, service, serving }
     }
 
     /// The server's address as `HOST:PORT`.
@@ -272,7 +272,7 @@ impl MockServer {
 
     /// Runs `action` on the server's current state.
     pub fn with_state<T>(&self, action: impl FnOnce(&mut MockState) -> T) -> T {
-        action(&mut self.mock_state.lock_current())
+        action(&mut self.service.lock_current())
     }
 }
 
@@ -289,12 +289,12 @@ struct MockService(Arc<Mutex<MockState>>);
 impl MockService {
     /// Locks the state, and advances all groups to the current time.
     fn lock_current(&self) -> MutexGuard<'_, MockState> {
-        let mut mock_state = self.0.lock();
+        let mut state = self.0.lock();
         let now = Instant::now();
-        for (id, fleet) in &mut mock_state.groups {
-            fleet.tick(id, now);
+        for (id, group) in &mut state.groups {
+            group.tick(id, now);
         }
-        mock_state
+        state
     }
 
     /// Counts a call of the RPC `name`, and runs `action` under the next queued fault, if any.
@@ -304,9 +304,9 @@ impl MockService {
         action: impl FnOnce(&mut MockState) -> Result<T, Status> + Send + 'static,
     ) -> Result<Response<T>, Status> {
         let fault = {
-            let mut mock_state = self.lock_current();
-            *mock_state.calls.entry(name).or_default() += 1;
-            mock_state.faults.get_mut(name).and_then(VecDeque::pop_front)
+            let mut state = self.lock_current();
+            *state.calls.entry(name).or_default() += 1;
+            state.faults.get_mut(name).and_then(VecDeque::pop_front)
         };
         match fault {
             Some(Fault::Status(code)) => return Err(Status::new(code, "as it was told to")),
@@ -338,14 +338,14 @@ impl CloudProvider for MockService {
         &self,
         _: Request<p::NodeGroupsRequest>,
     ) -> Result<Response<p::NodeGroupsResponse>, Status> {
-        let to_node_group = |(id, fleet): (&String, &MockGroup)| p::NodeGroup {
+        let to_node_group = |(id, group): (&String, &MockGroup)| p::NodeGroup {
             id: id.clone(),
-            min_size: fleet.min,
-            max_size: fleet.max,
+            min_size: group.min,
+            max_size: group.max,
             debug: String::new(),
         };
-        self.call("NodeGroups", move |mock_state| {
-            Ok(p::NodeGroupsResponse { node_groups: mock_state.groups.iter().map(to_node_group).collect() })
+        self.call("NodeGroups", move |state| {
+            Ok(p::NodeGroupsResponse { node_groups: state.groups.iter().map(to_node_group).collect() })
         })
         .await
     }
@@ -359,8 +359,8 @@ impl CloudProvider for MockService {
         request: Request<p::NodeGroupTargetSizeRequest>,
     ) -> Result<Response<p::NodeGroupTargetSizeResponse>, Status> {
         let id = request.into_inner().id;
-        self.call("NodeGroupTargetSize", move |mock_state| {
-            let target_size = mock_state.group_mut(&id)?.shown_target(Instant::now());
+        self.call("NodeGroupTargetSize", move |state| {
+            let target_size = state.group_mut(&id)?.shown_target(Instant::now());
             Ok(p::NodeGroupTargetSizeResponse { target_size })
         })
         .await
@@ -371,16 +371,16 @@ impl CloudProvider for MockService {
         request: Request<p::NodeGroupIncreaseSizeRequest>,
     ) -> Result<Response<p::NodeGroupIncreaseSizeResponse>, Status> {
         let p::NodeGroupIncreaseSizeRequest { id, delta } = request.into_inner();
-        self.call("NodeGroupIncreaseSize", move |mock_state| {
-            let fleet = mock_state.group_mut(&id)?;
+        self.call("NodeGroupIncreaseSize", move |state| {
+            let group = state.group_mut(&id)?;
             if delta <= 0 {
-                return Err(Status::invalid_argument("the size is to grow"));
+                return Err(Status::invalid_argument("the delta must be positive"));
             }
-            if fleet.target + delta > fleet.max {
+            if group.target + delta > group.max {
                 return Err(Status::out_of_range("beyond the group's maximum"));
             }
-            fleet.resize(delta, Instant::now());
-            mock_state.changes.push(format!("increase {id} +{delta}"));
+            group.resize(delta, Instant::now());
+            state.changes.push(format!("increase {id} +{delta}"));
             Ok(p::NodeGroupIncreaseSizeResponse {})
         })
         .await
@@ -391,20 +391,20 @@ impl CloudProvider for MockService {
         request: Request<p::NodeGroupDeleteNodesRequest>,
     ) -> Result<Response<p::NodeGroupDeleteNodesResponse>, Status> {
         let p::NodeGroupDeleteNodesRequest { id, nodes } = request.into_inner();
-        self.call("NodeGroupDeleteNodes", move |mock_state| {
-            let fleet = mock_state.group_mut(&id)?;
+        self.call("NodeGroupDeleteNodes", move |state| {
+            let group = state.group_mut(&id)?;
             let now = Instant::now();
             for node in &nodes {
-                let known = fleet.machines.iter_mut().find(|machine| machine.id == node.provider_id);
+                let known = group.machines.iter_mut().find(|machine| machine.id == node.provider_id);
                 let machine = known.ok_or_else(|| Status::invalid_argument("a node of another group"))?;
-                if fleet.target <= fleet.min {
+                if group.target <= group.min {
                     return Err(Status::failed_precondition("the group's minimum is reached"));
                 }
                 machine.deleted_at.get_or_insert(now);
-                fleet.resize(-1, now);
+                group.resize(-1, now);
             }
-            mock_state.changes.extend(nodes.iter().map(|node| format!("delete {id} {}", node.name)));
-            mock_state.deleted.extend(nodes);
+            state.changes.extend(nodes.iter().map(|node| format!("delete {id} {}", node.name)));
+            state.deleted.extend(nodes);
             Ok(p::NodeGroupDeleteNodesResponse {})
         })
         .await
@@ -415,16 +415,16 @@ impl CloudProvider for MockService {
         request: Request<p::NodeGroupDecreaseTargetSizeRequest>,
     ) -> Result<Response<p::NodeGroupDecreaseTargetSizeResponse>, Status> {
         let p::NodeGroupDecreaseTargetSizeRequest { id, delta } = request.into_inner();
-        self.call("NodeGroupDecreaseTargetSize", move |mock_state| {
-            let fleet = mock_state.group_mut(&id)?;
+        self.call("NodeGroupDecreaseTargetSize", move |state| {
+            let group = state.group_mut(&id)?;
             if delta >= 0 {
-                return Err(Status::invalid_argument("the size is to shrink"));
+                return Err(Status::invalid_argument("the delta must be negative"));
             }
-            if fleet.target + delta < fleet.alive().count() as i32 {
+            if group.target + delta < group.alive().count() as i32 {
                 return Err(Status::failed_precondition("that would end machines"));
             }
-            fleet.resize(delta, Instant::now());
-            mock_state.changes.push(format!("decrease {id} {delta}"));
+            group.resize(delta, Instant::now());
+            state.changes.push(format!("decrease {id} {delta}"));
             Ok(p::NodeGroupDecreaseTargetSizeResponse {})
         })
         .await
@@ -435,8 +435,8 @@ impl CloudProvider for MockService {
         request: Request<p::NodeGroupNodesRequest>,
     ) -> Result<Response<p::NodeGroupNodesResponse>, Status> {
         let id = request.into_inner().id;
-        self.call("NodeGroupNodes", move |mock_state| {
-            let instances = mock_state.group_mut(&id)?.list(Instant::now());
+        self.call("NodeGroupNodes", move |state| {
+            let instances = state.group_mut(&id)?.list(Instant::now());
             Ok(p::NodeGroupNodesResponse { instances })
         })
         .await

@@ -57,7 +57,7 @@ type Groups = BTreeMap<String, Arc<NodeGroup>>;
 /// A node group with the outcome of its latest reconciliation.
 struct ObservedGroup {
     node_group: Arc<NodeGroup>,
-    observed: Arc<Observation>,
+    observation: Arc<Observation>,
 }
 
 /// Aborts the background task when the last clone of the provider is dropped.
@@ -217,8 +217,8 @@ impl Core {
             let permits = permits.clone();
             tasks.spawn(async move {
                 let _permit = permits.acquire().await;
-                let observed = node_group.observe(started_at).await?;
-                Ok::<_, ProviderError>((index, ObservedGroup { node_group, observed }))
+                let observation = node_group.observe(started_at).await?;
+                Ok::<_, ProviderError>((index, ObservedGroup { node_group, observation }))
             });
         }
 
@@ -239,7 +239,7 @@ impl Core {
 
         let mut listing = Listing::default();
         let mut machines = Vec::new();
-        for ObservedGroup { node_group, observed } in &groups {
+        for ObservedGroup { node_group, observation } in &groups {
             let binding = &node_group.binding;
             if let Some(bounds) = bounds.get(&binding.id)
                 && let Ok(min @ 1..) = u32::try_from(bounds.min)
@@ -248,10 +248,10 @@ impl Core {
             }
             listing
                 .open_launches
-                .extend(observed.record.ledger.open_launches(&binding.workload, &binding.offering));
-            listing.skipped.extend(observed.listing.skipped.iter().cloned());
-            for (id, status) in &observed.listing.machines {
-                machines.push((to_instance(binding, id, status, &observed.record), &binding.id));
+                .extend(observation.record.ledger.open_launches(&binding.workload, &binding.offering));
+            listing.skipped.extend(observation.listing.skipped.iter().cloned());
+            for (id, status) in &observation.listing.machines {
+                machines.push((to_instance(binding, id, status, &observation.record), &binding.id));
             }
         }
 
@@ -285,7 +285,7 @@ impl Core {
         let Some(node_group) = groups.values().find(is_launch_group) else { return Ok(()) };
 
         let limit = self.config.operation_timeout().saturating_sub(self.config.timeout());
-        let is_withdrawn = |observed: &Observation| observed.has_withdrawn(&launch.token);
+        let is_withdrawn = |observation: &Observation| observation.has_withdrawn(&launch.token);
         if node_group.scaler.cancel(&**node_group, &launch.token, limit, is_withdrawn).await? {
             return Ok(());
         }
@@ -315,8 +315,8 @@ fn to_instance(
     status: &MachineStatus,
     record: &GroupRecord,
 ) -> CloudInstance {
-    let counted = record.ledger.machines.get(id);
-    let launch = counted.map_or_else(|| record.ledger.launch_of(id), Option::as_ref);
+    let is_active = record.ledger.machines.contains_key(id);
+    let launch = record.ledger.launch_of(id);
     let is_head = launch.is_some_and(|launch| record.heads.contains(launch));
     CloudInstance {
         id: id.clone(),
@@ -324,7 +324,7 @@ fn to_instance(
         offering: binding.offering.clone(),
         launched_for: launch.and_then(parse_launch_token),
         kind: if is_head { NodeKind::Head } else { NodeKind::Worker },
-        phase: if counted.is_some() { status.phase } else { CloudPhase::Stopping },
+        phase: if is_active { status.phase } else { CloudPhase::Stopping },
         notice: None,
         slice: None,
         in_named_group: true,

@@ -31,7 +31,7 @@ impl Default for State {
 }
 
 /// Parses a state file of the current or an earlier format.
-pub(crate) fn read(bytes: &[u8]) -> Result<State, String> {
+pub(crate) fn parse(bytes: &[u8]) -> Result<State, String> {
     let value: serde_json::Value = serde_json::from_slice(bytes).map_err(|error| error.to_string())?;
     match value["format"].as_u64() {
         Some(1) => format1::migrate(value),
@@ -133,10 +133,13 @@ impl GroupRecord {
         settle: Millis,
     ) -> Option<ProviderError> {
         let increase = self.last_increase.as_mut()?;
+
+        // A response or the new size shows that the call has finished, so replace its deadline with the current time.
         if result.is_some() || target >= increase.to {
             increase.at = increase.at.min(now);
         }
 
+        // After an error, give the size time to show whether the call took effect anyway.
         let mut error = result?.err()?;
         if now.since(increase.at) < settle {
             return None;

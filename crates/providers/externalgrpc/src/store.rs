@@ -142,7 +142,7 @@ impl Store {
     pub(crate) fn open(storage: Arc<dyn Storage>, path: &Path) -> Result<Self, ProviderError> {
         let state = match storage.load().map_err(|error| unusable_file(path, &error))? {
             None => State::default(),
-            Some(bytes) => read(&bytes).map_err(|error| unusable_file(path, &error))?,
+            Some(bytes) => parse_state(&bytes).map_err(|error| unusable_file(path, &error))?,
         };
         let state = Arc::new(RwLock::new(Arc::new(state)));
         Ok(Self { storage, state, writing: Arc::default(), queue: Arc::default() })
@@ -163,6 +163,7 @@ impl Store {
         group: &str,
         change: impl FnOnce(&mut GroupRecord) -> T + Send + 'static,
     ) -> Result<T, ProviderError> {
+        // Another thread may apply the change, so its return value comes back through a shared slot.
         let value_slot = Arc::new(Mutex::new(None));
         let outcome = Outcome::default();
         let slot = value_slot.clone();
@@ -170,12 +171,12 @@ impl Store {
         self.queue.lock().push(Change { group: group.to_owned(), apply, outcome: outcome.clone() });
 
         let store = self.clone();
-        let written = tokio::task::spawn_blocking(move || store.flush(&outcome)).await;
-        let written = written.map_err(|error| error.to_string()).and_then(|written| written);
+        let joined = tokio::task::spawn_blocking(move || store.flush(&outcome)).await;
+        let written = joined.map_err(|error| write_error(&error))?;
+        written.map_err(|error| write_error(&error))?;
+
         let value = value_slot.lock().take();
-        written
-            .and_then(|()| value.ok_or_else(|| "it was not tried".into()))
-            .map_err(|error| write_error(&error))
+        value.ok_or_else(|| write_error(&"it was not tried"))
     }
 
     /// Applies and saves all queued changes, and returns the result for the change that has `outcome`.
@@ -229,8 +230,9 @@ impl fmt::Debug for Store {
     }
 }
 
-fn read(bytes: &[u8]) -> Result<State, io::Error> {
-    crate::state::read(bytes).map_err(|error| {
+/// Parses the stored bytes, and adds advice for the user to an error.
+fn parse_state(bytes: &[u8]) -> Result<State, io::Error> {
+    crate::state::parse(bytes).map_err(|error| {
         io::Error::other(format!("{error}. Restore the file, or remove it: Ostler then adopts all machines"))
     })
 }

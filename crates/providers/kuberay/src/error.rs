@@ -32,6 +32,7 @@ pub(crate) const LAUNCH_REPLACED: &str = "OSTLER-P510";
 /// A launch or cancellation has not finished yet, and will be retried.
 pub(crate) const STILL_WAITING: &str = "OSTLER-P511";
 
+/// Creates an error with one of the codes of this module.
 pub(crate) fn error(class: FailureClass, code: &'static str, message: impl Into<String>) -> ProviderError {
     ProviderError::new(class, code, message)
 }

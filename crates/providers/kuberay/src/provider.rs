@@ -129,7 +129,6 @@ impl KubeRayProvider {
         Err(error(FailureClass::Denied, TAKEN_OVER, message))
     }
 
-    // Each update is a single assignment, so a panic never leaves a field half changed.
     fn last_pass(&self) -> MutexGuard<'_, LastPass> {
         self.last_pass.lock()
     }
@@ -147,7 +146,8 @@ impl KubeRayProvider {
         // Change the writer, so that there is always something to patch.
         state.annotation.writer = format!("{} (check)", self.writer);
         if let Some(patch) = state.patch(&cluster) {
-            self.api.patch(patch, true).await?;
+            let dry_run = true;
+            self.api.patch(patch, dry_run).await?;
         }
         Ok(state)
     }
@@ -202,11 +202,13 @@ impl Service for WorkerGroups<'_> {
                 return Ok((state, responses));
             }
 
+            // Apply the requests, and write the result back as the owner of the ledger.
             state.annotation.writer.clone_from(&provider.writer);
             provider.last_pass().detect_other_writers(&state, &cluster);
             let responses = state.apply(requests, provider.launch_timeout);
+            let dry_run = false;
             if let Some(patch) = state.patch(&cluster)
-                && !provider.api.patch(patch, false).await?
+                && !provider.api.patch(patch, dry_run).await?
             {
                 // The RayCluster has changed since it was read.
                 continue;

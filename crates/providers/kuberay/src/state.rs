@@ -28,6 +28,7 @@ pub(crate) struct State {
     pub(crate) groups: Vec<Group>,
     /// The worker pods of all groups, oldest first.
     pub(crate) workers: Vec<Worker>,
+    /// The ledgers, which record the launch that each pod belongs to.
     pub(crate) annotation: Annotation,
     pub(crate) namespace: String,
     /// Whether the operator chooses pods to delete when there are more than `replicas`. Without

@@ -7,12 +7,13 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use ostler_model::{FailureClass, Timestamp};
 use ostler_provider::one_line;
 
-// Labels that the KubeRay operator puts on pods.
+/// The label in which the KubeRay operator records the RayCluster of a pod.
 pub(crate) const CLUSTER_LABEL: &str = "ray.io/cluster";
-/// The value is `head` or `worker`.
+/// The pod label whose value is `head` or `worker`.
 pub(crate) const NODE_TYPE_LABEL: &str = "ray.io/node-type";
+/// The pod label with the name of the worker group.
 const GROUP_LABEL: &str = "ray.io/group";
-/// In a multi-host group, all hosts of one replica have the same value.
+/// The pod label whose value is shared by all hosts of one replica in a multi-host group.
 const REPLICA_LABEL: &str = "ray.io/worker-group-replica-name";
 
 /// The RayCluster condition that the operator sets when it cannot create a pod.

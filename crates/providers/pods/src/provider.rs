@@ -30,7 +30,7 @@ pub struct PodsProvider {
     client: kube::Client,
     /// Describes the kind Pod. Pods are handled as untyped JSON, so that every field of a user's template is preserved.
     pod_resource: ApiResource,
-    /// Access to the pods that carry this provider's site label.
+    /// Access to the pods whose site label names this installation of Ostler.
     pods: Machines,
     /// The pods that had failed to start within `start_timeout`, as of the last listing.
     stuck_pods: Mutex<BTreeMap<CloudId, StuckPod>>,

@@ -73,7 +73,8 @@ fn container_failure(pod: &DynamicObject) -> Option<StartFailure> {
 
 /// Describes a pod as a machine. A start `failure` becomes a termination notice, so that the pod is replaced.
 ///
-/// Returns `None` if the pod belongs to another site, and `Some(Err)` if the tags in its annotations are damaged.
+/// Returns `None` if the pod belongs to another installation of Ostler than `site`, and `Some(Err)` if the tags in its
+/// annotations are damaged.
 pub(crate) fn to_machine(
     site: &str,
     pod: &DynamicObject,

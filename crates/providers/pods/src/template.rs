@@ -29,9 +29,9 @@ pub(crate) enum TemplateSource {
 
 impl TemplateSource {
     /// Parses a pool's `template` setting, which must have exactly one of `deployment` and `pod`.
-    pub(crate) fn parse(pool: &str, template: &Value) -> Result<Self, ProviderError> {
+    pub(crate) fn parse(offering: &str, template: &Value) -> Result<Self, ProviderError> {
         let invalid = |reason: &str| {
-            let message = format!("pool {pool}: template: {reason}");
+            let message = format!("pool {offering}: template: {reason}");
             ProviderError::new(FailureClass::Permanent, "OSTLER-P601", message)
         };
         let setting = PodsTemplate::deserialize(template).map_err(|error| invalid(&error.to_string()))?;
@@ -101,6 +101,7 @@ fn set_environment(
     let mut secrets = Vec::new();
     let mut defaults = Vec::new();
     for (name, value) in &spec.environment {
+        // A variable whose value is the instance id, such as the name of a Polars worker, identifies the machine.
         if value == spec.instance.as_str() {
             identity.insert(name.clone(), value.clone());
         } else if SECRET_SUFFIXES.iter().any(|suffix| name.ends_with(suffix)) {

@@ -24,7 +24,8 @@ pub(crate) struct MachineCommand {
 }
 
 impl MachineCommand {
-    /// Builds the command for a launch. The pool's `command` overrides the provider's.
+    /// Builds the command for a launch. The pool's `command` overrides the provider's. `site` is the value for
+    /// [`STATE_ID`], and `slot` that for [`SLOT`].
     pub(crate) fn new(
         config: &ProcessConfig,
         site: &str,

@@ -3,6 +3,8 @@
 //!
 //! Reading a process can fail, for example when Ostler has no file descriptors left. Such a failure is always returned
 //! as an error, and is never taken to mean that the process has exited.
+//!
+//! The *site* is the id of Ostler's state directory, which the processes of its machines carry in `OSTLER_STATE_ID`.
 
 use crate::environment::{STATE_DIR, STATE_ID};
 use crate::record::Leader;

@@ -38,7 +38,7 @@ pub trait ProviderFixture: Send + Sync {
     async fn foreign_machines_exist(&self) -> bool;
     /// Makes the service issue a termination notice. Required with [`Capabilities::has_termination_notices`].
     async fn announce_termination(&self, id: &CloudId) {
-        panic!("the end of {id} cannot be announced here");
+        panic!("this fixture cannot issue a termination notice for {id}");
     }
     /// A provider for another installation of Ostler on the same service. `None` if the service belongs to one cluster,
     /// as the pods of a RayCluster do.
@@ -98,12 +98,12 @@ struct Suite<'a> {
 
 impl Suite<'_> {
     async fn a_new_site_lists_nothing(&self) {
-        assert_eq!(self.list().await, Listing::default(), "the suite expects an empty place");
+        assert_eq!(self.list().await, Listing::default(), "the site must have no machines at the start");
     }
 
     async fn a_launch_is_listed_with_its_tags(&mut self) {
         let (spec, token) = self.next_launch();
-        self.launch(&spec, &token).await.expect("a good launch is accepted");
+        self.launch(&spec, &token).await.expect("a valid launch is accepted");
         let machine = self.until_listed(&spec).await;
         assert_eq!(machine.workload, spec.workload, "workload of a listed machine");
         assert_eq!(machine.offering, spec.offering, "pool of a listed machine");
@@ -130,7 +130,7 @@ impl Suite<'_> {
 
     async fn a_restart_finds_machines_and_tokens(&mut self) {
         let (spec, token) = self.next_launch();
-        let id = self.launch(&spec, &token).await.expect("a good launch is accepted");
+        let id = self.launch(&spec, &token).await.expect("a valid launch is accepted");
         let before = self.until_running(&spec).await;
         self.restart().await;
         assert_eq!(self.until_running(&spec).await, before, "a machine looks the same after a restart");
@@ -140,10 +140,10 @@ impl Suite<'_> {
         self.terminate_all().await;
     }
 
-    /// Some machines get their final id only while they start.
+    /// A machine must stay listed even if it gets its final id only while it starts.
     async fn a_machine_is_listed_without_a_gap_while_it_starts(&mut self) {
         let (spec, token) = self.next_launch();
-        self.launch(&spec, &token).await.expect("a good launch is accepted");
+        self.launch(&spec, &token).await.expect("a valid launch is accepted");
         let mut machine = self.until_listed(&spec).await;
         while machine.phase == CloudPhase::Pending {
             self.fixture.pause(POLL_INTERVAL).await;
@@ -157,13 +157,14 @@ impl Suite<'_> {
             return;
         }
         let (spec, token) = self.next_launch();
-        self.launch(&spec, &token).await.expect("a good launch is accepted");
+        self.launch(&spec, &token).await.expect("a valid launch is accepted");
         let machine = self.until_running(&spec).await;
-        assert_eq!(machine.notice, None, "nothing was announced");
+        assert_eq!(machine.notice, None, "a new machine has no termination notice");
         self.fixture.announce_termination(&machine.id).await;
         let announced =
             |listing: &Listing| self.find_in(listing, &spec).is_some_and(|machine| machine.notice.is_some());
-        self.poll_until("the announced end is listed", self.capabilities().appears_within, announced).await;
+        self.poll_until("the termination notice is listed", self.capabilities().appears_within, announced)
+            .await;
         self.terminate_all().await;
     }
 
@@ -178,62 +179,64 @@ impl Suite<'_> {
 
     async fn a_refused_launch_leaves_nothing(&mut self) {
         let Some(refused) = self.fixture.refused_spec() else { return };
-        let (named, token) = self.next_launch();
-        let spec = LaunchSpec { instance: named.instance.clone(), ..refused };
+        let (valid, token) = self.next_launch();
+        let spec = LaunchSpec { instance: valid.instance.clone(), ..refused };
         for _ in 0..2 {
-            let error = self.launch(&spec, &token).await.expect_err("what is to be refused is refused");
-            assert_ne!(error.class, FailureClass::Transient, "a refusal is no transient trouble: {error}");
+            let error = self.launch(&spec, &token).await.expect_err("an invalid launch is refused");
+            assert_ne!(error.class, FailureClass::Transient, "a refusal is not a transient error: {error}");
             assert!(error.to_string().ends_with(&format!("[{}]", error.code)), "ends with its code: {error}");
         }
         self.fixture.pause(self.capabilities().appears_within).await;
         assert_eq!(self.list().await, Listing::default(), "a refused launch leaves nothing");
-        self.launch(&named, &token).await.expect("a refused token can be launched when it is right");
-        self.until_listed(&named).await;
+        self.launch(&valid, &token).await.expect("a refused token can be reused with a valid spec");
+        self.until_listed(&valid).await;
         self.terminate_all().await;
     }
 
     async fn a_reserved_tag_is_refused(&mut self) {
         let (mut spec, token) = self.next_launch();
         spec.tags.insert(tags::POOL.into(), "another".into());
-        let error = self.launch(&spec, &token).await.expect_err("a user's tag cannot replace one of ours");
+        let error = self.launch(&spec, &token).await.expect_err("a user's tag cannot replace a reserved tag");
         assert_eq!(error.class, FailureClass::Permanent, "{error}");
         assert_eq!(self.list().await, Listing::default(), "a refused launch leaves nothing");
     }
 
     async fn termination_is_idempotent(&mut self) {
         let (spec, token) = self.next_launch();
-        self.launch(&spec, &token).await.expect("a good launch is accepted");
+        self.launch(&spec, &token).await.expect("a valid launch is accepted");
         let id = self.until_running(&spec).await.id;
         for _ in 0..2 {
-            self.terminate(&id).await.expect("an end can be asked for twice");
+            self.terminate(&id).await.expect("a termination can be repeated");
         }
         self.until_gone(&id).await;
-        self.terminate(&id).await.expect("an end can be asked for after it came");
-        self.terminate(&CloudId::from("no-such-machine")).await.expect("an unknown machine has ended");
-        self.terminate(&CloudId::from("")).await.expect("an unknown machine has ended");
+        self.terminate(&id).await.expect("a terminated machine can be terminated again");
+        self.terminate(&CloudId::from("no-such-machine"))
+            .await
+            .expect("an unknown machine counts as terminated");
+        self.terminate(&CloudId::from("")).await.expect("an unknown machine counts as terminated");
     }
 
     async fn the_token_of_a_terminated_machine_creates_no_other(&mut self) {
         let (spec, token) = self.next_launch();
-        self.launch(&spec, &token).await.expect("a good launch is accepted");
+        self.launch(&spec, &token).await.expect("a valid launch is accepted");
         let id = self.until_running(&spec).await.id;
         self.terminate_all().await;
-        assert_eq!(self.launch(&spec, &token).await.as_ref(), Ok(&id), "the token of an ended machine");
+        assert_eq!(self.launch(&spec, &token).await.as_ref(), Ok(&id), "the token of a terminated machine");
         self.restart().await;
         assert_eq!(
             self.launch(&spec, &token).await.as_ref(),
             Ok(&id),
-            "the token of an ended machine, after a restart"
+            "the token of a terminated machine, after a restart"
         );
         self.fixture.pause(self.capabilities().appears_within).await;
-        assert_eq!(self.list().await, Listing::default(), "the token of an ended machine makes no other");
+        assert_eq!(self.list().await, Listing::default(), "the token of a terminated machine makes no other");
     }
 
     async fn an_accepted_termination_survives_a_restart(&mut self) {
         let (spec, token) = self.next_launch();
-        self.launch(&spec, &token).await.expect("a good launch is accepted");
+        self.launch(&spec, &token).await.expect("a valid launch is accepted");
         let id = self.until_running(&spec).await.id;
-        self.terminate(&id).await.expect("an end is accepted");
+        self.terminate(&id).await.expect("a termination is accepted");
         self.restart().await;
         self.until_gone(&id).await;
     }
@@ -267,10 +270,7 @@ impl Suite<'_> {
                 machine.launched_for == Some((spec.instance.clone(), spec.attempt))
                     && machine.offering == spec.offering
             };
-            assert!(
-                specs.iter().any(was_requested),
-                "a machine that nobody asked for, while launching: {machine:?}"
-            );
+            assert!(specs.iter().any(was_requested), "a listed machine belongs to no launch: {machine:?}");
         }
     }
 
@@ -280,11 +280,11 @@ impl Suite<'_> {
         }
         // By the time that a later termination has taken effect, the earlier ones would have too.
         let (spec, token) = self.next_launch();
-        self.launch(&spec, &token).await.expect("a good launch is accepted");
+        self.launch(&spec, &token).await.expect("a valid launch is accepted");
         self.until_listed(&spec).await;
         self.terminate_all().await;
         assert_eq!(self.list().await, Listing::default(), "foreign machines are not listed");
-        assert!(self.fixture.foreign_machines_exist().await, "foreign machines are not ended");
+        assert!(self.fixture.foreign_machines_exist().await, "foreign machines are not terminated");
     }
 }
 
@@ -320,7 +320,7 @@ impl Suite<'_> {
     }
 
     async fn list(&self) -> Listing {
-        self.with_timeout("list", self.provider().list()).await.expect("a listing is given")
+        self.with_timeout("list", self.provider().list()).await.expect("the listing succeeds")
     }
 
     async fn launch(&self, spec: &LaunchSpec, token: &LaunchToken) -> Result<CloudId, ProviderError> {
@@ -344,10 +344,10 @@ impl Suite<'_> {
                 for _ in 1..ATTEMPTS {
                     match provider.launch(&spec, &token).await {
                         Err(error) if error.class == FailureClass::Transient => {}
-                        result => return result.expect("launches at once are accepted"),
+                        result => return result.expect("concurrent launches are accepted"),
                     }
                 }
-                provider.launch(&spec, &token).await.expect("launches at once are accepted in the end")
+                provider.launch(&spec, &token).await.expect("concurrent launches are accepted in the end")
             });
         }
         tasks.join_all()
@@ -381,7 +381,7 @@ impl Suite<'_> {
         let is_there = |listing: &Listing| self.find_in(listing, spec).is_some();
         let what = format!("the machine of {} is listed", spec.instance);
         let listing = self.poll_until(&what, self.capabilities().appears_within, is_there).await;
-        self.find_in(&listing, spec).expect("it is there")
+        self.find_in(&listing, spec).expect("the listing has the machine")
     }
 
     async fn until_running(&self, spec: &LaunchSpec) -> CloudInstance {
@@ -390,7 +390,7 @@ impl Suite<'_> {
         };
         let what = format!("the machine of {} runs", spec.instance);
         let listing = self.poll_until(&what, self.capabilities().appears_within, runs).await;
-        self.find_in(&listing, spec).expect("it is there")
+        self.find_in(&listing, spec).expect("the listing has the machine")
     }
 
     async fn until_gone(&self, id: &CloudId) {
@@ -416,7 +416,7 @@ impl Suite<'_> {
     /// Terminates all machines of the site, and waits until they are gone.
     async fn terminate_all(&self) {
         while let Some(machine) = self.list().await.instances.first() {
-            self.terminate(&machine.id).await.expect("an end is accepted");
+            self.terminate(&machine.id).await.expect("a termination is accepted");
             self.until_gone(&machine.id).await;
         }
     }

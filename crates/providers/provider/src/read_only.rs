@@ -11,6 +11,8 @@ use std::sync::Arc;
 
 /// Forwards queries to the inner provider, and rejects mutating calls. A method that is added to [`Provider`] does not
 /// reach the inner provider until it is added here. A downcast does not reach it either.
+///
+/// [`Provider::observe_nodes`] is not forwarded, because it makes the KubeRay provider annotate pods.
 #[derive(Debug)]
 pub struct ReadOnlyProvider(Arc<dyn Provider>);
 

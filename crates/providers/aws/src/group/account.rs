@@ -82,7 +82,7 @@ struct TemplateData {
 }
 
 /// All methods fail if AWS refuses a call or does not answer.
-#[allow(clippy::missing_errors_doc, reason = "it is said once for all")]
+#[allow(clippy::missing_errors_doc, reason = "the comment on the impl block covers all methods")]
 impl Account {
     pub fn open(region: &str, access: Access) -> Result<Self, ProviderError> {
         let location = Location { region, endpoint: None, profile: None };

@@ -15,6 +15,8 @@ const CLOCK_SKEW: Millis = Millis::secs(10);
 const NAMES_MAX: usize = 50;
 /// The most pages that are read when all groups are listed.
 const PAGES_MAX: usize = 200;
+/// The last argument of [`AutoScaling::call`] for an action without a list parameter.
+const NO_LIST: (&str, &[&str]) = ("", &[]);
 
 /// The response to a `Describe…` call, such as `<DescribeAutoScalingGroupsResult><AutoScalingGroups><member>…`.
 #[derive(Deserialize)]
@@ -327,13 +329,14 @@ impl AutoScaling {
         Ok(groups)
     }
 
+    /// Describes all groups of the region, up to [`PAGES_MAX`] pages. At 50 groups a page, that is 10,000 groups.
     pub(super) async fn describe_all(&self) -> Result<Vec<GroupDescription>, ProviderError> {
         let mut groups = Vec::new();
         let mut token: Option<String> = None;
         for _ in 0..PAGES_MAX {
             let values = Vec::from_iter(token.as_deref().map(|token| ("NextToken", token)));
             let response: DescribeResponse<GroupDescription> =
-                self.call("DescribeAutoScalingGroups", &values, ("", &[])).await?;
+                self.call("DescribeAutoScalingGroups", &values, NO_LIST).await?;
             groups.extend(response.result.list.member);
 
             token = response.result.next_token.filter(|token| !token.is_empty());
@@ -358,13 +361,14 @@ impl AutoScaling {
     pub(super) async fn protect_new_instances(&self, name: &str, is_on: bool) -> Result<(), ProviderError> {
         let values =
             [("AutoScalingGroupName", name), ("NewInstancesProtectedFromScaleIn", &is_on.to_string())];
-        self.call::<IgnoredAny>("UpdateAutoScalingGroup", &values, ("", &[])).await.map(drop)
+        self.call::<IgnoredAny>("UpdateAutoScalingGroup", &values, NO_LIST).await.map(drop)
     }
 
+    /// Sets the desired capacity of a group, regardless of its cooldown period.
     pub(super) async fn resize(&self, name: &str, size: i64) -> Result<(), ProviderError> {
         let size = size.to_string();
         let values = [("AutoScalingGroupName", name), ("DesiredCapacity", &size), ("HonorCooldown", "false")];
-        self.call::<IgnoredAny>("SetDesiredCapacity", &values, ("", &[])).await.map(drop)
+        self.call::<IgnoredAny>("SetDesiredCapacity", &values, NO_LIST).await.map(drop)
     }
 
     /// Turns on scale-in protection for the instances of `group` that need it.
@@ -388,7 +392,7 @@ impl AutoScaling {
     /// Terminates an instance. Without `decrement`, the desired capacity stays and the group launches a replacement.
     pub(super) async fn terminate(&self, instance: &str, decrement: bool) -> Result<(), ProviderError> {
         let values = [("InstanceId", instance), ("ShouldDecrementDesiredCapacity", &decrement.to_string())];
-        self.call::<IgnoredAny>("TerminateInstanceInAutoScalingGroup", &values, ("", &[])).await.map(drop)
+        self.call::<IgnoredAny>("TerminateInstanceInAutoScalingGroup", &values, NO_LIST).await.map(drop)
     }
 
     /// The error of the group's latest scaling activity, if that began after `since` and failed. Earlier activities are
@@ -399,7 +403,7 @@ impl AutoScaling {
         since: Timestamp,
     ) -> Result<Option<ProviderError>, ProviderError> {
         let response: DescribeResponse<Activity> =
-            self.call("DescribeScalingActivities", &[("AutoScalingGroupName", name)], ("", &[])).await?;
+            self.call("DescribeScalingActivities", &[("AutoScalingGroupName", name)], NO_LIST).await?;
         let newest = response.result.list.member.into_iter().next().filter(|newest| {
             let is_new = parse_time(&newest.start_time).is_some_and(|at| at + CLOCK_SKEW >= since);
             is_new && ["Failed", "Cancelled"].contains(&newest.status_code.as_str())

@@ -21,7 +21,7 @@ use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-/// How the service behaves and how long to wait for it, for the ledger in `ostler_replicas`.
+/// The behaviour of Auto Scaling groups, and the timeouts that Ostler applies to them.
 const RULES: Rules = Rules {
     replacements: Replacements::Adopted,
     // Scale-in protection keeps AWS from choosing instances. `reconcile` overrides this for unprotected groups.
@@ -80,9 +80,9 @@ impl Service for GroupReconciler<'_> {
         let resized = self.resize(group.replicas, &decision, &mut ledger, &mut terminations).await;
 
         let explain = |launch: &LaunchToken, refusal: &Refusal| self.explain(group.max, launch, refusal);
-        let mut results = Responses::new(&ledger, &allowed, &decision.refused, explain);
-        results.launches.extend(tagging_failures.into_iter().map(|(launch, error)| (launch, Err(error))));
-        results.terminations.extend(terminations);
+        let mut responses = Responses::new(&ledger, &allowed, &decision.refused, explain);
+        responses.launches.extend(tagging_failures.into_iter().map(|(launch, error)| (launch, Err(error))));
+        responses.terminations.extend(terminations);
         match resized {
             Ok(()) => {}
             // No launch is affected. Record the excess capacity, so that a later reconciliation removes it.
@@ -97,12 +97,12 @@ impl Service for GroupReconciler<'_> {
                 } else {
                     ledger.drop_newest(usize::try_from(decision.replicas - group.replicas).unwrap_or(0))
                 };
-                results.launches.extend(failed.into_iter().map(|launch| (launch, Err(error.clone()))));
+                responses.launches.extend(failed.into_iter().map(|launch| (launch, Err(error.clone()))));
             }
         }
 
         *self.state.ledger.lock() = ledger;
-        Ok(((), results))
+        Ok(((), responses))
     }
 
     fn poll_interval(&self) -> Duration {
@@ -199,8 +199,12 @@ impl GroupReconciler<'_> {
         {
             let result = match member.role() {
                 // An instance in standby is not part of the desired capacity.
-                MemberRole::Standby => self.groups.scaling.terminate(&member.instance_id, false).await,
+                MemberRole::Standby => {
+                    let decrement = false;
+                    self.groups.scaling.terminate(&member.instance_id, decrement).await
+                }
                 MemberRole::Terminating | MemberRole::Outside => continue,
+                // The ledger already records this instance as terminating or lost.
                 MemberRole::Counted if ledger.removal_of(&member.id()).is_some() => continue,
                 MemberRole::Counted if remaining_size <= description.min_size => {
                     let reason = format!(

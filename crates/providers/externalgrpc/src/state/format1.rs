@@ -71,9 +71,9 @@ fn migrate_group(
     }
 
     for EndedMachine { id, machine } in ended {
-        let how = if machine.deletion().is_some() { RemovalState::Terminated } else { RemovalState::Lost };
+        let state = if machine.deletion().is_some() { RemovalState::Terminated } else { RemovalState::Lost };
         let launch = machine.launch.map(|launch| launch.migrate(&mut migrated.heads));
-        migrated.ledger.removed.push(RemovedMachine { id, launch, at: now(), state: how });
+        migrated.ledger.removed.push(RemovedMachine { id, launch, at: now(), state });
     }
 
     for (id, machine) in machines {

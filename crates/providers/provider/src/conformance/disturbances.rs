@@ -16,12 +16,13 @@ pub enum Disturbance {
 }
 
 impl Suite<'_> {
-    /// The workload and the pool have the same names at both sites.
+    /// Two sites must not list or terminate each other's machines, even if their workloads and pools have the same
+    /// names.
     pub(super) async fn a_second_site_has_its_own_machines(&mut self) {
         let Some(other) = self.fixture.second_site().await else { return };
         let (first_spec, first_token) = self.next_launch();
         let (second_spec, second_token) = self.next_launch();
-        self.launch(&first_spec, &first_token).await.expect("a good launch is accepted");
+        self.launch(&first_spec, &first_token).await.expect("a valid launch is accepted");
         let first_id = self.until_running(&first_spec).await.id;
 
         let first = self.provider.replace(other);
@@ -38,13 +39,21 @@ impl Suite<'_> {
         self.terminate(&second_id).await.expect("a machine of another site is unknown");
         self.expect_only_machine(&first_spec).await;
         let phase = self.find(&first_spec).await.map(|machine| machine.phase);
-        assert_eq!(phase, Some(CloudPhase::Running), "the second site cannot end the machine of the first");
+        assert_eq!(
+            phase,
+            Some(CloudPhase::Running),
+            "the second site cannot terminate the machine of the first"
+        );
         self.terminate_all().await;
 
         let first = std::mem::replace(&mut self.provider, other);
         let phase = self.find(&second_spec).await.map(|machine| machine.phase);
-        assert_eq!(phase, Some(CloudPhase::Running), "the first site cannot end the machine of the second");
-        self.terminate(&second_id).await.expect("an end is accepted");
+        assert_eq!(
+            phase,
+            Some(CloudPhase::Running),
+            "the first site cannot terminate the machine of the second"
+        );
+        self.terminate(&second_id).await.expect("a termination is accepted");
         self.until_gone(&second_id).await;
         self.provider = first;
     }
@@ -52,7 +61,7 @@ impl Suite<'_> {
     /// A provider cannot always detect a wrong listing, so it must not discard any state because of one.
     pub(super) async fn an_empty_listing_loses_no_machine(&mut self) {
         let (spec, token) = self.next_launch();
-        let id = self.launch(&spec, &token).await.expect("a good launch is accepted");
+        let id = self.launch(&spec, &token).await.expect("a valid launch is accepted");
         let before = self.until_running(&spec).await;
         if self.fixture.disturb(Some(Disturbance::EmptyListing)).await {
             for _ in 0..2 {
@@ -70,7 +79,7 @@ impl Suite<'_> {
 
     pub(super) async fn a_denied_termination_is_an_error(&mut self) {
         let (spec, token) = self.next_launch();
-        self.launch(&spec, &token).await.expect("a good launch is accepted");
+        self.launch(&spec, &token).await.expect("a valid launch is accepted");
         let id = self.until_running(&spec).await.id;
         if self.fixture.disturb(Some(Disturbance::DeniedTermination)).await {
             for _ in 0..2 {
@@ -92,7 +101,7 @@ impl Suite<'_> {
     pub(super) async fn noise_hides_no_machine(&mut self) {
         let (old, old_token) = self.next_launch();
         let (new, new_token) = self.next_launch();
-        self.launch(&old, &old_token).await.expect("a good launch is accepted");
+        self.launch(&old, &old_token).await.expect("a valid launch is accepted");
         self.until_running(&old).await;
         if self.fixture.disturb(Some(Disturbance::Noise)).await {
             if let Ok(listing) = self.with_timeout("list", self.provider().list()).await {

@@ -37,7 +37,7 @@ impl Suite<'_> {
 
         // Once a later launch is running, the service would also have carried out the cancelled one.
         let (later, token) = self.next_launch();
-        self.launch(&later, &token).await.expect("a good launch is accepted");
+        self.launch(&later, &token).await.expect("a valid launch is accepted");
         self.until_running(&later).await;
         self.expect_only_machine(&later).await;
         self.terminate_all().await;

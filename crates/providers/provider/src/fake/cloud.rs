@@ -228,6 +228,7 @@ impl FakeCloud {
             });
             listing.open_launches = cloud.open_launches().collect();
             if fault_kind == Some(CallFaultKind::Partial) {
+                // Omit the first machine, the third, and so on.
                 listing.instances = listing.instances.into_iter().skip(1).step_by(2).collect();
             }
             Ok(listing)
