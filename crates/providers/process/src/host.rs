@@ -3,6 +3,9 @@
 //! The machines are kept in memory under one lock, which the provider and the terminator thread share. Every change is
 //! also written to the machine's record on disk, and `/proc` is the source of truth for whether a machine is running.
 
+#[cfg(test)]
+mod tests;
+
 use crate::environment::MachineCommand;
 use crate::machine::Machine;
 use crate::processes::{self, Process, ProcessTable};
@@ -432,12 +435,16 @@ fn lowest_free_slot(machines: &Machines) -> u32 {
     (0..u32::MAX).find(|slot| !taken.contains(slot)).unwrap_or_default()
 }
 
-/// Sends SIGKILL to each process. Stops at the first error.
+/// Sends SIGKILL to each process, and returns the last error. A process that cannot be signalled, such as a setuid
+/// program, does not keep the others alive.
 fn send_sigkill(members: &[&Process]) -> io::Result<()> {
+    let mut result = Ok(());
     for process in members {
-        processes::send_signal(process, Signal::KILL)?;
+        if let Err(error) = processes::send_signal(process, Signal::KILL) {
+            result = Err(error);
+        }
     }
-    Ok(())
+    result
 }
 
 /// Returns the kernel's id of the current boot.
