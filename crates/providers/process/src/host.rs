@@ -265,7 +265,8 @@ impl Host {
         let mut missing = Vec::new();
         for UnconfirmedMachine { id, is_start_locked } in unconfirmed {
             let Some(machine) = machines.get_mut(&id) else { continue };
-            let members = table.machine_processes(&machine.record.token, None);
+            // The leader may be running after all, if reading it failed temporarily.
+            let members = table.machine_processes(&machine.record.token, self.leader_in_this_boot(machine));
             let is_starting = is_start_locked && machine.record.leader.is_none();
             if !members.is_empty() {
                 self.record_running(machine, &members);
