@@ -70,7 +70,7 @@ impl Machine {
         self.tags.get("ray-node-type").is_some_and(|kind| kind == "head")
     }
 
-    /// Merges the machine's decoded tags with the `stored_tags` ones from the local tag store.
+    /// Merges the machine's decoded tags with its `stored_tags` from the local tag store.
     pub(crate) fn tags(&self, stored_tags: Option<Tags>) -> Tags {
         // Stored tags never apply to the head, because setting it up as a worker would destroy the cluster.
         let stored_tags = if self.is_head() { Tags::new() } else { stored_tags.unwrap_or_default() };
@@ -125,13 +125,13 @@ impl Machine {
     }
 }
 
-/// The tags to store for a machine that is taken over under the new instance id `name`.
-pub(crate) fn tags_for_takeover(mut machine_tags: Tags, name: &InstanceId) -> Tags {
+/// The tags to store for a machine that is taken over under the new id `instance`.
+pub(crate) fn tags_for_takeover(mut machine_tags: Tags, instance: &InstanceId) -> Tags {
     let old_token =
-        machine_tags.insert(tags::TOKEN.to_owned(), LaunchToken::from_attempt(name, 1).to_string());
+        machine_tags.insert(tags::TOKEN.to_owned(), LaunchToken::from_attempt(instance, 1).to_string());
     // After repeated takeovers, this stays the token that the machine has in the cloud.
     machine_tags.entry(REPLACED_TOKEN_TAG.to_owned()).or_insert(old_token.unwrap_or_default());
-    machine_tags.insert(tags::INSTANCE.to_owned(), name.to_string());
+    machine_tags.insert(tags::INSTANCE.to_owned(), instance.to_string());
     machine_tags.insert(tags::ATTEMPT.to_owned(), "1".to_owned());
     machine_tags
 }

@@ -17,13 +17,13 @@ pub(crate) struct Job {
     /// Why the job is pending or has finished, such as `Resources` or `TimeLimit`.
     #[serde(default)]
     state_reason: Option<String>,
-    /// In seconds since the Unix epoch.
+    /// When the job started or is expected to start, in seconds since the Unix epoch.
     #[serde(default)]
     start_time: Number,
     /// For a running job, when it reaches its time limit, in seconds since the Unix epoch.
     #[serde(default)]
     end_time: Number,
-    /// In minutes.
+    /// The longest time that the job may run, in minutes.
     #[serde(default)]
     time_limit: Number,
     #[serde(default)]

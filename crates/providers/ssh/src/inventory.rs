@@ -307,8 +307,10 @@ impl InventoryHost {
         let nodes = nodes.iter().map(NodeId::as_str).collect::<Vec<_>>().join(" ");
         let mut arguments = vec!["end", claim.id.as_str(), token.as_str(), &grace_secs, &nodes];
 
-        // `alone` also stops the container and matches processes by machine id, which could hit other workers.
-        let foreign_worker = self.state().foreign_worker(Some(record), true);
+        // With `alone`, `host.sh` also stops the container and matches processes by machine id. That could hit other
+        // workers, including the head of an own cluster.
+        let stops_ray = true;
+        let foreign_worker = self.state().foreign_worker(Some(record), stops_ray);
         match foreign_worker {
             None => arguments.extend(["alone", claim.stop.as_deref().unwrap_or_default()]),
             Some(worker) => tracing::info!(host = %self.name, "leaving {worker} running"),

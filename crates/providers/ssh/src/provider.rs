@@ -189,7 +189,7 @@ impl Provider for SshProvider {
             });
         }
         let results: BTreeMap<_, _> = checks.join_all().await.into_iter().collect();
-        let mut problems: Vec<_> = results
+        let mut failures: Vec<_> = results
             .into_values()
             .filter_map(Result::err)
             .map(|error| CheckFailure { offering: None, error })
@@ -198,10 +198,10 @@ impl Provider for SshProvider {
         // Check the programs and files that each pool needs where Ostler runs.
         for pool in pools {
             if let Err(error) = self.0.installer.check(pool.offering.as_str(), &recipe(pool)).await {
-                problems.push(CheckFailure { offering: Some(pool.offering.clone()), error });
+                failures.push(CheckFailure { offering: Some(pool.offering.clone()), error });
             }
         }
-        problems
+        failures
     }
 
     fn log_file(&self, id: &CloudId) -> Option<PathBuf> {

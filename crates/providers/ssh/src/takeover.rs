@@ -32,14 +32,14 @@ struct Candidate<'c> {
 
 impl SshProvider {
     /// Claims the unclaimed hosts on which workers of `cluster` run, and returns their number. Each machine gets a new
-    /// instance id from `name`. Repeating the call is safe, and picks up hosts that were unreachable before.
+    /// instance id from `new_instance_id`. Repeating the call is safe, and picks up hosts that were unreachable before.
     ///
     /// # Errors
     /// The template of a pool is invalid.
     pub async fn take_over(
         &self,
         cluster: &RayCluster,
-        mut name: impl FnMut() -> InstanceId,
+        mut new_instance_id: impl FnMut() -> InstanceId,
     ) -> Result<usize, ProviderError> {
         let inner = &self.0;
         // Free hosts are polled rarely, so poll them now if a new node has appeared without a machine.
@@ -54,7 +54,7 @@ impl SshProvider {
             cluster.record_nodes(host);
             let Some(Candidate { pool, nodes }) = inner.candidate(cluster, host) else { continue };
 
-            let spec = LaunchSpec { instance: name(), ..pool.dry_run_spec() };
+            let spec = LaunchSpec { instance: new_instance_id(), ..pool.dry_run_spec() };
             let token = LaunchToken::from_attempt(&spec.instance, spec.attempt);
             let claim = Claim {
                 // The planner matches a node to its machine by the id that the node reports, or else by its address.
@@ -65,7 +65,10 @@ impl SshProvider {
             };
             let nodes = nodes.iter().map(|node| node.id.clone()).collect();
             let record = ClaimRecord { nodes, ..ClaimRecord::new(claim, &host.name) };
-            if host.try_claim(inner.installer.ssh(), &inner.config.site, record, false).await {
+
+            // A takeover runs no start commands, so a head on the same host is not at risk.
+            let stops_ray = false;
+            if host.try_claim(inner.installer.ssh(), &inner.config.site, record, stops_ray).await {
                 count += 1;
             }
         }

@@ -27,11 +27,11 @@ pub fn apply(
     }
 
     // Link the old and the new machines of each replacement, so that the next decision continues it.
-    for (index, change) in ChangeIx::enumerate(&decision.replacements) {
-        for &old in &change.remove {
+    for (index, replacement) in ChangeIx::enumerate(&decision.replacements) {
+        for &old in &replacement.remove {
             next.machines[old].replaced_by = Some(index);
         }
-        for &(offering, count) in &change.add {
+        for &(offering, count) in &replacement.add {
             for _ in 0..count {
                 let new = next.launch(offering, next_name(offering));
                 next.machines[new].launched_by = Some(index);
@@ -41,14 +41,14 @@ pub fn apply(
     next.boot_starting_machines();
 
     // Bind the pending pods and the evicted ones.
-    let machine_at = |place: PlannedNode| match place {
+    let machine_at = |target: PlannedNode| match target {
         PlannedNode::Machine(machine) => machine,
         PlannedNode::New(offering, nth) => launched[&offering][nth],
     };
-    for (place, placements) in &decision.planned_placements {
-        next.machines[machine_at(*place)].planned_placements.clone_from(placements);
+    for (target, placements) in &decision.planned_placements {
+        next.machines[machine_at(*target)].planned_placements.clone_from(placements);
     }
-    let placed = decision.placed.iter().map(|&(pod, place)| (pod, machine_at(place)));
+    let placed = decision.placed.iter().map(|&(pod, target)| (pod, machine_at(target)));
     for (pod, machine) in placed.chain(decision.moved.iter().copied()) {
         next.cluster.pods[pod].node = next.node_id(&next.machines[machine]);
     }

@@ -14,8 +14,8 @@ struct Assignment {
     node: Option<NodeIx>,
 }
 
-/// Binds every pending pod that fits somewhere, with the default profile. Returns the indices in [`Cluster::pods`] of the
-/// pods that were preempted; they are pending again or have another node.
+/// Binds every pending pod that fits somewhere, with the default profile. Returns the indices in [`Cluster::pods`] of
+/// the pods that were preempted; they are pending again or have another node.
 pub fn schedule(cluster: &mut Cluster, policy: &KubePolicy, closed: &ClosedNodes) -> Vec<usize> {
     let mut preempted = Vec::new();
     // A pod with an affinity or a topology spread constraint may fit once others have been placed, so repeat. The loop

@@ -15,6 +15,8 @@ pub struct Replica<'a> {
     pub number: usize,
 }
 
+/// Sorts the pods into the order in which they are deleted.
+///
 /// Pending pods come first, then those that are not ready, then those with the lowest deletion cost, then those that
 /// share their node with the most replicas, and then the youngest. The controller sorts once, however many it deletes.
 pub fn sort_for_deletion<'a, P>(pods: &mut [P], describe: impl Fn(&P) -> Replica<'a>) {

@@ -9,7 +9,8 @@ use ostler_model::{NodeId, SpecIx};
 use ostler_scaling::kubernetes::scheduler::cluster::{NodeIx, SimulatedCluster};
 use std::collections::BTreeMap;
 
-/// For each node that Ostler has closed, the keys of its `PreferNoSchedule` taints. A [`Cluster`] does not show them.
+/// The keys of the `PreferNoSchedule` taints with which Ostler steers new pods away from each node. A [`Cluster`] does
+/// not show these taints.
 pub type ClosedNodes = BTreeMap<NodeId, &'static [&'static str]>;
 
 /// How the scheduler differs from its default configuration.
@@ -162,7 +163,8 @@ impl<'c> Scheduler<'c> {
     /// The nodes that pass the filters. In a large cluster the search stops when it has found enough, and continues
     /// there for the next pod.
     fn find_feasible_nodes(&mut self, spec: SpecIx, may_use: impl Fn(&KubeNode) -> bool) -> Vec<NodeIx> {
-        // kube-scheduler's adaptive `percentageOfNodesToScore`: 42 % of 1,000 nodes, 10 % of 5,000, and at least 100 nodes.
+        // kube-scheduler's adaptive `percentageOfNodesToScore`: 42 % of 1,000 nodes, 10 % of 5,000, and at least 100
+        // nodes.
         let count = self.schedulable.len();
         let percent =
             if self.profile.scores_all_nodes { 100 } else { 50_usize.saturating_sub(count / 125).max(5) };

@@ -35,8 +35,8 @@ pub(crate) fn node_resources(
     fit + balanced_allocation
 }
 
-/// `TaintToleration`: the fewer `PreferNoSchedule` taints that the pod does not tolerate, the better. `nodes` yields the
-/// keys of each node's taints with that effect.
+/// `TaintToleration`: the fewer `PreferNoSchedule` taints that the pod does not tolerate, the better. `nodes` yields
+/// the keys of each node's taints with that effect.
 pub(crate) fn taint_toleration<'n>(spec: &PodSpec, nodes: impl Iterator<Item = &'n [&'n str]>) -> Vec<i64> {
     let is_tolerated = |key: &str| {
         spec.tolerations.iter().any(|toleration: &Toleration| {

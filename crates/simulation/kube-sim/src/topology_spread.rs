@@ -1,4 +1,5 @@
-//! kube-scheduler's score plug-in `PodTopologySpread`: the fewer matching pods in a node's topology domains, the better.
+//! kube-scheduler's score plug-in `PodTopologySpread`: the fewer matching pods in a node's topology domains, the
+//! better.
 
 use ostler_model::SpecIx;
 use ostler_model::kube::{Cluster, HOSTNAME, Pod, TopologySpread, ZONE};

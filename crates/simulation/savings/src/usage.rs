@@ -13,7 +13,7 @@ const TOLERANCE: f64 = 0.02;
 #[derive(Debug, Clone, Copy, PartialEq, Default, Serialize)]
 pub struct Usage {
     pub cpu: f64,
-    /// In GiB.
+    /// The memory, in GiB.
     pub memory: f64,
     pub accelerators: f64,
 }

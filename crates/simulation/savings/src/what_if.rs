@@ -364,7 +364,8 @@ fn apply_restrictions(cluster: &mut Cluster, fleet: &Fleet) {
         node.unschedulable |= fleet.foreign.contains(&node.id);
     }
 
-    // Each pod selects the machine class of its node. Replicas on different classes need different copies of their spec.
+    // Each pod selects the machine class of its node. Replicas on different classes need different copies of their
+    // spec.
     let mut copies = BTreeMap::new();
     for pod in cluster.pods.iter_mut().filter(|pod| pod.is_movable()) {
         let Some(offering) = pod.node.as_ref().and_then(offering_of) else { continue };

@@ -144,7 +144,7 @@ pub struct RequestStats {
     pub progress: Progress,
 }
 
-/// The phase of a [`Request`].
+/// How far a task, placement group, pod or query has got.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Progress {
     Waiting,

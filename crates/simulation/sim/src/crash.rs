@@ -30,6 +30,14 @@ pub enum CrashMode {
     Late,
 }
 
+/// What happens to the calls that are in flight when a restart kills Ostler.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum InFlightCalls {
+    Lost,
+    /// The calls still reach the store, the providers and the clusters. Their replies are lost.
+    Delivered,
+}
+
 impl CrashMode {
     pub const ALL: [Self; 3] = [Self::Before, Self::Done, Self::Late];
 }
@@ -62,19 +70,19 @@ impl Simulation {
 
     /// Kills Ostler now. Unless all records survive, the next process finds an empty store.
     pub fn kill(&mut self, surviving: SurvivingRecords) {
-        self.restart(usize::MAX, surviving, false);
+        // No timeline event has this index, so there is no backup to restore.
+        self.restart(usize::MAX, surviving, InFlightCalls::Lost);
     }
 
     /// Kills Ostler and schedules its restart. Does nothing if Ostler is already down.
     ///
-    /// If only old records survive, the store is restored from the backup for the timeline event at `event_index`. With
-    /// `late_calls`, in-flight calls still arrive.
-    pub(crate) fn restart(&mut self, event_index: usize, surviving: SurvivingRecords, late_calls: bool) {
+    /// If only old records survive, the store is restored from the backup for the timeline event at `event_index`.
+    pub(crate) fn restart(&mut self, event_index: usize, surviving: SurvivingRecords, calls: InFlightCalls) {
         if self.process.is_none() {
             return;
         }
         let surviving = self.env.mistakes.on_restart(surviving);
-        if late_calls {
+        if calls == InFlightCalls::Delivered {
             self.incarnations_with_late_calls.insert(self.incarnation);
         }
         if surviving == SurvivingRecords::Old {

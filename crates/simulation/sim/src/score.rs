@@ -42,7 +42,7 @@ pub struct Score {
     /// The evictions by cause: `removal` or `replacement` for consolidation, otherwise the node's removal cause.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub evictions_by_cause: BTreeMap<String, u64>,
-    /// The mean utilization of the machines, in percent. Zero unless [`World::measures_utilization`] is set.
+    /// The mean utilization of the machines, in percent. Zero unless [`Environment::measures_utilization`] is set.
     pub utilization: u64,
     /// Requests that failed because Ostler terminated their machine.
     #[serde(rename = "failures_by_us")]

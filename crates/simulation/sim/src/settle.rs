@@ -110,8 +110,8 @@ impl Simulation {
         })
     }
 
-    /// The backoff after failed drains can exceed any quiet period. Nodes with pods do not count, because their drains
-    /// may never succeed.
+    /// Whether an empty node is kept only by the backoff after a failed drain, which can exceed any quiet period. Nodes
+    /// with pods do not count, because their drains may never succeed.
     fn has_empty_node_in_drain_backoff(&self, workload_env: &WorkloadEnv) -> bool {
         let Some(cluster) = workload_env.cluster.kube() else { return false };
         workload_env.memory.kube.nodes.iter().any(|(node, memory)| {

@@ -134,7 +134,7 @@ impl Catalogue {
         let built_in = if self.is_ec2 { machine.ec2_spec } else { None };
         match (capacity, built_in) {
             (CapacityType::OnDemand, Some(_)) => true,
-            (CapacityType::Spot, Some(facts)) => facts.has_spot,
+            (CapacityType::Spot, Some(spec)) => spec.has_spot,
             (CapacityType::OnDemand | CapacityType::Spot, None) => is_listed(None),
             (CapacityType::Reserved, _) => false,
         }

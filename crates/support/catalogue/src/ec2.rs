@@ -19,8 +19,8 @@ static PRICES: LazyLock<BTreeMap<&str, Price>> = LazyLock::new(|| {
 
 static TYPES: LazyLock<BTreeMap<&str, Ec2Spec>> = LazyLock::new(|| {
     let lines = include_str!("../data/ec2-types.txt").lines().filter(|line| !line.starts_with('#'));
-    let facts = lines.map(|line| Ec2Spec::parse(line).expect("the built-in table is valid"));
-    facts.map(|facts| (facts.name, facts)).collect()
+    let specs = lines.map(|line| Ec2Spec::parse(line).expect("the built-in table is valid"));
+    specs.map(|spec| (spec.name, spec)).collect()
 });
 
 /// The specification of one EC2 instance type. A text field is `-` if EC2 gives no value for it.

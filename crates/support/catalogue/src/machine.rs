@@ -15,7 +15,8 @@ pub const GOOGLE_LABEL_DOMAIN: &str = "karpenter.k8s.gcp";
 /// The Kubernetes resource for a node's disk space.
 pub const DISK: &str = "ephemeral-storage";
 pub(crate) const MIB: u64 = 1 << 20;
-/// The default disk size on AWS. Azure's is larger, which is corrected once an offering's first node has joined.
+/// The default disk size on AWS. Azure's is larger, so the prediction is corrected once an offering's first node has
+/// joined.
 const DEFAULT_DISK_BYTES: u64 = 20 << 30;
 /// The kubelet's default for `maxPods`.
 const DEFAULT_MAX_PODS: u32 = 110;
@@ -112,12 +113,12 @@ fn millis(amount: u64) -> Quantity {
 }
 
 impl MachineType {
-    pub(crate) fn from_ec2_spec(facts: &'static Ec2Spec) -> Self {
+    pub(crate) fn from_ec2_spec(spec: &'static Ec2Spec) -> Self {
         Self {
-            name: facts.name.to_owned(),
-            millicpus: u64::from(facts.cpus) * 1000,
-            memory: facts.mebibytes * MIB,
-            ec2_spec: Some(facts),
+            name: spec.name.to_owned(),
+            millicpus: u64::from(spec.cpus) * 1000,
+            memory: spec.mebibytes * MIB,
+            ec2_spec: Some(spec),
             ..Self::default()
         }
     }
@@ -139,7 +140,7 @@ impl MachineType {
 
     /// The number of pods for which the network interfaces have IP addresses. `None` unless this is an EC2 type.
     pub fn pod_limit(&self) -> Option<u32> {
-        self.ec2_spec.map(|facts| facts.pods)
+        self.ec2_spec.map(|spec| spec.pods)
     }
 
     /// The number of IP addresses for Windows pods, which use only the first network interface. `None` unless this is
@@ -153,7 +154,7 @@ impl MachineType {
 
     /// The maximum number of Elastic Fabric Adapters.
     pub fn efas(&self) -> u32 {
-        self.ec2_spec.map_or(0, |facts| facts.efas)
+        self.ec2_spec.map_or(0, |spec| spec.efas)
     }
 
     /// The value of a label on nodes of this type. A price table's labels take precedence over the built-in
@@ -181,7 +182,7 @@ impl MachineType {
             (domain, name) if AWS_LABEL_DOMAINS.contains(&domain) => {
                 let name = name.strip_prefix("instance-").unwrap_or_default();
                 match (ec2::label_in_name(&self.name, name), self.ec2_spec) {
-                    (None, Some(facts)) => return facts.label(name),
+                    (None, Some(spec)) => return spec.label(name),
                     (value, _) => value.map(str::to_owned),
                 }
             }
@@ -192,7 +193,7 @@ impl MachineType {
 
     fn architecture(&self) -> &'static str {
         let fallback = if self.name.contains("arm64") { "arm64" } else { "amd64" };
-        self.ec2_spec.map(|facts| facts.architecture).or_else(|| architecture(&self.name)).unwrap_or(fallback)
+        self.ec2_spec.map(|spec| spec.architecture).or_else(|| architecture(&self.name)).unwrap_or(fallback)
     }
 
     /// Derives a label from the name of an Azure size. For example, `Standard_D4s_v5` has family `D` and version `5`.
@@ -220,7 +221,7 @@ impl MachineType {
 
     /// The extended resources, such as `nvidia.com/gpu`. A price table overrides the built-in specification.
     pub fn devices(&self) -> Resources {
-        let built_in = self.ec2_spec.and_then(|facts| facts.devices.as_ref());
+        let built_in = self.ec2_spec.and_then(|spec| spec.devices.as_ref());
         let built_in = built_in.and_then(|devices| Some((devices.resource()?, units(devices.count.into()))));
         let added = self.resources.iter().filter(|(name, _)| name.contains('/'));
         let mut devices: Resources = built_in.into_iter().collect();
@@ -243,19 +244,19 @@ impl MachineType {
     }
 
     /// The resources that a workload can use on a machine of this type. The result is empty if the size is unknown.
-    pub fn usable_resources(&self, shape: &ResourceModel) -> Resources {
+    pub fn usable_resources(&self, model: &ResourceModel) -> Resources {
         if !self.has_size() {
             return Resources::default();
         }
 
-        match shape {
+        match model {
             ResourceModel::Node { fixed, local_disks, kubelet } => {
                 self.allocatable(fixed, *local_disks, kubelet)
             }
             ResourceModel::Worker => {
                 let cpus = u32::try_from(self.millicpus / 1000).unwrap_or(u32::MAX);
                 let gpus = self.gpus();
-                let gpu_model = match self.ec2_spec.and_then(|facts| facts.devices.as_ref()) {
+                let gpu_model = match self.ec2_spec.and_then(|spec| spec.devices.as_ref()) {
                     Some(devices) if gpus > 0 => Some(devices.model),
                     _ => None,
                 };
@@ -272,8 +273,8 @@ impl MachineType {
         if self.ec2_spec.is_some() || architecture(&self.name).is_some() {
             resources.0.insert(DISK.into(), units(kubelet.usable_disk(DEFAULT_DISK_BYTES)));
         }
-        if let Some(facts) = self.ec2_spec {
-            for (name, count) in [(POD_ENI, facts.branch_interfaces), (NEURON_CORE, facts.neuron_cores)] {
+        if let Some(spec) = self.ec2_spec {
+            for (name, count) in [(POD_ENI, spec.branch_interfaces), (NEURON_CORE, spec.neuron_cores)] {
                 if count > 0 {
                     resources.0.insert(name.into(), units(count.into()));
                 }
@@ -284,7 +285,7 @@ impl MachineType {
         resources.overwrite(&self.resources);
         resources.overwrite(fixed);
         if local_disks
-            && let Some(gigabytes) = self.ec2_spec.and_then(|facts| facts.nvme_gigabytes.parse::<u64>().ok())
+            && let Some(gigabytes) = self.ec2_spec.and_then(|spec| spec.nvme_gigabytes.parse::<u64>().ok())
         {
             resources.0.insert(DISK.into(), units(kubelet.usable_disk(gigabytes * 1_000_000_000)));
         }
@@ -306,10 +307,9 @@ impl MachineType {
     /// Estimates the node's memory capacity in bytes, after the overhead of the hypervisor and the kernel. The overhead
     /// is 7.5% on EC2, after another 64 MiB on arm64, and 10% elsewhere.
     fn visible_memory(&self) -> u64 {
-        let Some(facts) = self.ec2_spec else { return self.memory / MIB * 9 / 10 * MIB };
+        let Some(spec) = self.ec2_spec else { return self.memory / MIB * 9 / 10 * MIB };
 
-        let mebibytes =
-            (self.memory / MIB).saturating_sub(if facts.architecture == "arm64" { 64 } else { 0 });
+        let mebibytes = (self.memory / MIB).saturating_sub(if spec.architecture == "arm64" { 64 } else { 0 });
         (mebibytes - (mebibytes * 75).div_ceil(1000)) * MIB
     }
 
@@ -329,11 +329,11 @@ impl MachineType {
 
     /// The default memory of `kubeReserved` in bytes: 255 MiB plus 11 MiB per pod on EC2, and 500 MiB elsewhere.
     fn default_reserved_memory(&self, pods: u64) -> u64 {
-        let Some(facts) = self.ec2_spec else { return 500 * MIB };
+        let Some(spec) = self.ec2_spec else { return 500 * MIB };
 
         // Some images reserve memory by the kubelet's pod limit, and others by the number of IP addresses. Assume the
         // larger one.
-        pods.max(facts.addresses.into()).saturating_mul(11 * MIB).saturating_add(255 * MIB)
+        pods.max(spec.addresses.into()).saturating_mul(11 * MIB).saturating_add(255 * MIB)
     }
 
     /// Estimates an hourly price from the size, for types without a known price. The rates (0.06 per vCPU, about 0.008

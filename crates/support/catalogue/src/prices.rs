@@ -129,7 +129,7 @@ impl Prices {
     }
 
     /// Records that an instance type is available, with its hourly price if that is known. An invalid amount is stored
-    /// as zero, which [`Live`](crate::Live) rejects as implausible.
+    /// as zero, which [`LiveSource`](crate::LiveSource) rejects as implausible.
     pub fn add_offering(&mut self, name: &str, capacity: CapacityType, zone: &str, amount: Option<f64>) {
         let price =
             amount.map(|amount| if amount < PRICE_MAX { price_from_amount(amount) } else { Price::ZERO });
@@ -178,7 +178,7 @@ impl Prices {
     /// Looks up an instance type, and adds it if it is missing. An EC2 type gets EC2's spelling of its name.
     pub(crate) fn entry_mut(&mut self, name: &str) -> &mut Entry {
         self.entries.entry(name.to_ascii_lowercase()).or_insert_with_key(|lower| {
-            let name = ec2::spec(lower).map_or(name, |facts| facts.name).to_owned();
+            let name = ec2::spec(lower).map_or(name, |spec| spec.name).to_owned();
             Entry { machine: MachineType { name, ..MachineType::default() }, quotes: BTreeMap::new() }
         })
     }

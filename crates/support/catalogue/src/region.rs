@@ -13,7 +13,7 @@ fn is_in_region(zone: &str, region: &str) -> bool {
     zone.strip_prefix(region).is_some_and(|rest| matches!(rest.as_bytes(), [] | [b'a'..=b'z'] | [b'-', _]))
 }
 
-/// Whether a price for the location `location` applies in `zone`. An empty value of either matches everything.
+/// Whether a price for `location` applies in `zone`. An empty value of either matches everything.
 pub(crate) fn covers(location: &str, zone: &str) -> bool {
     zone.is_empty()
         || location.is_empty()

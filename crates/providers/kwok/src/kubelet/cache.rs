@@ -30,15 +30,15 @@ pub(crate) enum ObjectKey {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Action {
     /// Renew the node's Lease, and set its `Ready` condition.
-    Boot,
+    MarkNodeReady,
     /// Renew the node's Lease.
     Renew,
     /// Remove the startup taint with this key, which is at index `at` of `spec.taints`.
     Untaint { at: usize, key: String },
     /// Delete the node, because its termination was requested.
-    End,
+    DeleteNode,
     /// Write the Lease of a deleted node as a tombstone, so that a retried launch does not create the node again.
-    Bury,
+    WriteTombstone,
     /// Set the pod's phase to `Running`, either ready or not yet ready.
     Run { ready: bool },
     /// Mark the running pod as ready.
@@ -203,20 +203,20 @@ impl Cache {
     fn next_node_action(&self, name: &str) -> Option<ScheduledAction> {
         let Some(node) = self.nodes.get(name) else {
             if self.missing_tombstones.contains(name) {
-                return Some(Action::Bury.due_at(IMMEDIATELY));
+                return Some(Action::WriteTombstone.due_at(IMMEDIATELY));
             }
             return None;
         };
         // Do not wait for the node's pods: as long as the node exists, kube-scheduler would bind more pods to it.
         if node.is_terminating {
-            return Some(Action::End.due_at(IMMEDIATELY));
+            return Some(Action::DeleteNode.due_at(IMMEDIATELY));
         }
         if node.is_kubelet_dead || node.behaviour.never_ready {
             return None;
         }
         let booted_at = Timestamp(node.behaviour.launched_at) + node.behaviour.boot;
         if !node.is_ready {
-            return Some(Action::Boot.due_at(booted_at));
+            return Some(Action::MarkNodeReady.due_at(booted_at));
         }
 
         // Remove the next startup taint, unless a Lease renewal is due earlier.

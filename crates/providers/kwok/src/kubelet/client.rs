@@ -28,7 +28,7 @@ impl KubeletClient {
     pub(super) async fn apply_to_node(&self, name: &str, action: &Action) -> Result<(), Error> {
         let nodes: Api<Node> = Api::all(self.client.clone());
         match action {
-            Action::Boot => {
+            Action::MarkNodeReady => {
                 self.renew_lease(name).await?;
                 let ready = node::ready_condition(
                     "True",
@@ -41,7 +41,7 @@ impl KubeletClient {
                     nodes.patch_status(name, &PatchParams::default(), &Patch::Strategic(patch)).await;
                 ignore_not_found(result)
             }
-            Action::Renew | Action::Bury => self.renew_lease(name).await,
+            Action::Renew | Action::WriteTombstone => self.renew_lease(name).await,
             Action::Untaint { at, key } => {
                 // Test the key first, because another controller may have changed the list of taints.
                 let path = format!("/spec/taints/{at}");
@@ -53,7 +53,7 @@ impl KubeletClient {
                     Patch::Json(serde_json::from_value(patch).map_err(Error::SerdeError)?);
                 ignore_not_found(nodes.patch(name, &PatchParams::default(), &patch).await)
             }
-            Action::End => {
+            Action::DeleteNode => {
                 // Write the Lease first. Once the node is deleted, the Lease stops a retried launch from recreating it.
                 self.renew_lease(name).await?;
                 ignore_not_found(nodes.delete(name, &DeleteParams::default()).await)
@@ -71,7 +71,11 @@ impl KubeletClient {
             Action::Ready => patch_status(&pods, pod, running_status(pod, true)).await,
             Action::Succeed => patch_status(&pods, pod, finished_status(pod, "Succeeded")).await,
             Action::Remove => delete_pod(&pods, pod).await,
-            Action::Boot | Action::Renew | Action::Untaint { .. } | Action::End | Action::Bury => Ok(()),
+            Action::MarkNodeReady
+            | Action::Renew
+            | Action::Untaint { .. }
+            | Action::DeleteNode
+            | Action::WriteTombstone => Ok(()),
         }
     }
 

@@ -196,8 +196,10 @@ fn handle_finished_action(cache: &mut Cache, queue: &mut WorkQueue, finished: Fi
         Ok(()) => {
             // Leases are not watched, so the cache learns of their updates only here.
             match (&key, &action) {
-                (ObjectKey::Node(name), Action::Renew | Action::Boot) => cache.record_renewal(name, now()),
-                (ObjectKey::Node(name), Action::Bury) => cache.record_tombstone(name),
+                (ObjectKey::Node(name), Action::Renew | Action::MarkNodeReady) => {
+                    cache.record_renewal(name, now())
+                }
+                (ObjectKey::Node(name), Action::WriteTombstone) => cache.record_tombstone(name),
                 _ => {}
             }
             if action == Action::Renew { Millis(0) } else { WATCH_DELAY_MAX }

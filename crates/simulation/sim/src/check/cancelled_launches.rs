@@ -41,9 +41,9 @@ impl Check for CancelledLaunchCheck {
                     continue;
                 };
                 if tracked.is_given_up {
-                    let OpenLaunch { token, offering: pool, .. } = launch;
+                    let OpenLaunch { token, offering, .. } = launch;
                     return Err(format!(
-                        "launch {token} of {pool} was given up, but its machine will still come"
+                        "launch {token} of {offering} was given up, but its machine will still come"
                     ));
                 }
                 self.open.insert(launch, tracked);

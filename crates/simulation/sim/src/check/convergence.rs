@@ -45,7 +45,7 @@ fn check_workload(workload_env: &WorkloadEnv, now: Timestamp, clock: Timestamp) 
     }
 }
 
-/// For Polars, where only the sum of the minimums holds.
+/// Checks the total number of workers of a Polars cluster, for which only the sum of the pools' minimums holds.
 fn check_total_workers(workload_env: &WorkloadEnv, count: u64, now: Timestamp) -> Result<(), String> {
     let min: u64 = one_offering_per_group(workload_env).map(effective_min).sum();
     // Ostler does not learn when the workers of a schedule are free, so they stay until the scheduler's next request.

@@ -23,7 +23,7 @@ pub struct App {
     pub replicas: usize,
     /// The kind in the pods' owner reference, such as `ReplicaSet`. `None` for bare pods.
     pub owner_kind: Option<&'static str>,
-    /// The full owner reference of an app from a recording, which overrides `owner`. Several apps may share one.
+    /// The full owner reference of an app from a recording, which overrides `owner_kind`. Several apps may share one.
     pub controller: Option<Arc<Owner>>,
     /// The annotations and properties that decide whether the pods may be evicted.
     pub eviction: Eviction,
@@ -166,7 +166,7 @@ impl SimKube {
         let new = || App::new(&event.app, 0, 0, 0);
         let app = self.apps.entry(event.app.as_str().into()).or_insert_with(new);
         app.replicas = event.replicas as usize;
-        app.min_available = event.min_available.map(|least| least as usize).or(app.min_available);
+        app.min_available = event.min_available.map(|min| min as usize).or(app.min_available);
         app.owner_kind = if event.job {
             Some("Job")
         } else if event.runs_once {

@@ -124,12 +124,13 @@ impl SimKube {
         let mut evictor = std::mem::take(&mut self.drainer.evictor);
         loop {
             let view = DrainView { cluster: self, now };
+            let is_cache_fresh = true;
             let steps = evictor.step(
                 &self.drain_settings,
                 self.active_drains(now),
                 &view,
                 &self.drainer.permits,
-                true,
+                is_cache_fresh,
                 now,
             );
             for step in &steps {
@@ -160,8 +161,8 @@ impl SimKube {
                     drain.annotations = annotations.clone();
                 }
             }
-            Step::Cancel { node, reason: why } => {
-                self.failed_drains.push(why.clone());
+            Step::Cancel { node, reason } => {
+                self.failed_drains.push(reason.clone());
                 self.end_drain(node);
             }
         }
@@ -180,7 +181,8 @@ impl SimKube {
         for status in emptied {
             let id = &status.drain.node;
             let empty_since = *self.drainer.empty_since.entry(id.clone()).or_insert(now);
-            if self.drain_settings.termination_delays.terminate_at(&status, false, empty_since) <= now
+            let has_volumes = false;
+            if self.drain_settings.termination_delays.terminate_at(&status, has_volumes, empty_since) <= now
                 && let Some(node) = Arc::make_mut(&mut state.nodes).iter_mut().find(|node| node.id == *id)
             {
                 node.status = NodeStatus::Drained;

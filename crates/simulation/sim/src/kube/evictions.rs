@@ -177,7 +177,8 @@ impl SimKube {
             self.pods.values().filter(|other| other.app == pod.app && other.number != pod.number).peekable();
         let has_several = app.replicas > 1 || others.peek().is_some();
 
-        // With `drain_first`, the node is removed before its replacement is launched, so unschedulable pods stay pending.
+        // With `drain_first`, the node is removed before its replacement is launched, so unschedulable pods stay
+        // pending.
         let is_unschedulable =
             |other: &PodState| other.node.is_none() && now.since(other.created_at) >= UNSCHEDULABLE_AFTER;
         has_several && !(cause == DrainCause::Renewal { drain_first: true } && others.all(is_unschedulable))

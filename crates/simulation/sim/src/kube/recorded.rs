@@ -8,6 +8,14 @@ use std::collections::BTreeMap;
 use std::ops::Bound;
 use std::sync::Arc;
 
+/// A pod that has been scheduled on a machine's node.
+pub(crate) struct RunningPod<'c> {
+    pub(crate) machine: &'c CloudId,
+    pub(crate) requests: Usage,
+    /// When the pod became or will become available.
+    pub(crate) available_at: Timestamp,
+}
+
 impl SimKube {
     /// Gives a machine's node the labels, resources and age of a recorded node, and returns its name. The node keeps
     /// the recorded hostname label, because local volumes select it by that label.
@@ -65,23 +73,29 @@ impl SimKube {
         name
     }
 
-    /// For each pod on a managed node: its machine, its requests, and when it became or becomes available.
-    pub(crate) fn running_pods(&self) -> impl Iterator<Item = (&CloudId, Usage, Timestamp)> {
+    /// The scheduled pods on the nodes that Ostler manages.
+    pub(crate) fn running_pods(&self) -> Vec<RunningPod<'_>> {
         let machines =
             BTreeMap::from_iter(self.managed_nodes.iter().map(|(machine, node)| (&node.id, machine)));
         // The pods of an app are adjacent, so reusing the previous pod's requests saves most lookups.
         let mut previous: Option<(&Arc<str>, Usage)> = None;
 
-        self.pods.values().filter_map(move |pod| {
-            let usage = match previous {
-                Some((app, usage)) if *app == pod.app => usage,
+        let mut running = Vec::new();
+        for pod in self.pods.values() {
+            let requests = match previous {
+                Some((app, requests)) if *app == pod.app => requests,
                 _ => Usage::from_resources(&self.spec_of(pod).requests),
             };
-            previous = Some((&pod.app, usage));
+            previous = Some((&pod.app, requests));
 
-            let machine = *machines.get(pod.node.as_ref()?)?;
-            Some((machine, usage, pod.available_at?))
-        })
+            if let Some(node) = &pod.node
+                && let Some(&machine) = machines.get(node)
+                && let Some(available_at) = pod.available_at
+            {
+                running.push(RunningPod { machine, requests, available_at });
+            }
+        }
+        running
     }
 
     /// For each pending pod that was created before `time`: its name, its controller as `KIND NAMESPACE/NAME`, and its

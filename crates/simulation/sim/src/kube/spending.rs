@@ -120,6 +120,8 @@ impl SimKube {
         spending
     }
 
+    /// Splits a node into the fractions that its pods request, that are stranded, and that its DaemonSet pods request.
+    ///
     /// For example, if pods request 80 % of the CPU and 40 % of the memory, 60 % of the node goes to pods and 20 % is
     /// stranded.
     fn node_shares(&self, node: &ManagedNode, requests: &Resources) -> NodeShares {

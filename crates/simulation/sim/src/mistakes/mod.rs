@@ -7,6 +7,7 @@
 mod calls;
 mod observations;
 
+use crate::crash::InFlightCalls;
 use crate::environment::{Environment, WorkloadEnv};
 use crate::simulation::Simulation;
 use ostler_config::scenario::{Cloud, Event, Mistake, MistakeKind, Scenario, SurvivingRecords};
@@ -227,7 +228,7 @@ impl Simulation {
         }
         if matches!(kind, MistakeKind::WrongCluster | MistakeKind::CopiedStore | MistakeKind::DownElsewhere) {
             self.env.configure_for_mistakes();
-            self.restart(event_index, SurvivingRecords::All, false);
+            self.restart(event_index, SurvivingRecords::All, InFlightCalls::Lost);
         }
     }
 
@@ -266,9 +267,11 @@ impl Simulation {
         self.env.configure_for_mistakes();
         match active.kind {
             MistakeKind::WrongCluster | MistakeKind::DownElsewhere => {
-                self.restart(active.event_index, SurvivingRecords::All, false)
+                self.restart(active.event_index, SurvivingRecords::All, InFlightCalls::Lost)
             }
-            MistakeKind::CopiedStore => self.restart(active.event_index, SurvivingRecords::Old, false),
+            MistakeKind::CopiedStore => {
+                self.restart(active.event_index, SurvivingRecords::Old, InFlightCalls::Lost)
+            }
             _ => {}
         }
     }

@@ -20,7 +20,8 @@ pub(super) const OTHER_SESSION: &str = "another-cluster";
 const OTHER_RAYLET: &str = "10.9.0.1:40000";
 /// The address of the host on which somebody has started a worker manually.
 const BUSY_HOST: &str = "10.0.9.9";
-/// Ends the ids of the machines of the second site: another cluster that was created from the same configuration file.
+/// The suffix of the machine ids of the second site, which is another cluster that was created from the same
+/// configuration file.
 pub(super) const SECOND_SITE_SUFFIX: &str = "-of-the-second-site";
 
 impl Environment {

@@ -29,7 +29,8 @@ struct Rank {
     /// Orders the nodes that have joined in this step, and is `None` for all others. Real nodes never join at the same
     /// moment, so pending tasks fill one new node before the next one appears.
     join_order: Option<u64>,
-    /// In thousandths. Zero below [`SPREAD_THRESHOLD`].
+    /// The utilization of the node's CPU or memory, whichever is higher, in thousandths. Zero below
+    /// [`SPREAD_THRESHOLD`].
     utilization: i128,
     /// Among equal nodes, Ray prefers the driver's node, which is the head.
     is_worker: bool,

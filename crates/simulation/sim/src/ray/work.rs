@@ -12,7 +12,6 @@ use std::collections::{BTreeMap, BTreeSet};
 /// One task, placement group or `request_resources` call. Work that loses its node is retried from the start.
 #[derive(Debug, Clone)]
 pub struct Work {
-    /// When the work is submitted.
     pub submitted_at: Timestamp,
     /// How long the work runs, or how long a `request_resources` call stays in force.
     pub duration: Millis,

@@ -1,5 +1,5 @@
-//! The minimums and maximums of the offerings over the time of a replay. Without a configuration, they are inferred from
-//! the recorded nodes.
+//! The minimums and maximums of the offerings over the time of a replay. Without a configuration, they are inferred
+//! from the recorded nodes.
 
 use super::case::ReplayCase;
 use super::history::History;

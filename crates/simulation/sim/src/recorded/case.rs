@@ -1,4 +1,5 @@
-//! A [`ReplayCase`]: a history, the configuration under which it is to be replayed, and an offering for each of its nodes.
+//! A [`ReplayCase`]: a history, the configuration under which it is to be replayed, and an offering for each of its
+//! nodes.
 
 use super::bounds;
 use super::history::History;

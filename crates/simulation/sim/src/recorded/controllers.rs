@@ -1,5 +1,5 @@
-//! Stands in for the controllers of a recorded Kubernetes cluster: follows a [`DemandScript`](super::demand_script::DemandScript),
-//! and creates, changes and deletes the pods in the simulated cluster.
+//! Simulates the controllers of a recorded Kubernetes cluster. They create, change and delete the pods of the simulated
+//! cluster as a [`DemandScript`](super::demand_script::DemandScript) prescribes.
 
 use super::demand_script::{DemandChange, RecordedApp};
 use super::timing::hours;
@@ -50,7 +50,8 @@ impl Controllers {
         }
     }
 
-    /// Completes the pods whose run time ends within `ahead` of `now`, and makes the changes up to the recorded time `due`.
+    /// Completes the pods whose run time ends within `ahead` of `now`, and makes the changes up to the recorded time
+    /// `due`.
     pub(super) fn advance(&mut self, cluster: &mut SimKube, now: Timestamp, due: Millis, ahead: Millis) {
         for (&app, job) in &mut self.jobs {
             let hours_early = job.complete_due_pods(cluster, &app_name(app), now, ahead);
@@ -127,7 +128,7 @@ impl Controllers {
             Some(job) => job.take_run_time(pod.as_deref()),
             None => None,
         };
-        // A Job that got its node sooner than in the recording may be over.
+        // A Job that got its node sooner than in the recording may have completed already.
         if self.apps[from].completes && run_time.is_none() {
             return;
         }

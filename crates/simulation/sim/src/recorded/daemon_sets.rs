@@ -1,5 +1,5 @@
-//! Tracks the DaemonSets of a recording. A LimitRange or a VerticalPodAutoscaler may give their pods other requests than
-//! their templates have, so each DaemonSet gets the requests of its largest pod.
+//! Tracks the DaemonSets of a recording. A LimitRange or a VerticalPodAutoscaler may give their pods other requests
+//! than their templates have, so each DaemonSet gets the requests of its largest pod.
 
 use ostler_model::kube::PodSpec;
 use ostler_model::{Resources, SpecIx};

@@ -19,15 +19,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::sync::Arc;
 
-/// A pod stays in the simulation while its node is held for less than this. Ostler's side then pays for both its own node
-/// and the held one, as it would during an upgrade.
+/// A pod stays in the simulation while its node is held for less than this. Ostler's side then pays for both its own
+/// node and the held one, as it would during an upgrade.
 const BRIEF_HOLD: Millis = Millis::secs(3600);
 
 /// The demand of a Kubernetes cluster over time, as changes to the replicas of apps.
 #[derive(Debug, Default)]
 pub(super) struct DemandScript {
     pub(super) apps: Vec<RecordedApp>,
-    /// In order of time.
+    /// The changes with their times, in order of time.
     pub(super) changes: Vec<(Millis, DemandChange)>,
     /// The work, the waits and the evictions that Ostler's side takes from the recording as they were.
     pub(super) copied: WorkStats,
@@ -135,8 +135,8 @@ impl DemandScript {
 }
 
 impl<'h> ScriptBuilder<'_, 'h> {
-    /// Appends the phases of the pod at `index`. `continues` says that it replaces a pod which was simulated to its end.
-    /// Returns the same for the pod's own successor.
+    /// Appends the phases of the pod at `index`. `continues` says that it replaces a pod which was simulated to its
+    /// end. Returns the same for the pod's own successor.
     fn add_phases(&mut self, index: usize, continues: bool, phases: &mut Vec<Phase<'h>>) -> bool {
         let history = self.case.history;
         let pod = &history.pods.entries[index];
@@ -275,7 +275,8 @@ impl<'h> ScriptBuilder<'_, 'h> {
                 }
             }
 
-            // If the recorded pod lives on or is replaced, that very pod must go. Otherwise its controller chooses.
+            // If the recorded pod lives on or is replaced, remove the replica on its node. Otherwise the controller
+            // chooses which replica to remove.
             if last.span.end < Millis::NEVER {
                 let lives_on = last.pod.successor.is_some() || last.pod.ended_at != Some(last.span.end);
                 let node = if lives_on { last.node } else { None };

@@ -18,11 +18,11 @@ type Events = Vec<(Timestamp, Event)>;
 
 /// Infers the queries of a Polars cluster from the numbers of workers that its scheduler asked for.
 ///
-/// The scheduler asks for the sum of its queries. So a rise from 4 to 6 is a further query for 2 workers, and a fall ends
-/// the newest queries.
+/// The scheduler asks for the sum of its queries. So a rise from 4 to 6 is a further query for 2 workers, and a fall
+/// ends the newest queries.
 #[derive(Debug, Default)]
 pub(super) struct QueryTracker {
-    /// The oldest first.
+    /// The queries that have not ended, the oldest first.
     running: Vec<RunningQuery>,
     /// The queries that have ended, each with the time at which it began.
     ended: Vec<(Millis, Event)>,
@@ -151,7 +151,8 @@ fn refusals(passes: &[&Snapshot]) -> Events {
     events
 }
 
-/// When the offering's next launch that produced a machine was requested. A minute after the last pass if there was none.
+/// When the offering's next launch that produced a machine was requested. A minute after the last pass if there was
+/// none.
 fn next_successful_launch(passes: &[&Snapshot], offering: &OfferingId, after: Timestamp) -> Timestamp {
     let requested_at = |record: &Instance| {
         let entered =

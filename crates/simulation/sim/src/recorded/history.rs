@@ -87,7 +87,7 @@ impl History {
         let passes: Vec<&Snapshot> =
             passes.iter().copied().filter(|pass| (self.start..=self.end).contains(&pass.now)).collect();
         for (at, event) in events::recorded_faults(&passes) {
-            self.events.push((self.recorded_before(at), event));
+            self.events.push((self.recorded_time(at), event));
         }
         self.events.sort_by_key(|(at, _)| *at);
     }
@@ -103,7 +103,7 @@ impl History {
     }
 
     /// Converts a wall-clock time to recorded time. The inverse of [`wall_clock_time`].
-    fn recorded_before(&self, at: Timestamp) -> Millis {
+    fn recorded_time(&self, at: Timestamp) -> Millis {
         match self.gaps.iter().rfind(|gap| gap.from <= at) {
             Some(gap) => Millis(gap.after.0 + at.since(gap.to).0),
             None => at.since(self.start),
@@ -214,7 +214,7 @@ impl HistoryBuilder {
         let (start, end) = self.span?;
         let pods = self.pods.finish();
         let tasks = self.tasks.finish(self.length);
-        let leads = if self.kind == Kind::Ray {
+        let lead_times = if self.kind == Kind::Ray {
             tasks.lead_times.clone()
         } else {
             pods.lead_times(&self.nodes.entries)
@@ -230,7 +230,7 @@ impl HistoryBuilder {
             gaps: self.gaps,
             is_shortened: self.is_shortened,
             is_sparse: false,
-            timing: NodeTiming::from_nodes(self.kind, &self.nodes.entries, leads),
+            timing: NodeTiming::from_nodes(self.kind, &self.nodes.entries, lead_times),
             stopped_nodes: self.nodes.stopped.len(),
             nodes: self.nodes.finish(self.length),
             pods,
@@ -248,7 +248,7 @@ struct RecordedSettings {
     offerings: Vec<Offering>,
     /// The index of each offering in `offerings`.
     indices: BTreeMap<OfferingId, usize>,
-    /// The offerings of the latest frame.
+    /// The offerings of the latest frame. This is a map only because `removed_keys` takes one.
     current: BTreeMap<OfferingId, ()>,
     /// The offerings to which a schedule has applied in every frame so far. Their configured minimum is not known.
     always_scheduled: BTreeSet<OfferingId>,

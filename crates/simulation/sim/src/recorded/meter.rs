@@ -83,46 +83,46 @@ impl<'t> Meter<'t> {
     /// Measures the step from `since` to `now`. `report` is that of Ostler's latest plan.
     pub(super) fn measure(
         &mut self,
-        site: &WorkloadEnv,
+        workload_env: &WorkloadEnv,
         report: Option<&Report>,
         since: Timestamp,
         now: Timestamp,
     ) {
         // A machine that has disappeared is assumed to have ended in the middle of the step.
         let step = now.since(since);
-        self.track_machines(site, time_between(Millis(step.0 / 2), now.since(self.origin)));
+        self.track_machines(workload_env, time_between(Millis(step.0 / 2), now.since(self.origin)));
 
-        let loads = self.measure_work(site, since, now);
+        let loads = self.measure_work(workload_env, since, now);
         for (_, billed) in self.open.iter_mut().filter(|(machine, _)| !loads.contains_key(machine)) {
             billed.idle.0 += step.0;
         }
 
         let Some(report) = report else { return };
         self.measure_unused_capacity(report, &loads, step);
-        if let Some(cluster) = site.cluster.kube() {
+        if let Some(cluster) = workload_env.cluster.kube() {
             self.explain_waits(cluster, report, now);
         }
     }
 
     /// Ends the measurement at `now`, and bills the simulated side.
-    pub(super) fn finish(mut self, site: &WorkloadEnv, now: Timestamp) -> Outcome {
+    pub(super) fn finish(mut self, workload_env: &WorkloadEnv, now: Timestamp) -> Outcome {
         let end = now.since(self.origin);
         self.closed.extend(self.open.into_values().map(|billed| BilledSpan { to: end, ..billed }));
 
-        let mut service = self.stats;
-        for request in site.cluster.request_stats(now) {
-            service.add_wait(request.waited, request.progress != Progress::Waiting);
+        let mut stats = self.stats;
+        for request in workload_env.cluster.request_stats(now) {
+            stats.add_wait(request.waited, request.progress != Progress::Waiting);
         }
-        match &site.cluster {
+        match &workload_env.cluster {
             AnyCluster::Kube(cluster) => {
-                service.evictions += cluster.evictions;
-                service.unserved_waits.extend(&cluster.abandoned_waits);
+                stats.evictions += cluster.evictions;
+                stats.unserved_waits.extend(&cluster.abandoned_waits);
             }
-            AnyCluster::Ray(cluster) => service.usage += cluster.usage(now),
+            AnyCluster::Ray(cluster) => stats.usage += cluster.usage(now),
             AnyCluster::Polars(_) => {}
         }
 
-        let mut outcome = Outcome::new(self.case, &self.closed, service);
+        let mut outcome = Outcome::new(self.case, &self.closed, stats);
         outcome
             .waiting
             .extend(self.waiting.iter().map(|(owner, why)| format!("{owner} would have waited: {why}")));
@@ -134,13 +134,13 @@ impl<'t> Meter<'t> {
     }
 
     /// Opens a span for each new machine, and closes those of the machines that are gone at `ended_at`.
-    fn track_machines(&mut self, site: &WorkloadEnv, ended_at: Millis) {
-        let existing: BTreeSet<&CloudId> = site.machines.iter().map(|machine| &machine.id).collect();
+    fn track_machines(&mut self, workload_env: &WorkloadEnv, ended_at: Millis) {
+        let existing: BTreeSet<&CloudId> = workload_env.machines.iter().map(|machine| &machine.id).collect();
         for (_, billed) in self.open.extract_if(.., |id, _| !existing.contains(id)) {
             self.closed.push(BilledSpan { to: ended_at, ..billed });
         }
 
-        for machine in site.machines.iter() {
+        for machine in workload_env.machines.iter() {
             let Some(&offering) = self.offerings.get(&machine.offering) else { continue };
             let from = machine.created_at.unwrap_or(self.origin).since(self.origin);
             self.open
@@ -153,16 +153,16 @@ impl<'t> Meter<'t> {
     /// requests of its pods.
     fn measure_work<'s>(
         &mut self,
-        site: &'s WorkloadEnv,
+        workload_env: &'s WorkloadEnv,
         since: Timestamp,
         now: Timestamp,
     ) -> BTreeMap<&'s CloudId, Usage> {
         let mut loads: BTreeMap<&CloudId, Usage> = BTreeMap::new();
-        match &site.cluster {
+        match &workload_env.cluster {
             AnyCluster::Kube(cluster) => {
-                for (machine, requests, started_at) in cluster.running_pods() {
-                    *loads.entry(machine).or_default() += requests;
-                    self.stats.usage += requests.times(hours(now.since(since.max(started_at))));
+                for pod in cluster.running_pods() {
+                    *loads.entry(pod.machine).or_default() += pod.requests;
+                    self.stats.usage += pod.requests.times(hours(now.since(since.max(pod.available_at))));
                 }
             }
             AnyCluster::Ray(cluster) => {

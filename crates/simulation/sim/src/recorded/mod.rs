@@ -1,7 +1,8 @@
-//! Replays recordings around the real engine, for `ostler savings --from`, `ostler replay --with` and `ostler sim --from`.
+//! Replays recordings around the real engine, for `ostler savings --from`, `ostler replay --with` and
+//! `ostler sim --from`.
 //!
-//! 1. A [`HistoryBuilder`] turns the frames of a recording into a [`History`]: which nodes existed, and what the workload
-//!    needed, without the effects of the autoscaler that ran at the time.
+//! 1. A [`HistoryBuilder`] turns the frames of a recording into a [`History`]: which nodes existed, and what the
+//!    workload needed, without the effects of the autoscaler that ran at the time.
 //! 2. A [`ReplayCase`] adds the configuration to try, and an offering for each recorded node.
 //! 3. [`replay`] gives the recorded demand to a simulated cluster that Ostler scales. The recorded and the simulated
 //!    side are both billed as an [`Outcome`], so that they can be compared.

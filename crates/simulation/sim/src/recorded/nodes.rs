@@ -9,7 +9,7 @@ use ostler_wire::changes::{Frame, Worker};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-/// Karpenter and Cluster Autoscaler set these before they evict the pods of a node.
+/// The taints that Karpenter and Cluster Autoscaler set before they evict the pods of a node.
 const REMOVAL_TAINTS: [&str; 3] =
     ["karpenter.sh/disrupted", "karpenter.sh/disruption", "ToBeDeletedByClusterAutoscaler"];
 
@@ -27,7 +27,7 @@ pub(super) enum NodeHold {
     Protected,
 }
 
-/// A recorded node, for as long as its [`Hold`] stays the same. A change of the hold begins a new entry.
+/// A recorded node, for as long as its [`NodeHold`] stays the same. A change of the hold begins a new entry.
 #[derive(Debug, Clone)]
 pub(super) struct RecordedNode {
     /// The node's name, with a suffix if an earlier entry had the same.
@@ -218,7 +218,7 @@ impl NodeTracker {
         &mut self,
         now: FrameTime,
         name: &NodeId,
-        body: impl FnOnce() -> ObservedNode,
+        observed: impl FnOnce() -> ObservedNode,
     ) -> &mut RecordedNode {
         if let Some(&index) = self.present.get(name) {
             return &mut self.entries[index];
@@ -230,7 +230,7 @@ impl NodeTracker {
         self.present.insert(name.clone(), index);
         self.entries.push(RecordedNode {
             id: if is_new_name { name.clone() } else { NodeId::new(format!("{name}~{index}")) },
-            observed: body(),
+            observed: observed(),
             offering: None,
             is_initial: now.is_first,
             is_launched: !now.is_first,

@@ -112,10 +112,10 @@ impl Outcome {
     /// Bills the spans and the unused prepaid machines, and summarizes the waits.
     pub(super) fn new(case: &ReplayCase<'_>, spans: &[BilledSpan], stats: WorkStats) -> Self {
         let ReplayCase { history, fleet, .. } = case;
-        let WorkStats { mut waits, unserved_waits: in_vain, evictions, usage } = stats;
+        let WorkStats { mut waits, unserved_waits, evictions, usage } = stats;
         let unserved =
-            in_vain.iter().filter(|&&wait| wait > history.timing.longest_launch_wait()).count() as u64;
-        waits.extend(in_vain);
+            unserved_waits.iter().filter(|&&wait| wait > history.timing.longest_launch_wait()).count() as u64;
+        waits.extend(unserved_waits);
         waits.sort_unstable();
 
         let length = history.length;
@@ -158,7 +158,7 @@ impl Outcome {
         let shows_waits = history.kind != Kind::Polars;
         let has_grown =
             |wait: Millis, before: Millis, slack: Millis| shows_waits && wait.0 > 2 * before.0 + slack.0;
-        let patience = history.timing.longest_launch_wait();
+        let launch_wait = history.timing.longest_launch_wait();
 
         if let Some(difference) = self.work.difference_from(actual.work) {
             return Some(difference);
@@ -167,8 +167,8 @@ impl Outcome {
             return Some("not all work would have run".to_owned());
         }
 
-        let waits_longer = has_grown(self.wait_p95, actual.wait_p95, patience)
-            || has_grown(self.wait_max, actual.wait_max, LONG_WAIT.max(patience));
+        let waits_longer = has_grown(self.wait_p95, actual.wait_p95, launch_wait)
+            || has_grown(self.wait_max, actual.wait_max, LONG_WAIT.max(launch_wait));
         waits_longer.then(|| "work would have waited much longer".to_owned())
     }
 

@@ -1,5 +1,5 @@
-//! Keeps a simulated Ray node busy for as long as a recorded one had work that the simulator cannot place by itself, such
-//! as an actor without resources. See [`Activity::pinned_spans`](super::activity::Activity::pinned_spans).
+//! Keeps a simulated Ray node busy for as long as a recorded one had work that the simulator cannot place by itself,
+//! such as an actor without resources. See [`Activity::pinned_spans`](super::activity::Activity::pinned_spans).
 
 use super::case::ReplayCase;
 use super::outcome::BilledSpan;

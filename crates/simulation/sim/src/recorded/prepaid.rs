@@ -1,5 +1,5 @@
-//! Bills the prepaid machines of a replay, which cost the same whether or not they run. A pool is assumed to have paid for
-//! the most prepaid machines that it had at once.
+//! Bills the prepaid machines of a replay, which cost the same whether or not they run. A pool is assumed to have paid
+//! for the most prepaid machines that it had at once.
 
 use super::case::ReplayCase;
 use super::outcome::{BilledSpan, hourly_rate};

@@ -28,7 +28,8 @@ use ostler_model::{CloudId, Labels, Millis, Offering, Pool, ProviderId, Timestam
 use ostler_wire::changes::Kind;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// After a minute without any input, the engine assumes that its host was suspended. So it gets a listing this often.
+/// The longest time between two listings. After a minute without any input, the engine would assume that its host was
+/// suspended.
 const LISTING_INTERVAL: Millis = Millis::secs(30);
 
 /// How much a replay measures.
@@ -86,8 +87,8 @@ pub fn replay(cases: &[ReplayCase<'_>], detail: Detail, progress: &dyn Fn(u64)) 
         run_until(&mut simulation, time_at(at + OBSERVATION_DELAY.0 - 1), &mut fault);
 
         // Let Ostler plan once, after it has both the listing and the observation.
-        if let Some(shell) = &mut simulation.process {
-            shell.plans_after_listings = false;
+        if let Some(process) = &mut simulation.process {
+            process.plans_after_listings = false;
         }
         for workload in &mut workloads {
             workload.trigger_polls(&mut simulation, pace.quiet_interval);
@@ -144,8 +145,8 @@ fn base_scenario(cases: &[ReplayCase<'_>], length: Millis, pace: Pace) -> Scenar
         scenario.providers.insert(provider, cloud);
 
         for offering in &case.fleet.offerings {
-            let habits = MachineBehaviour { boot: timing.boot, ..MachineBehaviour::default() };
-            scenario.machine_behaviours.insert((history.workload.clone(), offering.id.clone()), habits);
+            let behaviour = MachineBehaviour { boot: timing.boot, ..MachineBehaviour::default() };
+            scenario.machine_behaviours.insert((history.workload.clone(), offering.id.clone()), behaviour);
         }
         for (at, event) in &history.events {
             let workload = Some(history.workload.clone());
@@ -203,18 +204,13 @@ struct WorkloadReplay<'t> {
 
 impl<'t> WorkloadReplay<'t> {
     /// Creates the machines and nodes of the first frame in the simulation.
-    fn begin(
-        case: &'t ReplayCase<'t>,
-        provider: ProviderId,
-        world: &mut Environment,
-        detail: Detail,
-    ) -> Self {
+    fn begin(case: &'t ReplayCase<'t>, provider: ProviderId, env: &mut Environment, detail: Detail) -> Self {
         let history = case.history;
         let DemandScript { apps, changes, copied } = DemandScript::new(case);
         let mut replay = Self {
             case,
             provider,
-            meter: Meter::new(case, world.now, copied),
+            meter: Meter::new(case, env.now, copied),
             bounds: Bounds::new(case),
             pins: Pins::new(case),
             controllers: Controllers::new(apps, changes),
@@ -226,23 +222,23 @@ impl<'t> WorkloadReplay<'t> {
         for member in
             case.compared_nodes().filter(|member| member.node.is_initial && member.node.hold.is_none())
         {
-            initial_machines.push((member, replay.add_machine(world, member.index, member.offering)));
+            initial_machines.push((member, replay.add_machine(env, member.index, member.offering)));
         }
-        world.step_clusters();
+        env.step_clusters();
 
         // Held nodes are not simulated, but the score must have their cost.
         for billed in &replay.meter.closed {
             let price = case.fleet.offerings[billed.offering].price;
-            world.totals.cost_ms += u128::from(price.0) * u128::from(billed.length().0);
+            env.totals.cost_ms += u128::from(price.0) * u128::from(billed.length().0);
         }
 
         // The Kubernetes nodes get their recorded labels, size and age.
-        let now = world.now;
-        let site = replay.site(world);
+        let now = env.now;
+        let workload_env = replay.workload_env(env);
         if history.kind == Kind::Kubernetes {
-            describe_new_nodes(case, &replay.controllers.apps, site);
+            describe_new_nodes(case, &replay.controllers.apps, workload_env);
         }
-        if let AnyCluster::Kube(cluster) = &mut site.cluster {
+        if let AnyCluster::Kube(cluster) = &mut workload_env.cluster {
             cluster.skips_statistics = detail == Detail::Bill;
             cluster.namespaces = history.pods.namespaces.clone();
             for (member, machine) in initial_machines {
@@ -258,37 +254,35 @@ impl<'t> WorkloadReplay<'t> {
         replay
     }
 
-    fn site<'w>(&self, world: &'w mut Environment) -> &'w mut WorkloadEnv {
-        world
-            .workloads
-            .get_mut(&self.case.history.workload)
-            .expect("each trial has a workload in the scenario")
+    fn workload_env<'w>(&self, env: &'w mut Environment) -> &'w mut WorkloadEnv {
+        env.workloads.get_mut(&self.case.history.workload).expect("each trial has a workload in the scenario")
     }
 
     /// Creates a machine that runs from the start, and begins to bill it.
-    fn add_machine(&mut self, world: &mut Environment, number: usize, offering: usize) -> CloudId {
+    fn add_machine(&mut self, env: &mut Environment, number: usize, offering: usize) -> CloudId {
         let offerings = &self.case.fleet.offerings;
         let id =
-            world.inherit_machine(&self.case.history.workload, &self.provider, &offerings[offering], number);
+            env.inherit_machine(&self.case.history.workload, &self.provider, &offerings[offering], number);
         self.meter.open.insert(id.clone(), BilledSpan::new(offering, Millis(0)..Millis(0)));
         id
     }
 
-    /// Applies the recorded demand and bounds up to half a step after `at`, which rounds each change to its nearest step.
+    /// Applies the recorded demand and bounds up to half a step after `at`, which rounds each change to its nearest
+    /// step.
     fn apply_demand(&mut self, simulation: &mut Simulation, at: Millis, step: Millis) {
         let half = Millis(step.0 / 2);
         let due = Millis(at.0 + half.0);
         let now = simulation.env.now;
-        let site = self.site(&mut simulation.env);
+        let workload_env = self.workload_env(&mut simulation.env);
 
-        match &mut site.cluster {
+        match &mut workload_env.cluster {
             AnyCluster::Kube(cluster) => self.controllers.advance(cluster, now, due, half),
             AnyCluster::Ray(cluster) => self.submit_tasks(cluster, now, due),
             AnyCluster::Polars(_) => {}
         }
 
-        let has_new_bounds = self.bounds.apply(due, &mut site.setup.offerings);
-        if self.shrink_former_offerings(site) || has_new_bounds {
+        let has_new_bounds = self.bounds.apply(due, &mut workload_env.setup.offerings);
+        if self.shrink_former_offerings(workload_env) || has_new_bounds {
             self.terminate_deleted_offerings(&mut simulation.env, due);
             self.last_observed_at = None;
             simulation.reload_config();
@@ -317,11 +311,11 @@ impl<'t> WorkloadReplay<'t> {
     }
 
     /// Terminates the machines of deleted node groups. That was the user's decision, so it also happens in the replay.
-    fn terminate_deleted_offerings(&self, world: &mut Environment, at: Millis) {
+    fn terminate_deleted_offerings(&self, env: &mut Environment, at: Millis) {
         let deleted =
             self.meter.open.iter().filter(|(_, billed)| self.bounds.is_deleted(billed.offering, at));
         for (provider, machine) in deleted.filter_map(|(machine, _)| split_qualified_id(machine)) {
-            if let Some(cloud) = world.clouds.get_mut(&provider) {
+            if let Some(cloud) = env.clouds.get_mut(&provider) {
                 cloud.kill(&machine);
             }
         }
@@ -346,11 +340,11 @@ impl<'t> WorkloadReplay<'t> {
     /// waiting for its removal.
     fn is_quiet(&self, simulation: &Simulation) -> bool {
         let workload = &self.case.history.workload;
-        let site = &simulation.env.workloads[workload];
+        let workload_env = &simulation.env.workloads[workload];
         let Some(plan) = simulation.plans.get(workload) else { return false };
-        let mut states = site.records.values().map(|record| record.state().name());
+        let mut states = workload_env.records.values().map(|record| record.state().name());
 
-        site.cluster.kube().is_some_and(SimKube::is_unchanged_since_observation)
+        workload_env.cluster.kube().is_some_and(SimKube::is_unchanged_since_observation)
             && plan.report.hold.is_none()
             && plan.report.instances.iter().all(|instance| instance.removal_at.is_none())
             && states.all(|state| state == StateName::Running || state.is_final())
@@ -365,10 +359,10 @@ impl<'t> WorkloadReplay<'t> {
 
     /// Lowers the maximum of each offering that the configuration does not have to its remaining nodes, so that Ostler
     /// launches no new one. Returns whether a maximum has changed.
-    fn shrink_former_offerings(&self, site: &mut WorkloadEnv) -> bool {
+    fn shrink_former_offerings(&self, workload_env: &mut WorkloadEnv) -> bool {
         let mut has_changed = false;
         for &index in &self.case.fleet.former {
-            let offering = &mut site.setup.offerings[index];
+            let offering = &mut workload_env.setup.offerings[index];
             let remaining =
                 self.meter.open.values().filter(|billed| billed.offering == index && !billed.is_launched);
             let nodes = remaining.count() as u32;
@@ -378,9 +372,9 @@ impl<'t> WorkloadReplay<'t> {
         has_changed
     }
 
-    fn finish(mut self, world: &Environment) -> Outcome {
+    fn finish(mut self, env: &Environment) -> Outcome {
         self.meter.stats.usage += self.controllers.rounding;
-        self.meter.finish(&world.workloads[&self.case.history.workload], world.now)
+        self.meter.finish(&env.workloads[&self.case.history.workload], env.now)
     }
 }
 
@@ -394,7 +388,7 @@ fn simulated_work(request: &RecordedWork, now: Timestamp) -> impl Iterator<Item 
 
 /// Gives the nodes that Ostler will launch the size and the further labels that the recorded nodes of their offering
 /// had, and the labels that follow from their zone.
-fn describe_new_nodes(case: &ReplayCase<'_>, apps: &[RecordedApp], site: &mut WorkloadEnv) {
+fn describe_new_nodes(case: &ReplayCase<'_>, apps: &[RecordedApp], workload_env: &mut WorkloadEnv) {
     // Find the labels that all ready nodes of an offering share, apart from those that name a node.
     let mut shared_labels: BTreeMap<usize, Labels> = BTreeMap::new();
     for member in case.compared_nodes().filter(|member| member.node.ready_at.is_some()) {
@@ -403,15 +397,18 @@ fn describe_new_nodes(case: &ReplayCase<'_>, apps: &[RecordedApp], site: &mut Wo
         labels.retain(|key, value| {
             node.labels.get(key) == Some(&*value) && &**key != HOSTNAME && **value != *node.id.as_str()
         });
-        site.behaviours.entry(case.fleet.offerings[member.offering].id.clone()).or_default().allocatable =
-            member.node.allocatable();
+        workload_env
+            .behaviours
+            .entry(case.fleet.offerings[member.offering].id.clone())
+            .or_default()
+            .allocatable = member.node.allocatable();
     }
-    site.apply_config();
+    workload_env.apply_config();
 
     let specs = apps.iter().map(|app| &*app.spec).collect::<BTreeSet<_>>().into_iter().cloned();
     let zone_labels =
         ZoneLabels::from_cluster(&kube::Cluster { specs: specs.collect(), ..kube::Cluster::default() });
-    let AnyCluster::Kube(cluster) = &mut site.cluster else { return };
+    let AnyCluster::Kube(cluster) = &mut workload_env.cluster else { return };
     for (index, offering) in case.fleet.offerings.iter().enumerate() {
         let mut labels = shared_labels.remove(&index).unwrap_or_default();
         labels.extend(node_labels(offering).iter().map(|(key, value)| (key.clone(), value.clone())));

@@ -30,7 +30,7 @@ pub(super) struct Spending {
 #[derive(Debug, Clone, Copy, PartialEq, Default)]
 struct BusyCost {
     amount: f64,
-    /// In hours, multiplied by [`Usage::weight`].
+    /// The nodes' busy hours, each multiplied by the [`Usage::weight`] of its node.
     capacity: f64,
 }
 

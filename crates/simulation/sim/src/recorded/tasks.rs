@@ -42,7 +42,7 @@ pub(super) struct RecordedWork {
 /// The demand of a recorded Ray cluster.
 #[derive(Debug, Default)]
 pub(super) struct TaskHistory {
-    /// In order of arrival.
+    /// All recorded work, in order of arrival.
     pub(super) requests: Vec<RecordedWork>,
     /// For each time that work became pending, how long it took until the first new node appeared.
     pub(super) lead_times: Vec<Millis>,
@@ -71,6 +71,15 @@ struct Batch {
     arrived_at: Millis,
     started_at: Option<Millis>,
     is_guessed: bool,
+}
+
+/// The time up to which a piece of work was tracked.
+#[derive(Debug, Clone, Copy)]
+enum WorkEnd {
+    /// The work ended at this time.
+    Finished(Millis),
+    /// The recording ended at this time, while the work was still pending or running.
+    Unfinished(Millis),
 }
 
 /// Batches of one shape, the oldest first.
@@ -200,7 +209,7 @@ impl TaskTracker {
             if unexplained.take_gang(&gang) {
                 self.gangs.insert(id, (gang, batch));
             } else {
-                self.history.add_gang(&gang, batch, at, false);
+                self.history.add_gang(&gang, batch, WorkEnd::Finished(at));
             }
         }
     }
@@ -224,10 +233,11 @@ impl TaskTracker {
             let expected = tasks.running.count();
             let found = unexplained.take(&shape.resources, expected);
             for batch in tasks.running.take_oldest(expected - found) {
-                // If tasks started and ended between two observations, the observed tasks already account for their time.
+                // If tasks started and ended between two observations, the observed tasks already account for their
+                // time.
                 let is_covered = batch.started_at == Some(at) && (was_running || found > 0);
                 if !is_covered {
-                    self.history.add(WorkKind::Task(shape.clone()), batch, at, false);
+                    self.history.add(WorkKind::Task(shape.clone()), batch, WorkEnd::Finished(at));
                 }
             }
         }
@@ -265,7 +275,7 @@ impl TaskTracker {
     /// Ends the calls of `request_resources` that Ray no longer reports, and notes new ones.
     fn update_floors(&mut self, at: Millis) {
         for (floor, since) in self.floors.extract_if(.., |(floor, _)| !self.demand.floors.contains(floor)) {
-            self.history.add_floor(&floor, since, at, false);
+            self.history.add_floor(&floor, since, WorkEnd::Finished(at));
         }
         for floor in &self.demand.floors {
             if self.floors.iter().all(|(known, _)| known != floor) {
@@ -279,14 +289,14 @@ impl TaskTracker {
         let mut history = self.history;
         for (shape, tasks) in self.tasks {
             for batch in tasks.running.0.into_iter().chain(tasks.waiting.0) {
-                history.add(WorkKind::Task(shape.clone()), batch, end, true);
+                history.add(WorkKind::Task(shape.clone()), batch, WorkEnd::Unfinished(end));
             }
         }
         for (gang, batch) in self.gangs.into_values() {
-            history.add_gang(&gang, batch, end, true);
+            history.add_gang(&gang, batch, WorkEnd::Unfinished(end));
         }
         for (floor, since) in self.floors {
-            history.add_floor(&floor, since, end, true);
+            history.add_floor(&floor, since, WorkEnd::Unfinished(end));
         }
         history
             .requests
@@ -296,23 +306,25 @@ impl TaskTracker {
 }
 
 impl TaskHistory {
-    /// Adds work that ended at `end`, or that was still there at the end of the recording if `is_open`.
-    fn add(&mut self, kind: WorkKind, batch: Batch, end: Millis, is_open: bool) {
+    /// Adds a batch of work that is no longer tracked.
+    fn add(&mut self, kind: WorkKind, batch: Batch, end: WorkEnd) {
         let Batch { count, arrived_at, started_at, is_guessed } = batch;
-        let ran = started_at.map(|at| if at < end { time_between(at, end) } else { UNOBSERVED_RUN_TIME });
+        let (WorkEnd::Finished(end_at) | WorkEnd::Unfinished(end_at)) = end;
+        let run_time =
+            started_at.map(|at| if at < end_at { time_between(at, end_at) } else { UNOBSERVED_RUN_TIME });
         self.requests.push(RecordedWork {
             kind,
             count,
             arrived_at,
             started_at,
-            run_time: ran,
-            outlives_recording: is_open,
+            run_time,
+            outlives_recording: matches!(end, WorkEnd::Unfinished(_)),
             is_guessed,
         });
     }
 
     /// Adds a placement group. A simulated group has equal bundles, so this adds one group for each shape.
-    fn add_gang(&mut self, gang: &Gang, batch: Batch, end: Millis, is_open: bool) {
+    fn add_gang(&mut self, gang: &Gang, batch: Batch, end: WorkEnd) {
         let mut parts: BTreeMap<&Shape, u64> = BTreeMap::new();
         for bundle in &gang.bundles {
             let count = parts.entry(&bundle.shape).or_default();
@@ -325,21 +337,15 @@ impl TaskHistory {
                 WorkKind::PlacementGroup { strategy: gang.strategy, shape: shape.clone(), count },
                 batch,
                 end,
-                is_open,
             );
         }
     }
 
     /// Adds a call of `request_resources` that was in force from `since` to `end`.
-    fn add_floor(&mut self, floor: &Floor, since: Millis, end: Millis, is_open: bool) {
+    fn add_floor(&mut self, floor: &Floor, since: Millis, end: WorkEnd) {
         let batch = Batch { count: 1, arrived_at: since, started_at: Some(since), is_guessed: false };
         for task in &floor.tasks {
-            self.add(
-                WorkKind::RequestResources { shape: task.shape.clone(), count: task.count },
-                batch,
-                end,
-                is_open,
-            );
+            self.add(WorkKind::RequestResources { shape: task.shape.clone(), count: task.count }, batch, end);
         }
     }
 }

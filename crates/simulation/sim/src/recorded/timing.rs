@@ -23,7 +23,7 @@ pub(super) struct NodeTiming {
     pub(super) boot: Millis,
     /// From the end of the last pod on a node that is being removed, until the node is gone.
     pub(super) shutdown: Millis,
-    /// Whether `appears` is an assumption, because no node was launched for pending work.
+    /// Whether `registration` is an assumption, because no node was launched for pending work.
     pub(super) is_assumed: bool,
 }
 
@@ -33,7 +33,7 @@ impl NodeTiming {
         // Only a Kubernetes node registers before it is ready.
         let launched = nodes.iter().filter(|node| node.is_launched);
         let boot_times = launched.filter_map(|node| Some(time_between(node.from, node.ready_at?)));
-        let boots = if kind == Kind::Kubernetes {
+        let boot = if kind == Kind::Kubernetes {
             median(boot_times.collect()).unwrap_or_default()
         } else {
             Millis(0)
@@ -42,13 +42,13 @@ impl NodeTiming {
         let stop_times = nodes
             .iter()
             .filter_map(|node| Some(time_between(node.draining_since?.max(node.emptied_at), node.to?)));
-        let appears = median(lead_times.into_iter().filter(|&time| time <= LEAD_TIME_MAX).collect());
+        let registration = median(lead_times.into_iter().filter(|&time| time <= LEAD_TIME_MAX).collect());
 
         Self {
-            registration: appears.unwrap_or(time_between(boots, ASSUMED_STARTUP)),
-            boot: boots,
+            registration: registration.unwrap_or(time_between(boot, ASSUMED_STARTUP)),
+            boot,
             shutdown: median(stop_times.collect()).unwrap_or_default(),
-            is_assumed: appears.is_none(),
+            is_assumed: registration.is_none(),
         }
     }
 

@@ -8,7 +8,7 @@ mod driver;
 use crate::call::{Call, Reply};
 use crate::check::{self, Check};
 use crate::cluster::AnyCluster;
-use crate::crash::CrashPoint;
+use crate::crash::{CrashPoint, InFlightCalls};
 use crate::environment::{Environment, START, format_elapsed};
 use crate::process::Process;
 use crate::random::Random;
@@ -344,7 +344,10 @@ impl Simulation {
         self.trace.log_timeline_event(self.env.now, scheduled);
 
         match &scheduled.event {
-            Event::Restart(Restart { records, late_calls, .. }) => self.restart(index, *records, *late_calls),
+            Event::Restart(Restart { records, late_calls, .. }) => {
+                let calls = if *late_calls { InFlightCalls::Delivered } else { InFlightCalls::Lost };
+                self.restart(index, *records, calls);
+            }
             Event::Pause(Pause { lasts, .. }) => {
                 self.paused_until = self.paused_until.max(self.env.now + *lasts);
                 self.env.faults_until = self.env.faults_until.max(self.paused_until);

@@ -12,7 +12,7 @@ use std::io::{BufRead, Read};
 
 /// How many bytes at the start of a list are inspected to detect its format and currency.
 const HEAD_BYTES: usize = 4096;
-/// AWS's list for all regions has several gigabytes.
+/// How much of a CSV list is read. AWS's list for all regions has several gigabytes.
 const CSV_BYTES_MAX: u64 = 32 << 30;
 const JSON_BYTES_MAX: u64 = 1 << 30;
 

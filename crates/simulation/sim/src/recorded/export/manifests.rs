@@ -13,8 +13,8 @@ use std::sync::Arc;
 
 const REQUIRED: &str = "requiredDuringSchedulingIgnoredDuringExecution";
 
-/// A Deployment with the app's constraints, but without replicas and requests, which events set. `None` if the app has no
-/// constraints.
+/// A Deployment with the app's constraints, but without replicas and requests, which events set. `None` if the app has
+/// no constraints.
 pub(super) fn deployment(name: &str, app: &RecordedApp, writer: &mut ScenarioWriter) -> Option<Json> {
     let mut template = template(&app.spec, writer);
     if let Some(safe) = app.eviction.safe {

@@ -1,5 +1,5 @@
-//! Writes recorded histories as a scenario file, for `ostler sim --from`. All names are replaced, so that the file can be
-//! attached to a bug report.
+//! Writes recorded histories as a scenario file, for `ostler sim --from`. All names are replaced, so that the file can
+//! be attached to a bug report.
 //!
 //! The scenario has the same demand as a replay. What a scenario cannot express is listed at the top of the file.
 
@@ -89,7 +89,7 @@ fn write_requests(history: &History, writer: &mut ScenarioWriter) {
         writer.left_out.insert("the CPUs of the head, so its tasks need workers here");
     }
 
-    for RecordedWork { kind, count, arrived_at, run_time: ran, .. } in &history.tasks.requests {
+    for RecordedWork { kind, count, arrived_at, run_time, .. } in &history.tasks.requests {
         let (event, count, shape) = match kind {
             WorkKind::Task(shape) => ("tasks".to_owned(), count, shape),
             WorkKind::PlacementGroup { strategy, shape, count } => {
@@ -97,7 +97,7 @@ fn write_requests(history: &History, writer: &mut ScenarioWriter) {
             }
             WorkKind::RequestResources { shape, count } => ("request_resources".to_owned(), count, shape),
         };
-        let lasts = format_duration(whole_seconds(ran.unwrap_or(ASSUMED_RUN_TIME)));
+        let lasts = format_duration(whole_seconds(run_time.unwrap_or(ASSUMED_RUN_TIME)));
         let line = format!("{event}, count: {count}, {}, lasts: {lasts}", write_shape(shape, writer));
         writer.events.push((*arrived_at, line));
     }

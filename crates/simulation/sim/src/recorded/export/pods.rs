@@ -1,5 +1,5 @@
-//! Writes the recorded pods as events of a scenario. An `apply` event has the constraints of an app, and `pods` events set
-//! its number of replicas.
+//! Writes the recorded pods as events of a scenario. An `apply` event has the constraints of an app, and `pods` events
+//! set its number of replicas.
 
 use super::{ScenarioWriter, manifests};
 use crate::recorded::case::ReplayCase;

@@ -88,7 +88,8 @@ fn note_unrecorded_settings(case: &ReplayCase<'_>, offerings: &[&Offering], writ
     }
 }
 
-/// The clock of every scenario begins at [`START`], so schedules and budgets move by as much as the events do.
+/// Shifts the time windows of schedules and budgets by as much as the events are shifted, since the clock of every
+/// scenario begins at [`START`].
 fn shift_windows(policy: &mut Policy, start: Timestamp) {
     for entry in &mut policy.schedule {
         entry.window = entry.window.shifted(start, START);
@@ -148,7 +149,8 @@ fn per_offering_policy(policy: &Policy, all_offerings: &[&Offering]) -> Policy {
     policy
 }
 
-/// Turns the maximums that offerings share into one maximum of the whole workload, which is all that the scenario can have.
+/// Turns the maximums that offerings share into one maximum of the whole workload, which is all that the scenario can
+/// have.
 fn limit_total_workers(policy: &mut Policy, offerings: &[&Offering], writer: &mut ScenarioWriter) {
     let mut max_by_pool: BTreeMap<&str, u32> = BTreeMap::new();
     for offering in offerings {
