@@ -96,8 +96,10 @@ impl InventoryHost {
 
         let safe = |c: char| if c.is_ascii_alphanumeric() || "-_.".contains(c) { c } else { '_' };
         let file = dir.join(format!("{}.json", name.chars().map(safe).collect::<String>()));
-        // If the file is missing, the first poll restores the record from the claim on the host.
-        let state = Mutex::new(HostState { record: load_record(&file), ..HostState::default() });
+        // Two names can map to one file, such as `gpu:22` and `gpu_22`, so ignore a record that names another host.
+        // Without a record, the first poll restores it from the claim on the host.
+        let record = load_record(&file).filter(|record| record.host.as_ref().is_none_or(|host| host == name));
+        let state = Mutex::new(HostState { record, ..HostState::default() });
         Ok(Self {
             name: name.to_owned(),
             address,
@@ -379,5 +381,23 @@ impl InventoryHost {
         if let Err(error) = saved {
             tracing::warn!(file = %self.file.display(), %error, "cannot save who uses a host");
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_host_does_not_load_the_record_of_a_host_with_a_similar_name() {
+        let dir = tempfile::tempdir().expect("a directory");
+        let open = |name| InventoryHost::open(name, dir.path(), Access::ReadWrite).expect("a valid name");
+        let claim =
+            Claim { id: CloudId::new("token@gpu:22"), tags: BTreeMap::new(), stop: None, address: None };
+        let record = ClaimRecord::new(claim, "gpu:22");
+        open("gpu:22").set_record(Some(record.clone()));
+
+        assert_eq!(open("gpu_22").state().record, None);
+        assert_eq!(open("gpu:22").state().record, Some(record));
     }
 }
