@@ -41,6 +41,7 @@ pub async fn read(connection: &Connection, warn: impl Fn(&str)) -> Option<Conver
     }
 }
 
+/// Tries Karpenter first, and then Cluster Autoscaler.
 async fn from_any_autoscaler(
     connection: &Connection,
     warn: impl Fn(&str),
@@ -141,17 +142,18 @@ impl Converted {
         specs: impl Iterator<Item = &'c PodSpec> + Clone,
         has_own_prices: bool,
     ) -> Result<Option<Self>, String> {
-        let in_use = label_values(nodes, NODE_POOL);
-        if conversion.from == Autoscaler::Karpenter && in_use.is_empty() {
+        let node_pools_in_use = label_values(nodes, NODE_POOL);
+        if conversion.from == Autoscaler::Karpenter && node_pools_in_use.is_empty() {
             return Ok(None);
         }
 
+        let no_variable = |_: &str| None;
         let no_file = |path: &Path| Err(format!("{} is not part of the conversion", path.display()));
         let overrides = Overrides { check_only: true, observe_only: true, ..Overrides::default() };
         let loaded = ostler_config::load(
             &conversion.configuration,
             Path::new("converted"),
-            &|_| None,
+            &no_variable,
             &no_file,
             &overrides,
         );
@@ -161,11 +163,12 @@ impl Converted {
             .find(|workload| workload.policy.kubernetes().is_some())
             .ok_or("it has no Kubernetes cluster")?;
 
+        // Expand each pool's `requirements` to offerings, for the labels that pods select and the zones of the nodes.
         workload.expansion.selected = workload.expansion.selected_by(specs, &DeviceClasses::default());
         let WorkloadConfig { policy, offerings, .. } = expand_in_zones(&workload, label_values(nodes, ZONE));
 
         let mut offerings = Vec::from_iter(offerings.into_iter().map(|configured| configured.offering));
-        if !are_types_known(&offerings, &in_use) {
+        if !are_types_known(&offerings, &node_pools_in_use) {
             offerings.clear();
         }
         if has_own_prices {

@@ -74,7 +74,7 @@ impl Attempt {
     /// The error message of the last response, if the request was refused or lost.
     pub(crate) fn last_error(&self) -> Option<&str> {
         match self.last_response.as_ref()? {
-            ApiResponse::Refused { message: why, .. } | ApiResponse::Lost { message: why } => Some(why),
+            ApiResponse::Refused { message, .. } | ApiResponse::Lost { message } => Some(message),
             ApiResponse::Accepted | ApiResponse::Gone => None,
         }
     }

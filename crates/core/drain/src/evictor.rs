@@ -52,7 +52,8 @@ pub enum Step {
     /// Move the pod without evicting it: start the replacement of a single-replica Deployment's pod, or notify a Ray
     /// worker of the drain. This step is repeated for as long as it applies.
     RequestMove { node: NodeId, pod: Box<DrainPod> },
-    /// Write the roster to the node, and exclude the node from load balancers if `excluded_at` is set.
+    /// Write the list of pods to evict (the roster) to the node, and exclude the node from load balancers if
+    /// `excluded_at` is set.
     Annotate { node: NodeId, annotations: DrainAnnotations },
     /// Cancel the drain, and return the node to service.
     Cancel { node: NodeId, reason: String },
@@ -63,6 +64,7 @@ pub enum Step {
 pub struct Evictor {
     /// The settings that were passed to the current step.
     settings: Settings,
+    /// The requests and the timeout of each drain.
     drains: BTreeMap<NodeId, Progress>,
     replicas: ReplicaCounts,
 }

@@ -53,9 +53,8 @@ impl Default for Settings {
 
 impl Settings {
     /// Takes the eviction rules and the timeout from a workload's policy.
-    pub fn from_policy(policy: &Policy, settle: Millis, delays: TerminationDelays) -> Self {
-        let general =
-            Self { settle, termination_delays: delays, timeout: policy.drain_grace, ..Self::default() };
+    pub fn from_policy(policy: &Policy, settle: Millis, termination_delays: TerminationDelays) -> Self {
+        let general = Self { settle, termination_delays, timeout: policy.drain_grace, ..Self::default() };
         let Some(kube) = policy.kubernetes() else { return general };
         Self { rules: kube.drain, expendable_below: kube.expendable_below, close: kube.close, ..general }
     }

@@ -62,7 +62,7 @@ const DRAIN_RETRY_WINDOW: Millis = Millis::secs(600);
 
 /// The effect that this record requires, if any.
 pub fn due_effect(instance: &Instance) -> Option<Effect> {
-    let act = match instance.state() {
+    let kind = match instance.state() {
         State::Requested => EffectKind::Launch { token: instance.token(), attempt: instance.attempt() },
         State::Installing { cloud } => {
             EffectKind::Install { cloud: cloud.clone(), attempt: instance.attempt() }
@@ -88,7 +88,7 @@ pub fn due_effect(instance: &Instance) -> Option<Effect> {
         offering: instance.offering().clone(),
         epoch: instance.epoch(),
         not_before: instance.since() + backoff(instance),
-        kind: act,
+        kind,
     })
 }
 
@@ -97,6 +97,7 @@ fn backoff(instance: &Instance) -> Millis {
     let state = instance.state().name();
     let since = instance.since();
     let history = instance.history().iter();
+    // A drain has no failure state, so its earlier requests count as the failures.
     let failures = match state {
         StateName::Terminating => history.filter(|entry| entry.state == StateName::TerminationFailed).count(),
         StateName::DrainRequested | StateName::UndrainRequested => history

@@ -1,4 +1,4 @@
-//! Machines as a provider lists them.
+//! Machines as a provider lists them. As in Ray's autoscaler, a machine is also called a cloud instance.
 
 use crate::id::{CloudId, InstanceId, OfferingId, WorkloadId};
 use crate::node::NodeKind;

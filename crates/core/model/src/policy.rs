@@ -38,7 +38,7 @@ pub struct Policy {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub auto_headroom: Option<AutoHeadroom>,
     /// Limits the launches of one pool in one pass to `ceil(speed × running)`, but at least one. 100 corresponds to
-    /// Ray's `upscaling_speed: 1.0`. The value is [`Self::NO_SPEED_LIMIT`] unless the user has set it.
+    /// Ray's `upscaling_speed: 1.0`. A configuration without that setting has [`Self::NO_SPEED_LIMIT`] here.
     pub upscaling_speed_percent: u32,
     /// The maximum number of instances in the state `Requested`, across all pools.
     pub max_concurrent_launches: u32,

@@ -1,5 +1,5 @@
-//! Stores the launch ledger of a MachineDeployment or MachineSet in an annotation on that object, so that one patch
-//! changes both the ledger and the replica count.
+//! Stores the ledger of a MachineDeployment or MachineSet, which records the launch that each replica is for. The
+//! ledger is an annotation on that object, so that one patch changes both the ledger and the replica count.
 
 use kube::ResourceExt;
 use kube::api::DynamicObject;
@@ -40,7 +40,7 @@ pub(crate) fn read(
 pub(crate) fn stored_part(ledger: &Ledger) -> Ledger {
     let mut part = ledger.clone();
     part.machines.retain(|_, launch| launch.is_none() && !ledger.is_settled());
-    part.removed.retain(|ended| ended.launch.is_some() || ended.state == RemovalState::Terminating);
+    part.removed.retain(|removed| removed.launch.is_some() || removed.state == RemovalState::Terminating);
     part
 }
 
@@ -67,21 +67,23 @@ impl Format1 {
             self.asked.into_iter().map(|(launch, since)| WaitingLaunch { launch, since }).collect();
         waiting.sort_by_key(|waiting| waiting.since);
 
-        let mut ending: BTreeSet<CloudId> = self.ending.iter().map(|name| id_of(name)).collect();
-        let mut ended = Vec::new();
+        let mut terminating: BTreeSet<CloudId> = self.ending.iter().map(|name| id_of(name)).collect();
+        let mut removed = Vec::new();
         for (launch, (id, at)) in self.ended {
             let id = id_of(id.as_str());
-            let how = if ending.remove(&id) { RemovalState::Terminating } else { RemovalState::Terminated };
-            ended.push(RemovedMachine { id, launch: Some(launch), at, state: how });
+            let state =
+                if terminating.remove(&id) { RemovalState::Terminating } else { RemovalState::Terminated };
+            removed.push(RemovedMachine { id, launch: Some(launch), at, state });
         }
-        ended.extend(ending.into_iter().map(|id| RemovedMachine {
+        // The annotation names no launch for the remaining Machines.
+        removed.extend(terminating.into_iter().map(|id| RemovedMachine {
             id,
             launch: None,
             at: now,
             state: RemovalState::Terminating,
         }));
-        ended.sort_by_key(|ended| ended.at);
-        Ledger { waiting, removed: ended, ..Ledger::default() }
+        removed.sort_by_key(|machine| machine.at);
+        Ledger { waiting, removed, ..Ledger::default() }
     }
 }
 

@@ -1,7 +1,7 @@
 //! A snapshot of one MachineDeployment or MachineSet with its Machines, and the patches that scale it.
 
 use crate::annotation::{self, ANNOTATION};
-use crate::management_cluster::{ManagementCluster, OPENSHIFT, request_error};
+use crate::management_cluster::{ManagementCluster, OPENSHIFT, SizeLimit, request_error};
 use kube::ResourceExt;
 use kube::api::{Api, DynamicObject, Patch, PatchParams};
 use ostler_kube_client::status_code;
@@ -33,12 +33,10 @@ impl Group {
         self.object.data["spec"]["replicas"].as_i64().unwrap_or(0)
     }
 
-    /// The group's size limit from Cluster Autoscaler's annotations. `which` is `min` or `max`.
-    pub(crate) fn size_limit(&self, which: &str) -> Result<Option<i64>, ProviderError> {
-        Ok(self
-            .management
-            .size_limit(&self.object, which)?
-            .map(|bound| i64::try_from(bound).unwrap_or(i64::MAX)))
+    /// The group's size limit from Cluster Autoscaler's annotations. `None` if the annotation is missing.
+    pub(crate) fn size_limit(&self, limit: SizeLimit) -> Result<Option<i64>, ProviderError> {
+        let size = self.management.size_limit(&self.object, limit)?;
+        Ok(size.map(|size| i64::try_from(size).unwrap_or(i64::MAX)))
     }
 
     /// Finds a Machine by its name or its provider ID.
@@ -106,8 +104,8 @@ impl Group {
         })
     }
 
-    /// Sets the replica count and the ledger in one patch. Returns `false` if the group was changed or deleted since it
-    /// was read.
+    /// Sets the replica count in one patch with the ledger, which records the launch that each replica is for. Returns
+    /// `false` if the group was changed or deleted since it was read.
     pub(crate) async fn scale(&self, replicas: i64, ledger: &Ledger) -> Result<bool, ProviderError> {
         let annotations = json!({(ANNOTATION): annotation::serialize(ledger)});
         let patch = json!({

@@ -32,6 +32,13 @@ const UNKNOWN_KIND: &str = "OSTLER-P643";
 /// How long a discovered API version is cached. An upgrade of Cluster API can change the version.
 const DISCOVERY_TTL: Duration = Duration::from_secs(600);
 
+/// One of the two size limits that Cluster Autoscaler's annotations set on a group.
+#[derive(Debug, Clone, Copy)]
+pub enum SizeLimit {
+    Min,
+    Max,
+}
+
 /// A connection to one namespace of the management cluster.
 #[derive(Clone)]
 #[expect(missing_debug_implementations, reason = "a client has none")]
@@ -61,14 +68,15 @@ impl ManagementCluster {
     /// Creates the client without making any request.
     pub fn open(config: &ClusterApiConfig, access: Access) -> Result<Self, ProviderError> {
         let connection = Connection::new(&config.connection, access);
-        let found = connection.config().and_then(|found| Ok((found, connection.client()?)));
-        let (found, client) =
-            found.map_err(|error| ProviderError::new(error.cause.class(), "OSTLER-P645", error.message))?;
+        let unusable =
+            |error: KubeError| ProviderError::new(error.cause.class(), "OSTLER-P645", error.message);
+        let client_config = connection.config().map_err(unusable)?;
+        let client = connection.client().map_err(unusable)?;
         Ok(Self {
             kinds: Arc::default(),
             client,
             api_group: config.api_group.clone(),
-            namespace: config.namespace.clone().unwrap_or(found.default_namespace),
+            namespace: config.namespace.clone().unwrap_or(client_config.default_namespace),
             cluster: config.cluster.clone(),
         })
     }
@@ -117,6 +125,8 @@ impl ManagementCluster {
         let template = template
             .map_err(|error| invalid_pool(offering, &format!("template: {error}")))?
             .unwrap_or_default();
+
+        // Find the group by its selector or by its name.
         let kind = if template.machine_set.is_some() { MACHINE_SET } else { MACHINE_DEPLOYMENT };
         let (kind, object) = match (&template.selector, template.machine_set.or(template.machine_deployment))
         {
@@ -133,6 +143,7 @@ impl ManagementCluster {
         let group_api = self.api(&self.kind(kind).await?);
         let machine_api = self.api(&self.kind("Machine").await?);
 
+        // The group's labels narrow down the listing, and the owner references then decide which Machines belong to it.
         let labels: Vec<_> = required_labels(&object).map(|(key, value)| format!("{key}={value}")).collect();
         if labels.is_empty() {
             return Err(invalid_pool(
@@ -222,8 +233,12 @@ impl ManagementCluster {
         self.cluster.is_none() || cluster == self.cluster.as_deref()
     }
 
-    /// A group's size limit from Cluster Autoscaler's annotations, if it is set. `which` is `min` or `max`.
-    pub fn size_limit(&self, group: &DynamicObject, which: &str) -> Result<Option<u64>, ProviderError> {
+    /// A group's size limit from Cluster Autoscaler's annotations. `None` if the annotation is missing.
+    pub fn size_limit(&self, group: &DynamicObject, limit: SizeLimit) -> Result<Option<u64>, ProviderError> {
+        let which = match limit {
+            SizeLimit::Min => "min",
+            SizeLimit::Max => "max",
+        };
         let key = format!("{}/cluster-api-autoscaler-node-group-{which}-size", self.api_group);
         let Some(text) = group.annotations().get(&key) else { return Ok(None) };
         text.trim().parse().map(Some).map_err(|_| {

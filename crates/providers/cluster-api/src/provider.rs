@@ -2,7 +2,7 @@
 //! out by changing the replica count of its MachineDeployment or MachineSet.
 
 use crate::group::{is_deleted, machine_id};
-use crate::management_cluster::{MISSING_GROUP, ManagementCluster};
+use crate::management_cluster::{MISSING_GROUP, ManagementCluster, SizeLimit};
 use crate::scale::{PoolReconciler, PoolState, transient_error};
 use async_trait::async_trait;
 use kube::ResourceExt;
@@ -22,22 +22,22 @@ use std::time::{Duration, Instant};
 const WAIT_TIMEOUT: Duration = Duration::from_secs(30);
 /// How long a launch waits for its Machine object, which normally appears within seconds. The limit is shorter than
 /// the period in which a launch is retried.
-const GIVE_UP_AFTER: Millis = Millis::secs(90);
+const LAUNCH_TIMEOUT: Millis = Millis::secs(90);
 
 /// The provider whose machines are Cluster API Machines.
 pub struct ClusterApiProvider {
     site: String,
     management: ManagementCluster,
     pools: RwLock<Vec<ServedPool>>,
-    /// See [`GIVE_UP_AFTER`].
-    give_up_after: Millis,
+    /// [`LAUNCH_TIMEOUT`], unless overridden.
+    launch_timeout: Millis,
     /// One entry for each pool that has been used, created on demand.
     scaled: Mutex<Vec<Arc<ScaledPool>>>,
 }
 
 /// The reconciler of one pool, with the queue of calls that wait for it.
 struct ScaledPool {
-    pool: PoolReconciler,
+    reconciler: PoolReconciler,
     scaler: Scaler<PoolState>,
 }
 
@@ -57,7 +57,7 @@ impl ClusterApiProvider {
         Ok(Self {
             site: config.site,
             management,
-            give_up_after: GIVE_UP_AFTER,
+            launch_timeout: LAUNCH_TIMEOUT,
             pools: RwLock::default(),
             scaled: Mutex::default(),
         })
@@ -69,25 +69,25 @@ impl ClusterApiProvider {
 
     /// Sets how long Cluster API may take to create a Machine object before its launch is refused.
     #[must_use]
-    pub fn with_launch_timeout(self, give_up_after: Millis) -> Self {
-        Self { give_up_after, ..self }
+    pub fn with_launch_timeout(self, launch_timeout: Millis) -> Self {
+        Self { launch_timeout, ..self }
     }
 
     /// The entry for `served`, which is created on first use.
     fn scaled_pool(&self, served: ServedPool) -> Arc<ScaledPool> {
         let mut entries = self.scaled.lock();
-        if let Some(entry) = entries.iter().find(|entry| entry.pool.served == served) {
+        if let Some(entry) = entries.iter().find(|entry| entry.reconciler.served == served) {
             return entry.clone();
         }
 
-        let pool = PoolReconciler {
+        let reconciler = PoolReconciler {
             management: self.management.clone(),
             site: self.site.clone(),
             served,
-            give_up_after: self.give_up_after,
+            launch_timeout: self.launch_timeout,
             is_in_use: false.into(),
         };
-        let entry = Arc::new(ScaledPool { pool, scaler: Scaler::default() });
+        let entry = Arc::new(ScaledPool { reconciler, scaler: Scaler::default() });
         entries.push(entry.clone());
         entry
     }
@@ -110,17 +110,20 @@ impl ClusterApiProvider {
             };
 
             let is_terminating = is_deleted(machine) || ledger.removal_of(&id).is_some();
+            let phase = if is_terminating {
+                CloudPhase::Stopping
+            } else if machine.data["status"]["phase"] == "Running" {
+                CloudPhase::Running
+            } else {
+                CloudPhase::Pending
+            };
             let node = machine.data["status"]["nodeRef"]["name"].as_str().filter(|name| !name.is_empty());
             listing.instances.push(CloudInstance {
                 workload: pool.workload.clone(),
                 offering: pool.offering.clone(),
                 launched_for,
                 kind: NodeKind::Worker,
-                phase: match machine.data["status"]["phase"].as_str() {
-                    _ if is_terminating => CloudPhase::Stopping,
-                    Some("Running") => CloudPhase::Running,
-                    _ => CloudPhase::Pending,
-                },
+                phase,
                 id,
                 notice: None,
                 slice: None,
@@ -137,7 +140,7 @@ impl ClusterApiProvider {
     /// Checks that a pool's group exists and can be scaled, and that Ostler may patch it.
     async fn check_pool(&self, pool: &ServedPool) -> Result<(), ProviderError> {
         let group = self.management.group(&pool.offering, &pool.template).await?;
-        if let Some(error) = self.scaled_pool(pool.clone()).pool.configuration_error(&group) {
+        if let Some(error) = self.scaled_pool(pool.clone()).reconciler.configuration_error(&group) {
             return Err(error);
         }
         self.management.check_permissions(&group).await
@@ -166,7 +169,7 @@ impl Provider for ClusterApiProvider {
     fn configure(&self, pools: &[ServedPool]) -> Result<(), ProviderError> {
         *self.pools.write() = pools.to_vec();
         let mut scaled = self.scaled.lock();
-        scaled.retain(|entry| pools.contains(&entry.pool.served));
+        scaled.retain(|entry| pools.contains(&entry.reconciler.served));
         Ok(())
     }
 
@@ -175,7 +178,7 @@ impl Provider for ClusterApiProvider {
         let since = Instant::now();
         for pool in self.pools() {
             let scaled = self.scaled_pool(pool.clone());
-            let state = match scaled.scaler.observe(&scaled.pool, since).await {
+            let state = match scaled.scaler.observe(&scaled.reconciler, since).await {
                 Err(error) if error.code == MISSING_GROUP => {
                     listing.warnings.push(error.to_string());
                     continue;
@@ -185,7 +188,7 @@ impl Provider for ClusterApiProvider {
 
             self.add_machines(&pool, &state, &mut listing);
             listing.open_launches.extend(state.ledger.open_launches(&pool.workload, &pool.offering));
-            if let Some(error) = scaled.pool.configuration_error(&state.group) {
+            if let Some(error) = scaled.reconciler.configuration_error(&state.group) {
                 listing.warnings.push(error.to_string());
             } else if let Some(reason) = &state.scale_down_blocker {
                 listing
@@ -193,7 +196,9 @@ impl Provider for ClusterApiProvider {
                     .push(format!("pool {}: no machine is removed while {reason}", pool.offering));
             }
 
-            let min = state.group.size_limit("min").ok().flatten().and_then(|min| u32::try_from(min).ok());
+            // Report the group's own minimum size, since terminations below it are rejected.
+            let min =
+                state.group.size_limit(SizeLimit::Min).ok().flatten().and_then(|min| u32::try_from(min).ok());
             if let Some(min @ 1..) = min {
                 listing.minimums.insert((pool.workload, pool.offering), min);
             }
@@ -211,7 +216,7 @@ impl Provider for ClusterApiProvider {
             offering: spec.offering.clone(),
             template: spec.template.clone(),
         });
-        let launched = scaled.scaler.launch(&scaled.pool, spec, token, WAIT_TIMEOUT).await?;
+        let launched = scaled.scaler.launch(&scaled.reconciler, spec, token, WAIT_TIMEOUT).await?;
         launched.ok_or_else(|| timeout_error(&format!("pool {}: create a machine", spec.offering)))
     }
 
@@ -222,7 +227,7 @@ impl Provider for ClusterApiProvider {
 
         let scaled = self.scaled_pool(pool);
         let is_withdrawn = |state: &PoolState| state.ledger.has_withdrawn(&launch.token);
-        if scaled.scaler.cancel(&scaled.pool, &launch.token, WAIT_TIMEOUT, is_withdrawn).await? {
+        if scaled.scaler.cancel(&scaled.reconciler, &launch.token, WAIT_TIMEOUT, is_withdrawn).await? {
             return Ok(());
         }
         Err(timeout_error(&format!("pool {}: cancel launch {}", launch.offering, launch.token)))
@@ -232,12 +237,12 @@ impl Provider for ClusterApiProvider {
         let since = Instant::now();
         for pool in self.pools() {
             let scaled = self.scaled_pool(pool);
-            let state = match scaled.scaler.observe(&scaled.pool, since).await {
+            let state = match scaled.scaler.observe(&scaled.reconciler, since).await {
                 Err(error) if error.code == MISSING_GROUP => continue,
                 state => state?,
             };
             if let Some(found) = state.group.find(machine.as_str()) {
-                let accepted = scaled.scaler.terminate(&scaled.pool, machine, WAIT_TIMEOUT).await?;
+                let accepted = scaled.scaler.terminate(&scaled.reconciler, machine, WAIT_TIMEOUT).await?;
                 return if accepted {
                     Ok(())
                 } else {

@@ -1,12 +1,13 @@
 //! Reconciles one MachineDeployment or MachineSet with the pending launches and terminations, as an `ostler_replicas`
 //! service.
 //!
-//! Each reconciliation reads the group and its ledger, selects the requests that are safe now, lets the ledger decide
-//! on a replica count, and writes the result. If the group has changed meanwhile, it starts again.
+//! Each reconciliation reads the group and its ledger, which records the launch that each replica is for. It selects
+//! the requests that are safe now, lets the ledger decide on a replica count, and writes the result. If the group has
+//! changed meanwhile, it starts again.
 
 use crate::annotation;
 use crate::group::{Group, is_deleted, machine_id};
-use crate::management_cluster::{ManagementCluster, invalid_pool};
+use crate::management_cluster::{ManagementCluster, SizeLimit, invalid_pool};
 use async_trait::async_trait;
 use kube::ResourceExt;
 use kube::api::DynamicObject;
@@ -26,7 +27,7 @@ use std::time::Duration;
 const ADOPTED: &str = "ostler.dev/adopted";
 /// How often a reconciliation is tried. Conflicts are normal, because Cluster API's controllers update the group too.
 const ATTEMPTS_MAX: usize = 10;
-/// How the service behaves and how long to wait for it, for the ledger in `ostler_replicas`.
+/// Describes Cluster API's behaviour to `ostler_replicas`. Each reconciler fills in its own `launch_timeout`.
 const RULES: Rules = Rules {
     replacements: Replacements::Adopted,
     picks_victims: true,
@@ -43,7 +44,7 @@ pub(crate) struct PoolReconciler {
     pub(crate) site: String,
     pub(crate) served: ServedPool,
     /// How long a launch waits for its Machine object before it is withdrawn.
-    pub(crate) give_up_after: Millis,
+    pub(crate) launch_timeout: Millis,
     /// Whether a launch, termination or cancellation was ever requested. Until then, a reconciliation writes nothing,
     /// so listings work with a read-only connection.
     pub(crate) is_in_use: AtomicBool,
@@ -73,33 +74,35 @@ impl Service for PoolReconciler {
             let id_of = |name: &str| group.find(name).map_or_else(|| name.into(), machine_id);
             let stored = annotation::read(&group.object, id_of, now)
                 .map_err(|reason| invalid_pool(&self.served.offering, &reason))?;
-            let mut ledger = with_machines(stored.clone(), &group);
+            let mut ledger = complete_ledger(stored.clone(), &group);
 
             let observed = self.replica_group(&group, &ledger);
             let ScreenedRequests { allowed, rejected_terminations } =
                 self.screen_requests(&group, &observed, &ledger, requests);
-            let rules = Rules { launch_timeout: Some(self.give_up_after), ..RULES };
+            let rules = Rules { launch_timeout: Some(self.launch_timeout), ..RULES };
             let decision = ledger.reconcile(&observed, &rules, &allowed, now);
             if may_write && !self.apply_decision(&group, &decision, &stored, &ledger, requests).await? {
                 continue;
             }
 
-            let explain =
-                |launch: &LaunchToken, refusal: &Refusal| self.explain(&group, observed.max, launch, refusal);
-            let mut results = Responses::new(&ledger, &allowed, &decision.refused, explain);
-            // A caller may have passed a Machine's name instead of its provider ID, so key each result as it was
+            let to_error = |launch: &LaunchToken, refusal: &Refusal| {
+                self.refusal_error(&group, observed.max, launch, refusal)
+            };
+            let mut responses = Responses::new(&ledger, &allowed, &decision.refused, to_error);
+
+            // A caller may have passed a Machine's name instead of its provider ID, so key each response as it was
             // requested.
             let mut terminations = BTreeMap::new();
             for requested in &requests.terminations {
-                if results.terminations.contains_key(&id_of(requested.as_str())) {
+                if responses.terminations.contains_key(&id_of(requested.as_str())) {
                     terminations.insert(requested.clone(), Ok(()));
                 }
             }
             terminations.extend(rejected_terminations);
-            results.terminations = terminations;
+            responses.terminations = terminations;
 
             let scale_down_blocker = scale_down_blocker(&group, &observed, &ledger, decision.replicas);
-            return Ok((PoolState { group, ledger, scale_down_blocker }, results));
+            return Ok((PoolState { group, ledger, scale_down_blocker }, responses));
         }
         Err(transient_error(format!(
             "pool {}: its MachineDeployment keeps changing while Ostler writes to it",
@@ -116,11 +119,12 @@ impl Service for PoolReconciler {
 struct ScreenedRequests {
     /// The requests that Cluster API can carry out now.
     allowed: Requests,
+    /// The error for each termination that is blocked.
     rejected_terminations: BTreeMap<CloudId, Result<(), ProviderError>>,
 }
 
 /// Completes a stored ledger with the current ids of the Machines, and with the launch tokens in their annotations.
-fn with_machines(mut ledger: Ledger, group: &Group) -> Ledger {
+fn complete_ledger(mut ledger: Ledger, group: &Group) -> Ledger {
     for machine in &group.machines {
         let id = machine_id(machine);
         if id.as_str() != machine.name_any() {
@@ -183,7 +187,7 @@ impl PoolReconciler {
         let is_removing = ledger
             .terminating()
             .any(|id| group.find(id.as_str()).is_some_and(|machine| !is_deleted(machine)));
-        let pace = if group.is_rolling_out() {
+        let resize_mode = if group.is_rolling_out() {
             ResizeMode::Rollout
         } else if is_removing {
             ResizeMode::Frozen
@@ -193,10 +197,10 @@ impl PoolReconciler {
 
         let unbounded = replicas::Group::new(group.replicas(), group.machines.iter().map(member).collect());
         replicas::Group {
-            min: group.size_limit("min").ok().flatten().unwrap_or(unbounded.min),
-            max: group.size_limit("max").ok().flatten().unwrap_or(unbounded.max),
+            min: group.size_limit(SizeLimit::Min).ok().flatten().unwrap_or(unbounded.min),
+            max: group.size_limit(SizeLimit::Max).ok().flatten().unwrap_or(unbounded.max),
             terminating_replicas: group.lingering_machines().len() as i64,
-            resize_mode: pace,
+            resize_mode,
             launch_blocker: self.configuration_error(group),
             ..unbounded
         }
@@ -205,7 +209,7 @@ impl PoolReconciler {
     /// An error if Ostler cannot scale the group at all: a size annotation is invalid, or a ClusterClass owns the
     /// count.
     pub(crate) fn configuration_error(&self, group: &Group) -> Option<ProviderError> {
-        if let Err(error) = group.size_limit("min").and(group.size_limit("max")) {
+        if let Err(error) = group.size_limit(SizeLimit::Min).and(group.size_limit(SizeLimit::Max)) {
             return Some(error);
         }
         if group.is_scaled_by_topology() {
@@ -318,7 +322,13 @@ impl PoolReconciler {
     }
 
     /// Converts the ledger's reason for refusing a launch to an error. `max` is the group's maximum size.
-    fn explain(&self, group: &Group, max: i64, launch: &LaunchToken, refusal: &Refusal) -> ProviderError {
+    fn refusal_error(
+        &self,
+        group: &Group,
+        max: i64,
+        launch: &LaunchToken,
+        refusal: &Refusal,
+    ) -> ProviderError {
         let pool = &self.served.offering;
         let name = group.object.name_any();
         match refusal {

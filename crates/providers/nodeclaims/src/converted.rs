@@ -19,6 +19,7 @@ use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+/// Identifies a pool among those of all workloads.
 type PoolKey = (WorkloadId, PoolName);
 
 /// The state that the provider keeps about its converted pools between listings.
@@ -26,6 +27,7 @@ type PoolKey = (WorkloadId, PoolName);
 pub(crate) struct ConvertedPools {
     /// The template of each converted pool, taken from one of its offerings.
     templates: Mutex<Arc<BTreeMap<PoolKey, Template>>>,
+    /// The drift of each pool's claims, which detects replacements that would never end.
     drifts: Mutex<BTreeMap<PoolKey, Drifts>>,
     /// The NodePools from the last listing that could read them. `None` before that.
     node_pools: Mutex<Option<NodePools>>,
@@ -111,10 +113,11 @@ impl ConvertedPools {
             .collect();
         for &(key, origin) in &origins {
             if runs_static_nodes(client, &node_pools, &origin.name).await? {
+                let (_, pool) = key;
                 listing.suspended.insert(key.clone());
                 listing.warnings.push(format!(
                     "pool {}: Ostler launches nothing while Karpenter runs the static NodePool {}",
-                    key.1, origin.name
+                    pool, origin.name
                 ));
             }
         }
@@ -133,6 +136,7 @@ impl ConvertedPools {
             }
         }
 
+        // Warn about NodePools that have two autoscalers or none, or that have changed since their conversion.
         let is_scaled_by_ostler = |name: &str| {
             !self.is_shadow
                 && (with_nodes.contains(name)

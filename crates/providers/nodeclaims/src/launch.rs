@@ -4,7 +4,7 @@
 use crate::claim::is_launched;
 use kube::api::DynamicObject;
 use ostler_catalogue::{CAPACITY_TYPE, quota_scope};
-use ostler_kube_client::{Machines, condition};
+use ostler_kube_client::{Machines, ObjectEvent, condition};
 use ostler_model::{FailureClass, FailureScope, Labels};
 use ostler_provider::LaunchSpec;
 use std::time::{Duration, Instant};
@@ -17,12 +17,20 @@ const EVENT_DELAY: Duration = Duration::from_secs(3);
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Outcome {
     Launched,
-    /// Karpenter has deleted the claim. The string is the message of its event.
-    Refused(FailureClass, String),
+    /// Karpenter has deleted the claim, and recorded why.
+    Refused(Refusal),
     /// Karpenter has deleted the claim without an event, as it does when the node class is not ready.
     Deleted,
     /// Karpenter is still trying. The string is the message of the `Launched` condition, and may be empty.
     Waiting(String),
+}
+
+/// Why Karpenter could not launch a claim.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) struct Refusal {
+    pub(crate) class: FailureClass,
+    /// The message of Karpenter's event.
+    pub(crate) message: String,
 }
 
 /// Polls a claim until it is launched or deleted, or until `timeout` has passed.
@@ -52,7 +60,7 @@ pub(crate) async fn wait_for_launch(
                     tokio::time::sleep(POLL_INTERVAL).await;
                 }
                 return Ok(match refusal {
-                    Some((class, message)) => Outcome::Refused(class, message),
+                    Some(refusal) => Outcome::Refused(refusal),
                     None => Outcome::Deleted,
                 });
             }
@@ -67,14 +75,11 @@ pub(crate) async fn wait_for_launch(
 }
 
 /// Waits for the event that explains why Karpenter deleted a claim. `None` if none arrives within [`EVENT_DELAY`].
-async fn wait_for_refusal(
-    claims: &Machines,
-    claim: &DynamicObject,
-) -> Result<Option<(FailureClass, String)>, kube::Error> {
+async fn wait_for_refusal(claims: &Machines, claim: &DynamicObject) -> Result<Option<Refusal>, kube::Error> {
     let deadline = Instant::now() + EVENT_DELAY;
     loop {
         let events = claims.events(claim).await?;
-        if let Some(refusal) = events.iter().find_map(|(reason, message)| parse_refusal(reason, message)) {
+        if let Some(refusal) = events.iter().find_map(parse_refusal) {
             return Ok(Some(refusal));
         }
         if Instant::now() >= deadline {
@@ -98,9 +103,9 @@ pub(crate) fn failure_scope(class: FailureClass, spec: &LaunchSpec) -> Option<Fa
 }
 
 /// Classifies an event of a claim by its reason and message. `None` if the event does not report a failed launch.
-fn parse_refusal(reason: &str, message: &str) -> Option<(FailureClass, String)> {
+fn parse_refusal(ObjectEvent { reason, message }: &ObjectEvent) -> Option<Refusal> {
     let quota_words = ["LimitExceeded", "MaxSpotInstanceCountExceeded", "QuotaExceeded", "quota"];
-    let class = match reason {
+    let class = match reason.as_str() {
         "InsufficientCapacityError" if quota_words.iter().any(|word| message.contains(word)) => {
             FailureClass::Quota
         }
@@ -108,5 +113,5 @@ fn parse_refusal(reason: &str, message: &str) -> Option<(FailureClass, String)> 
         "NodeClassNotReady" => FailureClass::Permanent,
         _ => return None,
     };
-    Some((class, message.to_owned()))
+    Some(Refusal { class, message: message.clone() })
 }

@@ -22,12 +22,15 @@ pub const LIMITS: &str = "ostler.dev/limits";
 /// The annotation with the limits that the handover left in the spec. Those limits are also in [`LIMITS`], and this
 /// copy shows which of the two places was edited later.
 pub const LIMITS_AT_HANDOVER: &str = "ostler.dev/limits-at-handover";
+/// The annotation that keeps Karpenter from replacing an unhealthy node.
 pub const DO_NOT_REPAIR: &str = "karpenter.sh/do-not-repair";
-/// Karpenter reports a claim as drifted if this annotation, or [`HASH_VERSION`], differs from that of its NodePool.
+/// The annotation with the hash of a NodePool's template. Karpenter reports a claim with another hash as drifted.
 pub const HASH: &str = "karpenter.sh/nodepool-hash";
+/// The annotation with the version of the algorithm behind [`HASH`]. Only hashes of one version are comparable.
 pub const HASH_VERSION: &str = "karpenter.sh/nodepool-hash-version";
 pub const LAST_APPLIED: &str = "kubectl.kubernetes.io/last-applied-configuration";
 
+/// The API for NodePools.
 pub fn api(client: kube::Client) -> Api<DynamicObject> {
     Api::all_with(client, &ApiResource::from_gvk(&GroupVersionKind::gvk("karpenter.sh", "v1", "NodePool")))
 }
@@ -56,7 +59,7 @@ pub fn is_static(pool: &Value) -> bool {
 
 /// Whether Karpenter neither launches nor disrupts the NodePool's nodes. A user may also have stopped it by hand.
 pub fn is_stopped(pool: &Value) -> bool {
-    launches_nothing(pool) && budgets::block_all(&budgets::in_spec(pool))
+    launches_nothing(pool) && budgets::forbid_all_reasons(&budgets::in_spec(pool))
 }
 
 /// Whether the NodePool's limit is zero.
@@ -171,7 +174,7 @@ pub fn has_lost_budgets(pool: &Value) -> bool {
 
 /// Whether the user's budgets always forbid disruptions for a reason such as `Drifted`. Unknown budgets forbid all.
 pub fn forbids(pool: &Value, reason: &str) -> bool {
-    budgets(pool).ok().is_none_or(|original| budgets::block(&original, reason))
+    budgets(pool).ok().is_none_or(|original| budgets::forbid_reason(&original, reason))
 }
 
 /// Whether the user's settings keep Karpenter from removing the NodePool's nodes, even empty ones.

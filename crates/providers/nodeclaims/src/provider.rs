@@ -4,7 +4,7 @@ use crate::claim::{
     api_resource, azure_label_warning, build_claim, is_launched, is_waiting, open_launch, to_machine,
 };
 use crate::converted::ConvertedPools;
-use crate::launch::{Outcome, failure_scope, wait_for_launch};
+use crate::launch::{Outcome, Refusal, failure_scope, wait_for_launch};
 use crate::template::Template;
 use async_trait::async_trait;
 use kube::api::{Api, DynamicObject};
@@ -241,6 +241,7 @@ impl Provider for NodeClaimsProvider {
                 .await?;
         }
 
+        // A repeated call finds the claim of the first, and only waits for it.
         if !self.claims.was_created(&name).await.map_err(failed)?
             && !self.claims.create(claim).await.map_err(failed)?
         {
@@ -250,7 +251,7 @@ impl Provider for NodeClaimsProvider {
 
         match wait_for_launch(&self.claims, &name, self.launch_wait).await.map_err(failed)? {
             Outcome::Launched => Ok(CloudId::new(name)),
-            Outcome::Refused(class, reason) => {
+            Outcome::Refused(Refusal { class, message: reason }) => {
                 let message = format!("pool {}: Karpenter cannot launch a machine: {reason}", spec.offering);
                 let error = ProviderError::new(class, "OSTLER-P625", message);
                 Err(match failure_scope(class, spec) {

@@ -33,12 +33,13 @@ pub fn is_cloud_drift(drift: &Condition) -> bool {
     !NODE_POOL_DRIFT_REASONS.contains(&&*drift.reason)
 }
 
-/// When Karpenter deletes the claim, whatever protects it, or `None` if it never expires. `expireAfter` is immutable.
+/// When the claim expires, or `None` if it never does. Nothing prevents that: Karpenter deletes an expired claim even
+/// if it has `do-not-disrupt`, and `expireAfter` is immutable.
 pub fn expires_at(claim: &DynamicObject) -> Option<Timestamp> {
     Some(created_at(claim)? + duration::parse_millis(claim.data["spec"]["expireAfter"].as_str()?)?)
 }
 
-/// Whether the claim is in the last tenth or the last hour of its lifetime. A claim never is in the first half.
+/// Whether the claim has reached the last tenth or the last hour of its lifetime, and also at least half of it.
 ///
 /// For example, a claim that expires after 30 days is replaced from day 27 on.
 pub fn expires_soon(claim: &DynamicObject, now: Timestamp) -> bool {

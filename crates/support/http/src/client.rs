@@ -42,6 +42,7 @@ impl Client {
             let body = body.with_config().limit(bytes_max).read_to_vec()?;
             Ok(Response::from_parts(head, body))
         };
+        // `ureq` blocks, so it must not run on an async worker thread.
         let result = tokio::task::spawn_blocking(call).await.map_err(|error| error.to_string())?;
         result.map_err(|error| match error {
             ureq::Error::Io(error) => error.to_string(),
@@ -50,13 +51,15 @@ impl Client {
     }
 }
 
+/// Reads the certificates in a PEM file, and skips its other or malformed items. Fails if there is no certificate.
 fn read_root_certificates(file: &Path) -> Result<RootCerts, FileError> {
     let pem = std::fs::read(file).map_err(|error| FileError::new(file, error))?;
-    let certificates: Vec<_> = parse_pem(&pem)
-        .filter_map(
-            |item| if let Ok(PemItem::Certificate(certificate)) = item { Some(certificate) } else { None },
-        )
-        .collect();
+    let mut certificates = Vec::new();
+    for item in parse_pem(&pem) {
+        if let Ok(PemItem::Certificate(certificate)) = item {
+            certificates.push(certificate);
+        }
+    }
     if certificates.is_empty() {
         return Err(FileError::new(file, "it contains no PEM certificate"));
     }

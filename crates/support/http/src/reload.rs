@@ -45,7 +45,7 @@ struct Loaded<T> {
 impl<T> fmt::Debug for Reloadable<T> {
     /// Omits the value, because it may be secret.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Followed").field("files", &self.files).finish_non_exhaustive()
+        f.debug_struct("Reloadable").field("files", &self.files).finish_non_exhaustive()
     }
 }
 

@@ -96,7 +96,7 @@ async fn serve_stream(
     stop: CancellationToken,
 ) {
     let _ = stream.set_nodelay(true);
-    let caller = |secured| Caller { address: connection.address, security: secured };
+    let caller = |security| Caller { address: connection.address, security };
     let Some(tls) = tls else {
         return serve_http(Stream::new(stream), caller(SecurityLevel::Plain), connection, router, stop).await;
     };

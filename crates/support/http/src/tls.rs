@@ -48,12 +48,12 @@ impl Tls {
     /// # Errors
     /// If a file cannot be used.
     pub fn from_files(files: TlsFiles) -> Result<Arc<Self>, FileError> {
-        let secured =
+        let security =
             if files.client_ca.is_some() { SecurityLevel::Authenticated } else { SecurityLevel::Encrypted };
         let paths = [Some(&files.certificate), Some(&files.key), files.client_ca.as_ref()];
         let paths = paths.into_iter().flatten().cloned().collect();
         let config = Reloadable::from_files(paths, move |contents| server_config(&files, contents))?;
-        Ok(Arc::new(Self { config, security: secured }))
+        Ok(Arc::new(Self { config, security }))
     }
 
     /// The security level of the connections that this accepts.

@@ -69,7 +69,7 @@ impl Machines {
         Ok(self.objects.get_opt(name).await?.filter(belongs_to_site))
     }
 
-    /// Whether Ostler has deleted the object with this name, as far as its tombstone Event still exists.
+    /// Whether Ostler has deleted the object with this name. This is known only until its tombstone Event expires.
     ///
     /// # Errors
     /// The API server rejects a request or does not respond.
@@ -85,16 +85,19 @@ impl Machines {
         Ok(self.was_deleted(name).await? || self.find(name).await?.is_some())
     }
 
-    /// The reason and the message of each Event about an object.
+    /// Lists the Events about an object.
     ///
     /// # Errors
     /// The API server rejects a request or does not respond.
-    pub async fn events(&self, object: &DynamicObject) -> Result<Vec<(String, String)>, kube::Error> {
+    pub async fn events(&self, object: &DynamicObject) -> Result<Vec<ObjectEvent>, kube::Error> {
         let uid = object.uid().unwrap_or_default();
         let subject = ListParams::default().fields(&format!("involvedObject.uid={uid}")).limit(EVENTS_MAX);
         let events = self.events.list(&subject).await?.items;
-        let text = |event: Event| (event.reason.unwrap_or_default(), event.message.unwrap_or_default());
-        Ok(events.into_iter().map(text).collect())
+        let convert = |event: Event| ObjectEvent {
+            reason: event.reason.unwrap_or_default(),
+            message: event.message.unwrap_or_default(),
+        };
+        Ok(events.into_iter().map(convert).collect())
     }
 
     /// Creates an object with this site's label, unless it already exists. Returns false if an object that does not
@@ -199,6 +202,15 @@ fn tombstone_name(name: &str) -> String {
     format!("{name}.ostler-ended")
 }
 
+/// A Kubernetes Event about an object.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ObjectEvent {
+    /// The machine-readable reason, such as `InsufficientCapacityError`.
+    pub reason: String,
+    /// The human-readable message.
+    pub message: String,
+}
+
 /// One of the conditions in an object's status.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Condition {
@@ -234,7 +246,8 @@ pub fn created_at(object: &DynamicObject) -> Option<Timestamp> {
     object.creation_timestamp().map(|time| timestamp(time.0))
 }
 
-/// The time since an object was created. This is zero if the API server's clock is ahead by more than that.
+/// The time since an object was created. It is zero if the creation time is missing, or is in the future because of
+/// clock skew.
 pub fn age(object: &DynamicObject) -> Millis {
     created_at(object).map_or(Millis(0), |created_at| now().since(created_at))
 }

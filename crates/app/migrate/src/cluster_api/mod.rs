@@ -14,7 +14,7 @@ use ostler_kube_client::fields::{name, text};
 use ostler_model::Access;
 use ostler_provider::ProviderError;
 use ostler_provider_cluster_api::management_cluster::{
-    MACHINE_DEPLOYMENT, MACHINE_SET, ManagementCluster, OPENSHIFT,
+    MACHINE_DEPLOYMENT, MACHINE_SET, ManagementCluster, OPENSHIFT, SizeLimit,
 };
 use pool::Group;
 use serde_json::{Map, Value, json};
@@ -32,7 +32,9 @@ const HEADER: &str = "\
 /// # Errors
 /// There is no connection, no Cluster API, or no permission, or a minimum or maximum size is not a number.
 pub async fn objects(config: &ClusterApiConfig, selector: &str) -> Result<Vec<Value>, ProviderError> {
-    let place = ManagementCluster::open(config, Access::ReadOnly)?;
+    let management = ManagementCluster::open(config, Access::ReadOnly)?;
+
+    // The converter recognizes objects by their kind and API group, which the items of a list may lack.
     let with_type = |kind: &str, object: &DynamicObject| {
         let mut object = json!(object);
         object["apiVersion"] = format!("{}/", config.api_group).into();
@@ -41,26 +43,33 @@ pub async fn objects(config: &ClusterApiConfig, selector: &str) -> Result<Vec<Va
     };
 
     let mut found = Vec::new();
-    for (kind, object) in place.groups(selector).await? {
-        place.size_limit(&object, "min").and(place.size_limit(&object, "max"))?;
-        found.extend(read_infrastructure_template(&place, &object).await);
+    for (kind, object) in management.groups(selector).await? {
+        // Called only to check that the annotations are numbers.
+        management.size_limit(&object, SizeLimit::Min)?;
+        management.size_limit(&object, SizeLimit::Max)?;
+
+        found.extend(read_infrastructure_template(&management, &object).await);
         found.push(with_type(kind, &object));
     }
 
     // MachinePools are only mentioned in a note, so it does not matter if they cannot be listed.
-    let pools = place.list(MACHINE_POOL, selector).await.unwrap_or_default();
+    let pools = management.list(MACHINE_POOL, selector).await.unwrap_or_default();
     found.extend(pools.iter().map(|pool| with_type(MACHINE_POOL, pool)));
     Ok(found)
 }
 
 /// Reads the infrastructure template of a MachineDeployment or MachineSet. `None` after any failure.
-async fn read_infrastructure_template(place: &ManagementCluster, group: &DynamicObject) -> Option<Value> {
+async fn read_infrastructure_template(
+    management: &ManagementCluster,
+    group: &DynamicObject,
+) -> Option<Value> {
     let reference = &group.data["spec"]["template"]["spec"]["infrastructureRef"];
     let version = reference["apiVersion"].as_str().and_then(|version| version.split_once('/'));
     let api_group = reference["apiGroup"].as_str().or_else(|| Some(version?.0))?;
-    let kinds = discovery::group(&place.client, api_group).await.ok()?;
+    let kinds = discovery::group(&management.client, api_group).await.ok()?;
     let (kind, _) = kinds.recommended_kind(reference["kind"].as_str()?)?;
-    let templates: Api<DynamicObject> = Api::namespaced_with(place.client.clone(), &place.namespace, &kind);
+    let templates: Api<DynamicObject> =
+        Api::namespaced_with(management.client.clone(), &management.namespace, &kind);
     Some(json!(templates.get(reference["name"].as_str()?).await.ok()?))
 }
 
@@ -158,6 +167,7 @@ fn kubeconfig_note(cluster: Option<&str>) -> String {
     )
 }
 
+/// The part of the object's `apiVersion` before the slash.
 fn api_group(object: &Value) -> &str {
     object["apiVersion"].as_str().and_then(|version| version.split_once('/')).map_or("", |(group, _)| group)
 }

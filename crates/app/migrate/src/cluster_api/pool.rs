@@ -63,6 +63,7 @@ pub(super) struct Group<'a, 'n> {
     /// The index of the object in `objects`.
     pub(super) index: usize,
     pub(super) object: &'a Value,
+    /// The object's API group, which is the prefix of its size annotations.
     pub(super) api_group: &'a str,
     /// The converter's whole input, which may contain the group's infrastructure template.
     pub(super) objects: &'a [Value],
@@ -75,6 +76,7 @@ impl<'a> Group<'a, '_> {
         self.notes.push(format!("{} {}: {what}", text(&self.object["kind"]), name(self.object)));
     }
 
+    /// The error for a field of the object, which is given as a JSON pointer.
     pub(super) fn invalid(&self, field: &str, problem: &str) -> InvalidObject {
         InvalidObject::new(self.index, self.object, field, problem)
     }
@@ -135,7 +137,8 @@ impl<'a> Group<'a, '_> {
                 "add `cpu` and `memory` to the `resources` of its pool, or Ostler cannot plan its first node",
             );
         }
-        let limits = self.capacity("csi-driver", |text| {
+        // The annotation lists how many volumes each CSI driver can attach, as `DRIVER=LIMIT`.
+        let attach_limits = self.capacity("csi-driver", |text| {
             parse_pairs(text)?
                 .into_iter()
                 .map(|(driver, limit)| Ok((driver, parse_count(&limit)?.into())))
@@ -145,7 +148,7 @@ impl<'a> Group<'a, '_> {
             ("scale_down", self.scale_down(resources.keys().any(|name| name.contains("gpu")))?),
             ("resources", resources),
             ("labels", self.labels()?),
-            ("attach_limits", limits.unwrap_or_default()),
+            ("attach_limits", attach_limits.unwrap_or_default()),
         ];
         for (name, section) in sections.into_iter().filter(|(_, section)| !section.is_empty()) {
             pool[name] = section.into();
@@ -192,12 +195,12 @@ impl<'a> Group<'a, '_> {
 
         let legacy_key = |name: &str| format!("{}/{name}", self.api_group);
         for (name, capacity_name, legacy_name) in RESOURCES {
-            let parse_amount = |text: &str| parse_amount(name, text).map(|_| number(text));
+            let to_amount = |text: &str| parse_amount(name, text).map(|_| number(text));
             // OpenShift's older annotation for memory is a number of mebibytes.
             let unit = if name == "memory" { "Mi" } else { "" };
             let legacy =
-                self.annotation(&legacy_key(legacy_name), |text| parse_amount(&format!("{text}{unit}")))?;
-            if let Some(amount) = self.capacity(capacity_name, parse_amount)?.or(legacy) {
+                self.annotation(&legacy_key(legacy_name), |text| to_amount(&format!("{text}{unit}")))?;
+            if let Some(amount) = self.capacity(capacity_name, to_amount)?.or(legacy) {
                 resources.insert(name.to_owned(), amount);
             }
         }
@@ -287,6 +290,7 @@ impl<'a> Group<'a, '_> {
             self.annotation(&format!("{OPTION_PREFIX}scaledownutilizationthreshold"), parse_percent)?;
         let for_gpus =
             self.annotation(&format!("{OPTION_PREFIX}scaledowngpuutilizationthreshold"), parse_percent)?;
+        // A pool has only one threshold, so prefer the one for its kind of node.
         let threshold = if has_gpus { for_gpus.or(general) } else { general.or(for_gpus) };
 
         let mut section = Map::new();

@@ -69,6 +69,7 @@ impl Flags {
 fn expand(word: &str, variables: &BTreeMap<&str, &str>, bytes_left: &mut usize) -> Result<String, String> {
     let mut parts = word.split("$(");
     let mut expanded = parts.next().unwrap_or_default().to_owned();
+    // Whether an earlier `$(` is still open, as the outer one is in `$(FLAG_$(NAME))`.
     let mut is_in_reference = false;
 
     for part in parts {

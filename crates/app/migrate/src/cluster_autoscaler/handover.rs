@@ -8,7 +8,7 @@
 use crate::cluster_autoscaler::installation::{Installation, objects};
 use crate::common::handover::{
     Disown, Forecast, HandoverError, OstlerClient, Outcome, failed, ignore_not_found, placement_warning,
-    removals, section, stranded_pods, write_and_disown,
+    removals_section, section, stranded_pods_section, write_and_disown,
 };
 use k8s_openapi::api::apps::v1::Deployment;
 use k8s_openapi::api::core::v1::{Node, Pod};
@@ -39,6 +39,7 @@ const REFRESH_WARNING: &str = "Warning: by default, an instance refresh waits an
 /// The state before the takeover. Other releases read it, so the serialized names must not change.
 #[derive(Debug, Serialize, Deserialize)]
 struct SavedState {
+    /// The replicas of Cluster Autoscaler's Deployment.
     replicas: u64,
     /// The scale-in protection of each Auto Scaling group, by its name.
     groups: BTreeMap<String, Protection>,
@@ -88,7 +89,7 @@ impl Handover {
             groups.iter().filter(|group| needs_protection(group)).map(|group| group.name.clone()).collect();
         let refresh_warning =
             if unprotected.is_empty() { Vec::new() } else { vec![REFRESH_WARNING.to_owned()] };
-        let due = nodes.iter().filter_map(|(node, prospect)| match prospect {
+        let due_for_removal = nodes.iter().filter_map(|(node, outcome)| match outcome {
             TakeoverOutcome::Managed { removal, .. } => Some(format!("node/{node}: {}", removal.as_ref()?)),
             TakeoverOutcome::Refused(_) => None,
         });
@@ -106,8 +107,8 @@ impl Handover {
             )],
             section("Groups to protect from scale-in", unprotected),
             refresh_warning,
-            removals("Ostler", due),
-            stranded_pods(&forecast.coverage.stranded),
+            removals_section("Ostler", due_for_removal),
+            stranded_pods_section(&forecast.coverage.stranded),
             Vec::from_iter(placement_warning(handover.ostler.client(), &forecast).await),
         ]
         .concat();
@@ -153,6 +154,7 @@ impl Handover {
         };
         self.scale(0, Some(self.saved.as_ref().unwrap_or(&current)), Disown::Metadata).await?;
 
+        // Cluster Autoscaler could taint nodes again while it runs, so clear its taints only after its pods are gone.
         let deadline = Instant::now() + timeout;
         while self.has_pods().await? || !self.clear_taints().await? {
             if Instant::now() >= deadline {
@@ -292,12 +294,12 @@ impl Handover {
 
         let handover = Self { ostler, installation, saved, preview: Vec::new() };
         let namespace = handover.namespace();
-        let mut wanted = Vec::from(["get", "patch"].map(|verb| Permission::new(verb, "", "nodes", None)));
-        wanted.extend([
+        let mut required = Vec::from(["get", "patch"].map(|verb| Permission::new(verb, "", "nodes", None)));
+        required.extend([
             Permission::new("patch", "apps", "deployments", Some(namespace)),
             Permission::new("list", "", "pods", Some(namespace)),
         ]);
-        require_permissions(handover.ostler.client(), wanted, "docs/guides/cluster-autoscaler.md").await?;
+        require_permissions(handover.ostler.client(), required, "docs/guides/cluster-autoscaler.md").await?;
         Ok(handover)
     }
 

@@ -35,11 +35,11 @@ pub(crate) fn check(replay: &ReplayedPlan<'_>) -> Vec<String> {
     violations.extend(launched.iter().find_map(|id| check_pool_limits(replay, id)));
 
     let policy = &replay.snapshot.policy;
-    let all = count_machines(replay, |_| true);
+    let workers = count_machines(replay, |_| true);
     if let Some(max) = policy.max_workers
-        && all > u64::from(max)
+        && workers > u64::from(max)
     {
-        violations.push(format!("{all} workers in all, at most {max} may exist"));
+        violations.push(format!("{workers} workers in all, at most {max} may exist"));
     }
 
     // If the limit on concurrent launches was already exceeded, their number just must not grow.
@@ -107,7 +107,7 @@ fn check_pool_limits(replay: &ReplayedPlan<'_>, id: &OfferingId) -> Option<Strin
         .map(|offering| count_offering(replay, offering))
         .collect();
 
-    for (resource, most) in pool.limits.iter() {
+    for (resource, limit) in pool.limits.iter() {
         if launched.capacity(resource).is_zero() {
             continue;
         }
@@ -115,8 +115,8 @@ fn check_pool_limits(replay: &ReplayedPlan<'_>, id: &OfferingId) -> Option<Strin
             .iter()
             .map(|count| count.offering.capacity(resource).times(count.machines).as_ten_thousandths())
             .sum();
-        if total > most.as_ten_thousandths() {
-            return Some(format!("pool {} would have more than {most} of {resource}", pool.name.as_str()));
+        if total > limit.as_ten_thousandths() {
+            return Some(format!("pool {} would have more than {limit} of {resource}", pool.name.as_str()));
         }
     }
     None
@@ -129,17 +129,17 @@ fn check_workload_limits(replay: &ReplayedPlan<'_>, launched: &BTreeSet<&Offerin
     let counts: Vec<_> = replay.all_offerings().map(|offering| count_offering(replay, offering)).collect();
 
     let mut violations = Vec::new();
-    for (name, most) in &limits.resources.0 {
+    for (name, limit) in &limits.resources.0 {
         let amount = |offering: &Offering| offering.resources.get(name).as_ten_thousandths();
-        if launch_exceeds_limit(&counts, launched, most.as_ten_thousandths(), amount) {
-            violations.push(format!("the machines would have more than {most} of {name}"));
+        if launch_exceeds_limit(&counts, launched, limit.as_ten_thousandths(), amount) {
+            violations.push(format!("the machines would have more than {limit} of {name}"));
         }
     }
 
     let monthly_limit = limits.max_hourly_price(snapshot.memory.spending, snapshot.now);
-    for most in limits.per_hour.into_iter().chain(monthly_limit) {
-        if launch_exceeds_limit(&counts, launched, most.0.into(), |offering| offering.price.0.into()) {
-            violations.push(format!("the machines would cost more than {most} per hour"));
+    for limit in limits.per_hour.into_iter().chain(monthly_limit) {
+        if launch_exceeds_limit(&counts, launched, limit.0.into(), |offering| offering.price.0.into()) {
+            violations.push(format!("the machines would cost more than {limit} per hour"));
         }
     }
     violations

@@ -95,6 +95,7 @@ fn is_foreign_machine(replay: &ReplayedPlan<'_>, record: &Instance) -> bool {
     let memory = &replay.snapshot.memory;
     let Some(cloud) = record.state().cloud() else { return false };
 
+    // The names of the machines that a store has launched begin with that store's seed.
     let own_prefix = format!("i-{:08x}-", memory.seed as u32);
     let launch_tag = replay.machine(record).and_then(|machine| machine.launched_for.as_ref());
     let has_own_name = launch_tag.is_some_and(|(name, _)| name.as_str().starts_with(&own_prefix));
@@ -112,13 +113,15 @@ fn has_ray_restarted(replay: &ReplayedPlan<'_>, state: &WorkloadState) -> bool {
     if policy.ray().is_none() {
         return false;
     }
-    // Without both locations, there is no evidence of a different cluster.
+    // Compare where Ostler ran when it wrote the store with where it runs now. Without both locations, there is no
+    // evidence of a different cluster.
     let (Some(stored), Some(current)) = (&identity.vantage, &policy.ownership.observer) else { return true };
     let is_same_route = has_same_route(stored, current);
     let (Some(old_head), Some(new_head)) = (&identity.head, &state.head) else {
         return is_same_route && identity.head.is_none();
     };
 
+    // The workload may have tried to connect to the old head's raylet.
     let probe = state.former_head.as_ref().filter(|former| former.raylet == old_head.raylet);
     let old_port = probe.map(|former| former.port);
 

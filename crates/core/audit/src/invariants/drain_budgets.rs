@@ -20,6 +20,7 @@ struct NewDrain<'a> {
 /// The counts of one budget for one value of its `per` label.
 #[derive(Default)]
 struct Usage {
+    /// The nodes that the budget selects, to which a percentage applies.
     nodes: u64,
     /// Drains from before the plan that count against the budget.
     earlier_drains: u64,
@@ -94,13 +95,13 @@ fn check_budget(
     }
 
     for usage in usages.into_values() {
-        let most = match budget.nodes {
+        let allowed = match budget.nodes {
             NodeAllowance::Count(count) => count.into(),
             NodeAllowance::Percent(percent) => (usage.nodes * u64::from(percent)).div_ceil(100),
         };
         let drains = usage.earlier_drains + usage.new_drains;
-        if usage.new_drains > 0 && drains > most {
-            return Some(format!("{drains} drains, a budget allows {most}"));
+        if usage.new_drains > 0 && drains > allowed {
+            return Some(format!("{drains} drains, a budget allows {allowed}"));
         }
     }
     None

@@ -38,6 +38,8 @@ pub(crate) fn check(replay: &ReplayedPlan<'_>) -> Vec<String> {
     violations
 }
 
+/// Returns a message if the step drains a machine that cannot be terminated, or acts on a missing node without
+/// evidence.
 fn check_transition(replay: &ReplayedPlan<'_>, transition: Transition<'_>) -> Option<String> {
     let Transition { step, event, from } = transition;
     let id = &step.instance;
@@ -88,7 +90,8 @@ fn has_evidence(replay: &ReplayedPlan<'_>, record: &Instance, machine: &CloudIns
             && old.id() != record.id()
             && old.offering() == record.offering()
     });
-    // Use the stored session rather than the observed one, which counts only once the planner has accepted it.
+    // The names of a cluster's machines end with a hash of its identity, the cluster mark. Use the stored session
+    // rather than the observed one, which counts only once the planner has accepted it.
     let memory = replay.memory_after();
     let mark_suffix =
         format!("-{}", memory.mark.unwrap_or_else(|| ClusterMark::from_identity(&memory.session)));

@@ -66,8 +66,8 @@ fn has_joined(replay: &ReplayedPlan<'_>, machine: &CloudInstance) -> bool {
         && live_nodes.any(|node| node.cloud.as_ref() == Some(&machine.id))
 }
 
-/// Whether an instance name belongs to this cluster: it starts with the store's seed, ends with the cluster's mark,
-/// appears in the Polars scheduler's request, or is the name of an existing record.
+/// Whether an instance name belongs to this cluster: it starts with the store's seed, ends with the hash of the
+/// cluster's identity (its mark), appears in the Polars scheduler's request, or is the name of an existing record.
 pub(super) fn is_own_name(replay: &ReplayedPlan<'_>, name: &InstanceId) -> bool {
     let memory = &replay.snapshot.memory;
     let session = replay.state.map_or(&memory.session, |state| &state.session);

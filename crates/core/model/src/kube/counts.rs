@@ -17,8 +17,8 @@ pub struct PodCounts {
 }
 
 impl PodCounts {
-    /// The bucket bounds range from the wait for a node that was already starting to that for two launches that time
-    /// out.
+    /// The upper bounds of the histogram's buckets. The first suits a pod whose node was already starting, and the last
+    /// a pod whose launch has timed out twice.
     pub const WAIT_SECONDS: [u32; 10] = [5, 15, 30, 60, 90, 120, 180, 300, 600, 1800];
 
     /// Records that a pod has started running after this wait.

@@ -62,6 +62,7 @@ impl WriteBudget {
         now: Timestamp,
     ) -> Vec<(P, i32)> {
         let replicas = replica_sets.iter().map(Vec::len).sum::<usize>() as u64;
+        // Each write moves `spent_until` ahead by this interval. Writing pauses while it is in the future.
         let millis_per_write =
             unneeded.0.saturating_mul(100) / (WRITES_PER_100_REPLICAS * replicas.max(BURST));
         // The burst grows with the cluster, so that the allowance that accrues between two calls is not lost.
@@ -103,6 +104,7 @@ struct Correction {
 fn corrections<P>(set: &[Replica<'_, P>], order: &NodeOrder) -> Vec<Correction> {
     let victims = choose_victims(set, order);
     let current_cost = |replica: usize| set[replica].cost.unwrap_or(0);
+    // Continue from the lowest existing cost, so that as few annotations as possible change.
     let lowest =
         victims.iter().map(|&replica| current_cost(replica)).filter(|cost| USUAL_COSTS.contains(cost)).min();
 

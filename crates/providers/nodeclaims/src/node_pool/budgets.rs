@@ -46,7 +46,7 @@ pub fn is_for_all_reasons(budget: &Value) -> bool {
 }
 
 /// Whether one of the budgets allows no node for this reason at all times.
-pub(super) fn block(budgets: &Value, reason: &str) -> bool {
+pub(super) fn forbid_reason(budgets: &Value, reason: &str) -> bool {
     budgets.as_array().into_iter().flatten().any(|budget| {
         let names_reason = budget["reasons"].as_array().is_some_and(|named| named.contains(&reason.into()));
         (names_reason || is_for_all_reasons(budget)) && is_zero(budget) && budget["schedule"].is_null()
@@ -54,13 +54,13 @@ pub(super) fn block(budgets: &Value, reason: &str) -> bool {
 }
 
 /// Whether the budgets together keep Karpenter from removing any healthy node.
-pub(super) fn block_all(budgets: &Value) -> bool {
-    DEFAULT_REASONS.iter().all(|reason| block(budgets, reason))
+pub(super) fn forbid_all_reasons(budgets: &Value) -> bool {
+    DEFAULT_REASONS.iter().all(|reason| forbid_reason(budgets, reason))
 }
 
 /// Whether a handover has replaced the user's budgets in the spec with the zero budget.
 fn are_replaced(pool: &Value) -> bool {
-    block_all(&in_spec(pool)) && (is_handed_over(pool) || has_annotation(pool, BUDGETS))
+    forbid_all_reasons(&in_spec(pool)) && (is_handed_over(pool) || has_annotation(pool, BUDGETS))
 }
 
 /// The budgets that the user has set, even while the spec has the zero budget of a handover.
@@ -99,7 +99,7 @@ fn last_applied_budgets(pool: &Value) -> Option<Value> {
 /// Whether the budgets could be what the API server makes of [`stopping`].
 pub(super) fn look_like_defaulted_zero(budgets: &Value) -> bool {
     let is_one_zero = budgets[0]["nodes"] == "0" && budgets[1].is_null();
-    is_one_zero && block_all(budgets) && *budgets != stopping()
+    is_one_zero && forbid_all_reasons(budgets) && *budgets != stopping()
 }
 
 /// Whether the saved budgets equal the zero budget in the spec, and nothing confirms that the user chose them.
@@ -113,6 +113,6 @@ pub fn budgets_may_be_overwritten(pool: &Value) -> bool {
     }
 
     let is_confirmed = parse_annotation(pool, BUDGETS_AT_HANDOVER) == Ok(Some(budgets));
-    let was_applied = last_applied_budgets(pool).is_some_and(|budgets| block_all(&budgets));
+    let was_applied = last_applied_budgets(pool).is_some_and(|budgets| forbid_all_reasons(&budgets));
     !is_confirmed && !was_applied
 }

@@ -16,6 +16,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// The prefix of the tags that describe a group's nodes to Cluster Autoscaler.
 const TAG_PREFIX: &str = "k8s.io/cluster-autoscaler/node-template/";
+/// The option with the utilization threshold of nodes with GPUs.
 const GPU_THRESHOLD: &str = "scaledowngpuutilizationthreshold";
 /// The largest fraction of a machine's memory that a node can offer. The kernel reserves the rest.
 const USABLE_MEMORY: f64 = 0.98;

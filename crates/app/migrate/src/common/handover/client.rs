@@ -252,6 +252,7 @@ impl OstlerClient {
                 return Ok(Reply::NoNode);
             };
 
+            // An active Ostler responds in an annotation. A shadow cannot write one, so fall back to its API.
             let written = found.annotations().get(HANDOVER_RESPONSE);
             let mut response =
                 written.and_then(|text| serde_json::from_str(text).ok()).filter(has_matching_id);
@@ -267,11 +268,13 @@ impl OstlerClient {
         Ok(Reply::TimedOut(self.timeout_message(shadow_failure)))
     }
 
+    /// The latest response of an Ostler in shadow mode. `None` if it has none, or if this client accepts no shadow.
     async fn fetch_from_shadow(&self) -> Result<Option<Response>, String> {
         let Some(shadow) = self.shadow.clone() else { return Ok(None) };
         tokio::task::spawn_blocking(move || shadow()).await.map_err(|error| error.to_string())?
     }
 
+    /// The message for a request without a response. `shadow_failure` is the last error from a shadow's API.
     fn timeout_message(&self, shadow_failure: Option<String>) -> String {
         let advice = match (&self.shadow, shadow_failure) {
             (None, _) => " and without shadow mode".to_owned(),

@@ -89,15 +89,15 @@ pub fn short_section(title: &str, mut items: Vec<String>) -> Vec<String> {
     section(title, items)
 }
 
-/// The preview section about the nodes that the new autoscaler would remove at once. Each item names a node and a
-/// reason.
-pub fn removals(owner: &str, items: impl IntoIterator<Item = String>) -> Vec<String> {
+/// The preview section about the nodes that the new autoscaler, whose name is `owner`, would remove at once. Each item
+/// names a node and a reason.
+pub fn removals_section(owner: &str, items: impl IntoIterator<Item = String>) -> Vec<String> {
     let lines = section(&format!("{owner} would then remove or replace, within the budgets"), items);
     if lines.is_empty() { vec![format!("No node is due for removal under {owner}.")] } else { lines }
 }
 
 /// The preview section about pods that would stay pending if they were recreated.
-pub fn stranded_pods<'s>(pods: impl IntoIterator<Item = &'s StrandedPods>) -> Vec<String> {
+pub fn stranded_pods_section<'s>(pods: impl IntoIterator<Item = &'s StrandedPods>) -> Vec<String> {
     let line = |stranded: &StrandedPods| match stranded.equivalent_count {
         0 => format!("pod/{}: {}", stranded.pod, stranded.why),
         others => format!("pod/{} and {others} like it: {}", stranded.pod, stranded.why),

@@ -203,6 +203,7 @@ fn parse_cron_field(text: &str, last: usize, names: &[&str]) -> Option<BTreeSet<
         let (from, to) = match range.split_once('-') {
             _ if matches!(range, "*" | "?") => (0, last),
             Some((from, to)) => (number(from)?, number(to)?),
+            // With a step, a single value is the start of a range: `5/15` means `5-59/15` for minutes.
             None => (number(range)?, if step.is_some() { last } else { number(range)? }),
         };
         let step: usize = step.unwrap_or("1").parse().ok().filter(|step| *step > 0)?;

@@ -102,7 +102,7 @@ pub fn configuration(
     let mut pools = Map::new();
     let mut budgets = Vec::new();
     let mut notes = Vec::new();
-    let mut are_built_in = true;
+    let mut are_types_built_in = true;
     for (index, object) in objects.iter().enumerate() {
         if !text(&object["apiVersion"]).starts_with("karpenter.sh/") {
             continue;
@@ -121,7 +121,7 @@ pub fn configuration(
 
         let pool_budgets = budget::convert(&mut source)?;
         let pool = pool::convert(&mut source, types, objects)?;
-        are_built_in &= offerings::is_on_aws(object);
+        are_types_built_in &= offerings::is_on_aws(object);
         // A pool that never removes nodes needs no budgets.
         if pool["scale_down"]["enabled"] != false {
             budgets.push((name(object).to_owned(), pool_budgets));
@@ -132,6 +132,7 @@ pub fn configuration(
         return Ok(None);
     }
 
+    // Warn about workloads that select a NodePool whose label no pool has.
     let served = pools
         .values()
         .filter_map(|pool| pool["labels"][ostler_model::kube::NODE_POOL].as_str().map(str::to_owned));
@@ -139,18 +140,18 @@ pub fn configuration(
         notes.push(format!("Workloads: {warning}"));
     }
 
-    let mut workload = workload(pools, &budgets);
+    let mut workload = build_workload(pools, &budgets);
     pods.add_schedulers(&mut workload, &mut notes);
     notes.push("Unlike Karpenter, Ostler lets Jobs finish and keeps pods without a controller. See `scale_down.let_jobs_finish` and `uncontrolled`".to_owned());
 
     let mut settings = String::from("workloads:\n  cluster:\n");
     write_settings(&mut settings, &workload, 4);
-    settings.push_str(&types::provider_section(types, are_built_in, objects, &mut notes));
+    settings.push_str(&types::provider_section(types, are_types_built_in, objects, &mut notes));
     Ok(Some(Converted::new(HEADER, &notes, &settings)))
 }
 
 /// Builds the workload's section of the configuration from the pools, and the budgets of each pool by its name.
-pub(crate) fn workload(pools: Map<String, Value>, budgets: &[(String, Vec<Value>)]) -> Value {
+pub(crate) fn build_workload(pools: Map<String, Value>, budgets: &[(String, Vec<Value>)]) -> Value {
     let has_weight = pools.values().any(|pool| !pool["priority"].is_null());
     let mut workload = json!({
         "kind": "kubernetes",
@@ -167,14 +168,22 @@ pub(crate) fn workload(pools: Map<String, Value>, budgets: &[(String, Vec<Value>
     workload
 }
 
-/// Converts one NodePool for `follow_node_pools`, and returns its pool and its budgets. `objects` are its node class
-/// and the nodes with GPU time slicing, and `table` is the provider's table of instance types.
-pub(crate) fn followed(
+/// The settings that one NodePool is converted to.
+pub(crate) struct ConvertedNodePool {
+    /// The pool's section of the configuration.
+    pub(crate) pool: Value,
+    /// The pool's entries in `scale_down.budgets`.
+    pub(crate) budgets: Vec<Value>,
+}
+
+/// Converts one NodePool for `follow_node_pools`. `objects` are its node class and the nodes with GPU time slicing, and
+/// `table` is the provider's table of instance types.
+pub(crate) fn convert_followed(
     node_pool: &Value,
     objects: &[Value],
     table: Option<&str>,
     notes: &mut Vec<String>,
-) -> Result<(Value, Vec<Value>), String> {
+) -> Result<ConvertedNodePool, String> {
     let types =
         table.map(|text| InstanceTypes::from_provider(text, offerings::is_on_aws(node_pool))).transpose()?;
     let mut source = Source { index: 0, object: node_pool, is_followed: true, notes };
@@ -187,7 +196,7 @@ pub(crate) fn followed(
     let budgets = budget::convert(&mut source).map_err(without_name)?;
     let mut pool = pool::convert(&mut source, types.as_ref(), objects).map_err(without_name)?;
     pool["template"]["node_pool"]["followed"] = true.into();
-    Ok((pool, budgets))
+    Ok(ConvertedNodePool { pool, budgets })
 }
 
 /// The object that is being converted, with accessors that name its fields by JSON pointers.
@@ -206,6 +215,7 @@ impl<'a> Source<'a> {
         self.object.pointer(field).unwrap_or(&Value::Null)
     }
 
+    /// The error for an invalid field. `problem` is a phrase that follows the field's name.
     fn invalid(&self, field: &str, problem: &str) -> InvalidObject {
         InvalidObject::new(self.index, self.object, field, problem)
     }

@@ -10,6 +10,9 @@ use ostler_model::Resources;
 use ostler_model::kube::INSTANCE_TYPE;
 use std::collections::BTreeSet;
 
+/// The API group of the node classes of EKS Auto Mode.
+pub(super) const AUTO_MODE_GROUP: &str = AWS_LABEL_DOMAINS[1];
+
 /// Whether the NodePool launches EC2 instances. Those are the only instance types that Ostler has built in.
 pub(super) fn is_on_aws(node_pool: &serde_json::Value) -> bool {
     AWS_LABEL_DOMAINS
@@ -20,7 +23,7 @@ pub(super) fn is_on_aws(node_pool: &serde_json::Value) -> bool {
 /// Returns the offerings that the NodePool allows, at the current prices. The result is empty if they are not known.
 ///
 /// If there are offerings, `requirements` is extended so that Ostler chooses among the same machines as Karpenter.
-pub(super) fn offerings(
+pub(super) fn find_offerings(
     source: &mut Source<'_>,
     types: Option<&InstanceTypes>,
     has_reservations: bool,

@@ -1,13 +1,13 @@
 //! Converts one Karpenter NodePool to a pool of `ostler.yaml`: its launch template, offerings, size limits, taints,
 //! scale-down settings and labels.
 
-use super::offerings::offerings;
+use super::offerings::{AUTO_MODE_GROUP, find_offerings};
 use super::types::InstanceTypes;
 use super::{Source, node_class, requirement};
 use crate::common::convert::{InvalidObject, format_duration, number, taint_text};
 use ostler_catalogue::{
-    AWS_LABEL_DOMAINS, CAPACITY_TYPE, Operator, PricedType, Requirement, is_instance_type_label,
-    listed_values, requirements_allow,
+    CAPACITY_TYPE, Operator, PricedType, Requirement, is_instance_type_label, listed_values,
+    requirements_allow,
 };
 use ostler_kube_client::fields::{name, text};
 use ostler_kube_client::{label_value, parse_taint};
@@ -41,7 +41,7 @@ pub(super) fn convert(
     let kubelet = node_class::kubelet(source, objects);
 
     let earlier_notes = source.notes.len();
-    let mut candidates = offerings(source, types, has_reservations, kubelet, &mut requirements);
+    let mut candidates = find_offerings(source, types, has_reservations, kubelet, &mut requirements);
     // A followed NodePool without offerings is an error, so that the pool keeps its last valid settings. If the search
     // has added a note, that note is the reason.
     if source.is_followed && candidates.is_empty() {
@@ -242,10 +242,11 @@ fn template(source: &mut Source<'_>) -> Result<Value, InvalidObject> {
         template["node_class"][key] =
             value.ok_or_else(|| source.invalid(CLASS, &format!("has no `{key}`")))?.into();
     }
-    if source.at(CLASS)["group"] == AWS_LABEL_DOMAINS[1] {
+    if source.at(CLASS)["group"] == AUTO_MODE_GROUP {
         source.note("it belongs to EKS Auto Mode, where NodeClaims without a NodePool are untested");
     }
 
+    // With the NodePool's name and hash on Ostler's claims, Karpenter keeps reporting their drift.
     template["node_pool"]["name"] = name(source.object).into();
     for (setting, annotation) in [("hash", node_pool::HASH), ("hash_version", node_pool::HASH_VERSION)] {
         if let Some(value) = source.at("/metadata/annotations").get(annotation) {

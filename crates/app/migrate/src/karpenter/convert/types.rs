@@ -1,8 +1,9 @@
 //! Reads the instance types and prices that the user passes as `--instance-types`, and writes the provider's section of
 //! the converted file, which says where Ostler gets them at run time.
 
+use super::offerings::AUTO_MODE_GROUP;
 use crate::karpenter::service::{self, DEFAULT_METRICS_URL};
-use ostler_catalogue::{AWS_LABEL_DOMAINS, Prices};
+use ostler_catalogue::Prices;
 use ostler_config::write_settings;
 use serde_json::{Value, json};
 use std::sync::Arc;
@@ -34,8 +35,8 @@ impl InstanceTypes {
 
     /// Reads the table in a provider's settings. If Ostler has the cloud's types built in, the table only corrects
     /// them.
-    pub(super) fn from_provider(text: &str, are_built_in: bool) -> Result<Self, String> {
-        let copy = if are_built_in { None } else { Some(text.to_owned()) };
+    pub(super) fn from_provider(text: &str, are_types_built_in: bool) -> Result<Self, String> {
+        let copy = if are_types_built_in { None } else { Some(text.to_owned()) };
         Ok(Self { prices: Prices::parse(text)?.into(), origin: String::new(), copy })
     }
 
@@ -50,10 +51,11 @@ impl InstanceTypes {
     }
 }
 
-/// Returns the YAML of the `providers` section. `are_built_in` is whether Ostler knows the types of all pools.
+/// Returns the YAML of the `providers` section. `are_types_built_in` is whether Ostler knows the instance types of all
+/// pools.
 pub(super) fn provider_section(
     types: Option<&InstanceTypes>,
-    are_built_in: bool,
+    are_types_built_in: bool,
     objects: &[Value],
     notes: &mut Vec<String>,
 ) -> String {
@@ -61,8 +63,8 @@ pub(super) fn provider_section(
     let service_url = objects.iter().find_map(service::metrics_url);
     let url = service_url.as_deref().unwrap_or(DEFAULT_METRICS_URL);
     let mut node_pools = objects.iter().filter(|object| object["kind"] == "NodePool");
-    let is_auto_mode = node_pools
-        .all(|pool| pool["spec"]["template"]["spec"]["nodeClassRef"]["group"] == AWS_LABEL_DOMAINS[1]);
+    let is_auto_mode =
+        node_pools.all(|pool| pool["spec"]["template"]["spec"]["nodeClassRef"]["group"] == AUTO_MODE_GROUP);
 
     // Choose the source of the prices.
     match types {
@@ -76,14 +78,14 @@ pub(super) fn provider_section(
                 ));
             }
         }
-        Some(InstanceTypes { origin, .. }) if !are_built_in => {
+        Some(InstanceTypes { origin, .. }) if !are_types_built_in => {
             settings["prices_file"] = origin.as_str().into();
             notes.push("The instance types are too many to copy. Inside the cluster, mount `prices_file` or set `prices_url`".to_owned());
         }
         _ if is_auto_mode && service_url.is_none() => notes.push(
             "EKS Auto Mode exports no prices, so the built-in ones of us-east-1 apply. For others, set `prices_file`".to_owned(),
         ),
-        _ if are_built_in => {
+        _ if are_types_built_in => {
             settings["prices_url"] = url.into();
             let hint = if service_url.is_some() { "" } else { ". Correct `prices_url` if Karpenter is elsewhere" };
             notes.push(format!("Live prices come from {url}, which works only inside the cluster{hint}"));

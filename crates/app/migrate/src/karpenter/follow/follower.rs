@@ -3,9 +3,9 @@
 //! A NodePool is converted whenever its inputs change. If the conversion fails, its pool keeps the last valid settings.
 //! The pool of a deleted NodePool launches nothing, and is removed only after its last machine.
 
-use super::memory::{SavedSettings, State, ValidSettings};
 use super::reader::{ClassLookup, Fleet, Observation, class_reference};
-use crate::karpenter::convert;
+use super::saved_settings::{SavedSettings, State, ValidSettings};
+use crate::karpenter::convert::{self, ConvertedNodePool, convert_followed};
 use ostler_config::{Configuration, Diagnostics, NodePoolSettings, Severity};
 use ostler_kube_client::fields::{name, text};
 use ostler_model::kube::{CONVERTED_FROM, NODE_POOL, label_value};
@@ -22,6 +22,7 @@ const FORGET_AFTER: Millis = Millis::secs(60);
 /// Combines the NodePools of one cluster with the configuration file that adds to them.
 #[derive(Debug, Clone)]
 pub struct Follower {
+    /// The configuration as the file has it, without the settings from the NodePools.
     file: Configuration,
     saved_settings: SavedSettings,
     /// The NodePools of the last successful listing, apart from deleted ones. `None` before the first.
@@ -32,6 +33,7 @@ pub struct Follower {
     deleted_since: BTreeMap<String, Timestamp>,
     /// Ostler's machines by the name of their NodePool, as they were last listed.
     fleets: BTreeMap<String, Fleet>,
+    /// The URL of Karpenter's metrics, from the last observation.
     prices_url: Option<String>,
     /// The status of each node class, by the JSON text of its `nodeClassRef`.
     node_classes: BTreeMap<String, ostler_catalogue::NodeClass>,
@@ -43,17 +45,17 @@ struct Attempt {
     /// The [`conversion_input`]. The NodePool is converted again only when this changes.
     input: Value,
     /// Why the conversion failed. `None` if it succeeded.
-    problem: Option<String>,
+    error: Option<String>,
     /// Why the NodePool's budgets are not known, if they are not.
     unknown_budgets: Option<String>,
 }
 
 impl Follower {
     /// Creates a follower from the configuration file and the settings that an earlier run has stored.
-    pub fn new(file: Configuration, memory: SavedSettings) -> Self {
+    pub fn new(file: Configuration, saved_settings: SavedSettings) -> Self {
         Self {
             file,
-            saved_settings: memory,
+            saved_settings,
             listed: None,
             failure: None,
             deleted_since: BTreeMap::new(),
@@ -92,6 +94,7 @@ impl Follower {
         }
         let Ok(node_pools) = &observation.node_pools else { return Vec::new() };
 
+        // Convert the NodePools whose inputs have changed since the last listing.
         let mut earlier = self.listed.take().unwrap_or_default();
         let mut listed = BTreeMap::new();
         let mut notes = Vec::new();
@@ -100,7 +103,7 @@ impl Follower {
             let attempt = match earlier.remove(name(node_pool)) {
                 Some(attempt) if attempt.input == input => attempt,
                 _ => Attempt {
-                    problem: self.convert(node_pool, observation, now, &mut notes).err(),
+                    error: self.convert(node_pool, observation, now, &mut notes).err(),
                     unknown_budgets: node_pool::budgets(node_pool).err(),
                     input,
                 },
@@ -165,8 +168,8 @@ impl Follower {
         let has_class = class.is_some();
         let objects: Vec<Value> = class.into_iter().chain(observation.nodes.iter().cloned()).collect();
         let mut new_notes = Vec::new();
-        let (mut pool, budgets) =
-            convert::followed(node_pool, &objects, following.price_table(&self.file), &mut new_notes)?;
+        let ConvertedNodePool { mut pool, budgets } =
+            convert_followed(node_pool, &objects, following.price_table(&self.file), &mut new_notes)?;
 
         let template = node_pool["spec"]["template"].clone();
         let mut changed_at = None;
@@ -188,7 +191,7 @@ impl Follower {
         }
 
         // Validate this pool alone with the file, so that an error is attributed to its NodePool.
-        let workload = convert::workload(
+        let workload = convert::build_workload(
             Map::from_iter([(name.to_owned(), pool.clone())]),
             &[(name.to_owned(), budgets.clone())],
         );
@@ -249,7 +252,7 @@ impl Follower {
         for (name, settings) in &self.saved_settings.0 {
             let mut pool = settings.pool.clone();
             let attempt = self.listed.as_ref().and_then(|listed| listed.get(name));
-            let is_current = attempt.is_some_and(|attempt| attempt.problem.is_none());
+            let is_current = attempt.is_some_and(|attempt| attempt.error.is_none());
             if !is_current {
                 // A node that is launched with outdated settings would drift too, so replace none.
                 pool["template"]["node_pool"]["renew_drifted"] = false.into();
@@ -275,7 +278,7 @@ impl Follower {
                 .filter(|name| self.is_deleted(name) || !self.saved_settings.0.contains_key(*name))
                 .cloned()
                 .collect(),
-            workload: convert::workload(pools, &budgets),
+            workload: convert::build_workload(pools, &budgets),
             prices_url: self.prices_url.clone(),
             node_classes: self.node_classes.clone(),
             warnings: self
@@ -295,8 +298,8 @@ impl Follower {
         let Some(listed) = &self.listed else { return warnings };
 
         for (name, attempt) in listed {
-            let Some(why) = attempt.problem.as_ref().or(attempt.unknown_budgets.as_ref()) else { continue };
-            let consequence = if attempt.problem.is_none() {
+            let Some(why) = attempt.error.as_ref().or(attempt.unknown_budgets.as_ref()) else { continue };
+            let consequence = if attempt.error.is_none() {
                 "keeps all of its nodes"
             } else if self.saved_settings.0.contains_key(name) {
                 "keeps its last good settings"
@@ -332,6 +335,7 @@ impl Follower {
     }
 }
 
+/// Which autoscaler scales a listed NodePool. One that is being deleted counts as deleted.
 fn state(node_pool: &Value) -> State {
     if !node_pool["metadata"]["deletionTimestamp"].is_null() {
         return State::Deleted;

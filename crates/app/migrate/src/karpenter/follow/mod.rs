@@ -4,11 +4,11 @@
 //! that an invalid one keeps its last valid settings while the others are still updated. Only the reader does IO.
 
 mod follower;
-mod memory;
 mod reader;
+mod saved_settings;
 #[cfg(test)]
 mod tests;
 
 pub use follower::Follower;
-pub use memory::SavedSettings;
 pub use reader::{Observation, Reader};
+pub use saved_settings::SavedSettings;

@@ -75,13 +75,16 @@ impl Observation {
 pub struct Reader {
     connection: Connection,
     client: Client,
+    /// The provider's `site` setting, which identifies the NodeClaims of this Ostler installation.
     site: String,
     workload: WorkloadId,
     /// The discovered API resources of node classes, by their group and kind.
     kinds: BTreeMap<[String; 2], ApiResource>,
-    /// When [`Self::search`] last ran. The next two fields are its results.
+    /// When [`Self::search`] last ran.
     searched_at: Option<Instant>,
+    /// The nodes with GPU time slicing, from the last successful search.
     nodes: Vec<Value>,
+    /// The URL of Karpenter's metrics, from the last search.
     prices_url: Option<String>,
 }
 
@@ -113,6 +116,7 @@ impl Reader {
         let listed = async { convert::node_pools(&self.connection).await.map_err(|error| error.to_string()) };
         let node_pools = with_timeout(listed).await;
 
+        // Read each distinct node class once. All of them share one deadline.
         let mut classes = BTreeMap::new();
         let deadline = tokio::time::Instant::now() + READ_TIMEOUT;
         let references: BTreeMap<String, Value> = node_pools

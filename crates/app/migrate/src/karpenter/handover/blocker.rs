@@ -22,6 +22,7 @@ use serde_json::Value;
 
 /// The prefixes of the annotations that restrict evictions.
 const ANNOTATION_PREFIXES: [&str; 3] = ["ostler.dev", "karpenter.sh", "cluster-autoscaler.kubernetes.io"];
+/// The annotation that protects a pod or a node from Ostler's drains.
 pub(super) const OSTLER_DO_NOT_DISRUPT: &str = "ostler.dev/do-not-disrupt";
 
 /// A handover is voluntary, and cannot ask a Ray worker to move. So it may disrupt no more than a drain that saves
@@ -147,8 +148,10 @@ async fn evictable_pod(
     {
         return Err(format!("pod {name} {why}"));
     }
-    match drain_settings().reason_not_to_drain(&drain_pod, MOTIVE, false, now()) {
+    let must_be_empty = false;
+    match drain_settings().reason_not_to_drain(&drain_pod, MOTIVE, must_be_empty, now()) {
         None => Ok(Some(drain_pod)),
+        // For a pod of a PodGroup, the group is a more helpful reason than the general one.
         Some(_) if drain_pod.spec.group.is_some() && drain_pod.pod.eviction.on_completion => {
             Err(format!("pod {name} belongs to a PodGroup, whose other pods would probably restart with it"))
         }

@@ -39,7 +39,7 @@ pub(super) async fn drain(
     let settings = Settings { timeout, ..blocker::drain_settings() };
 
     // The scheduler may still bind a pod for which it chose the node before the cordon.
-    cordon(client, batch, true).await?;
+    cordon(client, batch).await?;
     tokio::time::sleep(Duration::from_millis(settings.settle.0)).await;
 
     let mut drainer = Drainer::new(client, options, settings, batch);
@@ -203,17 +203,19 @@ impl<'a> Drainer<'a> {
         facts: &Facts,
         now: Timestamp,
     ) -> Result<Option<String>, KubeError> {
-        let permits: PermittedDrains =
+        let permitted: PermittedDrains =
             self.annotations.keys().map(|node| (node.clone(), RemovalCause::Asked)).collect();
-        for step in self.evictor.step(&self.settings, observation.drains.clone(), facts, &permits, true, now)
-        {
+        // The pods have just been read from the API server.
+        let is_cache_fresh = true;
+        let drains = observation.drains.clone();
+        for step in self.evictor.step(&self.settings, drains, facts, &permitted, is_cache_fresh, now) {
             let response = match &step {
                 Step::Evict { pod, .. } => self.evict(&pod.pod.uid, observation).await?,
-                Step::Annotate { node, annotations: marks } => {
-                    self.annotations.insert(node.clone(), marks.clone());
+                Step::Annotate { node, annotations } => {
+                    self.annotations.insert(node.clone(), annotations.clone());
                     ApiResponse::Accepted
                 }
-                Step::Cancel { reason: why, .. } => return Ok(Some(why.clone())),
+                Step::Cancel { reason, .. } => return Ok(Some(reason.clone())),
                 // This step is only for an idle Ray worker, which a handover evicts instead.
                 Step::RequestMove { .. } => continue,
             };
@@ -227,8 +229,8 @@ impl<'a> Drainer<'a> {
         let Some(pod) = observation.on_nodes.iter().find(|pod| pod.uid().as_deref() == Some(uid)) else {
             return Ok(ApiResponse::Gone);
         };
-        let retry = |why: String| ApiResponse::Refused {
-            message: why,
+        let retry = |message: String| ApiResponse::Refused {
+            message,
             retry_after: Some(Millis::secs(POLL_INTERVAL.as_secs())),
         };
 

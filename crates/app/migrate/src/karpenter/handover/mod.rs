@@ -25,7 +25,7 @@ use crate::common::handover::{HandoverError, OstlerClient, Reply, failed, ignore
 use drain::DrainOutcome;
 use kube::api::{Api, DeleteParams, DynamicObject, ListParams};
 use kube::{Client, ResourceExt};
-use old_node::{OldNode, cordon};
+use old_node::{OldNode, uncordon};
 use ostler_kube_client::{Connection, KubeError};
 use ostler_model::kube::{HandoverRequest, HandoverVerdict, NODE_POOL};
 use ostler_model::pluralize;
@@ -69,7 +69,7 @@ pub struct Outcome {
     pub remaining: BTreeMap<String, String>,
     /// Why the handover ended early. `None` if it has tried every node.
     pub abort_reason: Option<String>,
-    /// Whether any NodePool is stopped, by this handover or an earlier one.
+    /// Whether this or an earlier handover has stopped a NodePool. Always false for a handover to Karpenter.
     pub has_stopped_pools: bool,
     /// The NodePools that have no autoscaler or two, each with the reason.
     pub problems: BTreeMap<String, String>,
@@ -374,7 +374,7 @@ impl Run<'_> {
             () = interrupt => Ok(DrainOutcome::Failed(INTERRUPTED.to_owned())),
         };
         if !matches!(drained, Ok(DrainOutcome::Done)) {
-            cordon(&self.client, &batch, false).await?;
+            uncordon(&self.client, &batch).await?;
         }
         match drained? {
             DrainOutcome::Done => {

@@ -40,8 +40,17 @@ pub(super) fn node_name(claim: &DynamicObject) -> Option<&str> {
     claim.data["status"]["nodeName"].as_str()
 }
 
-/// Cordons or uncordons the nodes. Nodes that were already cordoned before the handover are not changed.
-pub(super) async fn cordon(client: &Client, batch: &[OldNode], unschedulable: bool) -> Result<(), KubeError> {
+pub(super) async fn cordon(client: &Client, batch: &[OldNode]) -> Result<(), KubeError> {
+    set_unschedulable(client, batch, true).await
+}
+
+/// Undoes [`cordon`]. Nodes that were already cordoned before the handover stay cordoned.
+pub(super) async fn uncordon(client: &Client, batch: &[OldNode]) -> Result<(), KubeError> {
+    set_unschedulable(client, batch, false).await
+}
+
+/// Patches `spec.unschedulable` of the nodes that were schedulable when they were read.
+async fn set_unschedulable(client: &Client, batch: &[OldNode], unschedulable: bool) -> Result<(), KubeError> {
     let nodes: Api<Node> = Api::all(client.clone());
     let patch = Patch::Merge(json!({"spec": {"unschedulable": unschedulable}}));
     let verb = if unschedulable { "cordon" } else { "uncordon" };

@@ -108,7 +108,7 @@ fn patch_section(title: &str, patches: &BTreeMap<String, Value>) -> Vec<String> 
 }
 
 /// An entry of [`Problems`] for a NodePool.
-pub(super) fn problem(node_pool: &str, why: impl Into<String>) -> (String, String) {
+pub(super) fn node_pool_problem(node_pool: &str, why: impl Into<String>) -> (String, String) {
     (format!("nodepool/{node_pool}"), why.into())
 }
 
@@ -123,7 +123,7 @@ pub(super) async fn verify_ostler_took_over(
 
     let problems = pools
         .with_names(selected)
-        .filter_map(|pool| Some(problem(name(pool), why_not_with_ostler(pool, &reply)?)));
+        .filter_map(|pool| Some(node_pool_problem(name(pool), why_not_with_ostler(pool, &reply)?)));
     Ok(problems.collect())
 }
 
@@ -157,7 +157,7 @@ pub(super) async fn verify_karpenter_took_over(
     let pools = wait_until_reconciled(client, selected, timeout).await?;
     let problems = pools
         .with_names(selected)
-        .filter_map(|pool| Some(problem(name(pool), why_not_with_karpenter(pool, restored)?)));
+        .filter_map(|pool| Some(node_pool_problem(name(pool), why_not_with_karpenter(pool, restored)?)));
     Ok(problems.collect())
 }
 
@@ -200,7 +200,8 @@ impl OstlerState {
         let handed_over = pools.names(node_pool::is_handed_over);
         if !ostler.is_running().await? {
             let why = "it is still handed over, and no Ostler runs. Start Ostler, or give it back too";
-            let problems = handed_over.difference(restored).map(|name| problem(name, why)).collect();
+            let problems =
+                handed_over.difference(restored).map(|name| node_pool_problem(name, why)).collect();
             return Ok(Self { problems, ..Self::default() });
         }
 
@@ -210,8 +211,10 @@ impl OstlerState {
 
         // If the reply has no coverage, assume that Ostler still scales all of them.
         let contested = reply.coverage().map_or_else(|| restored.clone(), still_scaled);
-        let problems =
-            contested.iter().map(|name| problem(name, "Ostler scales it too. Stop Ostler")).collect();
+        let problems = contested
+            .iter()
+            .map(|name| node_pool_problem(name, "Ostler scales it too. Stop Ostler"))
+            .collect();
         Ok(Self { is_running: true, contested, problems })
     }
 }
@@ -241,6 +244,7 @@ pub(super) fn is_unreconciled(pool: &Value) -> bool {
     })
 }
 
+/// Whether the NodePool's `Ready` condition is false. A NodePool without that condition does not count.
 pub(super) fn is_unready(pool: &Value) -> bool {
     conditions(pool).any(|condition| condition["type"] == "Ready" && condition["status"] == "False")
 }

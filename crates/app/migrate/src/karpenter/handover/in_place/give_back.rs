@@ -4,7 +4,7 @@
 //! the owner of its claims. Ostler may keep running if it still scales other NodePools.
 
 use super::{Machine, Write, check_permissions, list_machines, metadata, summary, write_all};
-use crate::common::handover::{HandoverError, OstlerClient, Outcome, removals, section};
+use crate::common::handover::{HandoverError, OstlerClient, Outcome, removals_section, section};
 use crate::karpenter::handover::POLL_INTERVAL;
 use crate::karpenter::handover::stop;
 use crate::karpenter::handover::switch::{self, NodePoolNames, OstlerState, Problems, node_pool_name};
@@ -85,7 +85,7 @@ impl GiveBack {
             section("NodePools that stay with Ostler", kept),
             section("Nodes to give back", returned),
             section("Nodes to leave as they are", left),
-            removals("Karpenter", self.drifted()),
+            removals_section("Karpenter", self.drifted()),
             vec!["Karpenter also consolidates as usual, which this command cannot predict.".to_owned()],
         ]
         .concat()
@@ -103,6 +103,7 @@ impl GiveBack {
         let selected = self.selected.clone();
         let restored = switch::restore(&client, &selected).await?;
 
+        // If Ostler keeps other NodePools, wait until it has suspended its pools for the restored ones.
         let ostler_state = if self.requires_stopped_ostler() {
             OstlerState::default()
         } else {
@@ -115,6 +116,7 @@ impl GiveBack {
                 &(&selected - &ostler_state.contested) - &self.pools.names(node_pool::is_handed_over);
         }
 
+        // Patch the machines in two passes, to catch nodes that register during the first.
         self.machines = list_machines(&client).await?;
         let returned_count = self.returnable().count();
         let never_expiring = self.never_expiring();
@@ -128,6 +130,7 @@ impl GiveBack {
             return Err(failure.into());
         }
 
+        // Collect the claims and NodePools that now have no autoscaler or two.
         let mut problems = self.unreturnable();
         let summary = summary("Karpenter", returned_count, problems.len());
         problems.extend(switch::verify_karpenter_took_over(&client, &selected, &restored, timeout).await?);

@@ -19,6 +19,7 @@ use serde_json::{Value, json};
 const PROTECTIONS: [&str; 2] = [DO_NOT_DISRUPT, DO_NOT_REPAIR];
 /// The annotation that lists which of the [`PROTECTIONS`] were translated, so that they can be restored.
 const TRANSLATED: &str = "ostler.dev/karpenter-protections";
+/// The annotation that keeps Ostler from removing a node. Under Karpenter, it becomes all [`PROTECTIONS`].
 const SCALE_DOWN_DISABLED: &str = "ostler.dev/scale-down-disabled";
 
 /// Whether the object has the label that makes it Ostler's.
@@ -26,6 +27,7 @@ pub(super) fn is_owned_by_ostler(object: &impl ResourceExt) -> bool {
     object.labels().contains_key(OSTLER_POOL_LABEL)
 }
 
+/// Whether the annotation has the value `true`.
 fn is_set(object: &impl ResourceExt, annotation: &str) -> bool {
     object.annotations().get(annotation).is_some_and(|value| value == "true")
 }

@@ -1,7 +1,7 @@
 //! The part of a takeover's preview that is about pods: those for which both Ostler and Karpenter would launch a node,
 //! and those for which neither would (stranded pods).
 
-use crate::common::handover::{StrandedPods, short_section, stranded_pods};
+use crate::common::handover::{StrandedPods, short_section, stranded_pods_section};
 use crate::karpenter::handover::karpenter_check::{mismatch, volume_affinities};
 use crate::karpenter::handover::pods::{
     NOT_TERMINATED, controller, controller_name, facts, full_name, must_move,
@@ -32,14 +32,14 @@ pub(super) async fn preview(
     };
     let karpenter_pools: Vec<&Value> = pools.0.iter().filter(stays_with_karpenter).collect();
     if karpenter_pools.is_empty() {
-        return stranded_pods(stranded);
+        return stranded_pods_section(stranded);
     }
 
     let mut still_stranded: BTreeSet<&str> = stranded.iter().map(|group| group.pod.as_str()).collect();
     let Ok(pods) = list_representatives(client, &still_stranded).await else {
         let remark =
             "The pods cannot be listed, so those that Karpenter would launch nodes for are not known.";
-        return [stranded_pods(stranded), vec![remark.to_owned()]].concat();
+        return [stranded_pods_section(stranded), vec![remark.to_owned()]].concat();
     };
 
     let mut contested = Vec::new();
@@ -65,7 +65,7 @@ pub(super) async fn preview(
 
     let title = "Pods that both would launch a node for, unless they select a NodePool";
     let stranded = stranded.iter().filter(|group| still_stranded.contains(group.pod.as_str()));
-    [short_section(title, contested), stranded_pods(stranded)].concat()
+    [short_section(title, contested), stranded_pods_section(stranded)].concat()
 }
 
 /// Lists the pods with these names, and one movable pod of every other controller.
@@ -85,6 +85,7 @@ async fn list_representatives(client: &Client, names: &BTreeSet<&str>) -> Result
     })
     .await?;
 
+    // A named pod already represents its controller.
     let covered: BTreeSet<String> = named.iter().map(owner).collect();
     others.retain(|pod| !covered.contains(&owner(pod)));
     named.append(&mut others);

@@ -5,7 +5,7 @@
 
 use super::{Machine, Write, check_permissions, list_machines, metadata, pod_preview, summary, write_all};
 use crate::common::handover::{
-    Coverage, Forecast, HandoverError, OstlerClient, Outcome, placement_warning, removals, section,
+    Coverage, Forecast, HandoverError, OstlerClient, Outcome, placement_warning, removals_section, section,
 };
 use crate::karpenter::handover::POLL_INTERVAL;
 use crate::karpenter::handover::switch::{self, NodePoolNames, Problems};
@@ -44,6 +44,7 @@ pub struct TakeOver {
 
 /// What the takeover does with one of Karpenter's machines.
 enum Action<'t> {
+    /// The machine can be adopted now.
     Adopt {
         node: &'t Node,
         adoption: &'t Adoption,
@@ -117,6 +118,7 @@ impl TakeOver {
         .concat()
     }
 
+    /// The preview sections that say which NodePools are stopped, and which stay with Karpenter.
     fn preview_of_node_pools(&self) -> Vec<String> {
         let stopped =
             self.pools.with_names(&self.selected).map(|pool| match node_pool::unknown_settings(pool) {
@@ -138,6 +140,7 @@ impl TakeOver {
         .concat()
     }
 
+    /// The preview sections that say which nodes are adopted or skipped, and which would soon be removed.
     fn preview_of_nodes(&self) -> Vec<String> {
         let mut adopted = Vec::new();
         let mut due_for_removal = Vec::new();
@@ -173,7 +176,7 @@ impl TakeOver {
             section("Nodes to adopt", adopted),
             Vec::from_iter(expiry),
             section("Nodes to leave as they are", skipped),
-            removals("Ostler", due_for_removal),
+            removals_section("Ostler", due_for_removal),
         ]
         .concat()
     }
@@ -196,7 +199,7 @@ impl TakeOver {
 
         // A skipped NodePool that was already stopped has no autoscaler at all.
         let abandoned = &self.unserved & &self.pools.names(node_pool::is_stopped);
-        problems.extend(abandoned.iter().map(|name| switch::problem(name, switch::NO_POOL)));
+        problems.extend(abandoned.iter().map(|name| switch::node_pool_problem(name, switch::NO_POOL)));
         problems.extend(switch::verify_ostler_took_over(&self.ostler, &self.selected).await?);
         Ok(Outcome { summary, problems, advice })
     }
