@@ -18,6 +18,8 @@ const TOPOLOGY_MANAGER: &str = "capi-topology";
 
 /// A pool's MachineDeployment or MachineSet, as it was just read from the API server.
 pub(crate) struct Group {
+    /// The kind of `object`: `MachineDeployment` or `MachineSet`.
+    pub(crate) kind: &'static str,
     /// The MachineDeployment or MachineSet.
     pub(crate) object: DynamicObject,
     /// The group's Machines, oldest first.

@@ -163,7 +163,7 @@ impl ManagementCluster {
             machines.retain(|machine| sets.iter().any(|set| owns(set, machine)));
         }
         machines.sort_by_key(|machine| machine.creation_timestamp());
-        Ok(Group { object, machines, management: self.clone(), group_api, machine_api })
+        Ok(Group { kind, object, machines, management: self.clone(), group_api, machine_api })
     }
 
     /// Checks the permissions to patch the group and its Machines. Reading the group has already tested the rest.

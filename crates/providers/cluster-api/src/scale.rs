@@ -7,12 +7,12 @@
 
 use crate::annotation;
 use crate::group::{Group, is_deleted, machine_id};
-use crate::management_cluster::{ManagementCluster, SizeLimit, invalid_pool};
+use crate::management_cluster::{MACHINE_DEPLOYMENT, ManagementCluster, SizeLimit, invalid_pool};
 use async_trait::async_trait;
 use kube::ResourceExt;
 use kube::api::DynamicObject;
 use ostler_kube_client::{now, tags_to_annotations};
-use ostler_model::{CloudId, FailureClass, LaunchToken, Millis, Timestamp, pluralize};
+use ostler_model::{CloudId, FailureClass, LaunchToken, Millis, OfferingId, Timestamp, pluralize};
 use ostler_provider::{LaunchSpec, ProviderError, ServedPool, tags};
 use ostler_replicas::{
     self as replicas, Decision, Ledger, Member, Refusal, Replacements, Requests, ResizeMode, Responses,
@@ -68,8 +68,10 @@ impl Service for PoolReconciler {
             && requests.cancellations.is_empty());
         let may_write = self.is_in_use.fetch_or(has_requests, Ordering::Relaxed) || has_requests;
 
+        let mut kind = MACHINE_DEPLOYMENT;
         for _ in 0..ATTEMPTS_MAX {
             let group = self.management.group(&self.served.offering, &self.served.template).await?;
+            kind = group.kind;
             let now = now();
             let id_of = |name: &str| group.find(name).map_or_else(|| name.into(), machine_id);
             let stored = annotation::read(&group.object, id_of, now)
@@ -104,10 +106,7 @@ impl Service for PoolReconciler {
             let scale_down_blocker = scale_down_blocker(&group, &observed, &ledger, decision.replicas);
             return Ok((PoolState { group, ledger, scale_down_blocker }, responses));
         }
-        Err(transient_error(format!(
-            "pool {}: its MachineDeployment keeps changing while Ostler writes to it",
-            self.served.offering
-        )))
+        Err(conflict_error(&self.served.offering, kind))
     }
 
     fn poll_interval(&self) -> Duration {
@@ -352,6 +351,23 @@ impl PoolReconciler {
     }
 }
 
+/// The error after every attempt to write has conflicted. `kind` is the kind of the pool's group.
+fn conflict_error(offering: &OfferingId, kind: &str) -> ProviderError {
+    transient_error(format!("pool {offering}: its {kind} keeps changing while Ostler writes to it"))
+}
+
 pub(crate) fn transient_error(message: String) -> ProviderError {
     ProviderError::new(FailureClass::Transient, "OSTLER-P648", message)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::management_cluster::MACHINE_SET;
+
+    #[test]
+    fn a_conflict_names_the_kind_of_the_group() {
+        let message = conflict_error(&"workers".into(), MACHINE_SET).to_string();
+        assert!(message.contains("pool workers: its MachineSet keeps changing"), "{message}");
+    }
 }
