@@ -12,7 +12,7 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 use ostler_lifecycle::StateName;
 use ostler_model::Timestamp;
-use ostler_planner::{Listings, Plan, TargetStatus};
+use ostler_planner::{Listings, Plan, SnapshotView};
 
 /// The maximum number of queued requests of one workload. A scheduler sends one request at a time, so only a faulty
 /// client reaches this limit.
@@ -179,7 +179,7 @@ impl WorkloadSession {
 }
 
 /// Decides the reply to one request, and the change that must be committed first.
-fn evaluate(view: &TargetStatus<'_>, kind: &RequestKind) -> Evaluation {
+fn evaluate(view: &SnapshotView<'_>, kind: &RequestKind) -> Evaluation {
     match kind {
         RequestKind::ScaleTo(request) => {
             let outcome = view.handle_scale_request(request);

@@ -23,7 +23,7 @@ use ostler_model::{
     RemovalCause, Timestamp, WorkloadId, WorkloadState,
 };
 use ostler_planner::{
-    ActiveDrain, Listings, Memory, Plan, Shortlist, Snapshot, SpotAlternatives, TargetStatus,
+    ActiveDrain, Listings, Memory, Plan, Shortlist, Snapshot, SnapshotView, SpotAlternatives,
 };
 
 /// The maximum number of effect reports that wait for a plan. Beyond it the oldest is dropped, which at worst makes its
@@ -448,10 +448,10 @@ impl WorkloadSession {
         now: Timestamp,
         memory: &'a Memory,
         listings: &'a Listings,
-    ) -> TargetStatus<'a> {
+    ) -> SnapshotView<'a> {
         let mut instances: Vec<&Instance> = self.records.values().collect();
         instances.sort_by_key(|instance| instance.serial());
-        TargetStatus {
+        SnapshotView {
             now,
             workload: &self.setup.workload,
             policy: &self.setup.policy,

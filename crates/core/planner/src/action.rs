@@ -5,7 +5,7 @@
 
 use crate::memory::Memory;
 use crate::plan::{Note, Plan, Severity, Subject};
-use crate::polars::target_status::TargetStatus;
+use crate::polars::snapshot_view::SnapshotView;
 use crate::reason::Reason;
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::format;
@@ -119,7 +119,7 @@ impl Action {
     }
 }
 
-impl TargetStatus<'_> {
+impl SnapshotView<'_> {
     /// Validates an action, and returns the plan that stores it in the overrides.
     ///
     /// # Errors

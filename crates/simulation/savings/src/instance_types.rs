@@ -5,8 +5,8 @@ use crate::fleet::Fleet;
 use crate::node_offerings::label;
 use crate::prepaid::is_reserved;
 use ostler_catalogue::{
-    AWS_LABEL_DOMAINS, CAPACITY_TYPE, CapacityType, Catalogue, DISK, Label, MachineType, Operator,
-    PricedType, Requirement, ResourceModel, SPOT_LABELS, Source, Wish, ec2_type, is_instance_type_label,
+    AWS_LABEL_DOMAINS, CAPACITY_TYPE, CapacityType, Catalogue, CatalogueQuery, DISK, Label, MachineType,
+    Operator, PricedType, Requirement, ResourceModel, SPOT_LABELS, Source, ec2_type, is_instance_type_label,
 };
 use ostler_model::kube::{ARCH, INSTANCE_TYPE, KubeNode, OS, PODS, ZONE};
 use ostler_model::{Labels, Offering, OfferingId, Quantity};
@@ -116,7 +116,7 @@ fn accelerator_name(machine: &MachineType) -> Option<String> {
 }
 
 /// The catalogue query for the instance types that may replace the `running` ones.
-fn substitute_query(running: &[RunningType<'_>]) -> Wish {
+fn substitute_query(running: &[RunningType<'_>]) -> CatalogueQuery {
     let running_values = |key: &str| -> BTreeSet<String> {
         running.iter().filter_map(|running| label_value(&running.machine, key)).collect()
     };
@@ -151,7 +151,7 @@ fn substitute_query(running: &[RunningType<'_>]) -> Wish {
         // A special type was chosen for a reason, so only its size may change.
         requirements.push(as_running(&instance_label("family")));
     }
-    Wish { requirements, shape: ResourceModel::default_node(), ..Wish::default() }
+    CatalogueQuery { requirements, shape: ResourceModel::default_node(), ..CatalogueQuery::default() }
 }
 
 /// An offering like the first of `running`, but of the type `substitute`. It gets no more pods and no more disk than

@@ -16,7 +16,7 @@ const ZONES_MAX: usize = 32;
 
 /// What a pool wants.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct Wish {
+pub struct CatalogueQuery {
     /// Those on other labels than the type's, the zone and the capacity type are the caller's business.
     pub requirements: Vec<Requirement>,
     /// Each applies unless it would leave no type.
@@ -79,7 +79,11 @@ impl Catalogue {
     ///
     /// # Errors
     /// Nothing is left.
-    pub fn offerings(&self, wish: &Wish, keep: &BTreeSet<Identity>) -> Result<Vec<PricedType>, Excluded> {
+    pub fn offerings(
+        &self,
+        wish: &CatalogueQuery,
+        keep: &BTreeSet<Identity>,
+    ) -> Result<Vec<PricedType>, Excluded> {
         let chosen = self.candidates(wish);
         let is_there: BTreeSet<&Identity> = chosen.iter().flatten().map(|one| &one.identity).collect();
         let kept = keep.iter().filter(|identity| !is_there.contains(identity));
@@ -91,7 +95,7 @@ impl Catalogue {
     }
 
     /// The requirements on types of which it is not known whether any type meets them.
-    pub fn undecided<'w>(&self, wish: &'w Wish) -> Vec<&'w Requirement> {
+    pub fn undecided<'w>(&self, wish: &'w CatalogueQuery) -> Vec<&'w Requirement> {
         let machines = self.instance_types();
         let is_unknown =
             |one: &&Requirement| machines.iter().all(|machine| machine.label(&one.key) == Label::Unknown);
@@ -117,7 +121,7 @@ impl Catalogue {
     ///
     /// # Errors
     /// Nothing is left.
-    pub fn candidates(&self, wish: &Wish) -> Result<Vec<PricedType>, Excluded> {
+    pub fn candidates(&self, wish: &CatalogueQuery) -> Result<Vec<PricedType>, Excluded> {
         let zones = self.zones(wish);
         let regions = self.regions().len();
         if regions > 1 && zones.as_ref().is_none_or(|zones| zones.contains(&"")) {
@@ -160,7 +164,7 @@ impl Catalogue {
         Err(cause.unwrap_or(Excluded::By(last, example)))
     }
 
-    fn types(&self, wish: &Wish) -> Result<Vec<MachineType>, Excluded> {
+    fn types(&self, wish: &CatalogueQuery) -> Result<Vec<MachineType>, Excluded> {
         let mut left = self.instance_types();
         let knows_sizes = left.iter().any(MachineType::has_size);
         left.retain(|machine| has_room(&machine.usable_resources(&wish.shape)));
@@ -193,7 +197,7 @@ impl Catalogue {
     }
 
     /// The zones of all types; `None` if each has its own.
-    fn zones<'a>(&'a self, wish: &'a Wish) -> Option<Vec<&'a str>> {
+    fn zones<'a>(&'a self, wish: &'a CatalogueQuery) -> Option<Vec<&'a str>> {
         let known = || self.complete_list().map(|prices| prices.zones()).filter(|zones| !zones.is_empty());
         let zones = match listed_values(&wish.requirements, ZONE) {
             Some(listed) => listed,
@@ -205,7 +209,7 @@ impl Catalogue {
         Some(zones.into_iter().filter(|zone| wish.reaches(zone)).take(ZONES_MAX).collect())
     }
 
-    fn zones_of<'a>(&'a self, wish: &'a Wish, machine: &MachineType) -> Vec<&'a str> {
+    fn zones_of<'a>(&'a self, wish: &'a CatalogueQuery, machine: &MachineType) -> Vec<&'a str> {
         let entries = [&self.own, &self.live].into_iter().filter_map(|prices| prices.entry(&machine.name));
         let mut zones: BTreeSet<&str> = entries.flat_map(|entry| entry.zones()).collect();
         if zones.is_empty() || zones.remove("") {
@@ -214,7 +218,7 @@ impl Catalogue {
         zones.into_iter().filter(|zone| wish.reaches(zone)).collect()
     }
 
-    fn default_zones<'a>(&self, wish: &'a Wish, machine: &MachineType) -> Vec<&'a str> {
+    fn default_zones<'a>(&self, wish: &'a CatalogueQuery, machine: &MachineType) -> Vec<&'a str> {
         let is_sold =
             |zone| CapacityType::ALL.into_iter().any(|capacity| self.is_available(machine, capacity, zone));
         let all = wish.default_zones.iter().map(String::as_str);
@@ -223,7 +227,7 @@ impl Catalogue {
         if usable.is_empty() { vec![""] } else { usable }
     }
 
-    fn kept(&self, wish: &Wish, identity: &Identity) -> Option<PricedType> {
+    fn kept(&self, wish: &CatalogueQuery, identity: &Identity) -> Option<PricedType> {
         let machine = self.instance_type(&identity.instance_type);
         let is_allowed = wish.on_types().all(|one| one.is_met_by(&machine.label(&one.key)) != Some(false))
             && wish.allows(identity.capacity)
@@ -232,7 +236,7 @@ impl Catalogue {
     }
 
     /// An offering that is there only for the machines that it has, whether or not it meets the requirements.
-    pub fn of_machines(&self, wish: &Wish, identity: &Identity) -> PricedType {
+    pub fn of_machines(&self, wish: &CatalogueQuery, identity: &Identity) -> PricedType {
         let machine = self.instance_type(&identity.instance_type);
         let resources = machine.usable_resources(&wish.shape);
         PricedType { is_chosen: false, ..self.offering(identity.clone(), machine.into(), resources) }
@@ -250,7 +254,7 @@ fn has_room(offered: &Resources) -> bool {
     !offered.get("memory").is_zero() && offered.0.get("cpu").is_none_or(|cpu| !cpu.is_zero())
 }
 
-impl Wish {
+impl CatalogueQuery {
     fn has_kubelet_settings(&self) -> bool {
         matches!(&self.shape, ResourceModel::Node { kubelet, .. } if *kubelet != Kubelet::default())
     }

@@ -8,7 +8,7 @@ use crate::run::store_writer::{build_commit, decode_records};
 use ostler_engine::WorkloadSetup;
 use ostler_lifecycle::Instance;
 use ostler_model::{CloudId, CloudInstance, Observed, OfferingId, WorkloadId, WorkloadState};
-use ostler_planner::{Action, Listings, Memory, Snapshot, TargetStatus, UnownedMachine};
+use ostler_planner::{Action, Listings, Memory, Snapshot, SnapshotView, UnownedMachine};
 use ostler_store::{Store, Term};
 
 /// The stored state of each configured workload, and one listing of each provider.
@@ -159,8 +159,8 @@ impl Inventory {
 
 impl StoredWorkload {
     /// The planner's view of this workload without an observation of its cluster, for queries and operators' actions.
-    fn planner_view<'a>(&'a self, listings: &'a Listings) -> TargetStatus<'a> {
-        TargetStatus {
+    fn planner_view<'a>(&'a self, listings: &'a Listings) -> SnapshotView<'a> {
+        SnapshotView {
             now: now(),
             workload: &self.setup.workload,
             policy: &self.setup.policy,

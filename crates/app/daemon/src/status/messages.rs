@@ -93,15 +93,15 @@ impl NodeChange {
                 (ChangeKind::LaunchFailed, failure.to_string())
             }
             (Some(Transition::Withdrawn { cause }), _) => {
-                (ChangeKind::LaunchCancelled, vocabulary.end_cause(*cause).to_owned())
+                (ChangeKind::LaunchCancelled, vocabulary.removal_cause(*cause).to_owned())
             }
             (Some(Transition::DrainRequested { cause, .. }), _) => {
-                (ChangeKind::Removing, vocabulary.end_cause(*cause).to_owned())
+                (ChangeKind::Removing, vocabulary.removal_cause(*cause).to_owned())
             }
             (Some(Transition::TerminationRequested { cause }), _)
                 if !is_removal_already_reported(step, plan) =>
             {
-                (ChangeKind::Removing, vocabulary.end_cause(*cause).to_owned())
+                (ChangeKind::Removing, vocabulary.removal_cause(*cause).to_owned())
             }
             (Some(Transition::MachineGone { .. }), reason @ Reason::MachineVanished) => {
                 (ChangeKind::Lost, reason.text(vocabulary, plan.report.at))

@@ -115,7 +115,7 @@ fn has_ray_restarted(replay: &ReplayedPlan<'_>, state: &WorkloadState) -> bool {
     }
     // Compare where Ostler ran when it wrote the store with where it runs now. Without both locations, there is no
     // evidence of a different cluster.
-    let (Some(stored), Some(current)) = (&identity.vantage, &policy.ownership.observer) else { return true };
+    let (Some(stored), Some(current)) = (&identity.observer, &policy.ownership.observer) else { return true };
     let is_same_route = has_same_route(stored, current);
     let (Some(old_head), Some(new_head)) = (&identity.head, &state.head) else {
         return is_same_route && identity.head.is_none();
@@ -143,7 +143,7 @@ fn has_ray_restarted(replay: &ReplayedPlan<'_>, state: &WorkloadState) -> bool {
 fn is_unclaimed_store_copy(replay: &ReplayedPlan<'_>) -> bool {
     let policy = &replay.snapshot.policy;
     let memory = &replay.snapshot.memory;
-    let (Some(stored), Some(current)) = (&memory.identity.vantage, &policy.ownership.observer) else {
+    let (Some(stored), Some(current)) = (&memory.identity.observer, &policy.ownership.observer) else {
         return false;
     };
 

@@ -15,7 +15,7 @@ fn a_decision_in_another_cluster() {
             endpoint: endpoint.into(),
             store: None,
         };
-        snapshot.memory.identity.vantage = Some(vantage("first:6379"));
+        snapshot.memory.identity.observer = Some(vantage("first:6379"));
         snapshot.policy.ownership.observer = Some(vantage("second:6379"));
         snapshot.memory.session = "first".into();
     };

@@ -80,7 +80,7 @@ fn compare_with_store(snapshot: &Snapshot, state: &WorkloadState) -> ClusterMatc
             return ClusterMatch::Restarted;
         }
         // Ray's GCS responds a moment before the head node has registered.
-        WorkloadPolicy::Ray(_) if state.head.is_none() && memory.identity.vantage.as_ref() == observer => {
+        WorkloadPolicy::Ray(_) if state.head.is_none() && memory.identity.observer.as_ref() == observer => {
             HoldReason::NoHead
         }
         _ => HoldReason::OtherCluster {
@@ -129,7 +129,7 @@ fn is_launch_in_flight(snapshot: &Snapshot, record: &Instance) -> bool {
 /// `observer` is the host on which Ostler now runs, and the endpoint through which it reaches the cluster.
 fn is_head_restart(identity: &Identity, observer: Option<&ObserverLocation>, state: &WorkloadState) -> bool {
     // Earlier releases did not record where the head was, and upgrading them often restarts it.
-    let Some((former_observer, observer)) = identity.vantage.as_ref().zip(observer) else { return true };
+    let Some((former_observer, observer)) = identity.observer.as_ref().zip(observer) else { return true };
     let is_same_host = former_observer.host == observer.host;
     let is_same_route = is_same_host && former_observer.endpoint == observer.endpoint;
 
@@ -164,7 +164,7 @@ fn former_head_port(raylet: &str, state: &WorkloadState) -> Option<PortState> {
 
 /// Whether a Polars store is a copy that runs in another place, for a scheduler that has named none of its workers.
 fn is_copied_store(snapshot: &Snapshot) -> bool {
-    let Some(former) = &snapshot.memory.identity.vantage else { return false };
+    let Some(former) = &snapshot.memory.identity.observer else { return false };
     let Some(current) = &snapshot.policy.ownership.observer else { return false };
     let has_moved = former.host != current.host || former.endpoint != current.endpoint;
     let is_copy = former.store.zip(current.store).is_some_and(|(former, current)| former != current);

@@ -9,7 +9,7 @@
 
 use crate::evidence::cluster::ClusterMatch;
 use crate::memory::Memory;
-use crate::polars::target_status::TargetStatus;
+use crate::polars::snapshot_view::SnapshotView;
 use crate::snapshot::Snapshot;
 use alloc::borrow::Cow;
 use alloc::collections::{BTreeMap, BTreeSet};
@@ -84,7 +84,7 @@ pub(crate) fn cluster_mark(
     (!session.is_empty()).then(|| ClusterMark::from_identity(session))
 }
 
-impl<'a> TargetStatus<'a> {
+impl<'a> SnapshotView<'a> {
     /// The workers that have the workload's tags and no proof of ownership, in order of their providers and ids.
     pub fn unowned_machines(&self) -> Vec<UnownedMachine> {
         to_unowned_workers(&self.machines_without_proof())
@@ -252,7 +252,7 @@ pub(crate) fn hide_unowned<'s>(
     // been pointed at the right cluster again.
     let state =
         if matches!(cluster_match, ClusterMatch::Disputed(_)) { None } else { snapshot.state.as_ref() };
-    let without_proof = TargetStatus { state, ..snapshot.view() }.machines_without_proof();
+    let without_proof = SnapshotView { state, ..snapshot.view() }.machines_without_proof();
     if without_proof.is_empty() {
         return (Cow::Borrowed(snapshot), Vec::new());
     }

@@ -55,7 +55,7 @@ impl<'a> PreparedInput<'a> {
             offerings,
             machines,
             max_machines: snapshot.policy.max_workers.map(u64::from),
-            allowances: draft.weighted_limits(|_| true),
+            weighted_limits: draft.weighted_limits(|_| true),
             markets: SpotMarkets::new(&snapshot.offerings, snapshot.policy.max_spot_share),
             too_many_unready: memory.partition.is_some(),
             planned_moves: memory.expected_moves(),

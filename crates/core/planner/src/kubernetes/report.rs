@@ -297,7 +297,7 @@ pub(super) fn report_shadow_actions(
 
     for removal in &decision.removals {
         let machine = &input.machines[removal.machine];
-        let why = Vocabulary::Kubernetes.end_cause(removal.cause);
+        let why = Vocabulary::Kubernetes.removal_cause(removal.cause);
         let action = format!("would be removed: {why}");
         draft.report_shadow_action(
             Subject::Node(NodeId::new(&*machine.name)),

@@ -10,7 +10,7 @@ use ostler_model::{CloudId, InstanceId};
 pub struct Identity {
     /// The host on which Ostler ran when it last observed the cluster, and the endpoint that it used. `None` in stores
     /// of release 0.2.0 and earlier.
-    pub vantage: Option<ObserverLocation>,
+    pub observer: Option<ObserverLocation>,
     /// The cluster's head node. Ray only.
     pub head: Option<Head>,
     /// Whether the last observation showed what may be a different cluster.

@@ -4,7 +4,7 @@
 //! committed step, so a worker that a later request keeps is either already terminated or stays.
 
 pub(crate) mod scale_request;
-pub(crate) mod target_status;
+pub(crate) mod snapshot_view;
 pub(crate) mod worker_protection;
 
 use crate::draft::{Draft, Serial};
@@ -19,7 +19,7 @@ use alloc::vec::Vec;
 use ostler_model::{OfferingIx, Timestamp};
 use ostler_scaling::polars::{self, Decision, Worker};
 use ostler_scaling::ray::types::KeepReason;
-use target_status::TargetStatus;
+use snapshot_view::SnapshotView;
 
 /// Launches or removes workers until their number matches the last accepted request.
 pub(crate) fn scale(draft: &mut Draft<'_>, observed_at: Timestamp) {
@@ -57,9 +57,9 @@ pub(crate) fn scale(draft: &mut Draft<'_>, observed_at: Timestamp) {
 }
 
 /// The state of the cluster, including the changes that this plan has made so far.
-fn current_view<'d>(draft: &'d Draft<'_>) -> TargetStatus<'d> {
+fn current_view<'d>(draft: &'d Draft<'_>) -> SnapshotView<'d> {
     let snapshot = draft.snapshot;
-    TargetStatus {
+    SnapshotView {
         now: snapshot.now,
         workload: &snapshot.workload,
         policy: &snapshot.policy,

@@ -6,7 +6,7 @@ use crate::fleet::is_starting_or_running;
 use crate::memory::PolarsMemory;
 use crate::memory::RefusedRequest;
 use crate::plan::{Note, Plan, Severity, Subject};
-use crate::polars::target_status::TargetStatus;
+use crate::polars::snapshot_view::SnapshotView;
 use crate::reason::Reason;
 use crate::report::Report;
 use alloc::collections::BTreeSet;
@@ -49,7 +49,7 @@ struct UnsafeScaleDown {
     unknown_worker: Option<InstanceId>,
 }
 
-impl TargetStatus<'_> {
+impl SnapshotView<'_> {
     /// Accepts or refuses a request, and returns the plan that stores the outcome.
     pub fn handle_scale_request(&self, request: &ScaleRequest) -> ScaleOutcome {
         if request.keep.len().max(request.delete.len()) > NAMES_MAX {

@@ -3,7 +3,7 @@
 
 use crate::draft::{Draft, Serial};
 use crate::memory::Memory;
-use crate::polars::target_status::WorkerNames;
+use crate::polars::snapshot_view::WorkerNames;
 use ostler_lifecycle::StateName;
 use ostler_model::{InstanceId, Millis, Timestamp};
 

@@ -122,7 +122,7 @@ impl Reason {
                 format!("its provider will take the machine away in {}: {why}", time_until(*at, now))
             }
             Self::EndAnnounced { why, .. } => format!("its machine may be taken away at any time: {why}"),
-            Self::Removed { cause } => vocabulary.end_cause(*cause).to_string(),
+            Self::Removed { cause } => vocabulary.removal_cause(*cause).to_string(),
             Self::DrainRejected { message } => format!("drain rejected: {message}"),
             Self::DrainFailed { failure } => format!("drain failed: {failure}"),
             Self::DrainOverdue { after } => format!("drain did not start within {after}"),
@@ -147,7 +147,7 @@ impl Reason {
                 "closed to new pods: it is not needed".to_string()
             }
             Self::NodeClosed { why: CloseReason::Due { cause, .. } } => {
-                format!("closed to new pods: {}", vocabulary.end_cause(*cause))
+                format!("closed to new pods: {}", vocabulary.removal_cause(*cause))
             }
             Self::NodeClosed { why: CloseReason::Reserved { .. } } => {
                 "closed until cheaper new nodes are filled, so that its room is left for larger pods"
@@ -226,10 +226,16 @@ impl Reason {
             }
             Self::NodeDeleted => "its Node object was deleted; keeping its machine for now".to_string(),
             Self::Overdue { cause, pod, by } => {
-                format!("overdue: {}, but pod {pod} cannot be evicted: {by}", vocabulary.end_cause(*cause))
+                format!(
+                    "overdue: {}, but pod {pod} cannot be evicted: {by}",
+                    vocabulary.removal_cause(*cause)
+                )
             }
             Self::OverdueStateful { cause } => {
-                format!("overdue: {}, but it has actors or a placement group", vocabulary.end_cause(*cause))
+                format!(
+                    "overdue: {}, but it has actors or a placement group",
+                    vocabulary.removal_cause(*cause)
+                )
             }
             Self::DeviceLost { device, has, had } => format!("broken: it offers {has} of its {had} {device}"),
             Self::NodeCondition { condition } => format!("broken: it has the condition {condition}"),
@@ -248,7 +254,10 @@ impl Reason {
             Self::LimitReached { limit } => format!("another {node} would exceed {limit}"),
             Self::RenewalDue { why } => format!("due for renewal: {why}"),
             Self::DrainedFirst { cause } => {
-                format!("{}; is removed first to make room for its replacement", vocabulary.end_cause(*cause))
+                format!(
+                    "{}; is removed first to make room for its replacement",
+                    vocabulary.removal_cause(*cause)
+                )
             }
             Self::IdleWarning { at, .. } => {
                 format!(
@@ -370,7 +379,7 @@ impl Vocabulary {
     }
 
     /// The cause of a removal, as text to follow "Removing 2 nodes:".
-    pub const fn end_cause(self, cause: RemovalCause) -> &'static str {
+    pub const fn removal_cause(self, cause: RemovalCause) -> &'static str {
         match (cause, self) {
             (RemovalCause::Outdated, _) => "launched with an older configuration",
             (RemovalCause::Expired, _) => "older than `max_age`",
@@ -466,12 +475,12 @@ impl Vocabulary {
                 return format!("keeps pod {pod} apart from its other replicas");
             }
             KubeKeepReason::Due { cause, pod } => {
-                return format!("{}, but pod {pod} fits on no other node", self.end_cause(*cause));
+                return format!("{}, but pod {pod} fits on no other node", self.removal_cause(*cause));
             }
             KubeKeepReason::AwaitsTurn { cause } => {
                 return format!(
                     "{}, but waits for other nodes that are starting or leaving, or for the scheduler",
-                    self.end_cause(*cause)
+                    self.removal_cause(*cause)
                 );
             }
             KubeKeepReason::Blocked { pod, by } => return format!("pod {pod} cannot be evicted: {by}"),

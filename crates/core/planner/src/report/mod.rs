@@ -11,7 +11,7 @@ use crate::evidence::ownership::UnownedMachine;
 use crate::headroom::HeadroomReport;
 use crate::memory::{LastLaunch, RefusedRequest};
 use crate::plan::Note;
-use crate::polars::target_status::TargetStatus;
+use crate::polars::snapshot_view::SnapshotView;
 use crate::reason::{HoldReason, Reason};
 use crate::snapshot::Snapshot;
 use alloc::collections::BTreeMap;
@@ -163,7 +163,7 @@ pub struct TargetReport {
 }
 
 impl TargetReport {
-    pub(crate) fn new(view: &TargetStatus<'_>, decision: &Decision) -> Self {
+    pub(crate) fn new(view: &SnapshotView<'_>, decision: &Decision) -> Self {
         Self {
             target: view.memory.polars.target.clone(),
             refused: view.memory.polars.refused.clone(),

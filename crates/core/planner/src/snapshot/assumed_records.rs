@@ -3,7 +3,7 @@
 //! Shadow mode and `ostler snapshot` have no records of these workers. With assumed records, a plan can also show which
 //! workers Ostler would remove. Shadow mode never commits the assumed records.
 
-use crate::polars::target_status::TargetStatus;
+use crate::polars::snapshot_view::SnapshotView;
 use crate::snapshot::Snapshot;
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
@@ -49,15 +49,15 @@ impl Snapshot {
     }
 }
 
-impl TargetStatus<'_> {
+impl SnapshotView<'_> {
     /// Calls `respond` with this view. In shadow mode, the view also has assumed records for the listed workers.
-    pub(crate) fn with_assumed_records<T>(&self, respond: impl FnOnce(&TargetStatus<'_>) -> T) -> T {
+    pub(crate) fn with_assumed_records<T>(&self, respond: impl FnOnce(&SnapshotView<'_>) -> T) -> T {
         if !self.policy.is_shadow() {
             return respond(self);
         }
         let assumed = self.assumed_records();
         let instances = self.instances.iter().copied().chain(&assumed).collect();
-        respond(&TargetStatus { instances, ..*self })
+        respond(&SnapshotView { instances, ..*self })
     }
 
     /// Creates records for the listed workers that have none, oldest first.

@@ -7,7 +7,7 @@ pub(crate) mod listing_times;
 pub(crate) mod notices;
 
 use crate::memory::Memory;
-use crate::polars::target_status::TargetStatus;
+use crate::polars::snapshot_view::SnapshotView;
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 use ostler_lifecycle::Instance;
@@ -51,8 +51,8 @@ impl Snapshot {
 
     /// A borrowed view of the snapshot, for the code that the planner shares with the handlers of operator commands and
     /// Polars requests.
-    pub(crate) fn view(&self) -> TargetStatus<'_> {
-        TargetStatus {
+    pub(crate) fn view(&self) -> SnapshotView<'_> {
+        SnapshotView {
             now: self.now,
             workload: &self.workload,
             policy: &self.policy,

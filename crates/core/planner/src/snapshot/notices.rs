@@ -2,7 +2,7 @@
 //! interruption), that it cannot be terminated, or that it is outdated.
 
 use crate::fleet;
-use crate::polars::target_status::Listings;
+use crate::polars::snapshot_view::Listings;
 use alloc::collections::{BTreeMap, BTreeSet};
 use ostler_lifecycle::Instance;
 use ostler_model::{CloudId, DrainMotive, Node, OfferingId, Policy, TerminationNotice};

@@ -10,7 +10,7 @@ use crate::fleet;
 use crate::kubernetes::offerings_suiting_pods_on;
 use crate::memory::Timers;
 use crate::plan::{Severity, Subject};
-use crate::polars::target_status::WorkerNames;
+use crate::polars::snapshot_view::WorkerNames;
 use crate::reason::Reason;
 use ostler_lifecycle::{Event, Instance, State};
 use ostler_model::kube::Pod;

@@ -71,7 +71,7 @@ fn report_removals(draft: &mut Draft<'_>, steps: &[Step]) {
         if let Some(node) = record.state().node() {
             draft.report.would_change.remove.insert(node.clone(), record.offering().clone());
         }
-        let message = format!("would be removed: {}", vocabulary.end_cause(causes[record.id()]));
+        let message = format!("would be removed: {}", vocabulary.removal_cause(causes[record.id()]));
         draft.explain(serial, Reason::Would { what: message.clone() });
         let name = format!("{} {}", vocabulary.node(), record.id());
         draft.report_shadow_action(Subject::Instance(record.id().clone()), &name, message);

@@ -63,7 +63,7 @@ fn remember_cluster_location(draft: &mut Draft<'_>, state: &WorkloadState) {
     }
 
     let identity = &mut draft.memory.identity;
-    identity.vantage.clone_from(&policy.ownership.observer);
+    identity.observer.clone_from(&policy.ownership.observer);
     if state.head.is_some() {
         identity.head = state.head.clone();
     }

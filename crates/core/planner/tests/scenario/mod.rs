@@ -11,7 +11,7 @@ mod simulate;
 
 use expect_test::Expect;
 use ostler_model::{Millis, ScaleRequest};
-use ostler_planner::{Action, Plan, ScaleRefusal, Snapshot, TargetStatus, Vocabulary, plan};
+use ostler_planner::{Action, Plan, ScaleRefusal, Snapshot, SnapshotView, Vocabulary, plan};
 use ostler_testkit::Dice;
 use std::sync::Arc;
 
@@ -111,8 +111,8 @@ pub(crate) fn later(text: &str, seconds: u64, actions: &[Action]) -> Plan {
     planned(&snapshot)
 }
 
-fn status(snapshot: &Snapshot) -> TargetStatus<'_> {
-    TargetStatus {
+fn status(snapshot: &Snapshot) -> SnapshotView<'_> {
+    SnapshotView {
         now: snapshot.now,
         workload: &snapshot.workload,
         policy: &snapshot.policy,

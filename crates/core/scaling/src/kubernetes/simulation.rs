@@ -347,7 +347,7 @@ pub(super) fn launch_limits(input: &ScalingInput<'_>, pools: &Pools) -> LaunchLi
             limits.reserve(offering, 1);
         }
     }
-    limits.with_weighted_limits(&input.allowances)
+    limits.with_weighted_limits(&input.weighted_limits)
 }
 
 /// The maximums of the offerings, the pools and the cluster, with no machine counted yet.

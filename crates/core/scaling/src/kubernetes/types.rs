@@ -41,7 +41,7 @@ pub struct ScalingInput<'a> {
     /// The maximum number of machines over all offerings. `None` means no limit.
     pub max_machines: Option<u64>,
     /// What is left of each of the configured `limits` after counting `machines`.
-    pub allowances: Vec<WeightedLimit>,
+    pub weighted_limits: Vec<WeightedLimit>,
     /// The spot markets, with no machine counted in them yet.
     pub markets: SpotMarkets,
     /// The end of the scale-down cooldown, which follows a scale-up or a failed drain.
@@ -96,7 +96,7 @@ impl<'a> ScalingInput<'a> {
             machines,
             tuning: Tuning::without(&policy.ablated_rules),
             max_machines: None,
-            allowances: Vec::new(),
+            weighted_limits: Vec::new(),
             markets: SpotMarkets::default(),
             cooldown_until: None,
             too_many_unready: policy.is_too_many_lost(cluster.lost_node_count(), cluster.nodes.len()),

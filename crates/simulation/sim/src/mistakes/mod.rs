@@ -201,7 +201,7 @@ impl Simulation {
         // A store can be copied only after Ostler has written its own location to it.
         let is_unwritten = |workload_env: &WorkloadEnv| {
             workload_env.setup.policy.ownership.observer.is_some()
-                && workload_env.memory.identity.vantage.is_none()
+                && workload_env.memory.identity.observer.is_none()
         };
         if kind == MistakeKind::CopiedStore && self.env.workloads.values().any(is_unwritten) {
             return;

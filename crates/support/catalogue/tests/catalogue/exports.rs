@@ -1,7 +1,7 @@
 //! Price lists in the layouts in which they are downloaded. The rows of the samples are made up.
 
 use ostler_catalogue::CapacityType::{OnDemand, Spot};
-use ostler_catalogue::{CapacityType, Catalogue, Excluded, Prices, Source, Wish};
+use ostler_catalogue::{CapacityType, Catalogue, CatalogueQuery, Excluded, Prices, Source};
 use ostler_model::Quantity;
 
 fn sample(name: &str) -> String {
@@ -45,10 +45,13 @@ fn the_ordinary_linux_price_of_the_zone_counts() {
 #[test]
 fn a_pool_must_choose_among_several_regions() {
     let mut catalogue = catalogue(&sample("skypilot-aws.csv"));
-    assert_eq!(catalogue.candidates(&Wish::default()), Err(Excluded::NoRegion(3)));
+    assert_eq!(catalogue.candidates(&CatalogueQuery::default()), Err(Excluded::NoRegion(3)));
 
     catalogue.own = catalogue.own.in_region("us-east-1").into();
-    assert_eq!(catalogue.candidates(&Wish::default()).expect("offerings")[0].priced.price.0, 100_000);
+    assert_eq!(
+        catalogue.candidates(&CatalogueQuery::default()).expect("offerings")[0].priced.price.0,
+        100_000
+    );
 }
 
 #[test]

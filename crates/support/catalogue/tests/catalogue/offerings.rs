@@ -4,7 +4,7 @@ use crate::{metrics, price, with_table};
 use ostler_catalogue::CapacityType::{OnDemand, Spot};
 use ostler_catalogue::Operator::{self, Gt, In};
 use ostler_catalogue::{
-    CAPACITY_TYPE, Catalogue, Discount, Identity, Requirement, ResourceModel, Wish, ec2_type,
+    CAPACITY_TYPE, Catalogue, CatalogueQuery, Discount, Identity, Requirement, ResourceModel, ec2_type,
 };
 use ostler_model::Quantity;
 use ostler_model::kube::{INSTANCE_TYPE, ZONE};
@@ -22,11 +22,16 @@ fn node() -> ResourceModel {
     ResourceModel::default_node()
 }
 
-fn wish(requirements: &[Requirement]) -> Wish {
-    Wish { requirements: requirements.to_vec(), shape: node(), by_zone: true, ..Wish::default() }
+fn wish(requirements: &[Requirement]) -> CatalogueQuery {
+    CatalogueQuery {
+        requirements: requirements.to_vec(),
+        shape: node(),
+        by_zone: true,
+        ..CatalogueQuery::default()
+    }
 }
 
-fn names(catalogue: &Catalogue, wish: &Wish, keep: &[&str]) -> Vec<String> {
+fn names(catalogue: &Catalogue, wish: &CatalogueQuery, keep: &[&str]) -> Vec<String> {
     let keep = keep.iter().filter_map(|name| Identity::read(name)).collect();
     let offerings = catalogue.offerings(wish, &keep).expect("offerings");
     offerings.iter().map(|one| one.identity.to_string()).collect()

@@ -16,8 +16,8 @@ use crate::reader::diagnostic::Code;
 use crate::reader::settings::Settings;
 use crate::reader::value::NodeResources;
 use ostler_catalogue::{
-    AWS_LABEL_DOMAINS, CAPACITY_TYPE, CapacityType, Catalogue, Identity, NodeClass, Operator, PricedType,
-    Prices, Requirement, ResourceModel, VARIANTS_MAX, Wish, is_instance_type_label, listed_values,
+    AWS_LABEL_DOMAINS, CAPACITY_TYPE, CapacityType, Catalogue, CatalogueQuery, Identity, NodeClass, Operator,
+    PricedType, Prices, Requirement, ResourceModel, VARIANTS_MAX, is_instance_type_label, listed_values,
 };
 use ostler_model::kube::{
     ARCH, DeviceClasses, EFA, INSTANCE_TYPE, OS, OSTLER_POOL_LABEL, WINDOWS_ADDRESS, ZONE, label_value,
@@ -42,7 +42,7 @@ const CLOUD_LABEL_PREFIXES: [&str; 5] = [
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct PoolRequirements {
     /// The query that selects the pool's instance types from the catalogue.
-    pub(super) query: Wish,
+    pub(super) query: CatalogueQuery,
     /// The provider's catalogue, without live prices.
     pub(super) catalogue: Catalogue,
     /// The requirements on instance types that the catalogue cannot evaluate.
@@ -122,7 +122,7 @@ impl PoolRequirements {
         };
 
         let is_followed = placeholder.template["node_pool"]["followed"] == true;
-        let query = Wish {
+        let query = CatalogueQuery {
             preferences: default_preferences(&requirements, &launcher, is_kubernetes),
             requirements,
             shape: if is_kubernetes { read_resource_model(cursor) } else { ResourceModel::Worker },
@@ -131,7 +131,7 @@ impl PoolRequirements {
             limits: if is_followed { Resources::default() } else { placeholder.offering.pool.limits.clone() },
             // On EC2 without subnets, the launch template determines the zone.
             by_zone: is_kubernetes && launcher != Launcher::Ec2 { subnets: Vec::new() },
-            ..Wish::default()
+            ..CatalogueQuery::default()
         };
         let undecided = catalogue.undecided(&query).into_iter().cloned().collect();
         Self {
@@ -155,8 +155,8 @@ impl PoolRequirements {
 
     /// The catalogue query, narrowed to the zones of the pool's subnets and the architectures of its node class's
     /// images.
-    pub(super) fn narrowed_query(&self, live: &Prices, class: &NodeClass) -> Wish {
-        let mut query = Wish { reach: self.subnet_zones(live), ..self.query.clone() };
+    pub(super) fn narrowed_query(&self, live: &Prices, class: &NodeClass) -> CatalogueQuery {
+        let mut query = CatalogueQuery { reach: self.subnet_zones(live), ..self.query.clone() };
         // Only a preference: a requirement would also remove the nodes whose image is no longer in the node class.
         if !class.architectures.is_empty() {
             let architectures = class.architectures.iter().map(String::as_str);

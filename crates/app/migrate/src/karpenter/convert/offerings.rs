@@ -3,8 +3,8 @@
 use super::Source;
 use super::types::InstanceTypes;
 use ostler_catalogue::{
-    AWS_LABEL_DOMAINS, CAPACITY_TYPE, CapacityType, Catalogue, Excluded, Kubelet, Operator, PricedType,
-    Requirement, ResourceModel, Wish, listed_values,
+    AWS_LABEL_DOMAINS, CAPACITY_TYPE, CapacityType, Catalogue, CatalogueQuery, Excluded, Kubelet, Operator,
+    PricedType, Requirement, ResourceModel, listed_values,
 };
 use ostler_model::Resources;
 use ostler_model::kube::INSTANCE_TYPE;
@@ -57,7 +57,7 @@ pub(super) fn find_offerings(
         ..Catalogue::default()
     };
     let shape = ResourceModel::Node { fixed: Resources::default(), local_disks: false, kubelet };
-    let query = Wish { requirements: extended, shape, by_zone: true, ..Wish::default() };
+    let query = CatalogueQuery { requirements: extended, shape, by_zone: true, ..CatalogueQuery::default() };
 
     // A requirement may name a label that the catalogue does not know. On AWS, the pool then gets no offerings. On
     // other clouds, the user can add the label to the table.

@@ -209,7 +209,7 @@ stored_as! {
     #[serde(default)]
     Identity {
         #[serde(skip_serializing_if = "Option::is_none")]
-        vantage: Option<ObserverLocation> = vantage,
+        vantage: Option<ObserverLocation> = observer,
         #[serde(skip_serializing_if = "Option::is_none")]
         head: Option<Head> = head,
         #[serde(skip_serializing_if = "is_default")]

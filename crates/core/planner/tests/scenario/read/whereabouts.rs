@@ -15,7 +15,7 @@ pub(super) fn line(snapshot: &mut Snapshot, state: &mut WorkloadState, verb: &st
     };
     match verb {
         "vantage" => snapshot.policy.ownership.observer = Some(vantage()),
-        "was" => (identity.vantage, identity.head) = (Some(vantage()), words.get("raylet").map(head)),
+        "was" => (identity.observer, identity.head) = (Some(vantage()), words.get("raylet").map(head)),
         _ => {
             state.head = Some(head(words.at(0)));
             let ports =

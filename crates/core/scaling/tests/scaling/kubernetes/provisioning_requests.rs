@@ -30,7 +30,7 @@ fn a_request_above_a_spending_limit_gets_no_node() {
     );
     let launched = |left: i128| {
         let mut problem = world.problem();
-        problem.allowances =
+        problem.weighted_limits =
             vec![WeightedLimit { limit: LimitKind::PerHour, remaining: left, per_machine: [1, 1].into() }];
         decide(&problem).launches.iter().map(|launch| launch.count).sum::<u64>()
     };

@@ -37,7 +37,7 @@ pub(in crate::kubernetes) struct RuleContext<'s, 'a> {
 type Rule = fn(&RuleContext<'_, '_>, MachineIx) -> Option<KeepReason>;
 
 /// The rules in the order in which they are checked. The first that applies gives the reason that users see.
-const RULES: [Rule; 6] = [
+const RULES: &[Rule] = &[
     unmanaged::keep_reason,
     stage::keep_reason,
     unready::keep_reason,

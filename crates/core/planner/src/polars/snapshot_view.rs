@@ -25,7 +25,7 @@ pub type Listings = BTreeMap<ProviderId, Observed<Vec<CloudInstance>>>;
 /// A borrowed view of one workload at one moment, like a [`Snapshot`](crate::Snapshot) without the copying. Operator
 /// commands and the requests of a Polars scheduler are evaluated on it. Only Polars clusters have a scale.
 #[derive(Debug)]
-pub struct TargetStatus<'a> {
+pub struct SnapshotView<'a> {
     pub now: Timestamp,
     pub workload: &'a WorkloadId,
     pub policy: &'a Policy,
@@ -41,7 +41,7 @@ pub struct TargetStatus<'a> {
     pub state: Option<&'a Observed<WorkloadState>>,
 }
 
-impl TargetStatus<'_> {
+impl SnapshotView<'_> {
     /// The desired, available, minimum and maximum numbers of workers, as reported to the scheduler.
     pub fn scale(&self) -> Scale {
         self.with_assumed_records(|view| view.scale_from_records())
