@@ -399,7 +399,7 @@ mod tests {
                     CloudInstance {
                         id: "aws:///eu-central-1a/i-1",
                         workload: "w",
-                        pool: "p",
+                        offering: "p",
                         launched_for: Some(
                             (
                                 "i",
@@ -415,7 +415,7 @@ mod tests {
                         ),
                         address: "10.0.0.7",
                         notice: Some(
-                            EndNotice {
+                            TerminationNotice {
                                 at: None,
                                 reason: "spot interruption",
                                 is_request: false,
@@ -424,13 +424,13 @@ mod tests {
                         slice: None,
                         in_named_group: false,
                         joined_as: None,
-                        cannot_end: None,
+                        termination_blocker: None,
                         outdated: None,
                     },
                     CloudInstance {
                         id: "aws:///eu-central-1a/i-3",
                         workload: "w",
-                        pool: "p",
+                        offering: "p",
                         launched_for: None,
                         kind: Worker,
                         phase: Pending,
@@ -444,13 +444,13 @@ mod tests {
                         slice: None,
                         in_named_group: false,
                         joined_as: None,
-                        cannot_end: None,
+                        termination_blocker: None,
                         outdated: None,
                     },
                     CloudInstance {
                         id: "aws:///eu-central-1a/i-6",
                         workload: "w",
-                        pool: "grouped",
+                        offering: "grouped",
                         launched_for: None,
                         kind: Worker,
                         phase: Running,
@@ -464,7 +464,7 @@ mod tests {
                         slice: None,
                         in_named_group: true,
                         joined_as: None,
-                        cannot_end: None,
+                        termination_blocker: None,
                         outdated: None,
                     },
                 ],
@@ -512,7 +512,7 @@ mod tests {
             [
                 (
                     "i-1",
-                    EndNotice {
+                    TerminationNotice {
                         at: Some(
                             Timestamp(
                                 1797501720000,
@@ -524,7 +524,7 @@ mod tests {
                 ),
                 (
                     "i-2",
-                    EndNotice {
+                    TerminationNotice {
                         at: Some(
                             Timestamp(
                                 1798106400000,

@@ -321,13 +321,13 @@ mod tests {
         ];
         expect![[r#"
             OutOfCapacity pool p: on-demand m5.large in subnet-a: We currently do not have sufficient m5.large capacity (InsufficientInstanceCapacity) [OSTLER-P822]
-            Some(Scope { labels: {"node.kubernetes.io/instance-type": "m5.large", "topology.kubernetes.io/zone": "eu-central-1a"}, categories: [], from_cpus: None, quota: None, until: None })
+            Some(FailureScope { labels: {"node.kubernetes.io/instance-type": "m5.large", "topology.kubernetes.io/zone": "eu-central-1a"}, categories: [], from_cpus: None, quota: None, until: None })
             OutOfCapacity pool p: on-demand m5.large in subnet-a: We currently do not have sufficient m5.large capacity (InsufficientInstanceCapacity) [OSTLER-P822]
             None
             OutOfCapacity pool p: spot m5.large in subnet-b: We currently do not have sufficient m5.large capacity (InsufficientInstanceCapacity) [OSTLER-P822]
-            Some(Scope { labels: {"karpenter.sh/capacity-type": "spot", "node.kubernetes.io/instance-type": "m5.large", "topology.kubernetes.io/zone": "eu-central-1a"}, categories: [], from_cpus: None, quota: None, until: None })
+            Some(FailureScope { labels: {"karpenter.sh/capacity-type": "spot", "node.kubernetes.io/instance-type": "m5.large", "topology.kubernetes.io/zone": "eu-central-1a"}, categories: [], from_cpus: None, quota: None, until: None })
             Quota pool p: on-demand m5.large in subnet-a: You have requested more vCPU capacity than 32 (VcpuLimitExceeded) [OSTLER-P822]
-            Some(Scope { labels: {"karpenter.sh/capacity-type": "on-demand"}, categories: ["a", "c", "d", "h", "i", "im", "is", "m", "r", "t", "z"], from_cpus: Some(0), quota: Some("vCPUs of on-demand instances"), until: None })
+            Some(FailureScope { labels: {"karpenter.sh/capacity-type": "on-demand"}, categories: ["a", "c", "d", "h", "i", "im", "is", "m", "r", "t", "z"], from_cpus: Some(0), quota: Some("vCPUs of on-demand instances"), until: None })
             OutOfCapacity pool p: AWS has no capacity for any instance that the pool allows (on-demand m5.large in subnet-a: InsufficientInstanceCapacity, spot m5.large in subnet-b: InsufficientInstanceCapacity) [OSTLER-P822]
             None"#]].assert_eq(&text.join("\n"));
     }

@@ -2,6 +2,7 @@
 
 mod evidence;
 mod fixture;
+mod limits;
 mod stateful_work_and_partitions;
 
 use expect_test::{Expect, expect};
@@ -32,15 +33,16 @@ fn a_good_plan_is_clean_and_does_something() {
 }
 
 #[test]
-fn every_promise_has_a_test_here() {
+fn every_invariant_has_a_test_here() {
     let source = [
         include_str!("main.rs"),
         include_str!("evidence.rs"),
+        include_str!("limits.rs"),
         include_str!("stateful_work_and_partitions.rs"),
     ]
     .concat();
-    for promise in ostler_audit::INVARIANTS {
-        assert!(source.contains(&format!("[{}]", promise.code)), "{} is never broken", promise.code);
+    for invariant in ostler_audit::INVARIANTS {
+        assert!(source.contains(&format!("[{}]", invariant.code)), "{} is never broken", invariant.code);
     }
 }
 
@@ -420,42 +422,6 @@ fn a_pod_that_may_not_be_moved_is_found() {
     );
 }
 
-#[test]
-fn a_launch_above_the_limits() {
-    let limited = |snapshot: &mut Snapshot| {
-        snapshot.offerings[1].price = Price(2_000_000);
-        let resources = Resources::from_iter([("GPU", Quantity::ZERO), ("CPU", Quantity::ONE)]);
-        snapshot.policy.limits =
-            Some(WorkloadLimits { resources, per_hour: Some(Price(1_000_000)), ..WorkloadLimits::default() });
-    };
-    check(
-        limited,
-        |snapshot, plan| launch(snapshot, plan, 9, "b", LaunchCause::Demand),
-        expect![[r#"
-        the machines would have more than 0 of GPU [bounds_kept]
-        the machines would cost more than 1 per hour [bounds_kept]
-    "#]],
-    );
-}
-
-#[test]
-fn a_launch_above_the_limits_beside_the_machines_of_a_removed_pool() {
-    let removed = |snapshot: &mut Snapshot| {
-        snapshot.offerings.iter_mut().for_each(|offering| offering.price = Price(1_000_000));
-        let former = snapshot.offerings.remove(0);
-        snapshot.memory.known_offerings.insert(former.id.clone(), former);
-        snapshot.policy.limits =
-            Some(WorkloadLimits { per_hour: Some(Price(3_000_000)), ..WorkloadLimits::default() });
-    };
-    check(
-        removed,
-        |snapshot, plan| launch(snapshot, plan, 9, "b", LaunchCause::Demand),
-        expect![[r#"
-        the machines would cost more than 3 per hour [bounds_kept]
-    "#]],
-    );
-}
-
 /// The plan is made as if the provider were the cluster's own, and judged as if it were shared.
 #[test]
 fn a_machine_without_proof_of_ownership_is_not_terminated() {
@@ -562,43 +528,6 @@ fn a_drain_beyond_a_budget() {
         |snapshot, plan| drain(snapshot, plan, "i2", RemovalCause::Outdated),
         expect![[r#"
             1 drains, a budget allows 0 [drain_budgets_kept]
-        "#]],
-    );
-}
-
-#[test]
-fn a_launch_above_the_limit_of_a_pool() {
-    let limited = |snapshot: &mut Snapshot| {
-        let disks =
-            |count| [("example.com/disk", ostler_model::Quantity::units(count))].into_iter().collect();
-        for offering in &mut snapshot.offerings {
-            let pool = offering.pool_mut();
-            (pool.name, pool.kind, pool.limits) = ("g".into(), PoolKind::Listed, disks(7));
-            offering.capacity = disks(2);
-        }
-    };
-    check(
-        limited,
-        |snapshot, plan| launch(snapshot, plan, 9, "b", LaunchCause::Demand),
-        expect![[r#"
-            pool g would have more than 7 of example.com/disk [bounds_kept]
-        "#]],
-    );
-}
-
-#[test]
-fn a_launch_above_the_maximum_of_a_group() {
-    let grouped = |snapshot: &mut Snapshot| {
-        for offering in &mut snapshot.offerings {
-            let pool = offering.pool_mut();
-            (pool.name, pool.kind, pool.max) = ("g".into(), PoolKind::Listed, Some(2));
-        }
-    };
-    check(
-        grouped,
-        |snapshot, plan| launch(snapshot, plan, 9, "b", LaunchCause::Demand),
-        expect![[r#"
-            group g has 4 machines, at most 2 [bounds_kept]
         "#]],
     );
 }

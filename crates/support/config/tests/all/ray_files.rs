@@ -161,7 +161,7 @@ fn rays_variables_are_honoured() {
                     pending_idle_timeout: Some(
                         2 min,
                     ),
-                    gives_up_unneeded: false,
+                    removes_unneeded_on_join: false,
                     consolidate: false,
                     conserve_gpu: false,
                     not_taken_after: 5 min,
@@ -188,11 +188,11 @@ fn rays_variables_are_honoured() {
             probes_shortages: true,
             drain_grace: 10 min,
             install: false,
-            joining_pools: {},
+            self_joining_offerings: {},
             ownership: Ownership {
                 shared: {},
                 reachable: {},
-                vantage: None,
+                observer: None,
                 mark: None,
                 sites: {},
             },

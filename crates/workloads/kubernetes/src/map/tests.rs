@@ -6,6 +6,7 @@ mod devices;
 mod joins;
 mod moves;
 mod nodes;
+mod pod_requests;
 mod pods;
 mod provisioning;
 mod volumes;
