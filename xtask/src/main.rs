@@ -37,15 +37,15 @@ struct Cli {
 enum Chore {
     /// Turn off one rule of the Kubernetes planner at a time, and print what that does to simulated days.
     Ablate(ablate::Ablate),
-    /// Play days on which many things break at once, and print the shortest history of each failure.
+    /// Simulate days on which many things break at once, and print the shortest history of each failure.
     BadDays(bad_days::BadDays),
-    /// Play random days twice with one difference, and check that more choice never hurts.
+    /// Simulate random days twice with one difference, and check that more choice never hurts.
     Pairs(pairs::Pairs),
     /// Print a hash of all plans and stored memories for each scenario and random day. A refactoring keeps them.
     PlanHashes(plan_hashes::PlanHashes),
     /// Print a hash of what `init`, `check` and `offerings` write for each YAML file, and its launch hashes.
     OutputHashes(output_hashes::OutputHashes),
-    /// Play a scenario, print how it went, and check what it expects.
+    /// Simulate a scenario, print how it went, and check what it expects.
     Play(bad_days::Play),
     /// Compare decisions with those of another scheduler, recorded in a file.
     #[command(subcommand)]
