@@ -30,7 +30,8 @@ pub(super) struct BoundPod {
 pub(super) enum PodRole {
     /// A DaemonSet pod or a mirror pod, which is removed with its node.
     DaemonSetOrMirror,
-    /// The pod needs no other node: it is being deleted, or its machine is draining and it already has a successor.
+    /// The pod needs no other node: it is being deleted, or its machine is draining and a replacement pod has already
+    /// been requested.
     Terminating,
     /// The pod's priority is so low that no room is needed for it elsewhere.
     Expendable,

@@ -2,9 +2,12 @@
 //!
 //! A decision takes three steps, which share one simulated copy of the cluster:
 //!
-//! 1. [`scale_up`] places pending pods and headroom on existing nodes, and adds new nodes for the rest.
+//! 1. [`scale_up`] places pending pods and headroom (room that is kept free for future pods) on existing nodes, and
+//!    adds new nodes for the rest.
 //! 2. [`scale_down`] finds the nodes that can be removed or replaced, and a reason for each node that is kept.
 //! 3. [`restore_minimums`] launches nodes where those removals would leave an offering below its minimum.
+//!
+//! An *offering* is one kind of machine that a pool can launch.
 
 use super::scale_down;
 use super::scale_up::{self, ScaleUpResult};
@@ -43,7 +46,8 @@ fn decide_by_requirements(input: &ScalingInput<'_>) -> (Decision, u64) {
     scale_down::run(&mut sim, &scale_up, &mut decision);
     restore_minimums(&mut sim, &mut decision);
 
-    // A decision has only one quote. That of the scale-up overwrites that of a replacement.
+    // A decision has only one quote (the price of its launches, with a lower bound). That of the scale-up overwrites
+    // that of a replacement.
     if let Some(quote_input) = scale_up.quote_input {
         quote_input.write_quote(input, &mut decision);
     }

@@ -3,6 +3,9 @@
 //!
 //! Scale-up calls [`place`] and launches nodes for what is missing. Scale-down calls it for the cluster that a removal
 //! would leave behind. If they used different rules, scale-down would remove the node that scale-up launches again.
+//!
+//! A [`Claim`] is the room that one source asks for, and has nothing to do with NodeClaims or volume claims. Each of
+//! its placeholder pods that gets a node becomes a [`Reservation`].
 
 use super::scale_up::existing_nodes;
 use super::scale_up::pending::PendingGroup;
@@ -66,7 +69,8 @@ pub(super) struct HeadroomNodes<'h> {
     pub(super) last_resort: Vec<NodeIx>,
     /// Starting nodes. [`place`] considers them when it orders the claims, but leaves filling them to its caller.
     pub(super) starting: Vec<NodeIx>,
-    /// Machines that waste more than spare nodes would cost. Their room does not count for `headroom: auto`.
+    /// Underused machines that waste more money than empty nodes for `headroom: auto` would cost. Their free room does
+    /// not count for that headroom, so that they can become empty and be removed.
     pub(super) costlier_than_spares: &'h BTreeSet<MachineIx>,
 }
 

@@ -1,5 +1,9 @@
 //! Computes the quote of a decision: the price of the machines that it launches for pods, and a lower bound on the
 //! price of any other set of machines that could hold the same pods.
+//!
+//! The bound comes from *dual prices*, as in linear programming: each pod gets a value such that the pods that fit on
+//! one machine are never worth more than the *ceiling* of its offering (its kind of machine). The ceiling is the
+//! offering's price, unless a maximum makes the offering scarce.
 
 use super::scale_up::{new_nodes, template_nodes::TemplateNodes};
 use super::simulation::Simulation;

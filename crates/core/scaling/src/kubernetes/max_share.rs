@@ -1,5 +1,7 @@
 //! Implements the setting `cost.max_share`, which limits the percentage of nodes that have the same value of a label,
 //! such as a zone or an instance type.
+//!
+//! Nodes are counted by offering (one kind of machine of a pool), with the labels that a new node of it would have.
 
 use super::simulation::Simulation;
 use alloc::collections::BTreeMap;

@@ -7,6 +7,10 @@
 //!
 //! For example, 50 pods of 1 CPU and 6 GiB run, and 50 of 1 CPU and 2 GiB are pending. Machines with 2 GiB per CPU fit
 //! the pending ones exactly, but run out of memory after the next rollout. Machines with 4 GiB per CPU suit the mix.
+//!
+//! The *base load* is the part of the load that stays. It gets large nodes, which lose the least room. A *peak* is load
+//! on top of that, and gets smaller nodes, which can become empty one by one when the load falls. An *offering* is one
+//! kind of machine that a pool can launch.
 
 use super::scale_up::has_room;
 use super::scale_up::template_nodes::TemplateNodes;
@@ -80,7 +84,7 @@ impl Mix {
 struct PodCounts {
     all: BTreeMap<SpecIx, u128>,
     pending: BTreeMap<SpecIx, u128>,
-    /// The pending or young pods that may not be evicted.
+    /// The pods that may not be evicted, and are pending or *young*: created within the last `cost.lifetime`.
     unevictable: BTreeMap<SpecIx, u128>,
 }
 
@@ -91,7 +95,8 @@ impl PodCounts {
             let count = u128::from(!input.must_complete(pod));
             *counts.all.entry(pod.spec).or_default() += count;
 
-            // An old pod stays on its node. The successors of a young one may soon be scheduled on other nodes.
+            // An old pod just keeps the node that it is on. A young one suggests that more like it will arrive, and
+            // each of those may keep another node from being removed.
             let is_young = pod.is_pending() || input.is_young(pod);
             if is_young && input.eviction_blocker(pod).is_some() {
                 *counts.unevictable.entry(pod.spec).or_default() += count;
@@ -324,7 +329,8 @@ impl PodClass<'_, '_> {
             return Some(cheapest);
         }
 
-        // If the cheapest spot market is full, use the next one, but never on-demand nodes.
+        // If the cheapest spot market (one instance type in one zone) has reached its part of the pool, use the next
+        // one, but never on-demand nodes.
         match estimates.filter(|estimate| market_has_room(estimate.offering)).min() {
             Some(next) if markets.may_spread(cheapest.offering, next.offering) => Some(next),
             _ => Some(cheapest),
@@ -382,7 +388,8 @@ impl PodClass<'_, '_> {
                 }
             }
 
-            // Scale-down compares the price of each existing node with its target price.
+            // Scale-down compares the price of each existing node with this target price, to find the nodes whose
+            // instance type wastes money.
             if self.sim.machine_count(offering) > 0 {
                 let is_good_enough = cost * u128::from(100 - SMALL_SAVING_PERCENT) <= cost_on_best * 100;
                 let target_price = if is_good_enough { price } else { price * cost_on_base / cost };

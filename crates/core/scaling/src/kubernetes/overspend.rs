@@ -45,7 +45,7 @@ impl Overspend {
             return None;
         }
 
-        // A small price difference between spot markets does not last.
+        // Spot machines are not tracked, because a small price difference between spot types does not last.
         if info.is_spot {
             return None;
         }
@@ -67,7 +67,7 @@ impl Overspend {
             move_cost: amount_over(target_price.min(price), input.policy.move_cost),
         };
 
-        // Each change is a write to the store, so small ones are ignored.
+        // The planner saves each new value in Ostler's state store, so ignore small changes to avoid writes.
         if let Some(previous) = previous
             && previous.per_hour.abs_diff(per_hour) <= one_percent.unsigned_abs()
             && previous.move_cost.abs_diff(current.move_cost) <= current.move_cost.unsigned_abs() / 20

@@ -16,10 +16,11 @@ use ostler_model::SpecIx;
 /// A node whose pods cannot be evicted is overpriced if they would cost less than this percentage of its price.
 const OVERPRICED_BELOW_PERCENT: u64 = 60;
 
-/// The hourly cost, in millionths, of one pod of each spec that runs on a managed machine. Constraints between pods are
-/// ignored.
+/// The hourly cost, in millionths of the currency unit, of one pod of each spec that runs on a managed machine.
+/// Constraints between pods are ignored.
 pub(super) struct PodCosts {
-    /// The costs are separate for each pool priority, because that limits which offerings may replace a machine.
+    /// The costs are separate for each pool priority, because a machine is replaced only from pools of at least its own
+    /// priority.
     by_priority: BTreeMap<i32, BTreeMap<SpecIx, u64>>,
 }
 

@@ -36,7 +36,8 @@ pub(super) fn decide<T>(
 
     let (mut decision, mut stats) = decide(&strict.scaling_input());
 
-    // A preference must not keep a node that has to be removed.
+    // A preference must not keep a node that has to be removed. That may be the case if an evicted or preempted pod
+    // fits nowhere, or if a pod on a node that must be removed does (`Due`).
     if decision.has_displaced_pods
         || decision.kept.iter().any(|(_, reason)| matches!(reason, KeepReason::Due { .. }))
     {
@@ -240,6 +241,7 @@ fn stricter_variants(input: &ScalingInput<'_>, original: &PodSpec) -> Vec<PodSpe
         add_variant(&mut variants, original).node_affinity = Some(selector);
     }
     for term in original.soft_anti_affinity.iter().take(ANTI_AFFINITY_TERMS_MAX) {
+        // One-way terms restrict only this pod. Like a preference, they do not keep other pods away from it.
         add_variant(&mut variants, original).one_way_anti_affinity.push(term.clone());
     }
     if let Some(term) = &original.soft_affinity {

@@ -29,9 +29,9 @@ pub enum KeepReason {
     BeingRemoved,
     /// Pending pods are planned to run on the node.
     NeededByPending,
-    /// The node provides configured headroom.
+    /// The node provides headroom, which is room that is kept free for future pods.
     Headroom,
-    /// The node's pool or offering would fall below its minimum.
+    /// The node's pool, or its offering (one kind of machine of the pool), would fall below its minimum.
     #[serde(rename = "min")]
     AtMinimum,
     /// The node is not below the utilization threshold, and consolidation is off for its pool.
@@ -42,7 +42,8 @@ pub enum KeepReason {
     },
     /// Moving the node's pods would cost more than the removal saves.
     MovesCostMore,
-    /// The last move of the node's pods did not help, so further moves are backing off.
+    /// The last move of the node's pods saved nothing, because they needed a new machine again. So they are not moved
+    /// for a while.
     #[serde(rename = "bounced")]
     MoveBackoff,
     /// The node is to receive the pods of other nodes that will be removed.
@@ -134,7 +135,8 @@ pub enum NoPlaceReason {
     Volume,
     /// On the nodes with room, one of the pod's host ports is in use.
     Port,
-    /// The pod fits only on nodes that are likely to be removed soon.
+    /// The pod fits only on nodes that are likely to be removed soon, or that were launched for the pods of other
+    /// nodes.
     ShortLived,
 }
 

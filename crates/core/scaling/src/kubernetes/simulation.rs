@@ -2,6 +2,9 @@
 //!
 //! A [`Simulation`] ties the machines of the input to the nodes of a simulated cluster, and tracks the machines to be
 //! launched and what is left of the launch limits. A step can try something out, and revert to a [`Checkpoint`].
+//!
+//! An *offering* is one kind of machine that a pool can launch, and its *template node* is what a new node of that kind
+//! would look like.
 
 use super::bound_pods::BoundPod;
 use super::types::{Machine, PlannedNode, ScalingInput};
@@ -24,11 +27,13 @@ pub(super) struct Simulation<'a> {
     pub(super) nodes: Vec<Option<NodeIx>>,
     /// For each simulated node, the machine that it stands for.
     pub(super) origins: Vec<NodeOrigin>,
-    /// For each machine, whether its node has been NotReady for so long that it no longer counts as capacity.
+    /// For each machine, whether it is *lost*: its node has been NotReady for so long that it no longer counts as
+    /// capacity.
     pub(super) is_lost: Vec<bool>,
     /// Whether so many nodes are NotReady that none of them counts as lost.
     pub(super) too_many_unready: bool,
-    /// Whether scale-up lets a drain that is worth finishing continue, instead of cancelling it to make room for pods.
+    /// Whether scale-up lets a drain continue that has already caused launches or evicted all pods, instead of
+    /// cancelling it to make room for pods.
     pub(super) finishes_drains: bool,
     /// For each machine, whether pods may be placed on it: it is running and ready, or starting.
     pub(super) accepts_pods: Vec<bool>,
@@ -274,7 +279,8 @@ impl<'a> Simulation<'a> {
         self.accepts_pods[machine] && !self.machine(machine).is_being_replaced()
     }
 
-    /// Whether the limits allow another machine of the offering, and it is neither unavailable nor a last resort.
+    /// Whether the limits allow another machine of the offering, and it is neither unavailable nor a last resort (an
+    /// offering that has failed recently, or is too small for the few machines that a maximum still allows).
     pub(super) fn can_launch(&self, offering: OfferingIx) -> bool {
         let offering_info = &self.input.offerings[offering];
         !offering_info.unavailable && !offering_info.is_last_resort() && self.limits.remaining(offering) > 0
@@ -339,7 +345,8 @@ fn rank_specs<'s>(specs: impl Iterator<Item = &'s PodSpec>) -> Vec<u32> {
     ranks
 }
 
-/// The launch limits, with every managed machine counted. Unmanaged nodes count toward no limit.
+/// The launch limits, with every managed machine counted. Unmanaged nodes count toward no limit. The weighted limits,
+/// which cap a sum such as CPUs or the hourly price, come from the input with the machines already deducted.
 pub(super) fn launch_limits(input: &ScalingInput<'_>, pools: &Pools) -> LaunchLimits {
     let mut limits = empty_launch_limits(input, pools);
     for offering in input.machines.iter().filter_map(|machine| machine.offering) {

@@ -14,15 +14,16 @@ pub struct Tuning {
     pub expects_growth: bool,
     /// In a cluster that is not growing, launch the cheapest machines that hold a few pending pods.
     pub launches_exact_fit_for_few_pods: bool,
-    /// How much of the partly filled nodes is expected to stay unused at base load. Lower values give larger nodes.
+    /// Each zone has nodes that are only partly filled. This is the percentage of their room that is expected to stay
+    /// unused at base load, the load that stays. Lower values give larger nodes.
     pub base_unfilled_percent: u128,
-    /// How much of the partly filled nodes is expected to stay unused in a load peak. A higher value gives smaller
-    /// nodes, which are more likely to become empty without evictions.
+    /// Like `base_unfilled_percent`, for a temporary peak on top of the base load. A higher value gives smaller nodes,
+    /// which are more likely to become empty without evictions.
     pub peak_unfilled_percent: u128,
     /// How much more than the cheapest a launch may cost, if the scheduler would then need fewer further machines.
     pub premium_percent: u128,
-    /// How much more a launch may cost if it leaves room for a pod with a required affinity to a pod on it. Beyond
-    /// that, it is cheaper to replace the node of the affinity target later.
+    /// How much more a launch may cost if it leaves room for a *dependent*, a pod with a required affinity to a pod on
+    /// the new node (its *affinity target*). Beyond that, it is cheaper to replace the target's node later.
     pub dependent_premium_percent: u128,
     /// When a launch reaches a maximum, leave extra room, because the scheduler packs less tightly than the plan.
     pub leaves_room_at_a_maximum: bool,
@@ -32,15 +33,16 @@ pub struct Tuning {
     pub ranks_new_nodes: bool,
     /// Close (taint with `PreferNoSchedule`) the emptiest nodes of each zone.
     pub closes_emptiest_nodes: bool,
-    /// Close a node whose pods cannot be evicted, but could run on much cheaper nodes.
+    /// Taint a node with `PreferNoSchedule` if its pods cannot be evicted, but could run on much cheaper nodes.
     pub closes_overpriced_nodes: bool,
-    /// While the target of a required affinity moves, close the nodes that have no room for its dependents.
+    /// While the target of a required affinity moves, taint the nodes that have no room for the pods that depend on it.
     pub steers_affinity_targets: bool,
     /// Allow the node of an affinity target to be replaced by a larger one than its pods need.
     pub tries_each_offering_for_affinity_target: bool,
     /// In the order of removal, count a node whose unneeded timer is already running as half as full.
     pub prefers_waiting_nodes: bool,
-    /// While the load stays the same, let one unneeded wait cover all nodes that run the same apps.
+    /// While the load stays the same, a node need not wait for the `unneeded` time if pods of the same apps were just
+    /// moved after such a wait.
     pub waits_once_at_a_steady_load: bool,
     /// While new pods keep arriving, a node with free room waits for up to this multiple of the `unneeded` time.
     pub wait_factor_max: u64,
@@ -86,7 +88,8 @@ pub const SMALL_SAVING_PERCENT: u32 = 4;
 /// The name of a heuristic, and a function that turns it off.
 pub type Rule = (&'static str, fn(&mut Tuning));
 
-/// The heuristics that can be turned off. Each has a test scenario that fails without it.
+/// The heuristics that can be turned off. Each has a test scenario that fails without it. The names are the arguments
+/// of `cargo xtask ablate --rules`, and most are also the names of those scenarios.
 pub const RULES: &[Rule] = &[
     ("mix", |tuning| tuning.launches_for_pod_mix = false),
     ("growth", |tuning| tuning.expects_growth = false),

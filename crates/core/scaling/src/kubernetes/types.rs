@@ -2,6 +2,10 @@
 //!
 //! The planner builds a [`ScalingInput`], passes it to [`decide`](super::decide()), and carries out the [`Decision`].
 //! The policy keeps no state, so the planner copies parts of each decision, such as timers, into the next input.
+//!
+//! A *pool* is a group of nodes that the user configures, and an *offering* is one kind of machine that a pool can
+//! launch. A *replacement* spans several plans: one launches the new machines, and later ones drain the old. *Headroom*
+//! is room that is kept free for future pods. Prices are in millionths of the currency unit.
 
 use super::overspend::Overspend;
 use super::tuning::Tuning;
@@ -50,11 +54,13 @@ pub struct ScalingInput<'a> {
     pub too_many_unready: bool,
     /// Where earlier plans expected the pods of draining machines to move: a node name for each pod UID.
     pub planned_moves: BTreeMap<Arc<str>, Arc<str>>,
-    /// Whether pending pods have needed a new machine within the last `cost.lifetime`.
+    /// Whether pending pods have needed a new machine within the last `cost.lifetime`, the time for which a node is
+    /// expected to be in use.
     pub is_growing: bool,
     /// Whether Ostler sets `pod-deletion-cost`, so that a shrinking Deployment empties the nodes to be removed.
     pub sets_deletion_costs: bool,
-    /// The pod shapes for which `headroom: auto` keeps room free, each with a number of pods.
+    /// The pod shapes for which the setting `headroom: auto` keeps room free, each with a number of pods. They follow
+    /// the recent growth in demand.
     pub auto_headroom: Vec<(PodSpec, u64)>,
     /// Recent drains that still count toward drain budgets with a time window.
     pub recent_disruptions: Vec<RecentDrain>,
@@ -67,8 +73,8 @@ pub struct ScalingInput<'a> {
 /// How many checks of a node scale-down may make in one plan. Reaching the limit takes about a second.
 pub const WORK_LIMIT: u64 = 60_000_000;
 
-/// The names of the first machines that scale-down had no time to examine. The next plan resumes there, so that every
-/// machine is examined eventually.
+/// The names of the first machines that scale-down left unexamined, because the cluster is too large for one plan. The
+/// next plan resumes there, so that every machine is examined eventually.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct ScanCursor {
     /// Where the search for machines to remove resumes. `None` if it examined all of them.
@@ -117,13 +123,14 @@ impl<'a> ScalingInput<'a> {
 
     /// Why the pod may not be evicted from this machine. PodDisruptionBudgets are not checked.
     ///
-    /// On a machine that must be replaced, a busy Ray worker is no blocker, because it is asked to leave. A worker that
-    /// was asked and has not left in time blocks the drain again.
+    /// On a machine that must be replaced, a busy Ray worker is no blocker, because the drain asks it to leave instead
+    /// of evicting it. A worker that was asked and has not left in time blocks the drain again.
     pub(super) fn eviction_blocker_on(&self, machine: MachineIx, pod: &Pod) -> Option<EvictionBlocker> {
         let motive = match self.machines[machine].forced_replacement {
             None => DrainMotive::Saving,
             Some(_) if pod.has_replacement() => DrainMotive::Saving,
             Some(RemovalCause::Broken) => DrainMotive::Mandatory,
+            // The machine is outdated, expired or no longer configured, so its removal has no deadline.
             Some(_) => DrainMotive::Renewal,
         };
         self.cluster.eviction_blocker(pod, self.policy, motive, self.now)
@@ -153,7 +160,7 @@ impl<'a> ScalingInput<'a> {
         machines.iter().map(|&(offering, count)| self.offerings[offering].price.times(count)).sum()
     }
 
-    /// Whether the pod was created within the last `cost.lifetime`.
+    /// Whether the pod was created within the last `cost.lifetime`, the time for which a node is expected to be in use.
     pub(super) fn is_young(&self, pod: &Pod) -> bool {
         self.now.since(pod.created_at) < self.policy.cost.lifetime
     }
@@ -238,7 +245,7 @@ impl OfferingOption {
 /// A Kubernetes node, or a starting machine that will become one.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Machine {
-    /// The node's name, or the id of the instance record if there is no node yet.
+    /// The node's name. If there is no node yet, the id under which Ostler stores its record of the machine.
     pub name: Arc<str>,
     /// An index into [`ScalingInput::offerings`]. `None` if Ostler does not manage the machine.
     pub offering: Option<OfferingIx>,
@@ -255,15 +262,17 @@ pub struct Machine {
     pub keep_reason: Option<KeepReason>,
     /// The start of the unneeded timer. The planner moves it forward to deduct time in which the machine was needed.
     pub unneeded_since: Option<Timestamp>,
-    /// The machine's entry in the last [`Decision::overspend`].
+    /// What the machine has cost so far beyond the best new nodes for its pods, from the last [`Decision::overspend`].
     pub overspend: Option<Overspend>,
     /// Since when the node has been observed as NotReady.
     pub unready_since: Option<Timestamp>,
-    /// The launch time by Ostler's own clock. `None` if the machine was adopted.
+    /// The launch time by Ostler's own clock. `None` if Ostler took over a machine that it had not launched.
     pub launched_at: Option<Timestamp>,
-    /// Set if every app on the machine has had pods moved at this time or later, and the load has not changed since.
+    /// Set if every app (such as a Deployment) with pods on the machine has had pods moved by a drain at this time or
+    /// later, and the load has not changed since. The machine's unneeded wait can then end early.
     pub apps_moved_at: Option<Timestamp>,
-    /// Whether the machine was needed for pods that consolidation had just moved. They are not moved again for a while.
+    /// Whether the machine runs pods whose last move saved nothing, because they needed a new machine right afterwards.
+    /// They are not moved again for a while.
     pub in_move_backoff: bool,
     /// The replacement in progress that launched this machine. The machine is needed until the old ones are removed.
     pub launched_by: Option<ChangeIx>,
@@ -330,8 +339,8 @@ pub type PlannedPlacements = Vec<(u64, u32)>;
 pub struct Decision {
     /// The machines to launch. There is at most one entry for each offering and cause, and no count is zero.
     pub launches: Vec<Launch>,
-    /// The price of the replacements, or of the launches beyond minimums, with a lower bound. `None` if there are no
-    /// such launches, or no prices.
+    /// The price of the replacements, or of the launches beyond minimums, with a proven lower bound on the price of any
+    /// other machines for the same pods. `None` if there are no such launches, or no prices.
     pub quote: Option<Quote>,
     /// The values from which the quote's lower bound follows, so that it can be verified. Each is in millionths, as in
     /// a [`Price`], and applies to every pod with the same requests and the same suitable offerings as the given spec.
@@ -359,7 +368,7 @@ pub struct Decision {
     pub overdue: Vec<Overdue>,
     /// Machines on which room is kept free as headroom.
     pub with_headroom: BTreeSet<MachineIx>,
-    /// Machines to taint so that the scheduler prefers other nodes, each with the reason.
+    /// Machines to taint with `PreferNoSchedule` so that the scheduler prefers other nodes, each with the reason.
     pub closed: Vec<(MachineIx, CloseReason)>,
     /// The machines that Ostler may remove, in the order in which they should become empty.
     pub emptying_order: Vec<MachineIx>,
@@ -452,7 +461,7 @@ pub struct Remedy {
 pub enum CloseReason {
     /// Other nodes, or cheaper new ones, can run the node's pods.
     Unneeded,
-    /// The node must be removed regardless of cost.
+    /// The node must be removed regardless of cost, for example because it has expired.
     Due {
         cause: RemovalCause,
         /// Whether the node also gets the cordon taint. That is done if only a PodDisruptionBudget blocks the drain,
@@ -465,7 +474,7 @@ pub enum CloseReason {
         /// What the pods would cost on those nodes, in percent of this node's price.
         #[serde(rename = "worth")]
         cost_percent: u32,
-        /// Whether the node should get pods only after the spare nodes of `headroom: auto`.
+        /// Whether the node should get pods only after the spare nodes, the empty ones that `headroom: auto` keeps.
         #[serde(default, skip_serializing_if = "core::ops::Not::not")]
         last: bool,
     },

@@ -72,8 +72,9 @@ impl AffinitySteering {
         self.targets.contains_key(&machine)
     }
 
-    /// Whether the node could hold one of the affinity targets of the `drained` machine, but not with its dependents.
-    pub(super) fn should_close(&self, sim: &Simulation<'_>, drained: MachineIx, node: NodeIx) -> bool {
+    /// Whether to taint the node: it could hold one of the affinity targets of the `drained` machine, but not together
+    /// with the target's dependents.
+    pub(super) fn should_taint(&self, sim: &Simulation<'_>, drained: MachineIx, node: NodeIx) -> bool {
         let Some(targets) = self.targets.get(&drained) else { return false };
         let Some(free) = self.free.get(&node) else { return false };
         targets.iter().any(|target| {

@@ -14,7 +14,8 @@ use crate::kubernetes::types::KeepReason;
 use alloc::vec::Vec;
 use ostler_model::OfferingIx;
 
-/// Returns a proposal for each starting machine that no pod needs, and takes the cancelled ones out of `counts`.
+/// Returns a proposal for each starting machine that no pod needs, and takes the cancelled ones out of `counts`, which
+/// tracks the minimum sizes.
 pub(super) fn propose(
     sim: &Simulation<'_>,
     counts: &mut MachineCounts,
@@ -24,7 +25,8 @@ pub(super) fn propose(
         return Vec::new();
     }
 
-    // A cooldown, or a pending pod that holds any machine, delays all cancellations but those of queued launches.
+    // A cooldown, or a pending pod that could run on any of the machines, delays all cancellations but those of queued
+    // launches, which have not been sent to the provider.
     let is_delayed = candidates.global_delay.is_some()
         || candidates.machines.iter().any(|candidate| candidate.pending_pod_hold.is_some());
     let mut proposals = Vec::new();
@@ -39,6 +41,7 @@ pub(super) fn propose(
             continue;
         }
 
+        // `waste.until` is the time at which the machine will have been unneeded for long enough.
         let waste = waiting::waste(sim, candidates, machine, info.price);
         let has_waited = waste.until <= sim.input.now && !is_delayed;
         if info.stage == Stage::Queued || (has_waited && !needs_limited_drain(sim, machine, offering)) {
@@ -53,7 +56,8 @@ pub(super) fn propose(
     proposals
 }
 
-/// Whether a starting machine has no workload pods, planned pods or headroom, is no replacement, and is not protected.
+/// Whether a starting machine has no workload pods, planned pods or headroom, was not launched to replace another
+/// machine, and is not one whose removal the planner forbids.
 fn is_unneeded(sim: &Simulation<'_>, machine: MachineIx) -> bool {
     let Some(node) = sim.nodes[machine] else { return false };
     let info = sim.machine(machine);

@@ -1,9 +1,10 @@
 //! The state that the scale-down passes share: the facts about each machine, the order in which machines are
 //! considered for removal, and the verdicts so far.
 //!
-//! [`Candidates::new`] applies the keep rules, and rates each machine by how well its pods use its price. The passes
-//! then only read this state, and [`Candidates::apply_proposals`] updates it after each of them. At the end,
-//! [`Candidates::write_to`] copies the result into the decision.
+//! [`Candidates::new`] applies the [keep rules](keep), which protect a machine whatever happens to the others, and
+//! rates each machine by how well its pods use its price. The passes then only read this state, and
+//! [`Candidates::apply_proposals`] updates it after each of them. At the end, [`Candidates::write_to`] copies the
+//! result into the decision.
 
 use super::affinity_steering::AffinitySteering;
 use super::pool_groups::PoolGroups;
@@ -35,7 +36,8 @@ pub(super) struct Candidate {
     pub(super) verdict: Verdict,
     /// Why the machine must be removed regardless of cost, such as being outdated or above a maximum.
     pub(super) forced_removal: Option<RemovalCause>,
-    /// The maximum that the machine exceeds, if a lasting eviction blocker keeps scale-down from even trying it.
+    /// The maximum that the machine exceeds, if scale-down does not even try to remove it because one of its pods will
+    /// stay unevictable.
     pub(super) blocked_above_maximum: Option<RemovalCause>,
     /// Names a pod that may not be evicted now, but is likely to finish or become evictable soon.
     pub(super) temporary_blocker: Option<KeepReason>,
@@ -45,7 +47,8 @@ pub(super) struct Candidate {
     pub(super) expects_pods: bool,
     /// What the machine's pods would cost on the cheapest new nodes, in thousandths of a percent of its price.
     pub(super) efficiency: u64,
-    /// Whether the machine wastes more than spare nodes would cost, so that its free room does not count as headroom.
+    /// Whether the machine wastes more money than empty nodes for `headroom: auto` would cost. Its free room then does
+    /// not count as that headroom, so that it can become empty.
     pub(super) costs_more_than_spares: bool,
     /// The possible saving and the end of the wait, if the machine could be removed or replaced.
     pub(super) waste: Option<Waste>,
@@ -98,12 +101,13 @@ pub(super) struct RemovalOrder<'a> {
 pub(super) struct EmptyingRank {
     /// The priority of the machine's pool.
     priority: Option<i32>,
-    /// As nothing is evicted, even a well-used node may be emptied if its spot market has more than its share.
+    /// False if the machine's spot market (one instance type in one zone) has more than its share of the pool. As
+    /// nothing is evicted, even a well-used node is then emptied early.
     is_within_market_share: bool,
     efficiency: u64,
 }
 
-/// All machines with their verdicts so far, and the changes that have been accepted.
+/// All machines with their verdicts so far, and the removals and replacements that have been accepted.
 pub(super) struct Candidates<'a> {
     /// One entry for each machine of the input.
     pub(super) machines: Vec<Candidate>,
@@ -113,13 +117,16 @@ pub(super) struct Candidates<'a> {
     markets: SpotMarkets,
     /// A reason that delays all replacements, and all removals that are not forced.
     pub(super) global_delay: Option<KeepReason>,
+    /// The groups of pools that can affect each other, with the launches and drains in progress in each.
     pub(super) groups: PoolGroups,
+    /// Tells which nodes to taint while a pod moves to which other pods have a required affinity.
     pub(super) steering: Rc<AffinitySteering>,
     /// What the drain budgets and PodDisruptionBudgets allow after the accepted drains.
     pub(super) budgets: DrainBudgets<'a>,
     pub(super) removals: Vec<Removal>,
     pub(super) replacements: Vec<Change>,
-    /// The input for the decision's only quote, which is for the last replacement that has one.
+    /// The input for the decision's only quote (the price of launches, with a lower bound), which is for the last
+    /// replacement that has one.
     pub(super) last_quote_input: Option<Box<QuoteInput>>,
     /// Where the next plan resumes, if this one cannot examine all machines.
     pub(super) scan_cursor: ScanCursor,
@@ -219,7 +226,7 @@ impl<'a> Candidates<'a> {
     }
 
     /// The machines in the order in which they should become empty, starting with those that are about to be removed.
-    /// `closed` must be sorted by machine.
+    /// `closed` lists the machines that get `PreferNoSchedule` taints, and must be sorted by machine.
     pub(super) fn emptying_order(
         &self,
         sim: &Simulation<'_>,
@@ -296,8 +303,9 @@ fn efficiency(sim: &Simulation<'_>, pod_costs: &PodCosts, machine: MachineIx) ->
     }
 }
 
-/// Whether all pods that block the drain are young, and either finish by themselves or were created after the machine
-/// became unneeded.
+/// Whether all pods that block the drain are younger than `cost.lifetime`, and either finish by themselves or were
+/// created after the machine became unneeded. They are likely to be gone soon, so the machine keeps its place in the
+/// order of removal.
 fn blockers_only_interrupt_wait(sim: &Simulation<'_>, machine: MachineIx, unneeded_since: Timestamp) -> bool {
     let mut blockers = sim.movable_pods(machine).filter(|pod| pod.blocker.is_some());
     keep::all_blockers_are_young(sim, machine)

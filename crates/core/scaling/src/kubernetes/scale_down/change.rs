@@ -1,4 +1,5 @@
-//! What a removal or a replacement does to the hourly bill, and whether its saving justifies it.
+//! What a [`Change`] does to the hourly bill, and whether its saving justifies it. A change removes some machines, and
+//! may launch others in their place. Machines are launched by offering, which is one kind of machine of a pool.
 
 use crate::fleet::MachineIx;
 use crate::kubernetes::max_share;
@@ -37,7 +38,7 @@ impl Change {
     }
 
     /// Whether the change saves at least this percentage of the old price, leaves the minimums met, and does not exceed
-    /// `cost.max_share` by more than before.
+    /// `cost.max_share` (the percentage of nodes that may share a label value, such as a zone) by more than before.
     pub(super) fn is_worthwhile(&self, sim: &Simulation<'_>, min_saving_percent: u32) -> bool {
         let saving = u128::from(self.saving(sim).0);
         let old_price = u128::from(self.old_price(sim).0);

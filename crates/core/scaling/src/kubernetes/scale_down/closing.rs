@@ -10,6 +10,9 @@
 //! 2. Rank the nodes that start together by price.
 //! 3. Close the nodes that should be removed.
 //! 4. Close the empty spare nodes of `headroom: auto`.
+//!
+//! A *dependent* is a pod with a required affinity to another pod, its *affinity target*. *Headroom* is room that is
+//! kept free for future pods, and a *spare* node is one that is kept only for headroom.
 
 use super::candidates::Candidates;
 use super::drain_simulator::DrainSimulator;
@@ -88,8 +91,9 @@ pub(super) fn closed_machines(
     closed.into_iter().collect()
 }
 
-/// The machines that hold headroom in the tight packing of `tight_drains`, and would attract evicted pods if left open.
-/// `selected` holds the machines that are selected for removal, but have no verdict yet.
+/// The machines that hold headroom when `tight_drains` packs the evicted pods as tightly as it can. Without taints,
+/// their free room would attract those pods. `selected` holds the machines that are selected for removal, but have no
+/// verdict yet.
 pub(super) fn closed_for_headroom(
     sim: &Simulation<'_>,
     candidates: &Candidates<'_>,
@@ -171,7 +175,8 @@ fn has_soft_spread(sim: &Simulation<'_>, node: NodeIx) -> bool {
 }
 
 /// Whether the machine may be closed just to steer pods to other nodes. That excludes machines that are drained or
-/// `selected` for removal, and those that a rule keeps for another reason than an unevictable pod.
+/// `selected` for removal, and those that a [keep rule](super::keep) protects for another reason than an unevictable
+/// pod.
 fn may_close_to_steer(
     candidates: &Candidates<'_>,
     selected: &BTreeSet<MachineIx>,
@@ -193,7 +198,7 @@ fn closed_for_dependents(
     for machine in sim.input.machine_indices() {
         if sim.accepts_pods[machine]
             && let Some(node) = sim.nodes[machine]
-            && draining.iter().any(|&from| candidates.steering.should_close(sim, from, node))
+            && draining.iter().any(|&from| candidates.steering.should_taint(sim, from, node))
         {
             closed.insert(machine, CloseReason::NoRoomForDependents);
         }
@@ -237,6 +242,8 @@ fn reason_to_close_for_removal(
 
     // A machine that will be removed in any case is closed without a wait.
     if let Some(cause) = candidate.forced_removal {
+        // If only a PodDisruptionBudget is in the way, the node also gets the cordon taint. A Kubernetes operator that
+        // sees it may relax its budget.
         let signals_operators = is_blocked_only_by_pdb(sim, candidates, machine)
             && candidates.budgets.allows(sim, machine, cause);
         return Some(CloseReason::Due { cause, signals_operators });
@@ -267,8 +274,8 @@ fn is_blocked_only_by_pdb(sim: &Simulation<'_>, candidates: &Candidates<'_>, mac
         && sim.movable_pods(machine).all(|pod| pod.blocker.is_none())
 }
 
-/// The nodes of each zone that should become empty first. Only nodes that run a [mix] of small pods, and that Ostler
-/// may consolidate, are considered.
+/// The nodes of each zone that should become empty first. Only nodes that Ostler may consolidate, and that run a [mix]
+/// (many small pods that can use the same machine types), are considered.
 fn emptiest_per_zone(
     sim: &mut Simulation<'_>,
     templates: &mut TemplateNodes,

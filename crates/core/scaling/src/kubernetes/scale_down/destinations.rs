@@ -3,6 +3,10 @@
 //! [`Destinations`] sorts the nodes so that those most likely to be kept come first. Checking every node for every pod
 //! would be too slow in a large cluster. So pods that need the same from a node share a shortlist of the nodes that may
 //! still have room, and only the first few feasible nodes are scored. Each check counts against the plan's work limit.
+//!
+//! A *change* removes some machines, and may add new ones in their place. A *trial* simulates the drains of one change,
+//! and is undone if a pod finds no node. *Headroom* is room that is kept free for future pods. It is simulated with
+//! placeholder pods, which a trial may release and place elsewhere.
 
 use super::affinity_steering::AffinitySteering;
 use super::candidates::{Candidates, RemovalOrder};
@@ -27,7 +31,7 @@ use core::cmp::Reverse;
 use ostler_model::SpecIx;
 
 /// How many feasible nodes are scored for a pod. kube-scheduler also stops early in a large cluster.
-const WINDOW: usize = 32;
+const SCORED_NODES_MAX: usize = 32;
 
 /// Nodes are grouped in blocks of this size, so that a block without room for a pod can be skipped at once.
 const BLOCK_SIZE: usize = 64;
@@ -42,16 +46,18 @@ const WORK_PER_FULL_CHECK: u64 = 8;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Accepts {
     AnyPod,
-    /// The node was launched as a replacement, so its room is for the pods of machines that are being replaced.
+    /// The node was launched to replace other machines, so its room is only for the pods of machines that are being
+    /// replaced.
     ReplacedPods,
-    /// Only pods that [allow a short-lived node](MovingPod::allows_short_lived_node). The node is overpriced, or only
-    /// young Jobs keep it, so a pod that moved there to save money would have to move again.
-    TransientPods,
+    /// Only pods that [finish soon or must move regardless of cost](MovingPod::allows_short_lived_node). The node is
+    /// likely to be removed soon, because only a few unevictable pods keep it and it wastes money, or it runs only
+    /// recently created Jobs. A pod that moved there to save money would have to move again.
+    ShortLivedOrForcedPods,
     /// The node is being removed, or is no destination for another reason.
     Nothing,
 }
 
-/// A pod that needs a new node.
+/// A pod that must move to another node.
 #[derive(Clone, Copy)]
 pub(super) struct MovingPod {
     pub(super) spec: SpecIx,
@@ -64,6 +70,8 @@ pub(super) struct MovingPod {
 
 impl MovingPod {
     pub(super) fn new(sim: &Simulation<'_>, from: MachineIx, spec: SpecIx) -> Self {
+        // `must_be_removed` holds if the machine is removed for any other reason than cost. That is wider than
+        // `must_be_replaced`: it includes NotReady nodes, and machines above a maximum.
         Self { spec, from, allows_short_lived_node: topology_spread::must_be_removed(sim, from) }
     }
 }
@@ -71,8 +79,8 @@ impl MovingPod {
 /// The error when a plan has checked as many nodes as its work limit allows.
 pub(super) struct WorkLimitReached;
 
-/// The nodes that may still have room for the pods of one shape. With it, pods that fit nowhere cost at most one pass
-/// over the nodes, however many of them there are.
+/// The nodes that may still have room for the pods of one *shape*, which means equal requests and node constraints.
+/// With this list, pods that fit nowhere cost at most one pass over the nodes, however many of them there are.
 #[derive(Clone)]
 struct Shortlist {
     /// One of the specs with this shape.
@@ -83,12 +91,14 @@ struct Shortlist {
 /// The sort key for destinations. The smallest is tried first, and fields compare from top to bottom.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 struct DestinationOrder<'a> {
-    /// Replacements come first, as they were launched for the moving pods.
+    /// False for a machine that was launched to replace others. Those come first, as their room is meant for the moving
+    /// pods.
     is_not_replacement: bool,
-    /// Nodes that must be replaced themselves come last.
+    /// Nodes that must be replaced themselves, such as expired ones, come last.
     must_be_replaced: bool,
-    /// A node that a rule keeps in any case takes pods at no extra cost.
+    /// False for a node that is kept in any case. Those come first, because they take pods at no extra cost.
     is_removable: bool,
+    /// The node that scale-down would remove last comes first.
     removal_order: Reverse<RemovalOrder<'a>>,
 }
 
@@ -101,17 +111,19 @@ pub(super) struct Destinations {
     max_free_per_block: Vec<Vec<i64>>,
     /// For each simulated node, which pods it accepts.
     accepts: Vec<Accepts>,
-    /// The nodes that the current change adds. They are tried before all others.
+    /// The nodes that the change of the current trial would launch. They are tried before all others.
     pub(super) new_nodes: Vec<NodeIx>,
     /// How many `PreferNoSchedule` taints each node will have during the drains. The scheduler prefers the fewest.
     pub(super) taint_counts: BTreeMap<NodeIx, usize>,
+    /// Tells which nodes are tainted while a pod moves to which other pods have a required affinity. The taints direct
+    /// that pod to a node with room for those pods too.
     steering: Rc<AffinitySteering>,
     /// For each spec, the id of its shape. Specs have the same shape if their requests and node constraints are equal.
     shape_of_spec: Vec<usize>,
     /// The shortlist of each shape that has been prepared.
     shortlists: BTreeMap<usize, Shortlist>,
     /// How many feasible nodes are scored for a pod.
-    window: usize,
+    nodes_to_score: usize,
     /// How many more node checks this plan may make.
     work_left: u64,
 }
@@ -139,7 +151,9 @@ impl Destinations {
             } else if candidate.costs_more_than_spares
                 || (is_removable && is_kept_only_by_young_jobs(sim, machine))
             {
-                Accepts::TransientPods
+                // `costs_more_than_spares` marks a machine that only unevictable pods keep, and that wastes more
+                // money than empty nodes for `headroom: auto` would cost. Such a machine should become empty.
+                Accepts::ShortLivedOrForcedPods
             } else {
                 Accepts::AnyPod
             };
@@ -166,15 +180,15 @@ impl Destinations {
             steering: Rc::clone(&candidates.steering),
             shape_of_spec: assign_shape_ids(sim),
             shortlists: BTreeMap::new(),
-            window: WINDOW,
+            nodes_to_score: SCORED_NODES_MAX,
             work_left: sim.input.work_limit,
         }
     }
 
-    /// Scores at most an eighth of the nodes from now on. Each node that gets a pod has to be kept, so a wide choice
-    /// would keep them all.
-    pub(super) fn narrow_window(&mut self) {
-        self.window = (self.nodes.len() / 8).clamp(1, WINDOW);
+    /// Scores at most an eighth of the nodes from now on. Scoring many nodes spreads the pods over them, and every node
+    /// that receives a pod has to be kept.
+    pub(super) fn score_fewer_nodes(&mut self) {
+        self.nodes_to_score = (self.nodes.len() / 8).clamp(1, SCORED_NODES_MAX);
     }
 
     /// Sets which pods a node accepts, and returns the previous value.
@@ -200,7 +214,7 @@ impl Destinations {
         headroom: &HeadroomTracker,
         spec: SpecIx,
     ) -> Result<(), WorkLimitReached> {
-        // A node with headroom may have room once a trial has released that.
+        // Placeholder pods for headroom can make a node look full, but a trial may release them.
         let may_have_room = |node: &NodeIx| {
             self.accepts[node.0 as usize] != Accepts::Nothing
                 && (has_free_resources(sim, spec, *node) || headroom.is_on(*node))
@@ -228,7 +242,7 @@ impl Destinations {
 
         // Clean up only the front of the list, as far as one search usually reads.
         let mut front = Vec::new();
-        while front.len() < WINDOW
+        while front.len() < SCORED_NODES_MAX
             && let Some(node) = shortlist.nodes.pop_front()
         {
             if may_have_room(&node) {
@@ -259,12 +273,13 @@ impl Destinations {
         match self.accepts.get(node.0 as usize) {
             Some(Accepts::AnyPod) | None => true,
             Some(Accepts::ReplacedPods) => sim.machine(from).is_being_replaced(),
-            Some(Accepts::TransientPods) => allows_short_lived_node,
+            Some(Accepts::ShortLivedOrForcedPods) => allows_short_lived_node,
             Some(Accepts::Nothing) => false,
         }
     }
 
-    /// The nodes that may hold the headroom claims after a drain of `from`. The claims' shortlists must be prepared.
+    /// The nodes that may hold the headroom after a drain of `from`. Each of `claims` is the headroom that one source,
+    /// such as a CapacityBuffer, asks for. The shortlists of their placeholder pods must be prepared.
     pub(super) fn nodes_for_headroom(
         &mut self,
         sim: &Simulation<'_>,
@@ -277,7 +292,11 @@ impl Destinations {
         let mut nodes: BTreeSet<NodeIx> = self.new_nodes.iter().copied().collect();
         for group in claims.iter().flat_map(|claim| &claim.groups) {
             // If the pods do not depend on other pods, one node for each is enough to decide whether they fit.
-            let enough = if sim.has_simple_constraints(group.spec) { pod_count + WINDOW } else { usize::MAX };
+            let enough = if sim.has_simple_constraints(group.spec) {
+                pod_count + SCORED_NODES_MAX
+            } else {
+                usize::MAX
+            };
             let can_hold = |&node: &NodeIx| {
                 self.accepts_from(sim, node, from, is_forced)
                     && sim.cluster.contains(node)
@@ -305,7 +324,8 @@ impl Destinations {
         Ok(predict::best_node(&sim.cluster, pod.spec, &feasible, score))
     }
 
-    /// Fills `feasible` with the first nodes to which the pod can move, up to the size of the window.
+    /// Fills `feasible` with the first nodes to which the pod can move, at most `nodes_to_score` of them. `spreads` are
+    /// the topology spread constraints whose replicas must not all end up in one domain.
     pub(super) fn list_feasible(
         &mut self,
         sim: &Simulation<'_>,
@@ -327,7 +347,8 @@ impl Destinations {
 
         for &node in new_nodes.chain(existing_nodes) {
             // Nodes that must be replaced come last, and get only the pods that fit nowhere else.
-            if feasible.len() == self.window || (!feasible.is_empty() && must_be_replaced(sim, node)) {
+            if feasible.len() == self.nodes_to_score || (!feasible.is_empty() && must_be_replaced(sim, node))
+            {
                 break;
             }
 
@@ -347,9 +368,10 @@ impl Destinations {
                 }
             }
 
-            // While an affinity target moves, the taints that steer it are used instead of the usual ones.
+            // If other pods have a required affinity to a pod of the drained machine, the usual taints are replaced by
+            // ones on the nodes that have room for that pod, but not for the others too.
             let taints = if is_steered {
-                usize::from(self.steering.should_close(sim, pod.from, node))
+                usize::from(self.steering.should_taint(sim, pod.from, node))
             } else {
                 self.taint_counts.get(&node).copied().unwrap_or(0)
             };
@@ -370,9 +392,10 @@ impl Destinations {
             Some(**node) != sim.nodes[from] && self.accepts[node.0 as usize] != Accepts::Nothing
         };
         let shortlist = self.shortlists.get(&self.shape_of_spec[spec])?;
-        let shortlisted = shortlist.nodes.iter().filter(is_other_destination).take(WINDOW);
+        let shortlisted = shortlist.nodes.iter().filter(is_other_destination).take(SCORED_NODES_MAX);
 
-        // A node with enough free resources was rejected either by a filter, or by its `Accepts`.
+        // A node with enough free resources was rejected either by a filter, or by its `Accepts`. `ShortLived` stands
+        // for the latter, even if the node is only reserved for the pods of replaced machines.
         let mut first_reason = None;
         for &node in shortlisted.clone().filter(|&&node| has_free_resources(sim, spec, node)) {
             match sim.cluster.rejection_category(spec, node) {
@@ -384,12 +407,13 @@ impl Destinations {
             return first_reason;
         }
 
-        // The shortlisted nodes had room before the trial began.
+        // The shortlisted nodes had room before the trial began, so the pods that moved earlier have taken it.
         if shortlisted.count() > 0 {
             return Some(NoPlaceReason::TakenByOthers);
         }
 
-        // No node had room to begin with. Find out whether any has suitable labels and taints.
+        // No node had room to begin with. Find out whether any has suitable labels and taints (`Full`), none has
+        // (`Unsuitable`), or there is no other node at all (`Alone`).
         let mut others = self.nodes.iter().take(EXPLAIN_NODES_MAX).filter(is_other_destination);
         if others.clone().any(|&node| sim.cluster.passes_static_filters(spec, node)) {
             return Some(NoPlaceReason::Full);
@@ -434,12 +458,14 @@ fn has_free_resources(sim: &Simulation<'_>, spec: SpecIx, node: NodeIx) -> bool 
     sim.cluster.contains(node) && has_room(sim.cluster.request(spec), sim.cluster.free(node))
 }
 
-/// Whether the node's machine must be replaced regardless of cost.
+/// Whether the node's machine must be replaced regardless of cost, because it is outdated, expired, broken or no longer
+/// configured.
 fn must_be_replaced(sim: &Simulation<'_>, node: NodeIx) -> bool {
     matches!(sim.origin(node), NodeOrigin::Machine(machine) if sim.machine(machine).must_be_replaced())
 }
 
-/// Whether the machine's movable pods are all young pods that run to completion, and no minimum needs the machine.
+/// Whether the machine is likely to be empty soon and can then be removed: its movable pods all run to completion and
+/// are younger than `cost.lifetime`, and no minimum size of a pool or of one of its kinds of machine needs it.
 fn is_kept_only_by_young_jobs(sim: &Simulation<'_>, machine: MachineIx) -> bool {
     let is_needed_for_minimum = sim.machine(machine).offering.is_some_and(|own| {
         let count_without_machine =

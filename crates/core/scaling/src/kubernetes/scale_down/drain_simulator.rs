@@ -8,6 +8,10 @@
 //! 4. Place the headroom again, in the room that is left.
 //!
 //! The result is a [`Trial`], which the caller either commits, so that later changes start from it, or undoes.
+//!
+//! A [`Change`] is a set of machines to remove, with the machines to launch in their place, if any. *Headroom* is room
+//! that is kept free for future pods. It is simulated with placeholder pods, and a [`Claim`] is the headroom that one
+//! source, such as a CapacityBuffer, asks for.
 
 use super::candidates::Candidates;
 use super::destinations::{Accepts, Destinations, MovingPod, WorkLimitReached};
@@ -58,7 +62,7 @@ pub(super) struct DrainFailure {
 pub(super) struct Trial {
     /// The state of the simulation that an undo restores.
     before: Checkpoint,
-    /// The drained nodes, each with the [`Accepts`] that it had before the trial.
+    /// The drained nodes, each with the [`Accepts`] (which pods may move to it) that it had before the trial.
     drained: Vec<(NodeIx, Accepts)>,
     /// The index of each moved pod, with its new node.
     moves: Vec<(u32, NodeIx)>,
@@ -147,7 +151,7 @@ impl DrainSimulator {
     pub(super) fn with_tight_packing(&self) -> Self {
         let mut tight =
             Self { score: score::best_fit, release_scope: ReleaseScope::DrainedNodes, ..self.clone() };
-        tight.destinations.narrow_window();
+        tight.destinations.score_fewer_nodes();
         tight
     }
 
@@ -163,8 +167,8 @@ impl DrainSimulator {
             return Ok(likely);
         }
 
-        // No node is launched on a mere prediction. Until the pods have really taken the headroom, they must also fit
-        // next to it.
+        // The scheduler will probably put pods into room that is meant for headroom, but no node is launched on a mere
+        // prediction. Until the pods have really taken that room, they must also fit next to the headroom.
         let displaced_headroom = core::mem::take(&mut likely.displaced_headroom);
         self.undo(sim, likely);
         let trial = self.try_with_scope(sim, change, ReleaseScope::DrainedNodes)?;
@@ -324,8 +328,8 @@ impl DrainSimulator {
         let specs = pods.iter().map(|pod| pod.spec).chain(pending.map(|pending| pending.spec));
         let dependents: BTreeSet<SpecIx> = specs.filter(|&spec| has_required_affinity(sim, spec)).collect();
         for pod in pods {
-            // Where an affinity target, or a pod that spreads over hosts, can run depends on the new nodes. So it is
-            // placed when those are chosen.
+            // Where a pod can run depends on the new nodes if it spreads over hosts, or if another pod has a required
+            // affinity to it. So it is placed when those nodes are chosen.
             let is_affinity_target =
                 dependents.iter().any(|&dependent| sim.cluster.has_affinity_to(dependent, pod.spec));
             if is_affinity_target || topology_spread::spreads_over_hosts(sim, pod.spec) {
@@ -475,7 +479,7 @@ impl DrainSimulator {
         remove_node: bool,
     ) -> Result<Vec<(u32, NodeIx)>, DrainError> {
         // A Job's pod does not move, but the next one will need room elsewhere. So it is placed like any other pod,
-        // unless a replacement has been launched for that.
+        // unless a machine has already been launched to replace this one.
         let is_being_replaced = sim.machine(machine).is_being_replaced();
         let pods =
             sim.movable_pods(machine).filter(|pod| !(is_being_replaced && pod.must_complete())).collect();

@@ -2,7 +2,7 @@
 //!
 //! The order decides whether all pods find a node, so a simulated drain must use the same one as the real drain. That
 //! evicts pods by [`PodSpec::eviction_order`], but holds back those that a PodDisruptionBudget does not allow yet, and
-//! the last replica of an app.
+//! the last replica of an app whose replicas are all on the node. Here, an app is the pods with one spec.
 
 use crate::kubernetes::bound_pods::BoundPod;
 use crate::kubernetes::scale_down::keep::PdbIndex;

@@ -3,6 +3,9 @@
 //! kube-scheduler does not see headroom, and prefers the very nodes that it leaves empty. So a simulated drain first
 //! releases the headroom, then moves its pods, and then places the headroom again as the next scale-up would. If some
 //! is left over, [`is_worthwhile_after_restoring`] checks whether the change saves enough to pay for further nodes.
+//!
+//! A *change* removes machines, and may launch others in their place. A [`Claim`] is the headroom that one source, such
+//! as a CapacityBuffer, asks for, and a [`Reservation`] is the room for one of its placeholder pods on a node.
 
 use super::destinations::{Destinations, WorkLimitReached};
 use crate::fleet::MachineIx;
@@ -30,7 +33,8 @@ pub(super) struct HeadroomTracker {
     pub(super) can_release_all: bool,
     /// The nodes that the committed changes remove. They are still in the simulated cluster.
     drained: Vec<NodeIx>,
-    /// Machines that waste more than spare nodes would cost. Their room does not count for `headroom: auto`.
+    /// Underused machines that waste more money than empty nodes for `headroom: auto` would cost. Their free room does
+    /// not count for that headroom.
     costlier_than_spares: BTreeSet<MachineIx>,
 }
 
@@ -171,7 +175,8 @@ pub(super) fn is_worthwhile_after_restoring(
     );
     sim.revert(&before);
 
-    // Room that was found without a launch is on nodes that the change may not count on.
+    // If the headroom fit without a launch, it went to nodes that the simulated drain had ruled out, such as starting
+    // ones. The change must not count on those.
     let has_launched = with_launches.add.len() > change.add.len();
     is_restored && has_launched && with_launches.is_worthwhile(sim, sim.input.policy.min_saving_percent)
 }

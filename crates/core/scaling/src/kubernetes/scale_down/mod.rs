@@ -53,6 +53,7 @@ pub(super) fn run(sim: &mut Simulation<'_>, scale_up: &ScaleUpResult, decision: 
 
     let mut templates = TemplateNodes::new(sim);
     let mut candidates = Candidates::new(sim, &mut templates, scale_up, decision);
+    // Headroom is room that is kept free for future pods. A change must leave room for it too.
     let mut headroom = HeadroomTracker::new(scale_up);
     let mut counts = MachineCounts::new(sim);
     counts.relax_fixed_size_pools(sim, &scale_up.unplaced);
@@ -71,8 +72,9 @@ pub(super) fn run(sim: &mut Simulation<'_>, scale_up: &ScaleUpResult, decision: 
     let proposals = cancel_launches::propose(sim, &mut counts, &candidates);
     candidates.apply_proposals(sim, proposals);
 
-    // Pass 4: replace the machines that cannot simply be removed. Pool groups share the drain budgets, so the
-    // proposals for one group are applied before the next group is searched.
+    // Pass 4: replace the machines that cannot simply be removed. Pools that cannot affect each other's pods form
+    // separate groups, which are searched one by one. They share the drain budgets, so the proposals for one group are
+    // applied before the next group is searched.
     let mut busy = BusyOfferings::new(sim, &candidates);
     for stuck in replace::stuck_machines_by_group(sim, &candidates) {
         let proposals =

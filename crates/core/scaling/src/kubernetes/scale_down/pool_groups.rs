@@ -1,8 +1,9 @@
 //! Partitions the pools into groups that cannot affect each other, so that a removal or a replacement waits only for
 //! the activity in its own group. For example, a starting GPU node does not delay the replacement of a web node.
 //!
-//! Two offerings are in one group if they belong to the same pool, if a pod could run on both, or if a topology spread
-//! constraint or an affinity connects their pods. The groups are found with a union-find over offerings and pod specs.
+//! Two offerings (kinds of machine that a pool can launch) are in one group if they belong to the same pool, if a pod
+//! could run on both, or if a topology spread constraint or an affinity connects their pods. The groups are found with
+//! a union-find over offerings and pod specs.
 
 use crate::fleet::{MachineIx, Stage};
 use crate::kubernetes::scale_down::keep;
@@ -20,7 +21,8 @@ pub(super) struct PoolGroup {
     pub(super) has_drain_in_transition: bool,
     /// Whether a machine is starting for pods with a topology spread constraint, which can change where they all fit.
     awaits_topology_domain: bool,
-    /// Whether a node with headroom is starting and may not be tainted, so that it would attract the pods of a drain.
+    /// Whether a node is starting for headroom (room that is kept free for future pods) while Ostler may not taint
+    /// nodes. The empty node would attract the pods of a drain.
     awaits_untainted_spare: bool,
     /// Whether an evicted pod would have to wait in the scheduler's queue, which all groups share.
     has_scheduler_backlog: bool,
@@ -99,8 +101,8 @@ impl PoolGroups {
         since_newest_pod < sim.input.unneeded_time_with_pods(machine)
     }
 
-    /// Whether no replica was created in the machine's group for both `cost.lifetime` and the `unneeded` time. Free
-    /// room is then unlikely to be used.
+    /// Whether no replica was created in the machine's group for both `cost.lifetime` (the time for which a node is
+    /// expected to be in use) and the `unneeded` time. Free room is then unlikely to be used.
     pub(super) fn has_steady_load(&self, sim: &Simulation<'_>, machine: MachineIx) -> bool {
         let since_newest_pod = sim.input.now.since(self.group_of(sim, machine).newest_pod_at);
         since_newest_pod >= sim.input.policy.cost.lifetime && !self.has_new_pods(sim, machine)
@@ -215,6 +217,8 @@ impl PoolGroups {
             let id = self.parents[self.spec_element(pod.spec)];
             match planned_node {
                 PlannedNode::Machine(machine) if !sim.machine(machine).stage.is_starting() => {
+                    // A pod that the scheduler has not bound within `pending_hold` is stuck for another reason than the
+                    // queue.
                     if sim.machine(machine).stage == Stage::Running
                         && keep::is_within_pending_hold(sim, pod, machine)
                     {

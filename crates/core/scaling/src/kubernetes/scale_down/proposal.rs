@@ -1,5 +1,5 @@
-//! What the scale-down passes return. A pass only proposes changes, and
-//! [`Candidates::apply_proposals`](super::Candidates::apply_proposals) decides which of them begin now.
+//! What the scale-down passes return. A pass only proposes to remove or replace machines, and
+//! [`Candidates::apply_proposals`](super::Candidates::apply_proposals) decides which of the proposals begin now.
 
 use super::drain_simulator::DrainError;
 use crate::decision::Removal;
@@ -24,9 +24,10 @@ pub(super) enum Proposal {
     Remove { removal: Removal, moves: Vec<PlannedMove> },
     /// Drain a machine as soon as the budgets allow it, because that makes room for a pending pod or for a replacement.
     MakeRoom { removal: Removal, moves: Vec<PlannedMove> },
-    /// Remove a machine that is still starting.
+    /// Remove a machine that is still starting. `waste` has its unneeded timer and the hourly saving.
     CancelLaunch { machine: MachineIx, waste: Waste },
-    /// Launch the new machines of a replacement. A later plan removes the old ones.
+    /// Launch the new machines of a replacement. A later plan removes the old ones. `quote_input` serves to report the
+    /// price of the new machines with a lower bound.
     Replace { change: Change, quote_input: Option<Box<QuoteInput>> },
     /// The machine can be removed or replaced, but not yet.
     Wait { machine: MachineIx, reason: KeepReason, waste: Option<Waste> },
@@ -46,9 +47,9 @@ pub(super) enum Obstacle {
     ReceivesPods,
     /// The machine is not below its utilization threshold, and may not be consolidated.
     AboveThreshold,
-    /// The machine's offering or pool would fall below its minimum.
+    /// The machine's pool, or its offering (one kind of machine of the pool), would fall below its minimum.
     Minimum,
-    /// Moving the machine's pods would cost more than it saves, or has not helped before.
+    /// Moving the machine's pods would cost more than it saves, or their last move saved nothing.
     NotWorthMoving(KeepReason),
     /// The machine must be removed, but no replacement may be launched for it yet.
     ReplacementDelayed(KeepReason),

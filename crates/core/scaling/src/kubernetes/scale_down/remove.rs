@@ -5,6 +5,9 @@
 //! 2. **Confirm.** Undo that packing, and place the same pods as kube-scheduler would, with none of the selected
 //!    machines accepting pods. A machine is kept if that leaves a pod without a node, or takes headroom that costs too
 //!    much to restore.
+//!
+//! *Headroom* is room that is kept free for future pods. A [`Trial`] is a simulated drain, which is either committed,
+//! so that later ones start from its result, or undone. A *closed* node has `PreferNoSchedule` taints.
 
 use super::candidates::Candidates;
 use super::closing;
@@ -305,6 +308,7 @@ impl Selection<'_, '_> {
         if !info.price.is_zero() && cost_of_moves >= info.price {
             return Some(Obstacle::NotWorthMoving(KeepReason::MovesCostMore));
         }
+        // If the last move of these pods saved nothing, they are not moved again for a while.
         info.in_move_backoff.then_some(Obstacle::NotWorthMoving(KeepReason::MoveBackoff))
     }
 }

@@ -1,8 +1,12 @@
 //! Computes each node's target price, which is what the best new nodes would cost in its place. What the node costs
 //! beyond that accumulates as its [overspend](crate::kubernetes::overspend).
 //!
-//! At a steady load, the target price is the cost of the pods that the node runs, so free room counts as overspend.
-//! Under a changing load, free room is soon used or the node is removed, so only the node's instance type is compared.
+//! At a steady load, when no replica has been created for a while, the target price is the cost of the pods that the
+//! node runs, so free room counts as overspend. Under a changing load, free room is soon used or the node is removed,
+//! so only the node's instance type is compared.
+//!
+//! An *offering* is one kind of machine that a pool can launch. A pod's [mix](crate::kubernetes::mix) is the set of
+//! offerings that suit it together with the many small pods that share its nodes. Not every pod has one.
 
 use super::pool_groups::PoolGroups;
 use crate::fleet::MachineIx;
@@ -41,7 +45,7 @@ pub(super) fn update_overspend(
     overspend
 }
 
-/// Computes hourly target prices, in millionths.
+/// Computes hourly target prices, in millionths of the currency unit.
 struct TargetPrices<'t, 'a> {
     sim: &'t mut Simulation<'a>,
     templates: &'t mut TemplateNodes,
@@ -50,7 +54,8 @@ struct TargetPrices<'t, 'a> {
 }
 
 impl TargetPrices<'_, '_> {
-    /// What the machine's pods would cost on nodes that are sized for the base load. `None` if a pod's cost is unknown.
+    /// What the machine's pods would cost on the large nodes that suit a lasting load. `None` if a pod's cost is
+    /// unknown.
     fn for_current_pods(&mut self, pod_costs: &PodCosts, machine: MachineIx) -> Option<u64> {
         let specs: Vec<SpecIx> = self.sim.movable_specs(machine).collect();
         let base_cost_permille = specs

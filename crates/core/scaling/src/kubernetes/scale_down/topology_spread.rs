@@ -60,8 +60,8 @@ pub(super) fn skew_limiting_machines(
     others.iter().copied().filter(|&machine| specs.iter().any(|&spec| limits_skew(machine, spec))).collect()
 }
 
-/// Whether the machine is removed for another reason than cost: it must be replaced, exceeds a maximum, or is not
-/// ready.
+/// Whether the machine is removed for another reason than cost: it must be replaced (it is outdated, expired, broken or
+/// no longer configured), counts toward an exceeded maximum, or is not ready.
 pub(super) fn must_be_removed(sim: &Simulation<'_>, machine: MachineIx) -> bool {
     let info = sim.machine(machine);
     let exceeds_maximum =
@@ -82,7 +82,8 @@ pub(super) fn pods_may_wait_for_node_deletion(sim: &Simulation<'_>, machine: Mac
     (must_be_removed(sim, machine) || !has_zonal_spread(sim, machine)) && can_evict_all_at_once(sim, machine)
 }
 
-/// Whether all pods on the machine can be evicted without waiting for a PodDisruptionBudget or for a surge pod.
+/// Whether all pods on the machine can be evicted without waiting for a PodDisruptionBudget, or for a surge pod, which
+/// is a replacement that must start first.
 pub(super) fn can_evict_all_at_once(sim: &Simulation<'_>, machine: MachineIx) -> bool {
     if sim.movable_pods(machine).any(|pod| pod.surges) {
         return false;

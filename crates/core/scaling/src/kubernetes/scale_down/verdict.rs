@@ -19,7 +19,8 @@ use ostler_model::RemovalCause;
 pub(super) enum Verdict {
     /// No rule keeps the machine, and no pass has decided on it yet.
     Undecided,
-    /// A rule keeps the machine, whatever happens to the others.
+    /// A [keep rule](super::keep) protects the machine, for example because of an annotation, whatever happens to the
+    /// others.
     KeptByRule(KeepReason),
     /// The machine is needed for a minimum, or moving its pods would not pay off.
     Needed(KeepReason),
@@ -57,6 +58,7 @@ impl<'a> Candidates<'a> {
             match proposal {
                 Proposal::Remove { removal, moves } => {
                     let machine = removal.machine;
+                    // The `Waste` holds the hourly saving, and the time at which the machine's wait ends.
                     let waste = waiting::waste(sim, self, machine, sim.machine(machine).price);
                     let delay = waiting::reason_to_delay_drain(sim, self, removal, &moves, waste);
 
@@ -101,6 +103,7 @@ impl<'a> Candidates<'a> {
                     }
                     self.machines[machine].verdict = self.verdict_for_obstacle(sim, machine, obstacle);
                 }
+                // A machine that a rule protects is only reported. For any other, the removal becomes forced.
                 Proposal::AboveMaximum { machine, cause } => match self.machines[machine].verdict {
                     Verdict::KeptByRule(_) => self.machines[machine].blocked_above_maximum = Some(cause),
                     _ => self.machines[machine].forced_removal = Some(cause),

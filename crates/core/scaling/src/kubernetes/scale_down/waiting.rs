@@ -33,8 +33,8 @@ pub(super) fn waste(
     let unneeded_time = input.unneeded_time(machine, is_empty);
     let mut until = since + unneeded_time.max(extended_wait(sim, candidates, machine, per_hour));
 
-    // The wait is for pods that may come back. If pods of the same apps were just moved after such a wait, and the load
-    // has not changed since, that wait covers this machine too.
+    // The wait is for pods that may come back. If pods of the same apps (such as Deployments) were just moved after
+    // such a wait, and the load has not changed since, that wait covers this machine too.
     if let Some(moved_at) = info.apps_moved_at
         && !is_empty
         && input.tuning.waits_once_at_a_steady_load
@@ -64,7 +64,8 @@ fn extended_wait(
     let input = sim.input;
     let unneeded_time = input.unneeded_time_with_pods(machine);
 
-    // Without pod deletion costs, a node does not become empty by itself, so a longer wait would only cost money.
+    // With `pod-deletion-cost`, Ostler makes a shrinking Deployment delete its pods on this node first. Without it, the
+    // node does not become empty by itself, so a longer wait would only cost money.
     if !input.sets_deletion_costs
         || !candidates.groups.has_new_pods(sim, machine)
         || !input.may_consolidate(machine)
@@ -87,6 +88,7 @@ pub(super) fn reason_to_delay_drain(
 ) -> Option<KeepReason> {
     let info = sim.machine(machine);
     let candidate = &candidates.machines[machine];
+    // The group consists of the pools whose launches and drains can affect this machine's pods.
     let group = candidates.groups.group_of(sim, machine);
 
     // No pod is evicted before its new node is running.
@@ -100,8 +102,9 @@ pub(super) fn reason_to_delay_drain(
         return candidate.temporary_blocker.clone();
     }
 
-    // A forced removal has no unneeded wait. But of the nodes that are replaced together, one may have room for its
-    // pods only once another is draining.
+    // A forced removal, such as that of an expired node, has no unneeded wait. But of the nodes that are replaced
+    // together, one may have room for its pods only once another is draining. So wait until the cluster shows the
+    // drains that have been requested or cancelled.
     if candidate.forced_removal.is_some() {
         if info.is_being_replaced() && group.has_drain_in_transition {
             return Some(KeepReason::AwaitsTurn { cause });

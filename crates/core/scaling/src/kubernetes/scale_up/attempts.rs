@@ -6,6 +6,9 @@
 //! the next attempt places all eight pods on two nodes of 8 CPUs.
 //!
 //! The simulation always holds the most recent attempt. To return to an earlier one, that attempt is run again.
+//!
+//! An *offering* is one kind of machine that a pool can launch. The setting `cost.max_share` limits the percentage of
+//! nodes that have the same value of a label, such as a zone.
 
 use super::pending::PendingGroup;
 use super::template_nodes::TemplateNodes;
@@ -74,7 +77,8 @@ struct LaunchSearch {
     by_priority: Vec<Vec<PendingGroup>>,
     /// How many machines each of these offerings may add. A cap is lifted for pods that fit nowhere else.
     caps: BTreeMap<OfferingIx, u64>,
-    /// If set, these offerings are tried first, instead of those of the pods' mix.
+    /// If set, these offerings are tried first, instead of those that suit the cluster's whole
+    /// [mix](crate::kubernetes::mix) of pods.
     preferred_offerings: Option<BitSet>,
     /// How long each step may search for cheaper machines.
     search_time: Millis,
@@ -167,7 +171,8 @@ impl LaunchSearch {
             self.preferred_offerings = Some(offerings);
             let attempt = self.rerun(sim, templates, &current);
 
-            // A lower price alone does not count, because the mix and the expander chose the original sizes on purpose.
+            // A lower price alone does not count, because the original sizes were chosen on purpose, for future pods or
+            // by the expander.
             let score_to_beat = Score { price: Price::ZERO, ..best_score.clone() };
             if attempt.score < score_to_beat {
                 best_score = attempt.score.clone();
@@ -219,6 +224,7 @@ impl LaunchSearch {
         templates: &mut TemplateNodes,
         current: Attempt,
     ) -> Attempt {
+        // Simple pods are those that can be bin-packed, because they do not depend on other pods.
         let simple_groups =
             self.by_priority.iter().flatten().filter(|group| sim.has_simple_constraints(group.spec));
         let simple_pods = simple_groups.map(PendingGroup::unplaced_count).sum();
@@ -378,7 +384,7 @@ impl LaunchSearch {
         // For each offering that had an empty machine, how many of its machines were used.
         let mut used_counts = BTreeMap::new();
         for _ in 0..SPREAD_ROUNDS {
-            // A new machine is empty if it has as much free as its template node.
+            // A new machine is empty if it has as much free as a node of its offering with only DaemonSet pods.
             let mut used = Vec::new();
             let mut empty = Vec::new();
             for machine in &sim.new_machines[self.start.new_machine_count..] {

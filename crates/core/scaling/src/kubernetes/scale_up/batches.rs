@@ -1,8 +1,8 @@
 //! Adds the machines that bin packing has chosen to the simulation, and places their pods.
 //!
 //! Bin packing ignores preferred node affinity and soft topology spread constraints. So each machine is switched to the
-//! offering that its pods prefer, among those with the same price and nearly the same size, such as one type in all
-//! zones.
+//! offering (kind of machine) that its pods prefer, among those with the same price and nearly the same size, such as
+//! one type in all zones.
 
 use super::existing_nodes::{MergedGroup, has_room};
 use super::pending::PendingGroup;
@@ -11,7 +11,8 @@ use crate::kubernetes::simulation::Simulation;
 use alloc::vec::Vec;
 use ostler_model::{LaunchCause, OfferingIx, SpecIx};
 
-/// Adds every machine of `batches`. Their loads refer to `merged_groups`, whose members refer to `groups`.
+/// Adds every machine of `batches`. A batch is a number of equal machines with the same load. A load counts pods by
+/// their index in `merged_groups`, each of which combines the `groups` whose pods are equal to the bin packer.
 pub(super) fn add_machines(
     sim: &mut Simulation<'_>,
     batches: &[Batch],

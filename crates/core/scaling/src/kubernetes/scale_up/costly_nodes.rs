@@ -1,7 +1,9 @@
-//! Finds the nodes whose free room must not count for `headroom: auto`.
+//! Finds the nodes whose free room must not count for `headroom: auto`, the setting that keeps as much room free as
+//! demand has recently grown in the time that a node takes to start.
 //!
 //! A large node may be kept only by a few pods that cannot be evicted. If its free room served as headroom, one Job
-//! after another would start there, and the node would never become empty. Small spare nodes are then cheaper.
+//! after another would start there, and the node would never become empty. *Spare* nodes, which are small empty ones
+//! that are launched just for the headroom, are then cheaper.
 
 use super::template_nodes::TemplateNodes;
 use crate::fleet::MachineIx;

@@ -315,8 +315,8 @@ fn find_destination(sim: &Simulation<'_>, spec: SpecIx, planned: &mut UnclaimedP
         machines.filter_map(|machine| sim.nodes[machine]).filter(|&node| sim.cluster.fits(spec, node));
     let first = fitting.next()?;
 
-    // Among starting machines, use the one that was launched for this pod. The room on the others is meant for other
-    // pods.
+    // Among starting machines, use the one that the previous plan has assigned to this pod. The room on the others is
+    // meant for other pods.
     if let NodeOrigin::Machine(machine) = sim.origin(first)
         && sim.machine(machine).stage.is_starting()
         && let Some(node) = planned.claim_one(sim, spec)

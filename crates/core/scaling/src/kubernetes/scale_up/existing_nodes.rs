@@ -174,7 +174,7 @@ fn sort_by_room_in_domain(sim: &Simulation<'_>, group: &PendingGroup, nodes: &mu
     });
 }
 
-/// Whether `free` covers `request` in every column. A request of zero fits even if the resource is overcommitted.
+/// Whether `free` covers `request` for every resource. A request of zero fits even if the resource is overcommitted.
 pub(in crate::kubernetes) fn has_room(request: &[i64], free: &[i64]) -> bool {
     request.iter().zip(free).all(|(&request, &free)| request <= 0 || request <= free)
 }
@@ -198,6 +198,7 @@ pub(super) struct MergedGroup {
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 struct MergeKey {
     request: Vec<i64>,
+    /// Identifies the pod's node selector, node affinity, tolerations and required node features.
     constraint_class: u32,
     required_pool: Option<PoolIx>,
 }
@@ -263,8 +264,9 @@ pub(super) fn place_simple(sim: &mut Simulation<'_>, groups: &mut [PendingGroup]
         return;
     }
 
-    // Nodes of one class accept the same groups, so the static filters run once for each class. A node's offering is
-    // part of its class only if some group requires a pool.
+    // Nodes with the same relevant labels and taints form a class and accept the same groups, so those are checked once
+    // for each class. A node's offering (its kind of machine in a pool) is part of its class only if some group
+    // requires a pool.
     let any_requires_pool = groups.iter().any(|group| group.required_pool.is_some());
     let mut class_ids: BTreeMap<(u32, Option<OfferingIx>), usize> = BTreeMap::new();
     let mut accepted_by_class: Vec<BitSet<usize>> = Vec::new();

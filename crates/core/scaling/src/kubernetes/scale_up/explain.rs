@@ -1,5 +1,6 @@
-//! Explains why pending pods get no node. For each offering, the pod is checked against a new node. If it fits there,
-//! the reason is whatever prevents the launch, such as a backoff or a limit.
+//! Explains why pending pods get no node. For each offering (a kind of machine that a pool can launch), the pod is
+//! checked against a new node. If it fits there, the reason is whatever prevents the launch, such as a backoff or a
+//! limit. An [`Unfit`] holds a reason of either kind.
 
 use super::pending::PendingGroup;
 use super::remedy;
@@ -21,6 +22,7 @@ const LISTED_DAEMON_SETS_MAX: usize = 3;
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 struct ExplanationKey {
     request: Vec<i64>,
+    /// Identifies the pod's node selector, node affinity, tolerations and required node features.
     constraint_class: u32,
     /// Set if the explanation cannot be shared, because the pod has further constraints or belongs to a PodGroup.
     spec: Option<SpecIx>,
@@ -46,7 +48,8 @@ pub(super) fn explain_unplaced(sim: &mut Simulation<'_>, groups: &[PendingGroup]
     unplaced
 }
 
-/// The reason for each configured offering, and the smallest remedy. The caller fills in the count.
+/// The reason for each configured offering, and the smallest change by the user that would help. The caller fills in
+/// the count.
 fn explain_spec(sim: &mut Simulation<'_>, spec: SpecIx) -> UnplacedPods {
     let input = sim.input;
     let offerings =
@@ -111,5 +114,6 @@ fn launch_blocker(sim: &Simulation<'_>, offering: OfferingIx) -> Unfit {
     if sim.input.offerings[offering].unavailable {
         return Unfit::BackingOff;
     }
+    // If no limit is reached either, fall back to `Strategy`: the pod fits on its own, but not with the other pods.
     sim.limits.blocking_limit(offering).unwrap_or(Unfit::Strategy)
 }

@@ -34,6 +34,7 @@ struct Gangs<'a> {
 }
 
 /// Runs scale-up without the PodGroups that cannot reach their minimum, and reports their pods as unplaced.
+/// `advanced_drains` says whether a drain that has already caused launches or evictions may be cancelled.
 pub(super) fn run_with_complete_gangs<'a>(
     input: &'a ScalingInput<'a>,
     specs_for_headroom: &'a [PodSpec],
@@ -130,9 +131,9 @@ fn exclude_gangs(
         .collect()
 }
 
-/// Runs scale-up with the placements of the previous plan. Whether pods with a topology spread constraint fit depends
-/// on their order, so if that run launches machines, those pods are also placed from scratch, and the better run is
-/// returned.
+/// Runs scale-up with each pending pod on the starting machine that the previous plan assigned to it. Whether pods with
+/// a topology spread constraint fit depends on their order, so if that run launches machines, those pods are also
+/// placed from scratch, and the better run is returned.
 fn run_with_best_placements<'a>(
     input: &'a ScalingInput<'a>,
     specs_for_headroom: &'a [PodSpec],

@@ -1,8 +1,9 @@
 //! Reserves headroom, which is room that is kept free for future pods, and launches nodes if the running ones have too
 //! little.
 //!
-//! Headroom is simulated with placeholder pods. It has three sources: the `headroom` setting of a pool, the
-//! cluster's CapacityBuffers, and `headroom: auto`. This file collects their claims. The placement itself is in
+//! Headroom is simulated with placeholder pods. It has three sources: the `headroom` setting of a pool, the cluster's
+//! CapacityBuffers, and `headroom: auto`, which follows the recent growth in demand. This file collects a [`Claim`],
+//! the room that is asked for, from each. The placement itself is in
 //! [`kubernetes::headroom`](crate::kubernetes::headroom), which scale-down uses too.
 
 use super::pending::PendingGroup;
@@ -62,7 +63,8 @@ pub(super) fn auto_headroom(input: &ScalingInput<'_>) -> impl Iterator<Item = (S
 }
 
 /// Reserves all headroom, and adds machines for the part that does not fit on running nodes. `unplaceable` are the real
-/// pods that got no node. The free room on `costlier_than_spares` does not count for `headroom: auto`.
+/// pods that got no node. The machines in `costlier_than_spares` waste more money than empty nodes for `headroom: auto`
+/// would cost, so their free room does not count for it.
 pub(super) fn reserve(
     sim: &mut Simulation<'_>,
     templates: &mut TemplateNodes,
@@ -100,6 +102,7 @@ pub(super) fn launch_for_headroom(
     planned: &mut UnclaimedPlacements,
     groups: &mut Vec<PendingGroup>,
 ) {
+    // First use the room on starting machines that the previous plan assigned to these pods.
     planned.claim(sim, groups);
     *groups = attempts::launch_for_pending(sim, templates, &[core::mem::take(groups)], LaunchCause::Headroom);
 }
@@ -127,7 +130,7 @@ fn collect_claims(
         }
     }
 
-    // Spare nodes must not use up a limit that keeps real pods pending.
+    // Nodes for `headroom: auto` must not use up a limit that keeps real pods pending.
     if !input.auto_headroom.is_empty()
         && !unplaceable.iter().any(|group| is_blocked_by_shared_limit(sim, templates, group))
     {
@@ -139,7 +142,8 @@ fn collect_claims(
     claims
 }
 
-/// The pool with this name, or the pool of the offering with this id. `None` if it is not configured.
+/// The pool with this name, or the pool of the offering (one kind of machine of a pool) with this id. `None` if it is
+/// not configured.
 fn find_pool(sim: &Simulation<'_>, name: &PoolRef) -> Option<PoolIx> {
     let offering = OfferingIx::find(&sim.input.offerings, |offering_info| {
         !offering_info.removed_from_config
@@ -156,6 +160,7 @@ fn is_blocked_by_shared_limit(
 ) -> bool {
     let fitting = templates.fitting_offerings(sim, group.spec);
     let mut blockers = fitting.iter().filter_map(|offering| sim.limits.blocking_limit(offering));
+    // Despite its name, `PoolAtMax` is the maximum of a single offering.
     blockers.any(|blocker| !matches!(blocker, Unfit::PoolAtMax { .. }))
 }
 

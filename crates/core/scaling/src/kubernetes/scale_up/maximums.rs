@@ -1,6 +1,6 @@
 //! Handles a scale-up that reaches a maximum or a limit. Normally, the next plan launches another machine for a pod
-//! that the scheduler leaves pending. At a limit that is impossible, so a tight packing is detected and larger machines
-//! are tried.
+//! that the scheduler leaves pending. At a limit that is impossible, so [`is_tight`] detects a packing without slack,
+//! and [`larger_offering_sets`] lists larger offerings (kinds of machine) for [`attempts`](super::attempts) to try.
 
 use super::existing_nodes::how_many_fit;
 use super::template_nodes::TemplateNodes;

@@ -11,6 +11,8 @@
 //!
 //! Each step records its placements in the [`Simulation`], so later steps and scale-down see them. [`gangs`] repeats
 //! all steps if only part of a PodGroup was placed. `docs/internals/scale-up.md` explains how new nodes are chosen.
+//!
+//! An *offering* is one kind of machine that a pool can launch. *Headroom* is room that is kept free for future pods.
 
 mod attempts;
 mod batches;
@@ -65,7 +67,8 @@ pub(super) struct ScaleUpResult {
     pub(super) missing_headroom: Vec<(usize, u32)>,
     /// The room that is reserved for headroom and for ProvisioningRequests.
     pub(super) reservations: Vec<Reservation>,
-    /// Machines whose free room does not count for `headroom: auto`. See [`costly_nodes`].
+    /// Machines that waste more money than empty nodes for `headroom: auto` would cost, so that their free room does
+    /// not count for it. See [`costly_nodes`].
     pub(super) costlier_than_spares: BTreeSet<MachineIx>,
     /// The status of each ProvisioningRequest of the cluster.
     pub(super) provisioning_statuses: Vec<ProvisioningStatus>,
@@ -116,6 +119,7 @@ pub(super) fn run<'a>(
     input: &'a ScalingInput<'a>,
     specs_for_headroom: &'a [PodSpec],
 ) -> (Simulation<'a>, ScaleUpResult) {
+    // This calls `run_steps`, more than once if, for example, a PodGroup was placed only in part.
     let mut best = gangs::run_with_complete_gangs(input, specs_for_headroom, AdvancedDrains::MayCancel);
 
     // Pods that need room normally cancel a drain. But if that drain has already caused launches or evictions, it may
@@ -141,10 +145,11 @@ fn run_steps(sim: &mut Simulation<'_>, pending_pods: &PendingPods) -> ScaleUpRes
     // The machines for minimums are launched in any case, so pending pods may use their room.
     let mut templates = TemplateNodes::new(sim);
     new_nodes::add_for_minimums(sim);
+    // Put pending pods on the starting machines that the previous plan assigned to them.
     planned.claim(sim, &mut queue.all_groups());
 
-    // Use the running nodes, one priority at a time, and set the remaining pods aside. Both lists have one entry for
-    // each priority, the highest first.
+    // Use the running nodes, one priority at a time, and set the remaining pods aside. `too_young` gets those that were
+    // created within `new_pod_delay`. Both lists have one entry for each priority, the highest first.
     let mut need_new_nodes: Vec<Vec<PendingGroup>> = Vec::new();
     let mut too_young: Vec<Vec<PendingGroup>> = Vec::new();
     while let Some(mut groups) = queue.pop_highest_priority() {
@@ -177,7 +182,7 @@ fn run_steps(sim: &mut Simulation<'_>, pending_pods: &PendingPods) -> ScaleUpRes
     for mut groups in too_young.into_iter().filter(|groups| !groups.is_empty()) {
         let upcoming = existing_nodes::upcoming(sim);
         existing_nodes::place(sim, &mut groups, &upcoming);
-        // A young pod may be the affinity target that an unplaced pod was missing.
+        // An unplaced pod may have a required affinity to one of the pods that were just placed.
         if unplaceable.iter().any(|group| has_required_affinity(sim, group)) {
             unplaceable =
                 attempts::launch_for_pending(sim, &mut templates, &[unplaceable], LaunchCause::Demand);

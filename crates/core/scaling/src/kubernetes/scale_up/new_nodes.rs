@@ -1,8 +1,9 @@
 //! Adds new machines to the simulation, for minimums and for pods that fit on no existing node.
 //!
 //! Pods with topology spread constraints, affinities, host ports or volumes go to [`constrained`]. The remaining
-//! *simple* pods go to [`binpack`]. Both first try the offerings of the pods' [mix](crate::kubernetes::mix), which suit
-//! the whole workload, and then any offering. [`spot`] repeats all of that if one spot market gets too many nodes.
+//! *simple* pods go to [`binpack`]. Both first try the pods' [mix](crate::kubernetes::mix), which is the set of
+//! offerings (kinds of machine) that suit all pods that will share the nodes, and then any offering. [`spot`] repeats
+//! all of that if one instance type in one zone gets too many spot nodes.
 
 use super::pending::PendingGroup;
 use super::template_nodes::TemplateNodes;
@@ -54,6 +55,8 @@ pub(in crate::kubernetes) fn add_for_pods(
     if is_growing || !(has_constraints || has_few_pods) {
         for group in groups.iter_mut().filter(|group| group.preferred_offerings.is_none()) {
             if let Some(mix) = templates.mix(sim, group.spec) {
+                // `peak_sizes` has all suitable offerings up to the best size for the current load, and
+                // `near_best_size` leaves out the small ones.
                 group.preferred_offerings =
                     Some(if is_growing { mix.near_best_size.clone() } else { mix.peak_sizes.clone() });
             }
@@ -168,6 +171,7 @@ pub(in crate::kubernetes) fn machine_types(
 ) -> Vec<MachineType> {
     let mut types = Vec::with_capacity(sim.input.offerings.len());
     for (offering, offering_info) in OfferingIx::enumerate(&sim.input.offerings) {
+        // A weighted limit caps a sum, such as CPUs or the hourly price.
         let is_blocked = offering_info.unavailable || sim.limits.reached_weighted_limit(offering).is_some();
         types.push(MachineType {
             capacity: templates.free[offering].clone(),

@@ -25,7 +25,7 @@ pub(in crate::kubernetes) struct PendingGroup {
     pub(in crate::kubernetes) triggers_scale_up: bool,
     /// If set, the pods may only use machines of this pool.
     pub(in crate::kubernetes) required_pool: Option<PoolIx>,
-    /// If set, new machines come from these offerings, unless none of them can take the pods.
+    /// If set, new machines come from these offerings (kinds of machine), unless none of them can take the pods.
     pub(in crate::kubernetes) preferred_offerings: Option<BitSet>,
 }
 
@@ -87,12 +87,14 @@ impl PendingGroup {
 pub(super) struct PendingPods {
     /// Indices into the cluster's pods, in ascending order.
     pub(super) pods: Vec<u32>,
-    /// Whether pods with a topology spread constraint reuse the placements of the previous plan.
+    /// Whether pods with a topology spread constraint keep the starting machines that the previous plan assigned to
+    /// them.
     pub(super) reuse_spread_placements: bool,
 }
 
 impl PendingPods {
-    /// Finds the pending pods that Ostler launches nodes for, including those that are still too young.
+    /// Finds the pending pods that Ostler launches nodes for, including those that are still younger than
+    /// `new_pod_delay`.
     pub(super) fn new(input: &ScalingInput<'_>) -> Self {
         let mut pods = Vec::new();
         for (index, pod) in input.cluster.pods.iter().enumerate() {
@@ -103,6 +105,7 @@ impl PendingPods {
             if pod.is_daemon_or_mirror() {
                 continue;
             }
+            // An ignored pod is pending regardless of capacity, for example because of a scheduling gate.
             if pod.ignored.is_none()
                 && input.cluster.spec(pod.spec).is_some_and(|spec| may_scale_up_for(input, spec))
             {
@@ -117,7 +120,8 @@ impl PendingPods {
     }
 }
 
-/// Whether pods of this spec justify a new node: they are not expendable, and use a scheduler that Ostler plans for.
+/// Whether pods of this spec justify a new node: their priority is not so low that they are expendable, and they use a
+/// scheduler that Ostler plans for.
 pub(super) fn may_scale_up_for(input: &ScalingInput<'_>, spec: &PodSpec) -> bool {
     !input.policy.is_expendable(spec) && input.policy.serves_scheduler(&spec.scheduler)
 }

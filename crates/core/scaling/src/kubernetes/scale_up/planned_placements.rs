@@ -15,7 +15,7 @@ use core::borrow::{Borrow, BorrowMut};
 use ostler_model::SpecIx;
 use ostler_model::fingerprint;
 
-/// The planned placements of the previous plan that no pod has claimed yet.
+/// The planned placements of the previous plan that no pod has *claimed* yet. A pod claims one by being placed there.
 #[derive(Clone)]
 pub(super) struct UnclaimedPlacements {
     by_spec_hash: BTreeMap<u64, Vec<PlannedRoom>>,
@@ -68,8 +68,9 @@ impl UnclaimedPlacements {
         sim: &mut Simulation<'_>,
         groups: &mut [impl BorrowMut<PendingGroup>],
     ) -> bool {
-        // The terms of `PodSpec::one_way_anti_affinity` depend on the order in which pods are placed, and that order is
-        // not recorded. So those terms are checked only once, before any of these pods is placed.
+        // A term of `PodSpec::one_way_anti_affinity` applies only while its own pod is scheduled, so it depends on the
+        // order in which pods are placed. That order is not recorded. So those terms are checked only once, before any
+        // of these pods is placed.
         for group in groups.iter().map(Borrow::<PendingGroup>::borrow) {
             if sim.cluster.spec(group.spec).is_some_and(|spec| !spec.one_way_anti_affinity.is_empty())
                 && let Some(rooms) = self.by_spec_hash.get_mut(&spec_hash(sim, group.spec))

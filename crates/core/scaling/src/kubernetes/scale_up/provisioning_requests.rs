@@ -1,5 +1,6 @@
-//! Reserves room for ProvisioningRequests. A request is handled like headroom, except that it is atomic: unless there
-//! is room for all of its pods, its reservations and its new machines are reverted.
+//! Reserves room for ProvisioningRequests. A request is handled like headroom (room that is kept free with placeholder
+//! pods), except that it is atomic: unless there is room for all of its pods, its reservations and its new machines are
+//! reverted.
 
 use super::headroom::{candidate_nodes, launch_for_headroom};
 use super::pending::PendingGroup;
@@ -45,7 +46,8 @@ pub(super) fn reserve(
     provisioned
 }
 
-/// Places the pods of one request, and appends the room that it keeps to `reservations`.
+/// Places the placeholder pods of one request, which are in `claim`, and appends the room that it keeps to
+/// `reservations`.
 fn reserve_one(
     sim: &mut Simulation<'_>,
     templates: &mut TemplateNodes,
@@ -59,6 +61,7 @@ fn reserve_one(
     }
 
     let checkpoint = sim.checkpoint();
+    // Unlike `headroom: auto`, a request may use any machine, however much money that machine wastes.
     let no_machines = BTreeSet::new();
     let nodes = candidate_nodes(sim, &no_machines);
     let mut status = ProvisioningStatus::Provisioned;
@@ -70,7 +73,8 @@ fn reserve_one(
         }
     });
 
-    // A request that is already booked keeps whatever room is left for it.
+    // A request that is booked, because it has already been reported as provisioned, keeps whatever room is left for
+    // it.
     if !placement.missing.is_empty() && stage != RequestStage::Booked {
         sim.revert(&checkpoint);
         return ProvisioningStatus::NoCapacity;
@@ -90,8 +94,8 @@ fn can_never_fit(
         .any(|&(spec, count)| max_pods(sim, templates, spec).is_some_and(|max| max < i64::from(count)))
 }
 
-/// An upper bound on the pods of a spec that the cluster could hold without other pods, with every offering at its
-/// maximum. `None` if no bound is known.
+/// An upper bound on the pods of a spec that the cluster could hold without other pods, with every offering (kind of
+/// machine of a pool) at its maximum. `None` if no bound is known.
 fn max_pods(sim: &mut Simulation<'_>, templates: &mut TemplateNodes, spec: SpecIx) -> Option<i64> {
     if sim.cluster.spec(spec)?.unsupported.is_some() {
         return None;

@@ -1,6 +1,7 @@
 //! Suggests the smallest change that would get a pending pod a node, such as raising a maximum or tolerating a taint.
 //!
-//! For each offering, all obstacles are listed and given an estimated effort. The offering with the lowest total wins.
+//! For each offering (a kind of machine that a pool can launch), all obstacles are listed as [`Unfit`] values and given
+//! an estimated effort. The offering with the lowest total wins.
 
 use crate::decision::Unfit;
 use crate::kubernetes::simulation::Simulation;

@@ -1,4 +1,6 @@
-//! Spreads new nodes over [spot markets](crate::markets), so that one interruption cannot take most of a pool.
+//! Spreads new nodes over [spot markets](crate::markets), so that one interruption cannot take most of a pool. A market
+//! is one instance type in one zone. Its *share* is the part of the pool's cores that it may have, by default a third.
+//! Its *target* is three quarters of that, so that it stays within its share when the pool shrinks.
 //!
 //! The cheapest plan shows how many cores the pool will have, and so what each market's target is. If that plan exceeds
 //! a target, the pods are packed again with a cap on each market. The caps rise for as long as pods are left over.
@@ -70,7 +72,7 @@ pub(super) fn diversify<'a>(
 
 /// The outcome of packing without any cap on a market.
 struct CheapestPlan {
-    /// The number of new machines of each offering.
+    /// The number of new machines of each offering (kind of machine of a pool).
     machines: BTreeMap<OfferingIx, u64>,
     /// The markets with the estimated final size of each pool, from which the targets follow.
     markets: SpotMarkets,

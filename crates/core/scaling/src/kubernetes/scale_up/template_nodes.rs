@@ -1,6 +1,6 @@
-//! Describes the *template node* of each offering: a hypothetical new node with its DaemonSet pods. Scale-up and
-//! scale-down use template nodes to find the offerings that can run a pod. Results are cached, because there may be
-//! thousands of offerings.
+//! Describes the *template node* of each offering (a kind of machine that a pool can launch): a hypothetical new node
+//! with its DaemonSet pods. Scale-up and scale-down use template nodes to find the offerings that can run a pod.
+//! Results are cached, because there may be thousands of offerings.
 
 use super::has_room;
 use crate::binpack::BitSet;
@@ -20,7 +20,8 @@ pub(in crate::kubernetes) struct TemplateNodes {
     pub(in crate::kubernetes) topology_class: Vec<OfferingIx>,
     /// The offerings of each node class. No node selector or toleration can distinguish the offerings of one class.
     offerings_by_class: BTreeMap<u32, Vec<OfferingIx>>,
-    /// The cache of [`Self::matching_offerings`], by constraint class.
+    /// The cache of [`Self::matching_offerings`], by constraint class: an id that specs share if their node selectors,
+    /// node affinities, tolerations and required node features are equal.
     matching_cache: BTreeMap<u32, BitSet>,
     /// The cache of [`Self::fitting_offerings`].
     fitting_cache: BTreeMap<SpecIx, BitSet>,
@@ -30,7 +31,8 @@ pub(in crate::kubernetes) struct TemplateNodes {
     no_offerings: BitSet,
     /// The offerings that could launch a machine when the template nodes were created.
     launchable: BitSet,
-    /// The mix of each spec that has one. Computed on first use.
+    /// For each spec that has one, the [`Mix`]: the offerings that suit all pods that will share its nodes. Computed on
+    /// first use.
     mixes: Option<BTreeMap<SpecIx, Rc<Mix>>>,
 }
 
@@ -120,7 +122,8 @@ impl TemplateNodes {
     }
 }
 
-/// Runs the static filters for a spec on the template nodes.
+/// The offerings whose template nodes pass the static filters for a spec. Those check labels, taints and node features,
+/// but not resources or other pods.
 fn find_matching(
     sim: &mut Simulation<'_>,
     spec: SpecIx,

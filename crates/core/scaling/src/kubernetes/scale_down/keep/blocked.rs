@@ -1,7 +1,8 @@
-//! The keep rule for machines with a pod that may not be evicted.
+//! The keep rule (a rule that protects a machine from scale-down) for machines with a pod that may not be evicted.
 //!
-//! A lasting blocker, such as an old pod with a do-not-evict annotation, keeps its machine outright. A temporary one,
-//! such as a Job's pod or a young pod, only delays the drain, and the machine may count as unneeded in the meantime.
+//! A lasting blocker, such as an old pod with a do-not-evict annotation, keeps its machine outright. A temporary one
+//! only delays the drain, and the machine may count as unneeded in the meantime. A blocker counts as temporary if it is
+//! a Job's pod, or is *young*: created within the last `cost.lifetime`.
 
 use super::RuleContext;
 use crate::fleet::MachineIx;
@@ -60,7 +61,7 @@ pub(super) fn first_blocker(context: &RuleContext<'_, '_>, machine: MachineIx) -
 fn is_temporary(sim: &Simulation<'_>, machine: MachineIx, pod: &Pod, reason: &KeepReason) -> bool {
     match reason {
         KeepReason::Blocked { by: EvictionBlocker::MustComplete, .. } => true,
-        // The other old machines of the same replacement use up the PDB, one after the other.
+        // When several machines are replaced together, their drains use up the PDB one after the other.
         KeepReason::Blocked { by: EvictionBlocker::Budget, .. }
             if sim.machine(machine).is_being_replaced() =>
         {
@@ -91,8 +92,8 @@ fn blocking_reason(context: &RuleContext<'_, '_>, machine: MachineIx, pod: Bound
 
 /// Why PDBs forbid evicting the pod now.
 fn pdb_blocker(context: &RuleContext<'_, '_>, machine: MachineIx, pod: BoundPod) -> Option<EvictionBlocker> {
-    // A pod that is moved by a surge is not evicted. Neither are the pods of a node that has been NotReady for too
-    // long, and they are the very pods that have used up their PDB.
+    // A pod that is moved by a surge, which starts its replacement first, is not evicted. Neither are the pods of a
+    // node that has been NotReady for too long, and they are the very pods that have used up their PDB.
     if pod.surges || context.sim.is_lost[machine] {
         return None;
     }

@@ -69,8 +69,9 @@ impl<'a> DrainBudgets<'a> {
         budgets
     }
 
-    /// Whether the machine's offering is no longer configured, and no budget limits concurrent drains of it. The budget
-    /// of a removed or renamed pool may have been removed with it, so its nodes are drained one at a time by default.
+    /// Whether the machine's offering (its kind of machine in a pool) is no longer configured, and no budget limits
+    /// concurrent drains of it. The budget of a removed or renamed pool may have been removed with it, so its nodes are
+    /// drained one at a time by default.
     fn has_default_budget(&self, sim: &Simulation<'a>, machine: MachineIx) -> bool {
         let offering = sim.machine(machine).offering.and_then(|offering| sim.input.offerings.get(offering.0));
         offering.is_some_and(|offering| offering.removed_from_config)
@@ -140,7 +141,8 @@ impl<'a> DrainBudgets<'a> {
         cause: RemovalCause,
     ) -> Result<(), KeepReason> {
         // Drains that need the same PDB run one after the other, or the last ones would time out. The pods of a
-        // NotReady node are not evicted, so PDBs do not delay its removal.
+        // NotReady node are not evicted, so PDBs do not delay its removal. A pod that `surges` is not evicted either:
+        // the drain starts its replacement first.
         let is_exhausted = |&pdb: &usize| self.pdb_disruptions_left[pdb] == 0;
         let blocked_pod = sim
             .movable_pods(machine)

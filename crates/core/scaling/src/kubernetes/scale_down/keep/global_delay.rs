@@ -3,11 +3,13 @@
 use crate::kubernetes::types::{KeepReason, ScalingInput};
 use ostler_model::kube::WhilePending;
 
-/// Why all replacements, and all removals that are not forced, have to wait. `None` if they may proceed.
+/// Why all replacements have to wait, and all removals except forced ones, such as that of an expired node. `None` if
+/// they may proceed.
 pub(in crate::kubernetes) fn global_delay(input: &ScalingInput<'_>) -> Option<KeepReason> {
     // With `while_pending: strict`, any pending pod stops scale-down, except a DaemonSet pod or a mirror pod.
     if input.policy.while_pending == WhilePending::Strict {
         let pending = input.cluster.pods.iter().filter(|pod| pod.is_pending() && !pod.is_daemon_or_mirror());
+        // Choose by name, so that the same pod is reported in every plan.
         if let Some(pod) = pending.min_by_key(|pod| &pod.name) {
             return Some(KeepReason::PendingPod { pod: pod.name.clone() });
         }

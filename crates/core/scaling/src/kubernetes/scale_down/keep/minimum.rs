@@ -1,4 +1,4 @@
-//! Keeps scale-down from taking an offering or a pool below its minimum size.
+//! Keeps scale-down from taking a pool, or an offering (one kind of machine of a pool), below its minimum size.
 //!
 //! A running machine may be removed only if enough other running machines remain. Starting machines do not count for
 //! that, because they may never become ready. Machines that have been NotReady for too long do not count at all.
@@ -33,8 +33,8 @@ impl MachineCounts {
                 continue;
             };
 
-            // While too many nodes are NotReady, none is given up as lost. But they must not justify removing a ready
-            // node either.
+            // While too many nodes are NotReady, the cause is probably elsewhere, so none of them was filtered out
+            // above. But they must not justify removing a ready node either.
             let is_unready = sim.input.node(machine).is_some_and(|node| !node.ready);
             running[offering] +=
                 u64::from(info.stage == Stage::Running && !(sim.too_many_unready && is_unready));
@@ -69,6 +69,7 @@ impl MachineCounts {
             return;
         }
 
+        // `PoolAtMax` is the maximum of a single offering, and `GroupAtMax` that of its whole pool.
         let blocked_by_maximum: BTreeSet<_> = pending
             .iter()
             .flat_map(|pods| &pods.reasons)
@@ -82,7 +83,8 @@ impl MachineCounts {
                 continue;
             }
 
-            // Removing a machine helps only if nothing else prevents the launch.
+            // Removing a machine helps only if nothing else prevents the launch, such as a limit on CPUs or on the
+            // price.
             let is_launchable = !offering_info.unavailable
                 && offering_info.max > 0
                 && sim.limits.reached_weighted_limit(offering).is_none();

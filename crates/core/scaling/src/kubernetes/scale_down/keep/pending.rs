@@ -1,7 +1,8 @@
-//! The keep rule for machines that a pending pod could use.
+//! The keep rule (a rule that protects a machine from scale-down) for machines that a pending pod could use.
 //!
-//! A pod holds a machine only for the time in the setting `pending_hold`. If kube-scheduler has not bound the pod by
-//! then, it has a reason that Ostler does not know, and the machine may be removed.
+//! A pod *holds* a machine, which means that it delays the machine's removal, only for the time in the setting
+//! `pending_hold`. If kube-scheduler has not bound the pod by then, it has a reason that Ostler does not know, and the
+//! machine may be removed.
 
 use super::RuleContext;
 use crate::fleet::MachineIx;
@@ -32,6 +33,7 @@ pub(in crate::kubernetes) fn machines_awaiting_pods(
     machines
 }
 
+/// Keeps a machine that is among the [`machines_awaiting_pods`].
 pub(super) fn keep_reason(context: &RuleContext<'_, '_>, machine: MachineIx) -> Option<KeepReason> {
     context.awaiting_pods.contains(&machine).then_some(KeepReason::NeededByPending)
 }

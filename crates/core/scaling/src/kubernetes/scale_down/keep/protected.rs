@@ -1,10 +1,11 @@
-//! The keep rule for explicitly protected machines: the planner forbids their removal, they belong to a replacement in
-//! progress, or their node is held, for example by an annotation.
+//! The rule that keeps explicitly protected machines from scale-down.
 
 use super::RuleContext;
 use crate::fleet::MachineIx;
 use crate::kubernetes::types::KeepReason;
 
+/// Keeps a machine if the planner forbids its removal, if it was launched to replace machines that have not been
+/// removed yet, or if its node is held.
 pub(super) fn keep_reason(context: &RuleContext<'_, '_>, machine: MachineIx) -> Option<KeepReason> {
     let info = context.sim.machine(machine);
     if let Some(reason) = &info.keep_reason {
@@ -14,6 +15,8 @@ pub(super) fn keep_reason(context: &RuleContext<'_, '_>, machine: MachineIx) -> 
         return Some(KeepReason::Replacing);
     }
 
+    // A node is held if it has an annotation that forbids its removal, the taint of another autoscaler, or a pod that
+    // Ostler cannot parse.
     let is_held = context.sim.input.node(machine).is_some_and(|node| node.held.is_some());
     is_held.then_some(KeepReason::Held)
 }

@@ -1,5 +1,5 @@
-//! The keep rule for a machine's lifecycle stage. Only a running machine with a known node can be drained, not one that
-//! is starting, draining or terminating.
+//! The rule that keeps a machine from scale-down because of its lifecycle stage. Only a running machine with a known
+//! node can be drained, not one that is starting, draining or terminating.
 
 use super::RuleContext;
 use crate::fleet::{MachineIx, Stage};
@@ -28,7 +28,8 @@ fn explain_still_starting(input: &ScalingInput<'_>, machine: MachineIx) -> Optio
         return Some(KeepReason::NodeNotReady { node: info.name.clone() });
     }
 
-    // A taint that the offering's template lacks is expected to be removed while the node starts.
+    // The template describes a node of this kind once it has started. Any taint that it lacks is expected to be removed
+    // while the node starts.
     let taint = node.taints.iter().find(|taint| {
         info.offering.is_some_and(|offering| !input.offerings[offering].template.taints.contains(taint))
     })?;

@@ -1,4 +1,5 @@
-//! The keep rule for nodes that Ostler does not manage. Scale-down removes only machines of Ostler's own offerings.
+//! The rule that keeps scale-down away from nodes that Ostler does not manage. A machine is managed if it belongs to an
+//! offering, which is one kind of machine of one of Ostler's pools.
 
 use super::RuleContext;
 use crate::fleet::MachineIx;

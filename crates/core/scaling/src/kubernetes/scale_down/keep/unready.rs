@@ -1,5 +1,5 @@
-//! The keep rule for NotReady nodes while too many nodes are NotReady at once. The cause is then probably the network
-//! and not the nodes, so none of them is removed.
+//! The rule that keeps NotReady nodes from scale-down while too many nodes are NotReady at once. The cause is then
+//! probably the network and not the nodes, so none of them is removed.
 
 use super::RuleContext;
 use crate::fleet::MachineIx;

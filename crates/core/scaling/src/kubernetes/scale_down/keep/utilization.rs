@@ -3,7 +3,7 @@
 //! The utilization is the largest share that pods request of the node's CPU, its memory, or any extended resource such
 //! as GPUs. DaemonSet pods and mirror pods count neither as requests nor as capacity. Every node has them, so they say
 //! nothing about whether it is needed, and on a small node they would hide that nothing else runs there. Terminating
-//! pods and expendable pods do not count as requests either.
+//! pods do not count as requests either, nor do expendable pods, whose priority is too low to keep a node.
 
 use crate::fleet::MachineIx;
 use crate::kubernetes::bound_pods::PodRole;

@@ -1,5 +1,6 @@
-//! Tracks the offerings in which nodes are starting or pods are moving. Both change which replacement is best, so a
-//! machine is not replaced while its own offering, or one that its pods could use, is busy.
+//! Tracks the offerings (kinds of machine that a pool can launch) in which nodes are starting or pods are moving. Both
+//! change which replacement is best, so a machine is not replaced while its own offering, or one that its pods could
+//! use, is busy.
 
 use super::ReplacementSearch;
 use crate::fleet::{MachineIx, Stage};
@@ -60,6 +61,7 @@ fn drain_only_waits_for_termination(sim: &Simulation<'_>, machine: MachineIx) ->
 
     let input = sim.input;
     let spec = |pod: BoundPod| &input.cluster.specs[pod.spec];
+    // A drain evicts some pods only after others on the node have terminated.
     let waits_for_terminating_pod = |pod: BoundPod| {
         let mut others = sim.pods[machine].iter().copied();
         others.any(|other| {
@@ -80,7 +82,8 @@ impl ReplacementSearch<'_, '_> {
     pub(super) fn depends_on_busy_offering(&mut self, machine: MachineIx, cause: RemovalCause) -> bool {
         let info = self.sim.machine(machine);
 
-        // A machine that may be replaced in parallel does not wait for other drains, unless it has a part in one.
+        // If a drain budget allows several replacements at once, the machine does not wait for other drains, unless it
+        // is already being replaced or is to receive their pods.
         let is_in_another_change =
             info.is_being_replaced() || self.finder.drains.receivers.contains(&machine);
         let waits_for_drains = is_in_another_change || !self.may_replace_in_parallel(machine, cause);

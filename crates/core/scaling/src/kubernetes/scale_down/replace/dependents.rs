@@ -47,7 +47,8 @@ pub(in crate::kubernetes::scale_down) fn propose<'a>(
         .take(SINGLE_MACHINES_MAX)
         .find_map(|pods| search.find_room_for_dependents(pods, counts))?;
 
-    // A change without new machines is a drain that begins now, so later passes must see where it moves the headroom.
+    // A change without new machines is a drain that begins now, so later passes must see where it moves the headroom
+    // (the room that is kept free for future pods).
     if replacement.change.add.is_empty() {
         let proposal = search.move_target_to_existing_node(&replacement);
         headroom.clone_from(&drains.headroom);
@@ -56,8 +57,8 @@ pub(in crate::kubernetes::scale_down) fn propose<'a>(
     Some(search.commit(replacement))
 }
 
-/// Whether a required affinity keeps the pods off a new node of some offering. Pods that a new node would accept are
-/// pending only because of a limit.
+/// Whether a required affinity keeps the pods off a new node of some offering (a kind of machine that a pool can
+/// launch). Pods that a new node would accept are pending only because of a limit.
 fn is_blocked_by_affinity(pods: &UnplacedPods) -> bool {
     pods.reasons.iter().any(|(_, reason)| matches!(reason, Unfit::Affinity { .. }))
 }

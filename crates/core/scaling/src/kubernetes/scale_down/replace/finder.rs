@@ -4,6 +4,10 @@
 //!    scale-up for what is left over.
 //! 2. [`Finder::first_failure`] simulates the drains as kube-scheduler would handle them, which packs less tightly.
 //! 3. If that leaves a pod without a node, [`Finder::with_extra_machine`] adds a machine, and the caller checks again.
+//!
+//! An *offering* is one kind of machine that a pool can launch. A pod's [mix](crate::kubernetes::mix) is the set of
+//! offerings that suit it together with the pods that will share its nodes. *Headroom* is room that is kept free for
+//! future pods.
 
 use crate::fleet::MachineIx;
 use crate::kubernetes::launch_quote::QuoteInput;
@@ -29,7 +33,8 @@ use ostler_model::{LaunchCause, Millis, OfferingIx, Price, SpecIx};
 pub(super) struct Replacement {
     pub(super) change: Change,
     pub(super) options: SearchOptions,
-    /// Whether the new machines are exactly those that the bin packing chose. Only then can there be a quote for them.
+    /// Whether the new machines are exactly those that the bin packing chose. Only then can there be a quote for them,
+    /// which reports their price with a lower bound.
     pub(super) is_from_search: bool,
 }
 
@@ -187,7 +192,8 @@ impl Finder<'_> {
     /// if no offering is suitable.
     ///
     /// The new machine is in the same topology domains as `old`. Its price is as close as possible to the lowest of
-    /// three: that of the largest machine in the replacement, that of a node for a load peak, and half of `budget`.
+    /// three: that of the largest machine in the replacement, that of the cheapest node of about the best size for the
+    /// current load, and half of `budget`.
     pub(super) fn with_extra_machine(
         &mut self,
         sim: &mut Simulation<'_>,
@@ -219,7 +225,8 @@ impl Finder<'_> {
         let highest_planned_price = planned.iter().map(|&(offering, _)| price(offering)).max().unwrap_or(0);
         let ideal_price = highest_planned_price.min(peak_node_price.unwrap_or(u64::MAX)).min(budget.0 / 2);
 
-        // For a replacement on spot, staying on spot and within a market's share matters more than the size.
+        // For a replacement on spot, two things matter more than the size: staying on spot, and keeping each spot
+        // market (one instance type in one zone) within its share of the pool.
         let markets = replacement.change.markets_after(sim);
         let is_on_spot = planned.iter().any(|&(offering, _)| markets.has_limit(offering));
         let extra = can_hold_pod.iter().filter(is_suitable).min_by_key(|&offering| {

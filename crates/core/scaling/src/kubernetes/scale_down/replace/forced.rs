@@ -16,8 +16,9 @@ use alloc::vec::Vec;
 use ostler_model::{Millis, Price, RemovalCause};
 
 impl ReplacementSearch<'_, '_> {
-    /// Returns a replacement for some of the `stuck` machines that must be removed, and adds a proposal with the reason
-    /// for each that has to wait.
+    /// Returns a replacement for some of the machines that must be removed, and adds a proposal with the reason for
+    /// each that has to wait. `stuck` lists the machines that cannot simply be removed, usually because their pods fit
+    /// on no other node.
     pub(super) fn find_forced_replacement(
         &mut self,
         stuck: &[MachineIx],
@@ -88,7 +89,8 @@ impl ReplacementSearch<'_, '_> {
                 }
             }
 
-            // Keeping the spot markets within their shares matters more than the price.
+            // Keeping each spot market (one instance type in one zone) within its share of the pool matters more than
+            // the price.
             let best = replacements.into_iter().min_by_key(|Replacement { change, .. }| {
                 (change.markets_after(self.sim).excess_cores(), change.price_increase(self.sim))
             });
@@ -131,7 +133,8 @@ impl ReplacementSearch<'_, '_> {
 
     /// Finds a feasible replacement for one machine.
     fn replace_single(&mut self, Removal { machine, cause }: Removal) -> Option<Replacement> {
-        // If the machine's offering is above a maximum or no longer configured, a pool of any priority may be used.
+        // A replacement normally comes from a pool of at least the same priority. If the machine is above a maximum, or
+        // its kind is no longer configured, a pool of any priority may be used.
         let keeps_priority =
             matches!(cause, RemovalCause::Outdated | RemovalCause::Expired | RemovalCause::Broken);
         let mut options = if keeps_priority {
@@ -142,7 +145,8 @@ impl ReplacementSearch<'_, '_> {
         options.search_time = Some(Millis(0));
         let drain_first = keeps_priority && self.may_drain_first(machine);
 
-        // The options that leave pods pending for a while are tried last.
+        // The options that leave pods pending for a while are tried last: waiting until the old node is deleted and no
+        // longer a topology domain, and draining it before the new one is launched.
         let attempts = [
             options,
             SearchOptions { single_offering: true, ..options },

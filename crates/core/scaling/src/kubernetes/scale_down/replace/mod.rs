@@ -1,10 +1,11 @@
 //! The scale-down pass that launches new machines in place of those that cannot simply be removed.
 //!
-//! A plan begins at most one replacement in each [pool group](super::pool_groups). It takes the first of these that is
-//! feasible:
+//! Those machines are called *stuck*, and usually their pods fit on no other node. A plan begins at most one
+//! replacement in each [pool group](super::pool_groups), a set of pools that can affect each other's pods. It takes the
+//! first of these that is feasible:
 //!
 //! 1. A [forced] replacement, for machines that must be removed regardless of cost.
-//! 2. A [top-up](top_up) for a replacement in progress whose new machines have become too few.
+//! 2. A [top-up](top_up), which adds machines to a replacement in progress whose new machines have become too few.
 //! 3. In a pool at its maximum, a swap of one machine for another that also holds a pending pod.
 //! 4. A replacement that [saves money](savings).
 //!
@@ -182,8 +183,8 @@ impl ReplacementSearch<'_, '_> {
         self.finder.drains.receivers.contains(&machine) && sim.input.machine_indices().any(has_pods_to_evict)
     }
 
-    /// Looks for a machine of an offering at its maximum that can be drained first, so that new machines can hold both
-    /// its pods and one pending pod.
+    /// Looks for a machine that can be drained first to free its place under a maximum, so that new machines can hold
+    /// both its pods and one pending pod.
     fn find_swap_for_pending_pod(
         &mut self,
         machines: &[MachineIx],
@@ -209,7 +210,8 @@ impl ReplacementSearch<'_, '_> {
             };
             let Some(replacement) = self.find_feasible_replacement(machine, options) else { continue };
 
-            // A working machine is not given up for an offering of last resort.
+            // A working machine is not given up for a last resort: a kind of machine that has failed recently, or is
+            // too small.
             let offerings = &self.sim.input.offerings;
             if replacement.change.add.iter().all(|&(offering, _)| !offerings[offering].is_last_resort()) {
                 return Some(replacement);
@@ -238,7 +240,8 @@ impl ReplacementSearch<'_, '_> {
     /// at its limit. The pods are pending in between, so their PodDisruptionBudgets must allow evicting all of them.
     fn may_drain_first(&self, machine: MachineIx) -> bool {
         let sim = &*self.sim;
-        // If a limit is exceeded, removing the machine would not make room for a new one.
+        // If a maximum or a limit on resources or prices is exceeded, removing the machine would not make room for a
+        // new one.
         let is_exactly_at_limit = |offering: OfferingIx| {
             sim.limits.remaining(offering) == 0
                 && sim.limits.exceeded_maximum(offering).is_none()

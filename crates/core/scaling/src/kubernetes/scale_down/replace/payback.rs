@@ -1,8 +1,9 @@
 //! Decides how much a replacement must save.
 //!
 //! Usually it must save the percentage in the setting `min_saving`. But a machine may waste a little for a long time.
-//! Once its accumulated [overspend](crate::kubernetes::overspend) has reached the cost of moving its pods, the machine
-//! has *overspent*, and a saving of [`SMALL_SAVING_PERCENT`] can be enough.
+//! Its [overspend](crate::kubernetes::overspend) is what it has cost so far beyond the best new nodes for its pods.
+//! Once that has reached its *move cost*, the cost of moving the pods, the machine has *overspent*, and a saving of
+//! [`SMALL_SAVING_PERCENT`] can be enough.
 
 use super::ReplacementSearch;
 use crate::fleet::MachineIx;
@@ -59,7 +60,8 @@ impl ReplacementSearch<'_, '_> {
             return Vec::new();
         }
 
-        // At a steady load, add up to as many other machines, whose pods may help to fill a large node.
+        // At a steady load, when no replica has been created for a while, add up to as many other machines, whose pods
+        // may help to fill a large node.
         if self.candidates.groups.has_steady_load(self.sim, selected[0]) {
             selected.extend(others.into_iter().take(selected.len()));
         }
@@ -77,6 +79,7 @@ impl ReplacementSearch<'_, '_> {
     /// The percentage of the old price that a replacement must save.
     pub(super) fn min_saving_percent(&self, have_overspent: bool) -> u32 {
         let policy = self.sim.input.policy;
+        // `takes_small_savings` is set unless the user has configured `min_saving`.
         if have_overspent && policy.takes_small_savings {
             SMALL_SAVING_PERCENT
         } else {
@@ -84,7 +87,8 @@ impl ReplacementSearch<'_, '_> {
         }
     }
 
-    /// Whether the change saves the required percentage, without merely chasing spot prices or crowding a spot market.
+    /// Whether the change saves the required percentage. It must not merely exchange spot types for slightly cheaper
+    /// ones, or put too much of a pool into one spot market (one instance type in one zone).
     pub(super) fn saves_enough(&self, change: &Change) -> bool {
         let percent = self.min_saving_percent(self.justifies_small_saving(&change.remove, change));
         change.is_worthwhile(self.sim, percent)

@@ -5,6 +5,10 @@
 //! 2. Choose the set that saves the most, if it saves enough and the scheduler would find a node for every pod.
 //! 3. Let the machines of that set wait until they have been unneeded for long enough.
 //! 4. Run the full search for the machines whose wait is over.
+//!
+//! A machine is *wasteful* if its pods could run for at least `min_saving` less than its price. It has
+//! [*overspent*](super::payback) if its waste has added up to the cost of moving its pods. An *offering* is one kind of
+//! machine that a pool can launch.
 
 use super::finder::{Replacement, SearchOptions};
 use super::{BATCH_SIZE_MAX, ReplacementSearch, SINGLE_MACHINES_MAX};
@@ -33,6 +37,7 @@ impl ReplacementSearch<'_, '_> {
         mut machines: Vec<MachineIx>,
         proposals: &mut Vec<Proposal>,
     ) -> Option<Replacement> {
+        // A machine is in move backoff if the last move of its pods saved nothing.
         machines
             .retain(|&machine| self.is_replaceable(machine) && !self.sim.machine(machine).in_move_backoff);
         let wasteful: Vec<MachineIx> =
@@ -156,7 +161,8 @@ impl ReplacementSearch<'_, '_> {
             || self.candidates.pod_costs.total_on_machine(self.sim, machine).is_none()
     }
 
-    /// Whether the machine may be considered for a replacement that is not forced.
+    /// Whether the machine may be considered for a replacement that is not forced. Any unevictable pods on it must be
+    /// younger than `cost.lifetime`, because older ones are unlikely to leave soon.
     ///
     /// A machine to which a drain is moving pods waits until they have arrived. One that merely could receive the pods
     /// of an unneeded machine is considered, or else each unneeded machine would interrupt its wait.
@@ -249,12 +255,15 @@ impl ReplacementSearch<'_, '_> {
 
     /// Which node sizes may replace the `old` machines.
     fn node_sizes_for(&self, old: &[MachineIx]) -> NodeSizes {
-        // An exact fit lasts only at a steady load.
+        // An exact fit with nodes of any size lasts only at a steady load, when no replica has been created for a
+        // while.
         if old.iter().all(|&machine| self.candidates.groups.has_steady_load(self.sim, machine)) {
             return NodeSizes::All;
         }
 
-        // If most machines are of a good type and merely have free room, the load is falling, so use smaller nodes.
+        // If most machines cost more than the best type would, use the large nodes that suit a lasting load (`Base`).
+        // Otherwise they merely have free room, so the load is falling. Then use smaller nodes, which can be removed
+        // one by one (`Peak`).
         let overspending =
             old.iter().filter(|&&machine| self.candidates.machines[machine].overspend.is_some());
         if overspending.count() * 2 > old.len() { NodeSizes::Base } else { NodeSizes::Peak }

@@ -1,5 +1,6 @@
-//! Checks what a replacement does to the [spot markets](crate::markets). Ostler spreads spot nodes over several markets
-//! to limit the effect of interruptions, and a replacement that saves money must not undo that.
+//! Checks what a replacement does to the [spot markets](crate::markets). A market is one instance type in one zone, and
+//! may have only a *share* of its pool's cores, to limit the effect of interruptions. A replacement that saves money
+//! must not undo that spread. `has_limit` tells whether an offering (a kind of machine) is in such a market.
 
 use crate::kubernetes::simulation::Simulation;
 use crate::kubernetes::types::Change;
@@ -37,8 +38,9 @@ impl Change {
     }
 
     /// Whether the change only exchanges spot types, removes less than `percent` of the cores, and has an old price
-    /// within the price ceiling of the new machines. The provider may have chosen the old types because they are
-    /// interrupted less often, and could choose them again for the new launch.
+    /// within the [price ceiling](markets::price_ceiling) of the new machines. Up to that price, a provider may launch
+    /// another type than the planned one. It may have chosen the old types because they are interrupted less often, and
+    /// could choose them again for the new launch.
     pub(super) fn only_chases_spot_prices(&self, sim: &Simulation<'_>, percent: u32) -> bool {
         let markets = &sim.input.markets;
         let new_offerings = self.add.iter().map(|&(offering, _)| offering);

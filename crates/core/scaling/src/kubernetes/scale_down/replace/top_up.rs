@@ -1,5 +1,8 @@
 //! Adds machines to a replacement in progress whose new machines have become too few, because the load has risen since
 //! their launch. The remaining old machines can then be drained, and the replacement can finish.
+//!
+//! A replacement first launches new machines, and drains the old ones in later plans. An old machine is *stuck* if it
+//! cannot be drained, usually because its pods fit on no other node.
 
 use super::ReplacementSearch;
 use super::finder::{Replacement, SearchOptions};

@@ -1,5 +1,7 @@
-//! Precomputes the input of the search for new nodes, which all of its [drafts](super::draft) share: the pending pods
-//! as [`App`]s, and the launchable offerings as [`Site`]s.
+//! Precomputes the input of the search for new nodes: the pending pods as [`App`]s (pods with one spec), and the
+//! launchable offerings (kinds of machine) as [`Site`]s, such as zones. The search tries several
+//! [drafts](super::draft), which are sets of new nodes whose instance types are not final, and all of them share this
+//! input.
 //!
 //! For each app, this finds the offerings and existing nodes that could run it, the apps that it has an affinity to,
 //! and the number of domains that its topology spread constraints could have.
@@ -20,6 +22,7 @@ use ostler_model::{LaunchCause, OfferingIx, SpecIx};
 /// Ranks offerings ahead of their price. A lower tier is used up before the next one.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Tier {
+    /// Whether the offering has failed recently, or is too small for the few machines that a maximum still allows.
     is_last_resort: bool,
     priority: Reverse<i32>,
 }
@@ -39,7 +42,8 @@ pub(super) struct App {
     pub(super) count: u64,
     /// The offerings whose empty node could run one of the pods.
     pub(super) offerings: BitSet,
-    /// The offerings that new nodes should have if possible, usually those of the pods' mix.
+    /// The offerings that new nodes should have if possible, usually those that suit the cluster's whole
+    /// [mix](crate::kubernetes::mix) of pods.
     pub(super) preferred_offerings: Option<BitSet>,
     /// The running, starting and new nodes that had room for one of the pods when the search began.
     pub(super) existing_nodes: Vec<NodeIx>,

@@ -1,8 +1,9 @@
 //! A draft is a set of new nodes whose instance types are not final, with the pods that are placed on them.
 //!
-//! Each node tracks the offerings that all of its pods accept, and counts as the cheapest one that is large enough.
-//! Adding a pod may move the node to a larger offering of its [`Site`](super::demand::Site). Placements can be undone.
-//! A finished draft becomes a [`NodePlan`], which can be applied to the simulation.
+//! Each node tracks the offerings (kinds of machine) that all of its pods accept, and counts as the cheapest one that
+//! is large enough. Adding a pod may move the node to a larger offering of its [`Site`](super::demand::Site), which is
+//! a set of offerings in the same topology domains, such as all instance types of one zone. Placements can be undone. A
+//! finished draft becomes a [`NodePlan`], which can be applied to the simulation.
 
 use super::demand::Demand;
 use crate::binpack::BitSet;
@@ -58,7 +59,8 @@ struct NodeChange {
     previous: Option<DraftNode>,
 }
 
-/// The new nodes and the pod placements so far. Apps are identified by their index in [`Demand::apps`].
+/// The new nodes and the pod placements so far. An *app* is the pending pods with one spec, and is identified by its
+/// index in [`Demand::apps`].
 pub(super) struct Draft<'d> {
     demand: &'d Demand,
     pub(super) nodes: Vec<DraftNode>,

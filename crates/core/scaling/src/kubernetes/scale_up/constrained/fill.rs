@@ -8,6 +8,10 @@
 //!
 //! A pod that is the target of a required affinity is placed together with its share of the dependent pods. If those do
 //! not fit near it, the search backtracks and tries other nodes for the target.
+//!
+//! An *offering* is one kind of machine that a pool can launch. A [*site*](super::demand::Site) is a set of offerings
+//! in the same topology domains, such as all instance types of one zone. A node's *size* is the index of its offering
+//! in its site, which is sorted by cost.
 
 use super::demand::{App, Demand, Tier};
 use super::draft::{Destination, Draft, NodePlan};
@@ -97,6 +101,7 @@ struct NewNode {
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 struct NewNodeRank {
     lacks_preferred_offering: bool,
+    /// Whether the offering is used only if no other can run the pod, and then its pool's priority.
     tier: Tier,
     cost_per_pod: u128,
     preference_penalty: PreferencePenalty,

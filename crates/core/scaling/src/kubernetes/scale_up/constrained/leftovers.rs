@@ -1,7 +1,7 @@
 //! Predicts which pods kube-scheduler would leave pending on a planned set of new nodes.
 //!
 //! The scheduler does not know the plan, and may pack the pods less tightly. A leftover pod usually needs one more
-//! machine. But if its affinity target is on a full node, no machine helps, and the pod is *stranded*.
+//! machine. But if it has a required affinity to a pod on a full node, no machine helps, and the pod is *stranded*.
 
 use super::demand::{App, Demand};
 use crate::kubernetes::scheduler::cluster::NodeIx;
@@ -23,8 +23,9 @@ pub(super) struct Leftovers {
     pub(super) strands_pod: bool,
 }
 
-/// Simulates the scheduler on the existing nodes and one empty machine for each entry of `offerings`. `pod_counts` has
-/// the number of pods of each app. Leaves the simulation unchanged.
+/// Simulates the scheduler on the existing nodes and one empty machine for each entry of `offerings`, which are kinds
+/// of machine. `pod_counts` has the number of pods of each [`App`] (the pending pods with one spec). Leaves the
+/// simulation unchanged.
 pub(super) fn predict_leftovers(
     sim: &mut Simulation<'_>,
     demand: &Demand,
@@ -76,6 +77,8 @@ pub(super) fn predict_leftovers(
 
 /// The cost of the cheapest new machine on which a pod of the app would fit now. `None` if it fits on none.
 fn cost_of_extra_machine(sim: &mut Simulation<'_>, demand: &Demand, app: &App) -> Option<u64> {
+    // A site is a set of offerings in the same topology domains, such as one zone. Constraints between pods cannot
+    // distinguish them, so only the cheapest of each site is tried.
     let mut offerings: Vec<OfferingIx> =
         demand.sites.iter().filter_map(|site| site.cheapest_for(app)).collect();
     offerings.sort_by_key(|&offering| demand.costs[offering]);

@@ -7,6 +7,9 @@
 //! 2. The draft is checked with all of the scheduler's filters, and filled again if it fails.
 //! 3. Both steps are repeated with lower caps and with other orders of the pods, until the work limit is reached.
 //! 4. [`leftovers`] simulates the scheduler on the cheapest candidates, and the best one is applied.
+//!
+//! An *app* is the pending pods with one spec. A *draft* is a set of new nodes whose offerings (kinds of machine) are
+//! not final. A [`Tier`] ranks offerings ahead of their price, for example by recent failures and by pool priority.
 
 mod demand;
 mod draft;
@@ -235,7 +238,8 @@ impl Search<'_, '_> {
         let tuning = &self.sim.input.tuning;
         let mut best = FinalistRank { strands_pod: true, cost: u128::MAX, index: 0 };
         for (index, candidate) in candidates[..finalists].iter().enumerate() {
-            // A small premium may be paid for fewer leftover pods, and a larger one only to avoid stranding a pod.
+            // A small premium may be paid for fewer leftover pods. A larger one is paid only to avoid stranding a pod,
+            // which happens if the pod to which it has a required affinity is on a full node.
             let is_expensive = candidate.score.exceeds_cost(cheapest, tuning.premium_percent);
             let is_too_expensive = candidate.score.exceeds_cost(cheapest, tuning.dependent_premium_percent);
             if is_too_expensive || (is_expensive && !best.strands_pod) {
@@ -271,7 +275,8 @@ impl Search<'_, '_> {
 
             let mut options = DraftOptions { uses_preferred_offerings: false, ..best.options.clone() };
             let is_unplaced = |app: &usize| best.unplaced[*app] > 0;
-            // An affinity target moves to the front too, because it determines where its dependents can go.
+            // A pod to which unplaced pods have a required affinity moves to the front too, because it determines where
+            // they can go.
             options.app_order.sort_by_key(|app| {
                 let goes_first =
                     is_unplaced(app) || self.demand.apps[*app].dependents.iter().any(is_unplaced);
@@ -329,8 +334,8 @@ impl Search<'_, '_> {
         let plan =
             Filler::new(self.sim, self.demand, &options, host_spread, &mut self.work_left).fill(previous);
 
-        // Apply the plan on trial. The remaining simple pods are packed too, so that all candidates cover the same
-        // pods.
+        // Apply the plan only to score it, and revert it afterwards. The remaining simple pods are packed too, so that
+        // all candidates cover the same pods.
         let checkpoint = self.sim.checkpoint();
         let mut groups = self.groups.to_vec();
         let placed = plan.apply(self.sim, &mut groups, self.cause);

@@ -63,8 +63,9 @@ impl<'a> SimulatedCluster<'a> {
         simulated
     }
 
-    /// Finds the specs that can be bin-packed, because only their requests and the static filters decide where they
-    /// fit. Constraints whose filter is disabled do not count.
+    /// Finds the specs that can be bin-packed, because only their requests and the static filters (those that check a
+    /// node's labels, taints, cordon and features) decide where they fit. Constraints whose filter is disabled do not
+    /// count.
     fn mark_bin_packable_specs(&mut self) {
         let checks_ports = self.is_enabled(Filter::NodePorts);
         let checks_spread = self.is_enabled(Filter::PodTopologySpread);

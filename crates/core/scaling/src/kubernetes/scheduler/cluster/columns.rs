@@ -52,7 +52,8 @@ impl Columns {
 }
 
 /// The unit of a resource's column, in ten-thousandths of the resource. CPU is counted in millicores, and most other
-/// resources in whole units. Devices keep full precision, because pods that share a claim each request a part of one.
+/// resources in whole units. DRA devices keep full precision, because pods that share a ResourceClaim each request a
+/// part of one.
 pub(crate) fn column_unit(resource: &str) -> i128 {
     match resource {
         "cpu" => 10,

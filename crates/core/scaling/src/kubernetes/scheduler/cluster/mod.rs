@@ -2,7 +2,8 @@
 //!
 //! Everything that the scheduler's filters read is kept as a counter that each placement updates: free resources, host
 //! ports, volumes, and matching pods per topology domain. The time to check a pod therefore depends on its own
-//! constraints, and not on the number of pods in the cluster. The lists of the cluster may be in any order.
+//! constraints, and not on the number of pods in the cluster. [`Cluster::nodes`] and [`Cluster::pods`] need not be
+//! sorted.
 
 mod build;
 mod columns;
@@ -55,9 +56,14 @@ pub struct SimulatedCluster<'a> {
     /// What was computed in advance for each of `specs`.
     spec_infos: Vec<SpecInfo>,
     disabled_filters: DisabledFilters,
+    /// Gives each resource a column, and holds the requests of all specs as rows of integers.
     columns: Columns,
+    /// The domain of each node under each topology key, as integer ids.
     pub(in crate::kubernetes) topology: Topology,
+    /// Cached results of the *static* filters, which do not depend on a node's pods. They check its labels, taints,
+    /// cordon and declared features.
     pub(in crate::kubernetes) static_filters: StaticFilters<'a>,
+    /// The eligible nodes and the pod counts of all topology spread constraints.
     spreads: Spreads,
     /// One counter for each distinct list of required pod affinity terms.
     affinities: Vec<AffinityCounter>,
@@ -182,7 +188,8 @@ impl<'a> SimulatedCluster<'a> {
         self.row(&self.free, node)
     }
 
-    /// The allocatable resources of a node, by column.
+    /// The allocatable resources of a node, by column. This is the Node's `status.allocatable`, not its
+    /// `status.capacity`.
     pub fn capacity(&self, node: NodeIx) -> &[i64] {
         self.row(&self.capacity, node)
     }
@@ -210,12 +217,14 @@ impl<'a> SimulatedCluster<'a> {
         self.spec_infos.get(spec.index()).is_some_and(|info| info.is_bin_packable)
     }
 
-    /// Whether the spec selects nodes by name or hostname. Two nodes of one class may then give different results.
+    /// Whether the spec selects nodes by name or hostname. It may then fit on only one of two nodes of the same
+    /// [class](Self::node_class).
     pub(in crate::kubernetes) fn selects_by_name(&self, spec: SpecIx) -> bool {
         self.spec_info(spec).is_some_and(|info| self.static_filters.selects_by_name(info.constraint_class))
     }
 
-    /// An id that specs share if they have the same node selector, node affinity, tolerations and required features.
+    /// An id that specs share if they have the same node selector, node affinity and tolerations, and require the same
+    /// features in a node's `status.declaredFeatures`.
     pub(in crate::kubernetes) fn constraint_class(&self, spec: SpecIx) -> u32 {
         self.spec_info(spec).map_or(u32::MAX, |info| info.constraint_class)
     }
@@ -236,6 +245,7 @@ impl<'a> SimulatedCluster<'a> {
         let keys = (0..).zip(&self.topology.keys).filter(|(_, key)| &***key != HOSTNAME);
         let domains = keys.map(|(key, _)| self.topology.domain(node.index(), key));
         let scopes = self.spreads.scopes.iter().map(|scope| u32::from(scope.includes(node.index())));
+        // A new node has only DaemonSet pods. Those matter if a constraint counts them, or they have an anti-affinity.
         let daemon_specs = self
             .pods_on(node)
             .map(|(spec, _)| spec)

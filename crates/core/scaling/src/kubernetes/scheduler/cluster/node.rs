@@ -16,7 +16,8 @@ pub(crate) struct Node<'a> {
     pub(crate) generated_name: Option<Arc<str>>,
     /// False while the node is removed from the simulation.
     pub(crate) is_present: bool,
-    /// Nodes of one class give the same results in the static filters, unless a pod selects nodes by name.
+    /// Nodes of one class have the same taints, cordon and declared features, and the same values for the labels that
+    /// pods select. So they allow the same pods, unless a pod selects nodes by name.
     pub(crate) class: u32,
     pub(crate) pods: Vec<PlacedPod>,
     /// The host ports in use, sorted by id.

@@ -1,5 +1,6 @@
 //! Computes once, for each pod spec, which counters its constraints read and which counters its pods change.
 //!
+//! A *counter* counts the pods that a topology spread constraint or an affinity term selects, in each topology domain.
 //! Equal constraints share a counter, and ports and volumes get integer ids. All label selectors are evaluated here, so
 //! checking or placing a pod later only looks up counters.
 
@@ -17,9 +18,9 @@ use ostler_model::{Labels, SpecIx};
 /// The constraints of one pod spec, translated to the ids of counters, ports and volumes.
 #[derive(Debug, Default)]
 pub(crate) struct SpecInfo {
-    /// Specs with the same node selector, node affinity, tolerations and required features share this id.
+    /// Specs with the same node selector, node affinity, tolerations and required node features share this id.
     pub(crate) constraint_class: u32,
-    /// Whether only resource requests and the static filters decide where the pod fits.
+    /// Whether only resource requests, and a node's labels, taints, cordon and features, decide where the pod fits.
     pub(crate) is_bin_packable: bool,
     /// One entry for each of [`PodSpec::spread`].
     pub(crate) spread: Vec<SpreadUse>,
@@ -95,6 +96,7 @@ pub(crate) struct VolumeUse {
 struct SpreadKey<'a> {
     namespace: &'a str,
     selector: &'a Option<LabelSelector>,
+    /// The id of the [`SpreadScope`], the nodes on which pods count.
     scope: u32,
 }
 

@@ -1,5 +1,8 @@
 //! kube-scheduler's InterPodAffinity filter. It checks the pod's required affinity, the pod's required anti-affinity,
 //! and the anti-affinity of the pods that are already placed.
+//!
+//! `context.info` has the pod's terms as ids of *counters*, which count the matching pods in each topology domain. Its
+//! `matched_…` lists have the counters whose terms select the pod itself.
 
 use super::{FilterContext, FilterResult, Rejection};
 use crate::kubernetes::scheduler::cluster::NO_DOMAIN;

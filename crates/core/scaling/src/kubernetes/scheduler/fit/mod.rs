@@ -29,12 +29,14 @@ struct FilterContext<'c, 'a> {
     cluster: &'c SimulatedCluster<'a>,
     spec: &'a PodSpec,
     spec_ix: SpecIx,
+    /// The pod's constraints, translated to the ids of pod counters, host ports and volumes.
     info: &'c SpecInfo,
     node: &'c Node<'a>,
     node_ix: NodeIx,
     /// Whether pods of equal or higher priority that are nominated to the node count as if they ran there.
     with_nominated: bool,
-    /// Whether the anti-affinity terms of [`PodSpec::one_way_anti_affinity`] are checked.
+    /// Whether the terms of [`PodSpec::one_way_anti_affinity`] are checked. They apply only while the pod itself is
+    /// scheduled, and do not keep later pods away from it.
     with_one_way_anti_affinity: bool,
 }
 

@@ -9,6 +9,7 @@ use alloc::vec::Vec;
 use ostler_model::SpecIx;
 use ostler_model::kube::{Filter, VolumeConstraint};
 
+/// Runs one filter for a pod and a node.
 type Check = fn(&FilterContext<'_, '_>) -> FilterResult;
 
 /// Filters that contribute only their first rejection, each with the function that implements it.

@@ -6,6 +6,7 @@ use crate::kubernetes::scheduler::cluster::PODS_COLUMN;
 /// Rejects the node for the first resource of which too little is free. A resource that the pod does not request is
 /// ignored, even if the node has overcommitted it.
 pub(super) fn check(context: &FilterContext<'_, '_>) -> FilterResult {
+    // Both slices have one amount, or column, for each resource.
     let request = context.cluster.request(context.spec_ix);
     let free = context.cluster.free(context.node_ix);
 

@@ -5,7 +5,8 @@ use crate::kubernetes::scheduler::cluster::LabelsOnly;
 use crate::kubernetes::scheduler::fit::node_affinity::matches;
 use ostler_model::kube::{Filter, VolumeConstraint};
 
-/// Rejects every node if the pod waits for something that no node provides, such as a claim that does not exist.
+/// Rejects every node if the pod waits for something that no node provides, such as a PersistentVolumeClaim that does
+/// not exist.
 pub(super) fn check_none_missing(context: &FilterContext<'_, '_>) -> FilterResult {
     let missing =
         context.spec.volumes.iter().position(|volume| matches!(volume, VolumeConstraint::Missing { .. }));

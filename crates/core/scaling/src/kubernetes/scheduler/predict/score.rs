@@ -1,5 +1,6 @@
 //! Functions that score a feasible node for a pod: a model of kube-scheduler's default scoring, random deviations from
-//! that model, and an ideal best fit. Amounts are fractions of the node's capacity, where `1 << 20` is the whole node.
+//! that model, and an ideal best fit. Amounts are fractions of the node's allocatable, where `1 << 20` is the whole
+//! node.
 
 use crate::kubernetes::scheduler::cluster::{NodeIx, SimulatedCluster};
 use ostler_model::SpecIx;
