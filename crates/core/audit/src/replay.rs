@@ -1,7 +1,11 @@
-//! Replays the steps of a plan on the instance records of its snapshot.
+//! Replays the steps of a plan on the instance records of its snapshot. An instance record is Ostler's stored state of
+//! one machine, and the snapshot is the input from which the plan was made.
 //!
 //! The replay verifies that every step is a legal transition, and that the plan commits exactly the records that its
 //! steps lead to. The invariants then inspect the records before and after the plan.
+//!
+//! A *listing* is the machines that a provider reports. `cloud` is the provider's id of a machine, and an *offering* is
+//! one kind of machine of a pool.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::format;
@@ -161,8 +165,8 @@ pub(crate) fn listed_machines(snapshot: &Snapshot) -> impl Iterator<Item = &Clou
     snapshot.listings.values().flat_map(|listing| listing.result.iter().flatten())
 }
 
-/// Checks that the plan deletes only records in a final state, and commits every other record that it has a step for.
-/// Losing a record would leak its machine.
+/// Checks that the plan deletes only records in a final state (terminated, or failed to launch), and commits every
+/// other record that it has a step for. Losing a record would leak its machine.
 fn check_no_record_is_lost(
     plan: &Plan,
     changed: &BTreeMap<&InstanceId, &Instance>,
@@ -212,7 +216,8 @@ fn replay_step(
     record.transition(event, snapshot.now).map_err(|error| error.to_string())
 }
 
-/// Reconstructs a new record as it was before the plan's transitions, from the version that the plan commits.
+/// Reconstructs a new record as it was before the plan's transitions, from the version that the plan commits. A record
+/// begins as a queued launch, or as allocated if Ostler found (adopted) an existing machine.
 fn initial_record(committed: &Instance, snapshot: &Snapshot) -> Result<Instance, String> {
     let id = committed.id().clone();
     let serial = committed.serial();

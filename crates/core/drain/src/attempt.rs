@@ -8,7 +8,7 @@ use alloc::string::String;
 use ostler_model::{Backoff, Millis, Timestamp};
 
 /// The maximum age of the cached pods and nodes on which an eviction may be based. An eviction cannot be undone, so it
-/// needs fresher data than a plan does.
+/// needs fresher data than the planning of launches and removals does.
 pub const CACHE_AGE_MAX: Millis = Millis::secs(3);
 /// Evictions are retried quickly, because a PodDisruptionBudget may allow one at any moment and the drain has a
 /// deadline.

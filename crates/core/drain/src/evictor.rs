@@ -10,6 +10,12 @@
 //!
 //! An interrupted machine, which its provider will reclaim, may have time for only one grace period. So its pods are
 //! all evicted together, except that pods that may not be evicted keep running until the end.
+//!
+//! A drain's *motive* says why the node is removed. `Saving` (to save money) and `Renewal` (an outdated or expired
+//! node, or one above a maximum) are *discretionary*: Ostler chose them, so they must not cause downtime. A drain's
+//! *roster* is the list of pods that it evicts, and its *original* pods are those that were there when it began. An
+//! *app* is the pods of one Deployment or other controller. A *surge* starts a pod's replacement before the pod is
+//! deleted.
 
 use crate::attempt::{ApiResponse, EVICTION_BACKOFF, WRITE_BACKOFF};
 use crate::progress::Progress;
@@ -40,7 +46,7 @@ const WORKER_MOVE_TIMEOUT: Millis = Millis::secs(30);
 /// On an interrupted machine, a pod is evicted at the latest this long before its grace period would no longer fit.
 const INTERRUPTION_MARGIN: Millis = Millis::secs(5);
 
-/// The nodes whose drains the engine allows to proceed, each with the removal cause from its instance record.
+/// The nodes whose drains Ostler's control loop (the engine) allows to proceed, each with the cause of its removal.
 pub type PermittedDrains = BTreeMap<NodeId, RemovalCause>;
 
 /// A request for the caller to send to the API server. The caller passes the response to [`Evictor::record_response`],
@@ -243,7 +249,8 @@ impl Evictor {
             if status.blocking_reason.is_some() {
                 return status.blocking_reason.clone();
             }
-            // A remaining pod is unlisted only if the roster is full.
+            // New pods are added to the roster only a few times, so a remaining pod is unlisted only if pods keep
+            // arriving.
             if let Some(pod) =
                 status.remaining.iter().find(|pod| !status.drain.annotations.roster.contains(pod))
             {
@@ -397,7 +404,8 @@ impl Evictor {
     /// Whether the pod must stay until another replica of its app is ready.
     fn must_wait_for_replica(&self, status: &DrainStatus<'_>, pod: &DrainPod) -> bool {
         let annotations = &status.drain.annotations;
-        // With `drain_first`, the replacement node is launched only after this drain, so waiting for it would deadlock.
+        // With the pool's setting `drain_first`, the replacement node is launched only after this drain, so waiting for
+        // it would deadlock.
         let would_deadlock = annotations.drain_first && self.replicas.are_others_unschedulable(pod);
         self.settings.must_keep_ready_replica(pod, annotations.motive)
             && self.replicas.is_last_ready(pod)
@@ -419,10 +427,11 @@ impl Evictor {
     }
 }
 
-/// Whether the engine permits the drain, and no annotation on the node vetoes it.
+/// Whether the engine permits the drain, and the node is not marked as one to keep (`is_held`), for example by an
+/// annotation. Such a mark stops only the drains that an operator may stop (`is_voluntary`).
 ///
-/// The annotation is checked here too, because the engine learns of it only with its next observation, which may be
-/// delayed by a burst of changes.
+/// The mark is checked here too, because the engine learns of it only with its next observation, which may be delayed
+/// by a burst of changes.
 fn is_permitted(drain: &Drain, permitted: &PermittedDrains) -> bool {
     permitted.get(&drain.node).is_some_and(|cause| !(drain.is_held && cause.is_voluntary()))
 }

@@ -34,7 +34,8 @@ impl Progress {
 
     /// Updates the state from the node's observed annotations and its current pods.
     pub(crate) fn sync(&mut self, observed: &DrainAnnotations, pods: &[DrainPod]) {
-        // The roster of pods to evict and `excluded_at` are decided in memory first, so the node may not show them yet.
+        // The list of pods to evict (the roster) and the time of the exclusion from load balancers (`excluded_at`) are
+        // decided in memory first, so the node may not show them yet.
         let roster = core::mem::take(&mut self.desired.roster);
         let excluded_at = observed.excluded_at.or(self.desired.excluded_at);
         self.desired = DrainAnnotations { roster, excluded_at, ..observed.clone() };

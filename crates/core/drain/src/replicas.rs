@@ -1,4 +1,6 @@
-//! Keeps apps available during drains, even if they have no PodDisruptionBudget.
+//! Keeps apps available during drains, even if they have no PodDisruptionBudget. An *app* is the pods of one Deployment
+//! or other controller. A drain is *discretionary* if Ostler chose it, for example to save money or to replace an old
+//! node.
 //!
 //! This module counts the ready replicas of each app that has a pod on a draining node. The counts enforce two rules:
 //!
@@ -101,6 +103,7 @@ impl ReplicaCounts {
     /// Whether the pod's app would have downtime if the pod's node were removed from load balancers now.
     pub(crate) fn needs_traffic(&self, pod: &DrainPod) -> bool {
         let Some(app) = self.availability(pod) else { return false };
+        // `surge` is set for the only pod of a Deployment whose replacement must start first.
         let expects_no_downtime = app.has_several || pod.pod.eviction.surge.is_some();
         pod.is_ready && expects_no_downtime && !app.is_served_elsewhere
     }

@@ -34,8 +34,8 @@ impl Roster {
         self.0.iter().any(|batch| batch.contains_key(&hash))
     }
 
-    /// Whether the pod was on the node when the drain began. Only evicting these pods counts as progress, which ensures
-    /// that every drain ends.
+    /// Whether the pod was on the node when the drain began. Only evicting these pods counts as progress and extends
+    /// the drain's timeout, which ensures that every drain ends.
     pub(crate) fn is_original(&self, pod: &DrainPod) -> bool {
         self.0.first().is_some_and(|batch| batch.contains_key(&pod_hash(pod)))
     }

@@ -1,5 +1,8 @@
 //! The settings of drains, and the decisions that depend only on those settings and a single pod or node: whether a
 //! drain may begin, and how long the machine of an empty node must keep running.
+//!
+//! A [`DrainMotive`] says why a node is removed. `Interruption` means that the provider will reclaim the machine, as in
+//! a spot interruption.
 
 use crate::state::DrainPod;
 use crate::status::DrainStatus;
@@ -18,7 +21,8 @@ pub struct Settings {
     pub rules: DrainRules,
     /// Pods with a lower priority are expendable: they block a drain only through their annotations.
     pub expendable_below: i32,
-    /// Whether Ostler may set the `PreferNoSchedule` taints [`CLOSED_TAINTS`].
+    /// Whether Ostler may set the `PreferNoSchedule` taints [`CLOSED_TAINTS`], which steer new pods away from ("close")
+    /// a node that it intends to remove.
     pub close: bool,
     /// How long to wait after tainting a node, so that the scheduler notices the taint.
     pub settle: Millis,
@@ -104,7 +108,8 @@ impl Settings {
         pod.pod.eviction_blocker(&rules, now)
     }
 
-    /// Whether a drain with this motive must leave the pod's app at least one ready replica.
+    /// Whether a drain with this motive must leave the pod's app at least one ready replica. That applies if Ostler
+    /// chose the drain itself, and the pod is not expendable. An app is the pods of one Deployment or other controller.
     pub(crate) fn must_keep_ready_replica(&self, pod: &DrainPod, motive: DrainMotive) -> bool {
         motive.is_discretionary() && pod.spec.priority >= self.expendable_below
     }

@@ -13,9 +13,11 @@ use ostler_model::{DrainMotive, NodeId, Timestamp};
 /// The state of a drain that is stored on its node, so that the drain can continue after Ostler restarts.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct DrainAnnotations {
+    /// Why the node is removed, which decides what the drain may disrupt.
     pub motive: DrainMotive,
     /// Whether the last ready replica of an app may be evicted if the other replicas are unschedulable. This comes from
-    /// the pool's setting `drain_first`.
+    /// the pool's setting `drain_first`. That setting drains a node before its replacement is launched, so no other
+    /// replica could start.
     pub drain_first: bool,
     /// When the drain began. `None` for a drain from Ostler's first release, which did not store the time.
     pub started_at: Option<Timestamp>,
@@ -70,7 +72,8 @@ impl fmt::Display for DrainPod {
     }
 }
 
-/// Identifies a set of pods that serve the same clients, as `(namespace, name)`.
+/// Identifies the pods of one Deployment or other controller, which serve the same clients, as `(namespace, name)`. The
+/// name is that of the Deployment, or else the controller's UID.
 pub type App = (Arc<str>, Arc<str>);
 
 /// A pod of an [`App`], anywhere in the cluster, that is not terminating.

@@ -2,9 +2,11 @@
 //!
 //! Each pod has yet to be evicted, is terminating, blocks the drain, belongs to a DaemonSet, or replaces an evicted
 //! pod. A replacement normally stays until the machine is terminated. It keeps the node from counting as empty only
-//! while a PodDisruptionBudget or its app depends on it.
+//! while a PodDisruptionBudget or its app depends on it. An *app* is the pods of one Deployment or other controller.
+//! The drain's *roster* lists the pods to evict, and its *original* pods are those that were there when it began.
 //!
-//! The classification keeps no state between calls, so the workload's observations and the evictor always agree on it.
+//! The classification keeps no state between calls, so the code that polls the cluster and the code that evicts pods
+//! always agree on it.
 
 use crate::replicas::ReplicaCounts;
 use crate::settings::Settings;
@@ -109,8 +111,9 @@ impl<'d> DrainStatus<'d> {
             return;
         }
 
-        // A Ray worker that was idle when its move was requested may have accepted one last task. Apply the rules of a
-        // renewal to it, which wait for the task instead of cancelling the drain.
+        // A drain to save money (`Saving`) is normally cancelled by a busy Ray worker. But a worker that was idle when
+        // it was asked to leave may have accepted one last task. So apply the rules for replacing an old node
+        // (`Renewal`), which wait for the task.
         let is_already_moving = annotations.motive == DrainMotive::Saving && pod.pod.has_replacement();
         let motive = if is_already_moving { DrainMotive::Renewal } else { annotations.motive };
 

@@ -1,8 +1,10 @@
-//! Dispatches the effects, such as launches and drains, that a workload's committed records require.
+//! Dispatches the effects, such as launches and drains, that a workload's committed records require. A *record* is
+//! Ostler's stored state of one machine, and an *effect* is the call to a provider or a workload that the record's
+//! state requires.
 //!
-//! Each effect is identified by its record and that record's epoch, and is dispatched once its backoff has ended. The
-//! engine remembers dispatched effects only in memory. After a restart it dispatches all of them again, which is
-//! harmless because effects are idempotent.
+//! Each effect is identified by its record and that record's epoch (its number of state changes), and is dispatched
+//! once its backoff has ended. The engine remembers dispatched effects only in memory. After a restart it dispatches
+//! all of them again, which is harmless because effects are idempotent.
 
 use crate::output::{Output, Source};
 use crate::workload_session::WorkloadSession;
@@ -63,7 +65,7 @@ impl WorkloadSession {
             return;
         }
 
-        // Move the tracker out for the call, because the filter borrows the whole session.
+        // Move the tracker out for the call, because the filter borrows all of `self`.
         let mut tracker = core::mem::take(&mut self.effects);
         let due = tracker.take_due(self.records.values().filter(|record| self.may_act_on(record)), now);
         self.effects = tracker;

@@ -8,7 +8,12 @@
 //! Each workload has at most one load, plan or commit in progress. Inputs that arrive meanwhile are stored for the next
 //! cycle. Before each input, the engine checks for clock jumps, so that a suspended host does not make timeouts expire.
 //!
-//! A workload's state is kept in a [`WorkloadSession`]. The providers' listings are shared by all workloads.
+//! A *workload* is one Ray, Kubernetes or Polars cluster, and the engine's state for it is a [`WorkloadSession`]. An
+//! *instance record* is the stored state of one machine, and an *effect* is the call, such as a launch, that its state
+//! requires. A *listing* is the machines that a provider reports, and is shared by all workloads.
+//!
+//! The engine does not call the planner. It returns [`Output::Plan`], and its caller passes the result back as
+//! [`Input::Planned`].
 
 use crate::input::{Input, WorkloadSetup};
 use crate::listings::ListingValidator;
@@ -72,15 +77,15 @@ impl Engine {
 
     /// The Kubernetes nodes whose pods may be evicted now, each with its removal cause.
     ///
-    /// The result reflects the latest input, so a veto stops evictions without waiting for a plan or a write to the
-    /// node.
+    /// The result reflects the latest input, so a veto, such as an operator protecting the node, stops evictions
+    /// without waiting for a plan or a write to the node.
     pub fn permitted_drains(&self, workload: &WorkloadId) -> BTreeMap<NodeId, RemovalCause> {
         let session = self.sessions.get(workload);
         session.map(|session| session.permitted_drains(self.last_input_at)).unwrap_or_default()
     }
 
-    /// The spot offerings that the provider may launch for an instance instead of the requested one. Empty unless the
-    /// requested offering is a spot offering.
+    /// The spot offerings (kinds of machine) that the provider may launch for an instance instead of the requested one.
+    /// Empty unless the requested offering is a spot offering.
     pub fn alternatives(&mut self, workload: &WorkloadId, instance: &InstanceId) -> Vec<Offering> {
         let Some(session) = self.sessions.get_mut(workload) else { return Vec::new() };
         session.spot_alternatives(self.last_input_at, &self.listings, instance)

@@ -1,5 +1,7 @@
 //! The inputs of the engine: configuration changes, poll results, requests, timer ticks, and the results of the work
 //! that the engine has requested with an [`Output`](crate::Output).
+//!
+//! An *instance record* is Ostler's stored state of one machine. A *listing* is the machines that a provider reports.
 
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -85,6 +87,6 @@ pub struct Request {
 pub struct WorkloadSetup {
     pub workload: WorkloadId,
     pub policy: Policy,
-    /// The offerings of all pools, in the order of the configuration.
+    /// The kinds of machine that the pools can launch, in the order of the configuration.
     pub offerings: Vec<Offering>,
 }

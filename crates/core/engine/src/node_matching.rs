@@ -11,6 +11,7 @@ use ostler_model::{CloudId, Node};
 use ostler_planner::Snapshot;
 
 /// Sets [`Node::cloud`] of each unmatched node to the machine that has joined under the node's name, if there is one.
+/// That field is the provider's id of the node's machine.
 pub(crate) fn match_nodes_to_machines(snapshot: &mut Snapshot) {
     let Some(observation) = &mut snapshot.state else { return };
     let Ok(state) = &mut observation.result else { return };
@@ -18,7 +19,8 @@ pub(crate) fn match_nodes_to_machines(snapshot: &mut Snapshot) {
         return;
     }
 
-    // Node names repeat across clusters, so a machine whose id is a `providerID` is never matched by name.
+    // Node names repeat across clusters, so a name is weak evidence. A machine whose id is a `providerID` is matched
+    // only by that id, and never by name.
     let matched: BTreeSet<&CloudId> = state.nodes.iter().filter_map(|node| node.cloud.as_ref()).collect();
     let machines = snapshot.listings.values().flat_map(|listing| listing.result.iter().flatten());
     let machine_by_node_name: BTreeMap<&str, &CloudId> = machines

@@ -1,4 +1,6 @@
 //! The outputs of the engine: the work that it requests from its caller, which is the daemon or the simulator.
+//!
+//! A *workload* is one Ray, Kubernetes or Polars cluster. An *instance record* is Ostler's stored state of one machine.
 
 use alloc::string::String;
 use alloc::sync::Arc;

@@ -3,6 +3,9 @@
 //! Requests are queued while a load, plan or commit is in progress. The whole queue is then evaluated in order, and the
 //! resulting changes are written in one commit. Replies are sent after that commit, without waiting for any machine to
 //! start or stop. If the commit fails, the requests return to the queue.
+//!
+//! A [`WorkloadSession`] is the engine's state for one cluster, and its `memory` is the planner's stored state. A
+//! request changes only that state, by a [`Plan`] that is committed to the store like those of the planner.
 
 use crate::input::{Request, RequestKind};
 use crate::output::{DeclineReason, Output};
@@ -80,7 +83,8 @@ impl WorkloadSession {
             plan: plan.clone(),
         });
         self.stage = Stage::CommittingRequests { plan, replies };
-        // Earlier stalls cannot have delayed these replies.
+        // A pause of the process (a stall) can make a scheduler time out on a reply. One from before this point cannot
+        // have delayed these replies.
         self.stalled_at = None;
     }
 

@@ -5,6 +5,9 @@
 //! throttled to a small share of the time.
 //!
 //! The session's handling of requests is in `requests.rs`, and its dispatching of effects in `effects.rs`.
+//!
+//! A *record* is the stored state of one machine, and an *effect* is the call, such as a launch, that its state
+//! requires. An *offering* is a kind of machine of a pool, and a *listing* is the machines that a provider reports.
 
 use crate::effects::EffectTracker;
 use crate::engine::CLOCK_TOLERANCE;
@@ -35,21 +38,21 @@ const REPORTS_MAX: usize = 10_000;
 const THROTTLE_FACTOR: u64 = 200;
 /// The longest pause between plans, so that one slow plan on a busy host does not delay the next by minutes.
 const THROTTLE_MAX: Millis = Millis::secs(30);
-/// How many serial numbers are skipped if the store may have been restored from a backup. This is more than the number
-/// of machines that are launched between a backup and its restore.
+/// How many serial numbers of records are skipped if the store may have been restored from a backup. This is more than
+/// the number of machines that are launched between a backup and its restore.
 const SERIALS_TO_SKIP: u64 = 100_000;
 
 /// Everything that the engine knows about one workload.
 #[derive(Debug)]
 pub(crate) struct WorkloadSession {
-    /// The configuration. Its offerings are limited by the operators' caps, and narrowed to a shortlist of those that
-    /// could be the best choice for the current demand.
+    /// The configuration. Its offerings are limited by the maximums that operators have lowered (caps), and narrowed to
+    /// a shortlist of those that could be the best choice for the current demand.
     pub(crate) setup: WorkloadSetup,
     /// All offerings as they are configured.
     pub(crate) configured_offerings: Vec<Offering>,
     /// The demand for which the offerings in `setup` were last narrowed.
     shortlist: Shortlist,
-    /// The spot alternatives of the launches that have no machine yet.
+    /// For each spot launch that has no machine yet, the other offerings that the provider may launch instead.
     spot_alternatives: SpotAlternatives,
 
     /// The store version of `records` and `memory`.
@@ -66,7 +69,8 @@ pub(crate) struct WorkloadSession {
 
     /// The latest poll of the workload.
     pub(crate) observation: Option<Observed<WorkloadState>>,
-    /// The [`WorkloadState::session`] of the latest successful poll, which identifies the cluster's control plane.
+    /// The cluster's identity in the latest successful poll: Ray's session name, or the UID of `kube-system`. This
+    /// [`WorkloadState::session`] is unrelated to the engine's session.
     observed_session: Option<String>,
     /// The results of effects, for the next plan.
     reports: Vec<EffectReport>,
@@ -87,9 +91,10 @@ pub(crate) struct WorkloadSession {
     /// Time in which the host was suspended, and which has yet to be excluded from timeouts. The correction waits while
     /// the records are being loaded or committed.
     unobserved_time: Option<Millis>,
-    /// A scheduler's requests may have been missed until this time.
+    /// A Polars scheduler's requests may have been missed until this time.
     missed_requests_until: Timestamp,
-    /// When the process first stalled after the latest request. Only that stall can have delayed the reply.
+    /// When the process first stalled (handled no input for several seconds) after the latest request. Only that stall
+    /// can have delayed the reply.
     pub(crate) stalled_at: Option<Timestamp>,
 
     /// The queued requests, in the order of their arrival.
@@ -399,7 +404,7 @@ impl WorkloadSession {
         match record.state().name() {
             // A termination involves only the provider, so it does not depend on the cluster.
             StateName::Terminating => true,
-            // The observed cluster may be a different one, which a new machine would join.
+            // `disputed` means that the observed cluster may be a different one, which a new machine would join.
             _ if self.memory.identity.disputed => false,
             StateName::Requested => true,
             // In another cluster, a setup would take a busy machine away from its own cluster, and a drain would hit an
@@ -431,7 +436,8 @@ impl WorkloadSession {
             }
             let is_permitted = match nodes.get(drain.node) {
                 Some(node) => drain.veto(policy, &self.memory.overrides, node, now).is_none(),
-                // Without the node, a veto cannot be ruled out. So continue only the drains that nobody can veto.
+                // An operator can veto a drain by annotating its node, which cannot be checked without the node. So
+                // continue only the drains that nobody can veto.
                 None => !drain.cause.is_voluntary(),
             };
             if is_permitted {

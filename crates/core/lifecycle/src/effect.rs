@@ -1,5 +1,5 @@
-//! Effects: the calls to a provider or a workload that an instance record requires. The effect is derived from the
-//! record alone, so it can be repeated after a crash.
+//! Effects: the calls to a provider or a workload that an instance record (Ostler's stored state of one machine)
+//! requires. The effect is derived from the record alone, so it can be repeated after a crash.
 
 use crate::instance::Instance;
 use crate::state::{State, StateName};
@@ -13,9 +13,10 @@ use serde::{Deserialize, Serialize};
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Effect {
     pub instance: InstanceId,
+    /// The kind of machine, within its pool.
     #[serde(rename = "pool")]
     pub offering: OfferingId,
-    /// The record's [epoch](Instance::epoch) in the state that requires the effect.
+    /// The record's number of state changes when the effect was derived. A result with an older epoch is stale.
     pub epoch: u32,
     /// The earliest time to run the effect, which includes the backoff after earlier failures.
     pub not_before: Timestamp,
@@ -34,8 +35,9 @@ pub enum EffectKind {
         /// The number of this launch attempt, starting at 1.
         attempt: u32,
     },
-    /// Set the machine up.
+    /// Install and start the workload's software on the machine, as Ray's node updaters do.
     Install {
+        /// The provider's id of the machine.
         cloud: CloudId,
         /// The launch attempt that created the machine.
         attempt: u32,
@@ -49,7 +51,7 @@ pub enum EffectKind {
     },
     /// Request the workload to cancel the drain of the node.
     Undrain { node: NodeId },
-    /// Request the provider to terminate the machine.
+    /// Request the provider to terminate the machine. `cloud` is the provider's id of it.
     Terminate { cloud: CloudId, cause: RemovalCause },
 }
 
@@ -60,7 +62,8 @@ const BACKOFF: Backoff = Backoff { initial: Millis::secs(1), max: Millis::secs(6
 /// An earlier drain request within this time counts as a failed attempt of the current one.
 const DRAIN_RETRY_WINDOW: Millis = Millis::secs(600);
 
-/// The effect that this record requires, if any.
+/// The effect that this record requires, if any. The effect may not be due yet: the caller must wait until
+/// [`Effect::not_before`].
 pub fn due_effect(instance: &Instance) -> Option<Effect> {
     let kind = match instance.state() {
         State::Requested => EffectKind::Launch { token: instance.token(), attempt: instance.attempt() },
@@ -95,14 +98,16 @@ pub fn due_effect(instance: &Instance) -> Option<Effect> {
 /// The delay before the record's effect runs, from the number of failed attempts in its history.
 fn backoff(instance: &Instance) -> Millis {
     let state = instance.state().name();
-    let since = instance.since();
+    let entered_at = instance.since();
     let history = instance.history().iter();
     // A drain has no failure state, so its earlier requests count as the failures.
     let failures = match state {
         StateName::Terminating => history.filter(|entry| entry.state == StateName::TerminationFailed).count(),
         StateName::DrainRequested | StateName::UndrainRequested => history
             .filter(|entry| {
-                entry.state == state && entry.at < since && since.since(entry.at) <= DRAIN_RETRY_WINDOW
+                entry.state == state
+                    && entry.at < entered_at
+                    && entered_at.since(entry.at) <= DRAIN_RETRY_WINDOW
             })
             .count(),
         _ => 0,

@@ -1,4 +1,5 @@
-//! The events that change the state of an instance record. `transition.rs` defines in which states each event is legal.
+//! The events that change the state of an instance record, which is Ostler's stored state of one machine.
+//! `transition.rs` defines in which states each event is legal.
 
 use alloc::string::String;
 use core::fmt;
@@ -11,14 +12,14 @@ use serde::{Deserialize, Serialize};
 pub enum Event {
     /// A new launch attempt begins for a queued instance.
     LaunchRequested {
-        /// The offering's current launch hash.
+        /// A hash of the configuration that the machine is launched with. The machine is outdated once that changes.
         launch_hash: String,
     },
     /// The launch request timed out, so the instance returns to the queue.
     LaunchRequeued,
     /// The launch was cancelled before a machine was created.
     Withdrawn { cause: RemovalCause },
-    /// The provider lists a machine for the instance.
+    /// The provider lists a machine for the instance. `cloud` is the provider's id of that machine.
     Allocated { cloud: CloudId },
     /// The machine's id has changed, which happens with some providers once the machine has started.
     Renamed {
@@ -29,7 +30,7 @@ pub enum Event {
     LaunchFailed { failure: Failure },
     /// The machine's node did not join in time.
     AllocationTimedOut,
-    /// Ostler begins to set the machine up.
+    /// Ostler begins to install and start the workload's software on the machine.
     InstallStarted,
     /// Setting up the machine failed.
     InstallFailed { failure: Failure },
@@ -70,7 +71,7 @@ pub enum Event {
 }
 
 impl Event {
-    /// The name in journals. It is stable across releases.
+    /// The name in the event journal. It is stable across releases.
     pub const fn code(&self) -> &'static str {
         match self {
             Self::LaunchRequested { .. } => "launch_requested",

@@ -1,4 +1,7 @@
 //! The instance record, which tracks one machine from the decision to launch it until its termination.
+//!
+//! A record's *offering* is the kind of machine, within its pool, that it is for. A machine is *adopted* if Ostler
+//! found it in a provider's listing without having a record of it.
 
 use crate::state::{State, StateName};
 use alloc::string::String;
@@ -70,7 +73,7 @@ impl Instance {
     }
 
     /// Creates a record in [`State::Allocated`], for an existing machine that has no record. The launch hash is unknown
-    /// and left empty, so the machine never counts as outdated.
+    /// and left empty, so the machine never counts as outdated. `cloud` is the provider's id of the machine.
     pub fn adopted(
         id: InstanceId,
         serial: u64,
@@ -178,8 +181,8 @@ impl Instance {
         self.0.kind
     }
 
-    /// The offering's launch hash at the latest launch attempt. It is empty before the first attempt, and if it is
-    /// unknown for an adopted machine.
+    /// A hash of the offering's launch configuration at the latest launch attempt. The machine is outdated if the
+    /// current hash differs. It is empty before the first attempt, and if it is unknown for an adopted machine.
     pub fn launch_hash(&self) -> &str {
         &self.0.launch_hash
     }
@@ -196,7 +199,8 @@ impl Instance {
         self.0.attempt
     }
 
-    /// The number of transitions so far. Effects and their reports carry the epoch, so that stale ones can be ignored.
+    /// The number of transitions so far. Calls such as launches and drains, and their results, carry the epoch, so that
+    /// stale ones can be ignored.
     #[inline]
     pub fn epoch(&self) -> u32 {
         self.0.epoch

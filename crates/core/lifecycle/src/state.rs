@@ -1,4 +1,5 @@
-//! The states of an instance record. Each state holds the data that is valid only in that state.
+//! The states of an instance record, which is Ostler's stored state of one machine. Each state holds the data that is
+//! valid only in that state.
 
 use core::fmt;
 use ostler_model::{CloudId, Failure, NodeId, RemovalCause, Timestamp};
@@ -17,7 +18,7 @@ pub enum State {
     Requested,
     /// The machine exists, but its node has not joined the workload yet.
     Allocated { cloud: CloudId },
-    /// Ostler is setting the machine up.
+    /// Ostler is installing and starting the workload's software on the machine.
     Installing { cloud: CloudId },
     /// The machine's node is up.
     Running { cloud: CloudId, node: NodeId },

@@ -1,5 +1,5 @@
-//! The table of legal state transitions of an instance record. Any combination of state and event that is not listed is
-//! an error.
+//! The table of legal state transitions of an instance record, which is Ostler's stored state of one machine. Any
+//! combination of state and event that is not listed is an error.
 
 use crate::event::Event;
 use crate::instance::{FailedTermination, HISTORY_MAX, HistoryEntry, Instance};
@@ -74,7 +74,8 @@ impl Instance {
     }
 }
 
-/// The state after an event, or `None` if the event is not legal in `state`.
+/// The state after an event, or `None` if the event is not legal in `state`. `cloud` is the provider's id of the
+/// machine. For `was_starting`, see [`Instance::was_starting`].
 fn next_state(state: &State, event: &Event, was_starting: bool) -> Option<State> {
     use Event as E;
     use State as S;
@@ -97,7 +98,7 @@ fn next_state(state: &State, event: &Event, was_starting: bool) -> Option<State>
         (E::LaunchFailed { failure }, S::Requested) => S::AllocationFailed { failure: failure.clone() },
         // The machine exists, but its node did not join in time.
         (E::AllocationTimedOut, S::Allocated { cloud }) => S::AllocationTimedOut { cloud: cloud.clone() },
-        // The machine is up, and Ostler begins to set it up.
+        // The machine is up, and Ostler begins to install the workload's software on it.
         (E::InstallStarted, S::Allocated { cloud }) => S::Installing { cloud: cloud.clone() },
         (E::InstallFailed { failure }, S::Installing { cloud }) => {
             S::InstallFailed { cloud: cloud.clone(), failure: failure.clone() }

@@ -1,4 +1,5 @@
-//! The access mode of a client. Shadow mode and read-only commands use clients that cannot write (ADR 22).
+//! The access mode of a client. Read-only commands and shadow mode, in which Ostler only reports its decisions, use
+//! clients that cannot write. See `docs/internals/adr/0022-read-only-clients.md`.
 
 /// Whether a client may send writes. The mode is fixed when the client is created, and checked before each request is
 /// sent.

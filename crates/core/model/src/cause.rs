@@ -1,5 +1,5 @@
-//! The causes of launching and of removing a machine. They are stored in instance records, and their codes are shown
-//! to users.
+//! The causes of launching and of removing a machine. They are stored in Ostler's record of the machine, and their
+//! codes are shown to users.
 
 use core::fmt;
 use serde::{Deserialize, Serialize};
@@ -80,9 +80,9 @@ pub enum RemovalCause {
     RoomInCluster,
     /// The node is idle, and one of the workload's `limits` blocks a launch for pending work.
     RoomInLimits,
-    /// The node has just joined, and no demand needed it for most of its boot time.
+    /// The node has just joined, and the demand for which it was launched was gone for most of its boot time.
     NeverNeeded,
-    /// The node keeps running, and Karpenter manages it again.
+    /// Ostler stops managing the node, which keeps running and returns to Karpenter.
     HandedBack,
 }
 
@@ -111,7 +111,7 @@ impl RemovalCause {
     }
 
     /// Whether an operator can stop a drain with this cause. That includes [`Self::NodeDraining`], a drain that Ostler
-    /// found in progress without a record of it.
+    /// found in progress without having requested it.
     pub const fn is_voluntary(self) -> bool {
         crate::DrainMotive::from_cause(self).is_discretionary()
             || matches!(self, Self::Broken | Self::NodeDraining)

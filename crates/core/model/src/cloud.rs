@@ -15,11 +15,11 @@ pub struct CloudInstance {
     pub id: CloudId,
     /// The workload that the machine is tagged with.
     pub workload: WorkloadId,
-    /// The offering that the machine is tagged with.
+    /// The offering (the kind of machine within a pool) that the machine is tagged with.
     #[serde(rename = "pool")]
     pub offering: OfferingId,
-    /// The instance id and launch attempt that the machine is tagged with. `None` if Ostler did not launch the machine,
-    /// such as a head node that a person started.
+    /// The id of Ostler's record of the machine, and the number of the launch attempt, from the machine's tags. `None`
+    /// if Ostler did not launch the machine, such as a head node that a person started.
     pub launched_for: Option<(InstanceId, u32)>,
     pub kind: NodeKind,
     pub phase: CloudPhase,
@@ -34,7 +34,7 @@ pub struct CloudInstance {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub slice: Option<String>,
     /// Whether the machine is in a group that the configuration names, such as an Auto Scaling group. Membership is
-    /// proof of ownership.
+    /// proof that the machine belongs to this cluster.
     #[serde(default, skip_serializing_if = "core::ops::Not::not")]
     pub in_named_group: bool,
     /// The name of the machine's node according to the provider, such as Cluster API's `nodeRef`.

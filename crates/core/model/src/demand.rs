@@ -24,7 +24,8 @@ pub fn is_custom(name: &str) -> bool {
     !by_ray && !is_standard && !name.contains(ACCELERATOR_SHARES)
 }
 
-/// Whether a pool can be reserved for work that requests this resource: an accelerator or a custom resource.
+/// Whether a pool can be reserved for work that requests this resource: an accelerator or a custom resource. A reserved
+/// pool launches machines for no other work.
 pub fn is_reservable(name: &str) -> bool {
     is_custom(name) || ACCELERATORS.contains(&name)
 }

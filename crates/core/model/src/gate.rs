@@ -1,8 +1,9 @@
 //! The safety checks before irreversible steps: evicting a pod, draining a Ray node, and removing a node from load
 //! balancers. The reason for removing a machine, its [`DrainMotive`], decides which work a drain may disrupt.
 //!
-//! The planner runs these checks before it starts a drain, and the workload runs them again before each step. They do
-//! not cover terminations without a drain, for which the planner needs evidence instead (ADR 16).
+//! The planner runs these checks before it starts a drain, and the code that carries out the drain runs them again
+//! before each step. They do not cover terminations without a drain. For those, the planner needs evidence that the
+//! machine belongs to this cluster (`docs/internals/adr/0016-evidence-before-an-end.md`).
 
 use crate::cause::RemovalCause;
 use crate::kube::moves::{RayWorker, Surge};
@@ -91,6 +92,7 @@ impl Pod {
 
         // If the machine is reclaimed anyway, neither downtime nor the loss of local storage can be avoided.
         let is_lost_anyway = rules.motive == DrainMotive::Interruption;
+        // The pod's replacement must start before the pod is deleted (a surge), but cannot.
         if self.eviction.surge == Some(Surge::Impossible) && !is_lost_anyway {
             return Some(EvictionBlocker::NoSurge);
         }
@@ -99,6 +101,7 @@ impl Pod {
             return None;
         }
 
+        // A Ray worker is stateful if it has actors or placement group bundles, which would not survive a move.
         if let Some(worker) = self.eviction.worker {
             match rules.motive {
                 DrainMotive::Renewal if worker.is_stateful => return Some(EvictionBlocker::Stateful),

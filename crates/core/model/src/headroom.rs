@@ -8,7 +8,8 @@ use serde::{Deserialize, Serialize};
 /// Fixed headroom: `count` slots of size `shape` are kept free on the nodes of a pool.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PoolHeadroom {
-    /// A pool or one of its offerings. For a pool, free slots on any of its offerings count.
+    /// A pool or one of its offerings (the kinds of machine that it can launch). For a pool, free slots on any of its
+    /// offerings count.
     pub pool: PoolRef,
     /// The resources of one slot.
     pub shape: Resources,
@@ -18,6 +19,7 @@ pub struct PoolHeadroom {
 /// Headroom that is sized automatically from the recent growth of demand.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AutoHeadroom {
-    /// A slot is kept free if it would recently have been used at least once in this interval.
+    /// A slot is kept free if it would recently have been used at least once in this interval. For example, with one
+    /// hour, capacity that new work needed only once a day is not kept free.
     pub used_every: Millis,
 }

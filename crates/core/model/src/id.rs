@@ -60,14 +60,16 @@ ids! {
     WorkloadId;
     /// The name of a pool in the configuration.
     PoolName;
-    /// The id of an offering: `POOL/OFFERING`, or just the pool's name for a plain pool. Stored records, tags and
-    /// reports have this id in a field named `pool`.
+    /// The id of an offering, which is one kind of machine that a pool can launch. It is `POOL/OFFERING`, or just the
+    /// pool's name if the pool describes a single kind of machine (a plain pool). Stored records, tags and reports have
+    /// this id in a field named `pool`.
     OfferingId;
     /// The name of either a pool or one of its offerings, for settings, commands and messages that accept both.
     PoolRef;
     /// The name of a provider in the configuration.
     ProviderId;
-    /// The id of an instance record. Ostler chooses it before the machine exists, and never reuses it.
+    /// The id of an instance record, which is Ostler's stored state of one machine. Ostler chooses it before the
+    /// machine exists, and never reuses it.
     InstanceId;
     /// The provider's id of a machine, which is unique within that provider.
     CloudId;

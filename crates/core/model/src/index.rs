@@ -73,15 +73,15 @@ macro_rules! indices {
 }
 
 indices! {
-    /// The index of an offering in a snapshot or a scaling input. Offerings that were removed from the configuration
-    /// come after the configured ones.
+    /// The index of an offering (a kind of machine of a pool) in the input of the planner or of a scaling policy.
+    /// Offerings that were removed from the configuration come after the configured ones.
     OfferingIx(usize);
     /// The index of a pool in [`Pools`](crate::Pools).
     PoolIx(usize);
-    /// The index of a disruption among those in progress.
+    /// The index of a change, such as the replacement of Kubernetes nodes by cheaper ones, among those in progress.
     ChangeIx(usize);
     /// The index of a pod spec in [`Cluster::specs`](crate::kube::Cluster::specs). It is only 32 bits wide, because
-    /// every pod has one. Recordings store it as a number, together with the list of specs.
+    /// every pod has one. Recordings of the planner's input store it as a number, together with the list of specs.
     #[derive(Serialize, Deserialize)]
     #[serde(transparent)]
     SpecIx(u32);

@@ -1,5 +1,6 @@
 //! The network locations of Ostler and of a Ray head. The planner compares them over time to distinguish a restarted
-//! cluster from a different cluster.
+//! cluster from a different cluster. After a restart, machines without a node can be terminated. In a different
+//! cluster, they may be busy elsewhere.
 
 use crate::ownership::ClusterMark;
 use alloc::string::String;
@@ -13,7 +14,8 @@ pub struct ObserverLocation {
     pub host: ClusterMark,
     /// `HOST:PORT` of Ray's GCS, or of the Polars scaling service.
     pub endpoint: String,
-    /// A hash that differs between the store's file and any copy of that file. `None` if the store is not a file.
+    /// A hash that differs between the file of Ostler's state store and any copy of that file. `None` if the store is
+    /// not a file.
     pub store: Option<ClusterMark>,
 }
 

@@ -14,7 +14,7 @@ pub struct Node {
     pub id: NodeId,
     /// The provider's id of the node's machine, if the node reports one.
     pub cloud: Option<CloudId>,
-    /// The offering that the node reports that it belongs to.
+    /// The offering (the kind of machine within a pool) that the node reports that it belongs to.
     #[serde(rename = "pool")]
     pub offering: Option<OfferingId>,
     /// Whether the node runs the workload's control plane. A head is never removed.
@@ -69,7 +69,7 @@ pub enum NodeStatus {
     /// The node is up and has no work.
     Idle,
     /// The node is registered but cannot accept work, because it has just started or has lost its connection. This
-    /// status does not change the node's instance record.
+    /// status does not change the state in Ostler's record of the machine.
     NotReady,
     /// The node accepts no new work.
     Draining,
@@ -82,7 +82,7 @@ pub enum NodeStatus {
 }
 
 impl Node {
-    /// Whether the node has the label `ostler.dev/keep=true`.
+    /// Whether the node has the label `ostler.dev/keep=true`, with which users protect it from scale-down.
     pub fn is_marked_keep(&self) -> bool {
         self.labels.get("ostler.dev/keep").is_some_and(|value| &**value == "true")
     }

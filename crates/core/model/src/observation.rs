@@ -1,5 +1,8 @@
 //! The results of polling workloads and providers, and of running effects such as launches and drains. A failed poll
 //! is also an observation, which holds its [`Failure`].
+//!
+//! An *offering* is one kind of machine that a pool can launch. A *listing* is the machines that a poll of a provider
+//! returns.
 
 use crate::demand::Demand;
 use crate::id::InstanceId;
@@ -31,7 +34,8 @@ pub struct WorkloadState {
     /// The workload's own version number, which Ostler echoes in its reports to the workload. Two states with the same
     /// session and the same non-zero version differ only in the idle times of nodes.
     pub version: i64,
-    /// Identifies the control plane, and changes when that is replaced. For Ray, this is the session name.
+    /// Identifies the control plane, and changes when that is replaced. This is Ray's session name, or the UID of the
+    /// `kube-system` namespace.
     pub session: String,
     /// All nodes, including dead ones that the workload still lists.
     pub nodes: Arc<Vec<Node>>,
@@ -99,6 +103,7 @@ pub struct FailureScope {
 impl FailureScope {
     /// Whether the refusal applies to an offering, which must belong to the same provider.
     pub fn covers(&self, offering: &Offering) -> bool {
+        // An empty scope would match everything, so it applies to no other offering.
         if self.labels.is_empty() && self.quota.is_none() {
             return false;
         }
@@ -156,7 +161,7 @@ pub enum FailureClass {
 /// The result of an effect, such as a launch or a drain, as an input to the next plan.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct EffectReport {
-    /// The instance record whose state required the effect.
+    /// The id of Ostler's stored record of the machine, whose state required the effect.
     pub instance: InstanceId,
     /// The record's epoch (its number of transitions) when the effect began. A report with an older epoch is stale.
     pub epoch: u32,

@@ -1,5 +1,5 @@
-//! The settings for proving that a machine belongs to a workload (ADR 14). Tags alone are no proof: two clusters that
-//! were created from the same example configuration have the same tags.
+//! The settings for proving that a machine belongs to a workload. Tags alone are no proof: two clusters that were
+//! created from the same example configuration have the same tags. See `docs/internals/adr/0014-proof-of-ownership.md`.
 
 use crate::cloud::CloudInstance;
 use crate::id::{PoolRef, ProviderId};
@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Ownership {
-    /// Providers whose listings may include machines of other clusters with the same tags.
+    /// Providers that may also list machines of other clusters with the same tags.
     pub shared: BTreeSet<ProviderId>,
     /// Providers that another cluster's Ostler can also reach. A wrong or copied setting would list that cluster's
     /// machines.
@@ -23,7 +23,8 @@ pub struct Ownership {
     /// identity.
     #[serde(rename = "vantage", skip_serializing_if = "Option::is_none")]
     pub observer: Option<ObserverLocation>,
-    /// The cluster's mark, for a workload that reports no session name from which to derive it.
+    /// The cluster's [mark](ClusterMark), for a workload whose cluster reports no identity (such as Ray's session name)
+    /// from which to derive it.
     pub mark: Option<ClusterMark>,
     /// For each pool, a description of where its provider looks for machines.
     pub sites: BTreeMap<PoolRef, String>,
@@ -35,7 +36,8 @@ impl Ownership {
         *self == Self::default()
     }
 
-    /// Whether the machine could belong to another cluster.
+    /// Whether the machine could belong to another cluster. A machine in a group that the configuration names, such as
+    /// an Auto Scaling group, cannot.
     pub fn needs_proof(&self, provider: &ProviderId, machine: &CloudInstance) -> bool {
         self.shared.contains(provider) && !machine.in_named_group
     }

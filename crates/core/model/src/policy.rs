@@ -1,5 +1,9 @@
 //! The scaling settings of a workload, with their defaults. The `config` crate builds them from the user's files, and
 //! the planner reads them.
+//!
+//! A *workload* is one Ray, Kubernetes or Polars cluster, and an *offering* is one kind of machine that a pool can
+//! launch. An *instance* is Ostler's record of one machine, with states such as `Requested` and `Allocated`. *Headroom*
+//! is spare capacity that is kept free.
 
 use crate::backoff::Backoff;
 use crate::calendar::Window;
@@ -28,7 +32,8 @@ pub struct Policy {
     /// Limits on the total resources and cost of all workers.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub limits: Option<WorkloadLimits>,
-    /// The largest percentage of a pool's cores that may be in one spot market. `None` means a third.
+    /// The largest percentage of a pool's cores that may be in one spot market (an instance type in a zone). `None`
+    /// means a third.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub max_spot_share: Option<u32>,
     /// Higher minimums at certain hours.
@@ -44,7 +49,8 @@ pub struct Policy {
     pub max_concurrent_launches: u32,
     /// Whether to remove machines whose launch configuration differs from their pool's current one.
     pub replace_outdated: bool,
-    /// After a launch times out, the pool's availability score recovers from zero to full over this time.
+    /// After a launch times out, the pool's availability score recovers from zero to full over this time. Ray's
+    /// scheduler prefers node types with a higher score.
     pub availability_recovery: Millis,
     /// How long a pool is skipped after a refused launch. The delay doubles with each consecutive refusal.
     pub launch_backoff: Millis,
@@ -157,7 +163,7 @@ const fn default_not_taken_after() -> Millis {
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct PolarsPolicy {
     /// Offerings whose provider cannot terminate a particular machine, but picks one itself. They are not scaled down
-    /// while any worker is protected.
+    /// while the scheduler wants to keep any worker.
     #[serde(rename = "blind_pools", default, skip_serializing_if = "BTreeSet::is_empty")]
     pub untargetable_offerings: BTreeSet<OfferingId>,
     /// Shadow mode: report decisions without acting on them.
@@ -264,7 +270,8 @@ impl Policy {
             .max_by_key(|entry| entry.min)
     }
 
-    /// The offering's minimum at `now`, including schedules. For a catalogue offering, this is the minimum of its pool.
+    /// The offering's minimum at `now`, including schedules. For an offering that was selected from the instance type
+    /// catalogue by its pool's `requirements`, this is the minimum of the pool.
     pub fn min_at(&self, offering: &Offering, now: Timestamp) -> u32 {
         let max = match offering.pool.max {
             Some(pool_max) if offering.is_from_catalogue() => pool_max,

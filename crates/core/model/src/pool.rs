@@ -61,6 +61,7 @@ impl Pool {
         Self::new(name.into(), "".into(), "".into())
     }
 
+    /// Whether the pool is a [`PoolKind::Plain`] one, with a single offering.
     pub fn is_plain(&self) -> bool {
         self.kind == PoolKind::Plain
     }

@@ -5,7 +5,7 @@ use crate::time::Timestamp;
 use alloc::collections::BTreeSet;
 use serde::{Deserialize, Serialize};
 
-/// A `scale_to` request. A worker's name is the id of the instance record that its machine was launched for, so names
+/// A `scale_to` request. A worker's name is the id that Ostler chose when it launched the worker's machine, so names
 /// are never reused.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct ScaleRequest {
@@ -29,8 +29,8 @@ pub struct Target {
     /// Whether there were more workers than requested at that time. Only then are workers removed that are not in
     /// `keep`.
     pub is_scale_down: bool,
-    /// Whether Ostler stalled just after accepting the request. The scheduler may then have timed out waiting for the
-    /// reply, and kept its previous size.
+    /// Whether Ostler was paused for several seconds just after accepting the request. The scheduler may then have
+    /// timed out waiting for the reply, and kept its previous size.
     pub reply_may_be_lost: bool,
 }
 

@@ -24,8 +24,8 @@ pub struct WorkloadLimits {
     pub reserve: Millis,
 }
 
-/// A synthetic resource of which each machine has one. Reports and stores express the maximum of a Ray or Polars pool
-/// with `requirements` as a limit on this resource.
+/// A synthetic resource of which each machine has one. If a Ray or Polars pool chooses its instance types by
+/// `requirements`, reports and the state store express its maximum as a limit on this resource.
 pub const MACHINES: &str = "machines";
 
 /// Identifies one of the [`WorkloadLimits`], or a resource limit of one pool.

@@ -1,5 +1,8 @@
 //! The parts that the decisions of all scaling policies have in common: machines to launch, machines to remove, and the
 //! reasons why demand cannot be placed.
+//!
+//! A pool is a named group of machines in the configuration, and an *offering* is one kind of machine that a pool can
+//! launch.
 
 use crate::fleet::MachineIx;
 use alloc::boxed::Box;
@@ -57,7 +60,8 @@ pub enum Unfit {
     Labels,
     /// The request should fit, but the scheduler did not place it on a machine of the offering.
     NotTaken,
-    /// The offering has reached its maximum number of machines.
+    /// The offering has reached its maximum number of machines. Despite the name, this is the offering's own maximum;
+    /// `GroupAtMax` is the pool's.
     PoolAtMax { max: u32 },
     /// The cluster has reached its maximum number of machines.
     TotalAtMax {
@@ -74,7 +78,8 @@ pub enum Unfit {
     HeadPool,
     /// The pool is reserved for work that requests its accelerators or custom resources.
     Reserved,
-    /// The offering has accelerators that the work does not request, and one with fewer is about to be tried again.
+    /// The offering has accelerators that the work does not request. Ostler waits instead for an offering with fewer,
+    /// whose launch failed and will soon be retried.
     AwaitsRetry,
     /// The offerings of the pool have together reached the pool's maximum number of machines.
     GroupAtMax { max: u32 },

@@ -31,7 +31,7 @@ pub enum Stage {
     Allocated,
     /// The workload's software is being installed on the machine.
     Installing,
-    /// The Kubernetes node is ready, but may still gain labels or lose taints before it matches its offering.
+    /// The Kubernetes node is ready, but may still gain labels or lose taints before it matches what its pool declares.
     Settling,
     /// The node is running. A Kubernetes node that is no longer ready stays in this stage, but receives no pods.
     Running,
@@ -44,7 +44,8 @@ pub enum Stage {
 }
 
 impl Stage {
-    /// Whether the machine is still starting, and is expected to become an ordinary node of its offering.
+    /// Whether the machine is still starting, and is expected to become a node with the resources and labels that its
+    /// pool declares.
     pub const fn is_starting(self) -> bool {
         matches!(self, Self::Queued | Self::Requested | Self::Allocated | Self::Installing | Self::Settling)
     }

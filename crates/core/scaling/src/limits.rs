@@ -3,6 +3,9 @@
 //!
 //! A policy reserves each machine that it plans, and releases the machine if it revises the plan. So a decision never
 //! exceeds a limit, and work that needs several machines gets either all of them or none.
+//!
+//! An *offering* is one kind of machine that a pool can launch, such as an instance type in a zone. *Room* is the
+//! number of machines that a limit still allows.
 
 use crate::decision::Unfit;
 use alloc::sync::Arc;
@@ -37,7 +40,8 @@ struct OfferingLimit {
     machines: Counter,
     /// The pool whose maximum the offering shares. `None` if it shares none.
     pool: Option<PoolIx>,
-    /// How many of the machines that may still be launched are a last resort.
+    /// How many of the machines that may still be launched should be used only if nothing else can serve the demand.
+    /// See [`LaunchLimits::mark_last_resort`].
     last_resort: u64,
 }
 
@@ -239,6 +243,7 @@ impl LaunchLimits {
     /// All limits that allow no further machine of the offering: its own maximum, then the weighted limits, then the
     /// maximum of its pool, then that of the cluster.
     pub(crate) fn blocking_limits(&self, offering: OfferingIx) -> impl Iterator<Item = Unfit> {
+        // The variants have released names: `PoolAtMax` is the offering's maximum, and `GroupAtMax` is the pool's.
         let max_as_u32 = |max: u64| u32::try_from(max).unwrap_or(u32::MAX);
         let own = self.offerings[offering]
             .machines

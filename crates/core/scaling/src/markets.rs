@@ -1,5 +1,8 @@
 //! Limits how much of a pool may run in one spot market, which is one instance type in one zone. A cloud tends to
 //! reclaim the machines of a market together, so each market may have only a share of its pool's cores.
+//!
+//! An *offering* is one kind of machine that a pool can launch. Several offerings are in the same market if they differ
+//! only in a user-defined label.
 
 use alloc::collections::BTreeMap;
 use alloc::sync::Arc;

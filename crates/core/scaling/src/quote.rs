@@ -23,7 +23,7 @@ pub struct Quote {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Caveat {
-    /// An offering that suits the demand has no price.
+    /// An offering (a kind of machine) that suits the demand has no price.
     MissingPrice,
     /// An offering that suits the demand has an implausibly high price.
     AbsurdPrice,

@@ -4,6 +4,9 @@
 //! The search is depth-first. It fills one machine after the other, in every way that leaves no room for a further
 //! request. It prunes a branch if the remaining machines cannot hold the remaining requests, or if the branch already
 //! costs as much as the best solution. It stops after a given number of steps.
+//!
+//! Identical requests form a *group*. A *dimension* is anything that requests use up on a machine, usually a resource.
+//! An *offering* is a kind of machine that can be launched.
 
 use crate::limits::LaunchLimits;
 use alloc::collections::BTreeSet;

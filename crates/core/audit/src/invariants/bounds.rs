@@ -2,6 +2,9 @@
 //! on concurrent launches.
 //!
 //! Only launches are checked. If a bound was lowered below the current size, the existing machines are no violation.
+//!
+//! An *offering* is one kind of machine that a pool can launch, and a *record* is Ostler's stored state of one machine.
+//! The messages use older words: "pool" for an offering, and "group" for a pool.
 
 use crate::replay::ReplayedPlan;
 use alloc::collections::BTreeSet;
@@ -78,7 +81,8 @@ fn check_offering_max(replay: &ReplayedPlan<'_>, id: &OfferingId) -> Option<Stri
         .then(|| format!("pool {id} has {machines} machines, at most {}", offering.max))
 }
 
-/// Checks the maximum that a launched offering shares with the other offerings of its pool.
+/// Checks the maximum that a launched offering shares with the other offerings of its pool. A plain pool, which has a
+/// single offering, is left out, even if it has the same name.
 fn check_pool_max(replay: &ReplayedPlan<'_>, id: &OfferingId) -> Option<String> {
     let pool = &replay.offering(id)?.pool;
     let max = pool.max?;
@@ -136,6 +140,7 @@ fn check_workload_limits(replay: &ReplayedPlan<'_>, launched: &BTreeSet<&Offerin
         }
     }
 
+    // A monthly budget is checked as the hourly price that its remainder can still pay for.
     let monthly_limit = limits.max_hourly_price(snapshot.memory.spending, snapshot.now);
     for limit in limits.per_hour.into_iter().chain(monthly_limit) {
         if launch_exceeds_limit(&counts, launched, limit.0.into(), |offering| offering.price.0.into()) {

@@ -1,5 +1,8 @@
 //! The invariant `busy_nodes_stay`: a busy node is removed only for a cause that allows it, and is always drained
 //! first.
+//!
+//! A *transition* is a step of the plan that changes the state of Ostler's record of a machine. Polars workers, and all
+//! machines after the deadline of `ostler down`, are terminated without a drain.
 
 use crate::replay::{ReplayedPlan, Transition};
 use alloc::format;
@@ -48,7 +51,8 @@ fn check_transition(replay: &ReplayedPlan<'_>, transition: Transition<'_>) -> Op
     }
 }
 
-/// Whether the cause justifies draining a node that has work.
+/// Whether the cause justifies draining a node that has work. `Asked` is a request of an operator or a scheduler, and
+/// `PoolGone` means that the pool is no longer configured.
 fn may_drain_busy_node(replay: &ReplayedPlan<'_>, id: &InstanceId, cause: RemovalCause) -> bool {
     match cause {
         RemovalCause::MaxPerPool

@@ -1,8 +1,12 @@
-//! The invariant `cluster_is_ours`: if the observed cluster is not the one that the store was written for, nothing is
-//! decided while the store's machines may still be running in the original cluster.
+//! The invariant `cluster_is_ours`: if the observed cluster is not the one that Ostler's state store was written for,
+//! nothing is decided while the store's machines may still be running in the original cluster.
 //!
 //! This happens if Ostler is pointed at the wrong address, or if its store is copied. The machines then seem to have no
 //! nodes, and would be terminated although they are busy.
+//!
+//! A cluster is identified by its *session*: Ray's session name, or the UID of the `kube-system` namespace. Polars has
+//! none, so there only a copied store is detected. A *record* is the stored state of one machine, `cloud` is the
+//! provider's id of that machine, and `memory` is the planner's stored state.
 
 use crate::replay::ReplayedPlan;
 use alloc::format;
@@ -27,6 +31,7 @@ pub(crate) fn check(replay: &ReplayedPlan<'_>) -> Vec<String> {
         return Vec::new();
     }
 
+    // `ostler down` may remove the store's own machines. After its deadline, no other rule applies.
     if policy.shutdown.is_some() {
         let violations = check_shutdown_removals(replay);
         if replay.shutdown_is_due() || !violations.is_empty() {
@@ -44,8 +49,8 @@ pub(crate) fn check(replay: &ReplayedPlan<'_>) -> Vec<String> {
             LaunchRequested { .. } | InstallStarted | DrainRequested { .. } | NodeGone { .. }
         )
     });
-    // The plan must mark the cluster's identity as disputed. Shadow mode does not do that, which is harmless as long as
-    // it leaves the stored identity unchanged.
+    // The plan must set `disputed`, which stores that this may be a different cluster, and stops launches and drains.
+    // Shadow mode does not set it, which is harmless as long as it leaves the stored identity unchanged.
     let after = replay.memory_after();
     let is_passive_shadow =
         policy.is_shadow() && after.session == before.session && after.identity == before.identity;
@@ -61,6 +66,7 @@ pub(crate) fn check(replay: &ReplayedPlan<'_>) -> Vec<String> {
 }
 
 /// Whether the record's machine has joined a cluster and may still be running, but has no node in the observed cluster.
+/// A machine that an operator has adopted into this cluster does not count.
 fn may_run_in_other_cluster(replay: &ReplayedPlan<'_>, record: &Instance) -> bool {
     let Some(cloud) = record.state().cloud() else { return false };
     if record.state().node().is_none() {
@@ -95,7 +101,7 @@ fn is_foreign_machine(replay: &ReplayedPlan<'_>, record: &Instance) -> bool {
     let memory = &replay.snapshot.memory;
     let Some(cloud) = record.state().cloud() else { return false };
 
-    // The names of the machines that a store has launched begin with that store's seed.
+    // The name of each machine that Ostler launches begins with the seed, a random number that identifies the store.
     let own_prefix = format!("i-{:08x}-", memory.seed as u32);
     let launch_tag = replay.machine(record).and_then(|machine| machine.launched_for.as_ref());
     let has_own_name = launch_tag.is_some_and(|(name, _)| name.as_str().starts_with(&own_prefix));
@@ -121,7 +127,8 @@ fn has_ray_restarted(replay: &ReplayedPlan<'_>, state: &WorkloadState) -> bool {
         return is_same_route && identity.head.is_none();
     };
 
-    // The workload may have tried to connect to the old head's raylet.
+    // The poll may have tried to connect to the old head's raylet. `Closed` means that the connection was refused, and
+    // `Silent` that nothing answered.
     let probe = state.former_head.as_ref().filter(|former| former.raylet == old_head.raylet);
     let old_port = probe.map(|former| former.port);
 
@@ -138,8 +145,8 @@ fn has_ray_restarted(replay: &ReplayedPlan<'_>, state: &WorkloadState) -> bool {
     is_old_head_gone || is_same_route && is_replaced
 }
 
-/// Whether a Polars workload runs on a copy of the store at another location, and its scheduler has not claimed any of
-/// the store's workers by naming them in a request.
+/// Whether a Polars workload runs on a copy of the store, from another host or for another endpoint, and its scheduler
+/// has not named any of the store's workers in a request. Naming one would prove that they are this scheduler's.
 fn is_unclaimed_store_copy(replay: &ReplayedPlan<'_>) -> bool {
     let policy = &replay.snapshot.policy;
     let memory = &replay.snapshot.memory;

@@ -23,7 +23,8 @@ pub(crate) fn check(replay: &ReplayedPlan<'_>) -> Vec<String> {
     for Transition { step, from, .. } in terminations {
         let recorded_node = replay.before.get(&step.instance).and_then(|record| record.state().node());
         for node in replay.nodes.values() {
-            // The record may not know the node, so also consider every node that reports the machine's id.
+            // Ostler's stored record of the machine may not name the node, so also consider every node that reports the
+            // machine's id (`cloud`).
             let is_on_machine = recorded_node == Some(&node.id) || node.cloud.as_ref() == from.cloud();
             if is_on_machine
                 && node.status != NodeStatus::Drained
@@ -44,7 +45,8 @@ fn is_new_termination(transition: &Transition<'_>) -> bool {
         && !matches!(transition.from, State::TerminationFailed { .. })
 }
 
-/// The nodes that run pods other than DaemonSet, mirror, terminating or expendable pods.
+/// The nodes that run pods other than DaemonSet, mirror, terminating or expendable pods. A pod is expendable if its
+/// priority is below `expendable_below`.
 fn nodes_with_pods<'c>(cluster: &'c Cluster, policy: &KubePolicy) -> BTreeSet<&'c NodeId> {
     let is_expendable = |pod: &Pod| cluster.spec(pod.spec).is_some_and(|spec| policy.is_expendable(spec));
     let pods = cluster.pods.iter().filter(|pod| pod.is_movable() && !is_expendable(pod));

@@ -1,5 +1,6 @@
 //! The invariant `drain_budgets_kept`: the Kubernetes drains that Ostler chooses to begin stay within every drain
-//! budget.
+//! budget. Like a disruption budget of Karpenter, a drain budget limits how many nodes are drained at once, or within a
+//! period.
 
 use crate::replay::{ReplayedPlan, Transition};
 use alloc::collections::BTreeMap;
@@ -17,7 +18,8 @@ struct NewDrain<'a> {
     reason: DrainReason,
 }
 
-/// The counts of one budget for one value of its `per` label.
+/// The counts of one budget for one value of its `per` label. A budget with `per` applies separately to each value of
+/// that node label, such as each zone.
 #[derive(Default)]
 struct Usage {
     /// The nodes that the budget selects, to which a percentage applies.
@@ -68,8 +70,8 @@ fn check_budget(
     let selected_labels = |node: &NodeId| node_labels.get(node).filter(|labels| budget.selects(labels));
     let mut usages: BTreeMap<Option<Arc<str>>, Usage> = BTreeMap::new();
 
-    // Count the selected nodes and their drains in progress. A draining node may already be empty, so those drains are
-    // counted only for a budget that covers empty nodes.
+    // Count the selected nodes and their drains in progress, from Ostler's record of each machine. A draining node may
+    // already be empty, so those drains are counted only for a budget that covers empty nodes.
     let counts_ongoing_drains = budget.within.is_none() && budget.covers(DrainReason::Empty);
     for record in replay.after.values() {
         let Some(labels) = record.state().node().and_then(selected_labels) else { continue };

@@ -14,6 +14,8 @@ use ostler_model::{DrainMotive, NodeId, RemovalCause};
 pub(crate) fn check(replay: &ReplayedPlan<'_>) -> Vec<String> {
     let Some((policy, cluster)) = replay.snapshot.kubernetes() else { return Vec::new() };
 
+    // Collect the nodes whose drain the plan begins, each with the eviction rules for its cause. `Renewal` is the
+    // replacement of an old node, and `Mandatory` that of a broken one.
     let mut removed_as_empty: BTreeSet<&NodeId> = BTreeSet::new();
     let mut rules_by_node: BTreeMap<&NodeId, DrainRules> = BTreeMap::new();
     for Transition { event, from, .. } in replay.transitions() {
@@ -36,6 +38,7 @@ pub(crate) fn check(replay: &ReplayedPlan<'_>) -> Vec<String> {
         return Vec::new();
     }
 
+    // Check the pods of those nodes. Expendable pods, whose priority is below `expendable_below`, are ignored.
     let mut violations = Vec::new();
     for pod in &cluster.pods {
         let Some(node) = &pod.node else { continue };

@@ -1,7 +1,12 @@
 //! The invariant `ends_need_evidence`: a machine without a node is terminated or set up only if there is evidence that
-//! it belongs to the observed cluster (ADR 16). Otherwise it may be a busy node of another cluster.
+//! it belongs to the observed cluster. Otherwise it may be a busy node of another cluster. [`has_evidence`] lists what
+//! counts. To set a machine up is to install and start the workload's software on it.
 //!
 //! The invariant also forbids draining a machine that its provider could not terminate afterwards.
+//!
+//! A *record* is Ostler's stored state of one machine, `cloud` is the provider's id of that machine, and its *offering*
+//! is its kind of machine within a pool. `memory` is the planner's stored state. The reasons are in
+//! `docs/internals/adr/0016-evidence-before-an-end.md`.
 
 use super::ownership::is_own_name;
 use crate::replay::{ReplayedPlan, Transition};
@@ -11,7 +16,7 @@ use alloc::vec::Vec;
 use ostler_lifecycle::{Event, Instance, State};
 use ostler_model::{CloudInstance, CloudPhase, ClusterMark, RemovalCause};
 
-/// Reports steps that lack evidence, and records that the plan treats as confirmed without evidence.
+/// Reports steps that lack evidence, and records that the plan treats as belonging to this cluster without evidence.
 pub(crate) fn check(replay: &ReplayedPlan<'_>) -> Vec<String> {
     if replay.snapshot.policy.shutdown.is_some() || replay.snapshot.policy.polars().is_some() {
         return Vec::new();
@@ -83,15 +88,17 @@ fn assumes_no_node(event: &Event, from: &State) -> bool {
     }
 }
 
-/// Whether anything shows that a machine belongs to the observed cluster.
+/// Whether anything shows that a machine belongs to the observed cluster. For example, it has a node here, Ostler
+/// launched it, an operator adopted it, or a machine of the same origin has joined.
 fn has_evidence(replay: &ReplayedPlan<'_>, record: &Instance, machine: &CloudInstance) -> bool {
     let had_earlier_record = replay.before.values().any(|old| {
         old.state().cloud() == Some(&machine.id)
             && old.id() != record.id()
             && old.offering() == record.offering()
     });
-    // The names of a cluster's machines end with a hash of its identity, the cluster mark. Use the stored session
-    // rather than the observed one, which counts only once the planner has accepted it.
+    // The names of a cluster's machines end with the cluster mark, a hash of its session (Ray's session name, or the
+    // UID of `kube-system`). Use the stored session, because the observed one counts only once the planner has accepted
+    // it.
     let memory = replay.memory_after();
     let mark_suffix =
         format!("-{}", memory.mark.unwrap_or_else(|| ClusterMark::from_identity(&memory.session)));
@@ -120,8 +127,9 @@ fn is_confirmed_by_provider(replay: &ReplayedPlan<'_>, machine: &CloudInstance) 
     false
 }
 
-/// Whether `other` was launched from the same store as `machine`. For a machine in a named group, or one whose name
-/// does not identify a store, the same offering is enough.
+/// Whether `other` was launched by the Ostler with the same state store as `machine`. For a machine in a group that the
+/// configuration names, such as an Auto Scaling group, or one whose name does not identify a store, the same offering
+/// is enough.
 fn has_same_origin(machine: &CloudInstance, other: &CloudInstance) -> bool {
     match store_seed(machine) {
         Some(seed) if !machine.in_named_group => store_seed(other) == Some(seed),

@@ -1,5 +1,8 @@
 //! The invariant `held_is_held`: nothing is launched or removed while the poll of the workload, or of the machine's
-//! provider, has failed.
+//! provider, has failed. The name refers to scaling being on hold in that case.
+//!
+//! A *record* is Ostler's stored state of one machine, and an *offering* is a kind of machine in a pool. A *listing* is
+//! the result of polling a provider for its machines.
 
 use crate::replay::ReplayedPlan;
 use alloc::format;
@@ -40,6 +43,7 @@ pub(crate) fn check(replay: &ReplayedPlan<'_>) -> Vec<String> {
 }
 
 /// Whether the step is a launch, drain or termination that the planner chose, rather than a reaction to an observation.
+/// `Reason::Wanted` marks the creation of a record for a new launch.
 fn is_scaling_decision(step: &Step) -> bool {
     match &step.event {
         None => matches!(step.reason, Reason::Wanted { .. }),

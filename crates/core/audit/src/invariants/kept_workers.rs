@@ -39,7 +39,7 @@ pub(crate) fn check(replay: &ReplayedPlan<'_>) -> Vec<String> {
 }
 
 /// Whether the event leads to the termination of a machine. `MachineGone` does not count, because it only records a
-/// fact, and `Withdrawn` does not count, because it concerns no machine.
+/// fact. `Withdrawn` does not count, because it cancels a launch that has no machine.
 fn is_removal(event: &Event) -> bool {
     matches!(
         event,
@@ -50,7 +50,8 @@ fn is_removal(event: &Event) -> bool {
     )
 }
 
-/// The name by which the scheduler knows the worker: the instance id in its machine's tags, or else the record's name.
+/// The name by which the scheduler knows the worker: the id in its machine's tags, or else the name in Ostler's stored
+/// record of the machine. `cloud` is the provider's id of the machine, and `offering` its kind of machine.
 fn worker_name<'r>(replay: &'r ReplayedPlan<'_>, record: &'r Instance) -> &'r InstanceId {
     let launch_tag = listed_machines(replay.snapshot)
         .filter(|machine| {

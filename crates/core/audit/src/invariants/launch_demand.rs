@@ -1,6 +1,10 @@
 //! The invariant `launches_owed`: every launch is justified by observed demand, a minimum or a setting.
 //!
 //! The check is coarse. It verifies that demand of the launch's kind exists, but not that the amount matches.
+//!
+//! Each launch creates a *record*, Ostler's stored state of one machine, which has the launch's cause. `Gang` is a Ray
+//! placement group, `Floor` a `request_resources` call, `Headroom` spare capacity, and `Target` the worker count that a
+//! Polars scheduler requests. An *offering* is one kind of machine of a pool.
 
 use crate::replay::ReplayedPlan;
 use alloc::collections::BTreeSet;
@@ -21,7 +25,8 @@ pub(crate) fn check(replay: &ReplayedPlan<'_>) -> Vec<String> {
     let mut violations = Vec::new();
     for record in replay.new_records() {
         let is_justified = match record.launch_cause() {
-            // An adopted machine is not a launch, and minimums are checked below.
+            // A record without a cause is for an existing machine that Ostler found, not a launch. Minimums are checked
+            // below.
             None | Some(LaunchCause::Min) => true,
             Some(LaunchCause::Demand) => *has_pending_work,
             Some(LaunchCause::Gang) => !state.demand.gangs.is_empty(),
@@ -76,6 +81,7 @@ fn has_pending_work(replay: &ReplayedPlan<'_>, state: &WorkloadState) -> bool {
             departing.insert(node);
         }
     }
+    // `ostler handover` moves pods off Karpenter's nodes, and may ask Ostler to launch their new nodes first.
     for request in cluster.handover_requests.values().filter(|request| request.launches_first) {
         departing.extend(&request.nodes);
     }

@@ -1,4 +1,7 @@
 //! The invariant `minimum_kept`: removing idle or underused machines never takes a pool below its minimum.
+//!
+//! An *offering* is one kind of machine of a pool, and may have a minimum of its own. A *record* is Ostler's stored
+//! state of one machine, and a *transition* is a step of the plan that changes a record's state.
 
 use crate::replay::{ReplayedPlan, Transition};
 use alloc::collections::{BTreeMap, BTreeSet};
@@ -34,7 +37,8 @@ pub(crate) fn check(replay: &ReplayedPlan<'_>) -> Vec<String> {
     violations
 }
 
-/// Checks the minimums of pools with `requirements`, which apply to all of a pool's offerings together.
+/// Checks the minimums of pools that choose their instance types by `requirements`, which apply to all of a pool's
+/// offerings together.
 fn check_pool_minimums(
     replay: &ReplayedPlan<'_>,
     remaining: &BTreeMap<&OfferingId, u64>,
@@ -60,7 +64,7 @@ fn check_pool_minimums(
 }
 
 /// Whether the transition begins to remove a machine because it is idle or underused. The later steps of a removal do
-/// not count, because they no longer reduce the pool's size.
+/// not count, because they no longer reduce the pool's size. `Withdrawn` cancels a launch that has no machine yet.
 fn is_scale_down(transition: &Transition<'_>) -> bool {
     let cause = match (transition.event, transition.from) {
         (Event::DrainRequested { cause, .. } | Event::Withdrawn { cause }, _) => cause,

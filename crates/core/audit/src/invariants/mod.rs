@@ -1,5 +1,7 @@
 //! The invariants that every plan must satisfy. Each has its own module, whose `check` function returns one message for
-//! each violation.
+//! each violation. A plan is the result of one planning pass: the launches, drains and terminations to commit. In the
+//! descriptions, a record is Ostler's stored state of one machine, an offering is a kind of machine of a pool, and a
+//! floor is a `request_resources` call.
 
 mod bounds;
 mod busy_nodes;

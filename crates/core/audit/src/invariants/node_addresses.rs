@@ -1,5 +1,8 @@
 //! The invariant `addressed_machines_stay`: a machine is not terminated or set up for lack of a node while a live node
 //! has the machine's address. Such a node probably runs on the machine, and merely fails to report the machine's id.
+//!
+//! To set a machine up is to install and start the workload's software on it. A *record* is Ostler's stored state of
+//! one machine, and `cloud` is the provider's id of that machine.
 
 use crate::replay::{MachineKey, ReplayedPlan, Transition, listed_machines};
 use alloc::collections::{BTreeMap, BTreeSet};
@@ -46,6 +49,7 @@ pub(crate) fn check(replay: &ReplayedPlan<'_>) -> Vec<String> {
     violations
 }
 
+/// Finds the live nodes that no record names, and that report the id of no machine in a provider's listing.
 fn find_unmatched_nodes<'r>(replay: &'r ReplayedPlan<'_>) -> UnmatchedNodes<'r> {
     let listed_ids: BTreeSet<_> = listed_machines(replay.snapshot).map(|machine| &machine.id).collect();
     let records = replay.before.values().copied().chain(replay.after.values());

@@ -1,5 +1,8 @@
 //! The invariant `operators_obeyed`: the plan respects an operator's pauses and protected nodes. Only `ostler down`
 //! overrides them.
+//!
+//! `paused` stops all scaling, and `disruption_paused` only removals. `protected` lists the machines that must stay,
+//! and `to_drain` those that an operator has asked to drain.
 
 use crate::replay::ReplayedPlan;
 use alloc::format;
@@ -20,6 +23,7 @@ pub(crate) fn check(replay: &ReplayedPlan<'_>) -> Vec<String> {
 fn check_step(replay: &ReplayedPlan<'_>, step: &Step) -> Option<String> {
     let overrides = &replay.snapshot.memory.overrides;
     let removal = removal_cause(step);
+    // `Wanted` queues a new launch, and `LaunchTurn` sends a queued one to the provider.
     let is_launch = matches!(step.reason, Reason::Wanted { .. } | Reason::LaunchTurn);
 
     // An operator can still drain a node by hand during a pause.

@@ -1,5 +1,5 @@
-//! The invariant `machines_are_ours`: a machine gets an instance record only with proof that it belongs to this cluster
-//! (ADR 14).
+//! The invariant `machines_are_ours`: a machine gets an instance record (Ostler's stored state of a machine that it
+//! manages) only with proof that it belongs to this cluster. See `docs/internals/adr/0014-proof-of-ownership.md`.
 //!
 //! Ostler terminates only machines that have a record, and a stored record later counts as proof. So the proof has to
 //! be checked when the machine first gets its record.
@@ -12,7 +12,8 @@ use alloc::vec::Vec;
 use ostler_lifecycle::Instance;
 use ostler_model::{CloudInstance, ClusterMark, InstanceId, NodeStatus};
 
-/// Reports machines of shared providers that the plan assigns to a record without proof of ownership.
+/// Reports machines of shared providers that the plan assigns to a record without proof of ownership. A provider is
+/// shared if it may also list machines of other clusters with the same tags.
 pub(crate) fn check(replay: &ReplayedPlan<'_>) -> Vec<String> {
     let ownership = &replay.snapshot.policy.ownership;
     if ownership.shared.is_empty() {
@@ -48,6 +49,7 @@ pub(crate) fn check(replay: &ReplayedPlan<'_>) -> Vec<String> {
     violations
 }
 
+/// The provider's id of the record's machine, and its offering (kind of machine). `None` if there is no machine.
 fn machine_key(record: &Instance) -> Option<MachineKey<'_>> {
     Some((record.state().cloud()?, record.offering()))
 }
@@ -66,10 +68,12 @@ fn has_joined(replay: &ReplayedPlan<'_>, machine: &CloudInstance) -> bool {
         && live_nodes.any(|node| node.cloud.as_ref() == Some(&machine.id))
 }
 
-/// Whether an instance name belongs to this cluster: it starts with the store's seed, ends with the hash of the
-/// cluster's identity (its mark), appears in the Polars scheduler's request, or is the name of an existing record.
+/// Whether the name in a machine's tags belongs to this cluster. That is the case if the name starts with the random
+/// number that identifies Ostler's state store (the seed), ends with the hash of the cluster's identity (the mark),
+/// appears in the Polars scheduler's request, or is the name of an existing record.
 pub(super) fn is_own_name(replay: &ReplayedPlan<'_>, name: &InstanceId) -> bool {
     let memory = &replay.snapshot.memory;
+    // The session identifies the cluster: Ray's session name, or the UID of `kube-system`.
     let session = replay.state.map_or(&memory.session, |state| &state.session);
     let session_mark = if session.is_empty() { None } else { Some(ClusterMark::from_identity(session)) };
     let mark = replay.snapshot.policy.ownership.mark.or(session_mark);

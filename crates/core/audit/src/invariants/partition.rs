@@ -1,5 +1,8 @@
 //! The invariant `lost_nodes_get_their_time`: a Kubernetes node that is not ready or missing is given up only after the
 //! `unready` timeout. That timeout is suspended while so many nodes are lost that a network partition is likely.
+//!
+//! To give a node up is to treat it as gone, after which its machine is terminated. A *record* is Ostler's stored state
+//! of one machine, `cloud` is the provider's id of that machine, and `memory` is the planner's stored state.
 
 use crate::replay::{ReplayedPlan, Transition};
 use alloc::format;
@@ -84,6 +87,8 @@ fn is_leftover_node(replay: &ReplayedPlan<'_>, kube_node: &KubeNode) -> bool {
     let Some(node) = replay.nodes.get(&kube_node.id) else { return false };
     let Some(cloud) = &node.cloud else { return false };
 
+    // Ostler managed the node if it has the drain taint or a pool's label, or if its record was detached from it
+    // without a drain (`released_at`).
     let was_released = replay.snapshot.memory.kube.nodes.get(&node.id).released_at.is_some();
     let was_managed = kube_node.draining || was_released || node.offering.is_some();
     let tracks_machine =

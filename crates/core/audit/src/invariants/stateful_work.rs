@@ -12,7 +12,8 @@ use ostler_lifecycle::{Event, Instance, State};
 use ostler_model::kube::{Cluster, KubePolicy, Pod};
 use ostler_model::{NodeId, RemovalCause};
 
-/// Reports discretionary drains of nodes whose work would be lost.
+/// Reports discretionary drains of nodes whose work would be lost. A drain is discretionary unless it is
+/// [forced](is_forced).
 pub(crate) fn check(replay: &ReplayedPlan<'_>) -> Vec<String> {
     let mut discretionary: BTreeMap<&NodeId, RemovalCause> = BTreeMap::new();
     for Transition { step, event, from } in replay.transitions() {
@@ -53,6 +54,7 @@ pub(crate) fn check(replay: &ReplayedPlan<'_>) -> Vec<String> {
 fn is_forced(replay: &ReplayedPlan<'_>, record: Option<&Instance>, cause: RemovalCause) -> bool {
     match cause {
         RemovalCause::Asked | RemovalCause::Shutdown | RemovalCause::Broken => true,
+        // A provider's notice that only requests the termination is not enforced, so it can wait.
         RemovalCause::Reclaimed => {
             record.and_then(|record| replay.notice(record)).is_some_and(|notice| !notice.is_request)
         }
@@ -70,6 +72,7 @@ fn would_lose_work(policy: &KubePolicy, cluster: &Cluster, pod: &Pod) -> bool {
         return worker.is_stateful;
     }
 
+    // A pod is expendable if its priority is below `expendable_below`.
     let is_expendable = cluster.spec(pod.spec).is_some_and(|spec| policy.is_expendable(spec));
     let is_batch =
         pod.owner.as_ref().is_some_and(|owner| owner.kind.ends_with("Job") || &*owner.kind == "RayCluster");

@@ -1,4 +1,5 @@
-//! Guards against listings that silently omit machines.
+//! Guards against listings (the machines that a provider reports) that silently omit machines. The expected machines
+//! are those for which Ostler has a stored record, in which `cloud` is the provider's id of the machine.
 //!
 //! If many machines disappear from a listing at once, the listing is usually wrong, for example because of a script
 //! without `pipefail` or a controller that timed out. So if at least two and at least half of the expected machines are

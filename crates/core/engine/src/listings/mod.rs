@@ -1,8 +1,12 @@
-//! Validates each provider's listing against the instance records before any plan uses it.
+//! Validates each provider's listing (the machines that it reports) against the instance records (Ostler's stored state
+//! of each machine) before any plan uses it.
 //!
 //! Validation makes three corrections. It adds the workload's own machines that were found outside of the configured
 //! groups (`strays.rs`). It treats the listing as failed if suspiciously many machines are missing
 //! (`missing_machines.rs`). It also replaces creation times that lie in the future.
+//!
+//! A *session* is the engine's state for one workload. A listing's [`ListingCaveats`] say in which ways it may be
+//! incomplete.
 
 mod missing_machines;
 mod strays;
@@ -89,7 +93,7 @@ impl ListingValidator {
     }
 }
 
-/// The session's records whose offering is configured with this provider.
+/// The session's records whose offering (kind of machine) is configured with this provider.
 fn records_of_provider<'s>(
     session: &'s WorkloadSession,
     provider: &ProviderId,

@@ -2,8 +2,8 @@
 //! Scaling group that no pool names.
 //!
 //! A stray either belongs to another cluster, or is left over from an earlier configuration of this one. Its tags
-//! cannot distinguish the two cases, so a stray is added to the listing only if an instance record shows that Ostler
-//! launched it.
+//! cannot distinguish the two cases, so a stray is added to the provider's list of machines only if an instance record
+//! (Ostler's stored state of a machine) shows that Ostler launched it.
 
 use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
@@ -20,7 +20,8 @@ pub fn add_own_strays<'r>(
         return;
     }
 
-    // The record of an adopted machine is no proof, because earlier releases adopted members of other clusters' groups.
+    // A record without a launch cause is of a machine that Ostler found and adopted. That is no proof, because earlier
+    // releases adopted members of other clusters' groups.
     let launched_names: BTreeSet<_> =
         records.filter(|record| record.launch_cause().is_some()).map(Instance::name).collect();
     let listed_ids: BTreeSet<_> = machines.iter().map(|machine| &machine.id).collect();

@@ -110,6 +110,7 @@ impl From<RemovalCause> for DrainReason {
             RemovalCause::Unready | RemovalCause::Broken => Self::Unready,
             RemovalCause::MaxPerPool | RemovalCause::MaxTotal => Self::OverMax,
             RemovalCause::Outdated | RemovalCause::Expired | RemovalCause::PoolGone => Self::Outdated,
+            // The causes for idle nodes. Causes that no budget limits, such as an interruption, also end up here.
             _ => Self::Empty,
         }
     }

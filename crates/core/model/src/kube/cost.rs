@@ -30,7 +30,8 @@ pub struct CostPolicy {
     pub max_share: BTreeMap<Arc<str>, u32>,
 }
 
-/// The terms that affect the cost of an offering's nodes besides their price.
+/// The terms that affect the cost of the nodes of an offering (a kind of machine that a pool can launch) besides their
+/// price.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct PricingTerms {
@@ -64,6 +65,7 @@ impl CostPolicy {
         if price.is_zero() {
             return price;
         }
+        // Add the boot time, spread over the node's lifetime, and the expected hourly cost of interruptions.
         let running = price + self.per_node;
         let risk = self.per_interruption.times(terms.interruption_rate.into()).0 / (100 * HOURS_PER_MONTH);
         running + self.over_lifetime(running, terms.boot_time) + Price(risk)

@@ -19,7 +19,7 @@ const FIRST_COST: i32 = -80;
 /// between -100 and 0, so a user who gives a pod the cost -100 just before scaling down still decides.
 const USUAL_COSTS: core::ops::Range<i32> = -95..-30;
 /// The rate limit, in writes per 100 replicas within `scale_down.unneeded`. With the default of 15 minutes, that is one
-/// write a minute for 25 replicas.
+/// write a minute for 25 replicas. That setting is how long a node must have been unneeded before it is removed.
 const WRITES_PER_100_REPLICAS: u64 = 60;
 /// The burst size of the rate limit, which lets a small cluster be annotated at once.
 const BURST: u64 = 20;

@@ -1,5 +1,5 @@
 //! The request that `ostler handover` sends to the running Ostler before it evicts pods from Karpenter's nodes, and the
-//! response.
+//! response. That command migrates a cluster from Karpenter to Ostler.
 //!
 //! Both are JSON in node annotations. A response therefore also proves that an Ostler is the leader for this cluster,
 //! wherever that Ostler runs.
@@ -69,6 +69,7 @@ pub struct Adoption {
     /// The provider's `site` setting, which identifies the Ostler installation that owns the machine.
     pub site: String,
     pub workload: WorkloadId,
+    /// The kind of machine, within one of Ostler's pools, that the machine would count as.
     pub offering: OfferingId,
 }
 

@@ -12,7 +12,8 @@ pub const OS: &str = "kubernetes.io/os";
 pub const ARCH: &str = "kubernetes.io/arch";
 /// The label that names a node's Karpenter NodePool. Ostler's nodes may have it too, possibly with an empty value.
 pub const NODE_POOL: &str = "karpenter.sh/nodepool";
-/// The label that names the NodePool from which a node's pool was converted. Converted budgets select by it.
+/// The label that names the Karpenter NodePool from which a node's pool was converted. The disruption budgets that were
+/// converted with it select their nodes by this label.
 pub const CONVERTED_FROM: &str = "ostler.dev/nodepool";
 /// The label with which Ostler names the pool of a node that it creates.
 pub const OSTLER_POOL_LABEL: &str = "ostler.dev/pool";
@@ -28,9 +29,9 @@ pub fn label_value(text: &str) -> String {
     text.trim_matches(['-', '_', '.']).into()
 }
 
-/// Predicts the labels of an offering's next node: those that the pool declares, and those that the kubelet and the
-/// cloud set on every node. Unless the pool declares otherwise, the node runs Linux on the architecture of its instance
-/// type, or on amd64 if that is unknown.
+/// Predicts the labels of the next node of an offering (a kind of machine that a pool can launch): those that the pool
+/// declares, and those that the kubelet and the cloud set on every node. Unless the pool declares otherwise, the node
+/// runs Linux on the architecture of its instance type, or on amd64 if that is unknown.
 pub fn node_labels(offering: &Offering) -> Labels {
     let mut labels = offering.labels.clone();
     // `Labels` is copy-on-write, so write only the labels that are missing.

@@ -119,7 +119,8 @@ pub struct Cluster {
     /// For each node that has one of [`RepairPolicy::conditions`], the first such condition.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub conditions: BTreeMap<NodeId, Arc<str>>,
-    /// The pending requests of `ostler handover`, by the node whose annotation holds each.
+    /// The pending requests of `ostler handover`, by the node whose annotation holds each. That command migrates nodes
+    /// from Karpenter, and first asks whether their pods would fit elsewhere.
     #[serde(rename = "questions", default, skip_serializing_if = "BTreeMap::is_empty")]
     pub handover_requests: BTreeMap<NodeId, HandoverRequest>,
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
@@ -138,6 +139,7 @@ impl Cluster {
     }
 
     /// Returns why the pod may not be evicted in a drain with this motive. PodDisruptionBudgets are not checked here.
+    /// The motive is why the node is removed, such as to save money.
     #[inline]
     pub fn eviction_blocker(
         &self,
@@ -151,7 +153,8 @@ impl Cluster {
         pod.eviction_blocker(&rules, now)
     }
 
-    /// How much of a resource the node has, including withheld devices.
+    /// How much of a resource the node has, including the [devices that were subtracted](Self::withheld_devices) from
+    /// its allocatable.
     pub fn installed(&self, node: &KubeNode, resource: &str) -> crate::Quantity {
         let withheld = self.withheld_devices.get(&node.id).map(|devices| devices.get(resource));
         node.allocatable.get(resource) + withheld.unwrap_or_default()

@@ -2,7 +2,8 @@
 //! single-replica Deployments, whose replacement is started first (a surge).
 //!
 //! The autoscaler of the Ray workers and the autoscaler of the Kubernetes nodes may be separate processes, so they
-//! communicate through the pod annotations that are defined here (ADR 21).
+//! communicate through the pod annotations that are defined here. See
+//! `docs/internals/adr/0021-two-layers-talk-through-pods.md`.
 
 use serde::{Deserialize, Serialize};
 

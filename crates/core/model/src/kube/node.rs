@@ -80,7 +80,8 @@ impl TaintEffect {
     }
 }
 
-/// What the nodes of an offering have in addition to resources and labels.
+/// What the nodes of an offering (a kind of machine that a pool can launch) will have, in addition to resources and
+/// labels.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct NodeTemplate {
     /// Permanent taints.

@@ -249,7 +249,8 @@ pub struct Eviction {
     pub runs_once: bool,
     /// The termination grace period.
     pub grace: Millis,
-    /// Set for a Ray worker. The do-not-disrupt annotations that the worker autoscaler adds do not affect `safe`.
+    /// Set for a Ray worker whose autoscaler reports in annotations whether it is busy. The do-not-disrupt annotations
+    /// that this autoscaler adds do not affect `safe`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub worker: Option<RayWorker>,
     /// Set for the only pod of a Deployment that requires its replacement to start first. A drain starts the
@@ -326,7 +327,8 @@ impl Pod {
             && (is_of_same_set || other_spec.wave() < spec.wave())
     }
 
-    /// Whether a replacement for the pod has been requested, by a surge or from the autoscaler of a Ray worker.
+    /// Whether a replacement for the pod has been requested: by starting a second pod of its Deployment (a surge), or
+    /// by asking a Ray worker to leave its node.
     pub fn has_replacement(&self) -> bool {
         self.eviction.surge == Some(Surge::Begun)
             || self.eviction.worker.is_some_and(|worker| worker.is_draining)

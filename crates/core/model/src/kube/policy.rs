@@ -1,4 +1,5 @@
-//! The scaling settings that are specific to Kubernetes, with their defaults.
+//! The scaling settings that are specific to Kubernetes, with their defaults. An *offering* is one kind of machine that
+//! a pool can launch.
 
 use super::{CostPolicy, DrainBudget, PodSpec, RepairPolicy};
 use crate::gate::DrainMotive;
@@ -56,8 +57,8 @@ pub struct KubePolicy {
     pub deletion_costs: bool,
     /// A replacement must save at least this percentage of the price of the nodes that it replaces.
     pub min_saving_percent: u32,
-    /// Whether a smaller saving suffices for nodes that have already wasted more than the cost of moving their pods.
-    /// This is set unless the user has configured `min_saving`.
+    /// Whether a saving below `min_saving_percent` suffices for nodes that have already wasted more money than moving
+    /// their pods would cost. This is set unless the user has configured `min_saving`.
     #[serde(default, skip_serializing_if = "core::ops::Not::not")]
     pub takes_small_savings: bool,
     /// Moving a pod costs as much as running it for this long.
@@ -88,14 +89,14 @@ pub struct KubePolicy {
     pub expendable_below: i32,
     /// The filter plug-ins that are disabled in the scheduler's profile.
     pub filters_off: BTreeSet<Filter>,
-    /// The fixed headroom of single pools.
+    /// The spare capacity (headroom) that is kept free in single pools.
     pub headroom: Vec<PoolHeadroom>,
     /// Overrides for single pools or offerings.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub pools: BTreeMap<PoolRef, PoolRules>,
     /// Shadow mode: report decisions without acting on them.
     pub shadow: bool,
-    /// The planner rules that `cargo xtask ablate` has disabled to measure their effect. Users cannot set this.
+    /// The planner's heuristics that `cargo xtask ablate` has disabled to measure their effect. Users cannot set this.
     #[serde(skip)]
     pub ablated_rules: Vec<Arc<str>>,
 }
@@ -116,7 +117,9 @@ pub struct PoolRules {
     pub max_age: Option<Millis>,
     /// Whether a node is drained before its replacement is launched, if there is no room for both.
     pub drain_first: bool,
-    /// How many nodes of the pool's maximum are reserved for renewing nodes, and not available to pending pods.
+    /// How many nodes of the pool's maximum are reserved for replacing nodes, such as outdated or expired ones (a
+    /// renewal), and are not available to pending pods. With `max: 10` and a value of 2, pending pods grow the pool to
+    /// 8 nodes.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub renewal_room: Option<u32>,
     /// Whether another autoscaler runs the pool, so that Ostler launches nothing for it.
@@ -170,7 +173,8 @@ pub struct DrainRules {
 }
 
 impl DrainRules {
-    /// The rules for a pod of this priority. An expendable pod blocks a drain only through its annotations.
+    /// The rules for a pod of this priority. A pod with a priority below `expendable_below` blocks a drain only through
+    /// its annotations.
     pub const fn for_priority(self, priority: i32, expendable_below: i32) -> Self {
         if priority < expendable_below {
             Self { evict_local_storage: true, evict_uncontrolled: true, let_jobs_finish: false, ..self }

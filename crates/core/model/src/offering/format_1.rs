@@ -1,7 +1,8 @@
-//! The serialized form of an [`Offering`] in stores, recordings and plans. The names and the order of its fields are
-//! released, and must not change.
+//! The serialized form of an [`Offering`] (one kind of machine of a pool) in the state store, in recordings of the
+//! planner's input, and in plans. The names and the order of its fields are released, and must not change.
 //!
 //! This format has no separate pool object. Each offering repeats the settings of its pool, some of them inside `node`.
+//! A *plain* pool describes a single kind of machine, so it has one offering with the pool's name.
 
 use super::Offering;
 use crate::id::{OfferingId, PoolName, ProviderId, WorkloadId};
@@ -131,6 +132,7 @@ impl From<StoredOffering> for Offering {
             is_kubernetes = false;
         }
 
+        // The kind is not stored. Only offerings from the instance type catalogue have a capacity type.
         let kind = match (&node.group, &node.capacity_type) {
             (None, _) => PoolKind::Plain,
             (Some(_), None) => PoolKind::Listed,

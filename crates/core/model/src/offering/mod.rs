@@ -1,4 +1,5 @@
-//! Offerings: the kinds of machine that a pool can launch.
+//! Offerings: the kinds of machine that a pool can launch. A *plain* pool describes a single kind of machine, so it has
+//! one offering with the pool's name.
 
 mod format_1;
 
@@ -21,12 +22,13 @@ use serde::{Deserialize, Serialize};
 #[serde(from = "format_1::StoredOffering", into = "format_1::StoredOffering")]
 pub struct Offering {
     pub id: OfferingId,
-    /// The pool is shared rather than named, because the planner remembers offerings that have been removed from the
-    /// configuration.
+    /// The offering holds its pool's settings rather than just its name, because the planner remembers offerings whose
+    /// pool has been removed from the configuration.
     pub pool: Arc<Pool>,
     /// The resources of each machine that are available to the workload.
     pub resources: Resources,
-    /// The amounts that each machine counts toward the pool's `limits`, where they exceed `resources`.
+    /// The amounts that each machine counts toward the pool's `limits`, where they exceed `resources`. For example, a
+    /// limit on CPUs counts all of a machine's cores, although only some are allocatable.
     pub capacity: Resources,
     pub labels: Labels,
     /// The minimum number of workers of this offering.
@@ -96,8 +98,8 @@ impl Offering {
         self.capacity_type.as_deref() == Some("spot")
     }
 
-    /// The spot market of the offering, or `None` if it is not spot capacity. An offering without a `capacity_type`
-    /// counts as spot if its label `karpenter.sh/capacity-type` says so.
+    /// The spot market (instance type and zone) of the offering, or `None` if it is not spot capacity. An offering
+    /// without a `capacity_type` counts as spot if its label `karpenter.sh/capacity-type` says so.
     pub fn spot_market(&self) -> Option<&str> {
         let capacity_type = self.capacity_type.as_ref().or_else(|| self.labels.get(CAPACITY_TYPE))?;
         (&**capacity_type == "spot").then(|| self.id.market())

@@ -1,5 +1,7 @@
 //! Spreads new machines evenly over interchangeable types, such as one instance type in several zones. Existing
 //! machines count too, so the types with the fewest machines get the new ones.
+//!
+//! A [`Batch`] is a number of machines of one type with the same *load*, which is the set of requests on each machine.
 
 use super::packer::Packer;
 use super::{Batch, Load, Packing};
@@ -37,7 +39,8 @@ pub(super) fn spread_over_types(packer: &Packer<'_>, limits: &mut LaunchLimits, 
                 limits.remaining(type_ix) > 0 && limits.weighs_no_more(type_ix, batch.machine_type)
             });
             candidates.sort_by_key(|&type_ix| (machine_counts[type_ix], type_ix));
-            // The original type is the fallback, because the batch was within the limits with it.
+            // The original type is the fallback, because the batch already fitted within the launch limits on that
+            // type.
             let rarest = candidates.first().copied().unwrap_or(batch.machine_type);
 
             // Catch up with the second rarest type in one step. After that, the types take turns.

@@ -1,4 +1,4 @@
-//! A compact set of indices, mostly used for sets of offerings.
+//! A compact set of indices, mostly used for sets of offerings (the kinds of machine that can be launched).
 
 use alloc::vec::Vec;
 use core::marker::PhantomData;

@@ -1,5 +1,8 @@
-//! Switches each machine of a packing to the cheapest type that holds its load. This mostly helps the last machines,
-//! which the greedy step leaves partly empty.
+//! Switches each machine of a packing to the cheapest type that holds its *load*, the requests that were assigned to
+//! it. This mostly helps the last machines, which the greedy step leaves partly empty.
+//!
+//! A batch is a number of machines with the same type and load, and a group is a number of equal requests. Machine
+//! types are packed in tiers of preference, and only the types of the current tier are *active*.
 
 use super::Packing;
 use super::packer::Packer;
@@ -14,7 +17,7 @@ pub(super) fn use_cheapest_types(packer: &Packer<'_>, limits: &mut LaunchLimits,
     while index < packing.batches.len() {
         let batch = &packing.batches[index];
         let current = &packer.types[batch.machine_type];
-        // A machine of an inactive type belongs to a better tier, which is preferred at any price.
+        // A machine of an inactive type was added in an earlier tier, which is preferred at any price.
         if !current.is_active {
             index += 1;
             continue;

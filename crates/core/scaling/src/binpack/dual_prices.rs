@@ -5,7 +5,7 @@
 //! price.
 //!
 //! The search is a coordinate ascent over the *weights* of the resources, which are their prices up to a common factor.
-//! It is exact if only two resources matter, and close enough for a score with more.
+//! It is exact if only two resources matter, and with more it is close enough for comparing how well machines are used.
 
 use alloc::vec::Vec;
 use ostler_model::{Offering, Price, Quantity, Resources};
@@ -34,7 +34,8 @@ struct Offer {
     weighted_capacity: u128,
 }
 
-/// The hourly price of the cheapest fractions of these offerings' nodes that together provide `requests`.
+/// The hourly price of the cheapest fractions of these offerings' nodes that together provide `requests`. An offering
+/// is a kind of machine that can be launched.
 pub fn price_floor<'p>(offerings: impl Iterator<Item = &'p Offering>, requests: &Resources) -> Price {
     let mut capacities = Vec::new();
     let mut machine_prices = Vec::new();

@@ -3,6 +3,9 @@
 //!
 //! Each request in turn is tried on every machine that is already in use, then on a new machine of each type, and
 //! finally left unplaced. A branch ends as soon as it cannot beat the best packing so far.
+//!
+//! Equal requests form a *group*, which is identified by its index. Machine types are packed in tiers of preference,
+//! and only the *active* types, those of the current tier, may be added.
 
 use super::packer::Packer;
 use super::{Batch, Load, Packing};
@@ -45,7 +48,8 @@ struct Cost {
 /// The state of the branch-and-bound search.
 struct Search<'s, 'a> {
     packer: &'s Packer<'a>,
-    /// The group of each request, the most valuable first. Requests of one group are adjacent.
+    /// The group of each request, sorted by the estimated cost of one request, the highest first. Requests of one group
+    /// are adjacent.
     requests: Vec<usize>,
     /// For each request, the active types that accept it, the cheapest first.
     types_by_request: Vec<Vec<OfferingIx>>,
@@ -101,6 +105,7 @@ pub(super) fn search(packer: &Packer<'_>, limits: &LaunchLimits, packing: &Packi
 }
 
 impl Machine {
+    /// The number of requests of each group on the machine.
     fn load(&self) -> Load {
         let mut counts: BTreeMap<usize, u64> = BTreeMap::new();
         for &group in &self.groups {

@@ -1,5 +1,6 @@
 //! Packs requests into the free room of machines that already exist. The machines are filled one after another, each
-//! with the requests that best match the proportions of its free room.
+//! with the requests that best match the proportions of its free room. Equal requests form a *group*, which is
+//! identified by its index.
 
 use super::{BitSet, RequestGroup};
 use alloc::vec::Vec;
@@ -57,6 +58,7 @@ pub(crate) fn fill_existing(
             }
             unplaced[group] -= count;
 
+            // Merge consecutive additions of one group to one machine.
             match assignments.last_mut() {
                 Some(last) if last.machine == index && last.group == group => last.count += count,
                 _ => assignments.push(Assignment { machine: index, group, count }),

@@ -1,4 +1,8 @@
 //! Greedily fills a single machine with unplaced requests. A [`FillRule`] decides which group to take from next.
+//!
+//! A *group* is a number of equal requests, and a *load* is the requests on one machine. A request's *value* is its
+//! estimated share of a machine's price. *Scaled* amounts are fixed-point fractions of the largest machine's capacity,
+//! which makes CPU and memory comparable.
 
 use super::packer::{Packer, cpu_and_memory};
 use super::{Batch, Load, add_to_load};
@@ -56,7 +60,8 @@ impl Packer<'_> {
         self.fill(unplaced, rule, scratch)
     }
 
-    /// Fills the room that is left on one machine of a batch. The result has only the additional requests.
+    /// Fills the room that is left on one machine of a batch (machines with the same type and load). The result has
+    /// only the additional requests.
     pub(super) fn fill_rest_of_machine(
         &self,
         batch: &Batch,
@@ -133,6 +138,7 @@ impl Packer<'_> {
                 let room = cpu_and_memory(scaled_free);
                 let weights = cpu_and_memory(weights);
                 self.best_fitting(candidates, free, |group| {
+                    // The shift makes the value so small that the imbalance normally decides alone.
                     (self.values[group] >> 40)
                         - imbalance_after(self.scaled_cpu_and_memory[group], room, weights)
                 })

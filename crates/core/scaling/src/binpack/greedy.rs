@@ -1,4 +1,8 @@
 //! The greedy step of bin packing: fills one machine of each type, adds the best one, and repeats.
+//!
+//! A machine's *load* is the requests on it. The *value* of a load is the sum of the estimated costs of those requests,
+//! so a machine is efficient if its value is high for its price. Machine types are packed in tiers of preference, and
+//! only the *active* types, those of the current tier, may be added.
 
 use super::fill::{FillRule, FilledMachine, Scratch};
 use super::packer::{Packer, PreparedType};

@@ -1,5 +1,8 @@
 //! Improves on a single greedy packing. Several greedy heuristics compete, and then the least efficient machines of the
 //! winner are removed and their requests packed again. A change is kept only if it is better.
+//!
+//! A machine is efficient if the *value* (estimated cost) of its requests is high for its price. Machine types are
+//! packed in tiers of preference. Only the *active* types, those of the current tier, may be added or removed.
 
 use super::fill::{FillRule, Scratch};
 use super::greedy::{self, Heuristic};
@@ -9,7 +12,7 @@ use crate::limits::LaunchLimits;
 use alloc::vec::Vec;
 use core::cmp::Ordering;
 
-/// The competing heuristics. An estimate uses only the first.
+/// The competing heuristics. If the caller gives no search time, only the first is run.
 pub(super) const HEURISTICS: [Heuristic; 5] = [
     Heuristic { rules: &[FillRule::Balanced], ignored_bits: 14, prefers_large: true },
     Heuristic { rules: &[FillRule::MostValuable, FillRule::Balanced], ignored_bits: 14, prefers_large: true },
@@ -21,7 +24,8 @@ pub(super) const HEURISTICS: [Heuristic; 5] = [
         prefers_large: true,
     },
 ];
-/// Places as many requests as possible when the limits do not allow all of them.
+/// Places as many requests as possible when the limits do not allow all of them. Ignoring 40 bits makes all machines
+/// tie in efficiency, so the least unused room decides.
 const SMALLEST_FIRST: Heuristic =
     Heuristic { rules: &[FillRule::LeastValuable], ignored_bits: 40, prefers_large: false };
 /// The percentage of the machines that each round repacks.
@@ -45,7 +49,7 @@ impl Candidate {
     ) -> Self {
         let mut candidate = Self { packing: packing.clone(), limits: limits.clone(), heuristic };
         greedy::add_machines(packer, &mut candidate.limits, &mut candidate.packing, heuristic);
-        // The objectives that ignore prices prescribe how each machine is chosen.
+        // `LeastWaste` and `MostPods` choose machines regardless of price, and downsizing would undo that choice.
         if matches!(packer.input.objective, Objective::Cost | Objective::Priority) {
             downsize::use_cheapest_types(packer, &mut candidate.limits, &mut candidate.packing);
         }

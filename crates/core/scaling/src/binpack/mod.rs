@@ -1,7 +1,8 @@
 //! Multi-dimensional bin packing: finds cheap new machines for requests that do not depend on each other.
 //!
-//! Equal requests form a [`RequestGroup`] and equally loaded machines a [`Batch`], so the time depends on the variety
-//! of the requests and not on their number. [`pack`] works in these steps:
+//! A machine's *load* is the requests on it. Equal requests form a [`RequestGroup`] and equally loaded machines a
+//! [`Batch`], so the time depends on the variety of the requests and not on their number. [`pack`] works in these
+//! steps:
 //!
 //! 1. [`dual_prices`] gives each request a *value*. A machine is well used if the value of its load is close to its
 //!    price.
@@ -46,7 +47,8 @@ pub(crate) struct RequestGroup {
     pub(crate) allowed_types: BitSet,
 }
 
-/// A type of machine that can be launched. Its index in [`PackingInput::machine_types`] is an [`OfferingIx`].
+/// A type of machine that can be launched. Its index in [`PackingInput::machine_types`] is an [`OfferingIx`]. Each
+/// offering (kind of machine) of the caller is one type.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct MachineType {
     /// The free amount of each resource on a new machine. The first two resources are usually CPU and memory.
@@ -71,8 +73,8 @@ pub(crate) struct PackingInput<'a> {
     /// The limits on new machines. Their offerings have the same indices as the machine types.
     pub(crate) limits: &'a LaunchLimits,
     pub(crate) objective: Objective,
-    /// How long to search beyond the first packing. `None` asks for an estimate, which takes a tenth of the time of
-    /// that packing.
+    /// How long to search for a packing that is cheaper than the greedy one. With `None`, only one greedy heuristic
+    /// runs, which gives an estimate in about a tenth of the time.
     pub(crate) search_time: Option<Millis>,
 }
 

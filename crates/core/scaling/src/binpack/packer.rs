@@ -3,6 +3,9 @@
 //! Amounts are also stored *scaled*, as fractions of the largest capacity of their resource, so that CPU and memory can
 //! be compared. Prices are normalized. Each request gets a *value*: its share of the price of the most economical
 //! machines.
+//!
+//! A *group* is a number of equal requests, and a *load* is the requests on one machine. The caller packs machine types
+//! in tiers of preference, and *activates* the types of one tier at a time.
 
 use super::{MachineType, PackingInput, dual_prices};
 use alloc::vec::Vec;

@@ -1,5 +1,5 @@
 //! Computes the minimum and the maximum number of workers of a whole Polars cluster. The Polars scheduler sees only
-//! these two numbers, and not the limits of individual offerings.
+//! these two numbers, and not the limits of individual offerings (the kinds of machine that can be launched).
 
 use super::scale_up::offerings_by_limit_usage;
 use super::{Decision, Offering, ScalingInput, launch_limits, retained_by_offering, saturating_u32};
@@ -32,8 +32,9 @@ fn capped_sum(input: &ScalingInput, value: fn(&Offering) -> u32) -> u32 {
     sum.min(input.max_total.unwrap_or(u32::MAX))
 }
 
-/// The existing workers, plus as many as the weighted limits still allow. The offerings share those limits, so this
-/// simulates launches instead of adding up what each offering could launch on its own.
+/// The existing workers, plus as many as the weighted limits (those on total resources and prices) still allow. The
+/// offerings share those limits, so this simulates launches instead of adding up what each offering could launch on its
+/// own.
 fn max_within_weighted_limits(input: &ScalingInput) -> u32 {
     if input.weighted_limits.is_empty() {
         return u32::MAX;
@@ -47,7 +48,8 @@ fn max_within_weighted_limits(input: &ScalingInput) -> u32 {
         // Workers that are being removed will free their share of the limits.
         total = total.saturating_add(offering.terminating);
 
-        // Scale-up keeps no room for the minimum of an unavailable offering, so the bound must not either.
+        // Scale-up keeps no room for the minimum of an offering whose launches are paused, so the bound must not
+        // either.
         if !offering.unavailable {
             let missing = offering.min.saturating_sub(existing[index]);
             total = total.saturating_add(limits.reserve_up_to(index, missing.into()) as u32);

@@ -1,5 +1,5 @@
 //! The scaling policy for Polars clusters. The Polars scheduler requests a number of workers, so this policy only
-//! decides which offerings launch new workers, and which workers are removed.
+//! decides which offerings (kinds of machine) launch new workers, and which workers are removed.
 //!
 //! If the requirements conflict, they take precedence in this order:
 //!

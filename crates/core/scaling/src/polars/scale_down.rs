@@ -1,4 +1,5 @@
-//! Chooses the Polars workers to remove.
+//! Chooses the Polars workers to remove. An *offering* is one kind of machine, and the *goal* is the requested number
+//! of workers after applying all limits.
 //!
 //! With each request, the scheduler reports which workers are running a query, and that is accurate only at that
 //! moment. So a running worker is removed only if the scheduler names it, or has just requested fewer workers. A change
@@ -98,6 +99,7 @@ const fn startup_progress(stage: Stage) -> u8 {
     }
 }
 
+/// Whether the worker may be removed: the scheduler has not asked to keep (protect) it, and its provider is reachable.
 fn is_removable(input: &ScalingInput, worker: &Worker) -> bool {
     if worker.protected || worker.provider_unreachable {
         return false;
@@ -106,6 +108,7 @@ fn is_removable(input: &ScalingInput, worker: &Worker) -> bool {
     !(provider_chooses_machine(input, worker) && input.workers.iter().any(|other| other.protected))
 }
 
+/// Whether the worker's provider can only reduce a count, and picks the machine to terminate itself.
 fn provider_chooses_machine(input: &ScalingInput, worker: &Worker) -> bool {
     worker.offering.is_some_and(|offering| input.offerings[offering].provider_picks_victims)
 }

@@ -1,5 +1,8 @@
 //! Chooses the offerings that launch new Polars workers: first those below their minimum, then all in order of
 //! preference until the goal is reached.
+//!
+//! An *offering* is one kind of machine, and the *goal* is the scheduler's requested number of workers after applying
+//! all limits. A *weighted limit* is one on total resources or prices, of which each offering uses a different amount.
 
 use super::{Decision, ScalingInput, launch_limits, retained_by_offering, retained_count};
 use crate::decision::Launch;
@@ -52,12 +55,14 @@ impl LaunchPlan {
     }
 }
 
+/// Plans the missing workers, and tries the offerings in the given order.
 fn plan_launches(input: &ScalingInput, decision: &Decision, mut order: Vec<OfferingIx>) -> LaunchPlan {
     let mut plan = LaunchPlan {
         launches: Vec::new(),
         missing: decision.goal.saturating_sub(retained_count(input, decision)),
         limits: launch_limits(input, decision),
     };
+    // Terminating workers still count toward their offering's maximum, so launches in their place come last.
     for (index, offering) in OfferingIx::enumerate(&input.offerings) {
         plan.limits.mark_last_resort(index, offering.terminating.into());
     }

@@ -1,8 +1,12 @@
-//! Computes the plan that Ray 2.60.0 itself would choose, by running [`ray_exact`] on the retained machines.
+//! Computes the plan that Ray 2.60.0 itself would choose, by running [`ray_exact`] on the retained machines: those that
+//! are running or starting, and are not being removed.
 //!
 //! This baseline is one of the candidate plans, and the others must place at least what it places. Ray's scheduler
 //! decides only where demand runs. Its minimums, idle timeouts and check for outdated machines are turned off, and its
 //! maximums remove nothing, because this policy handles all of those itself.
+//!
+//! An *offering* is a kind of machine, which Ray calls a node type. A *gang* is a placement group, and a *floor* is a
+//! `request_resources` call. Machines have the same *label class* if the same requests may run on them.
 
 use super::context::Context;
 use super::demand::DemandId;
@@ -41,8 +45,8 @@ struct NewNode {
     requests: Vec<usize>,
 }
 
-/// Ray's plan for the retained machines. `None` if it breaks a rule that Ray does not know: a weighted limit, or the
-/// reservation of a pool.
+/// Ray's plan for the retained machines. `None` if it breaks a rule that Ray does not know: a limit on total resources
+/// or prices (a weighted limit), or a pool being reserved for work that requests its accelerators or custom resources.
 pub(super) fn plan(ctx: &Context<'_>, fleet: &Rc<RetainedFleet>) -> Option<Plan> {
     run_ray_scheduler(ctx, fleet, Priorities::AsConfigured)
 }
@@ -153,7 +157,8 @@ fn record_placements(
     let mut counted_pack_nodes = BTreeSet::new();
 
     for placed in &decision.placed {
-        // Count each new node of a PACK group with accelerators once.
+        // Count each new node of a PACK group with accelerators once. Plans are compared by this number, because such a
+        // group runs faster on fewer nodes.
         if let Demand::Gang(gang) = placed.demand
             && let NodeRef::New(node, _) = placed.node
             && ctx.pack_accelerator_mask(gang) != 0
@@ -212,7 +217,7 @@ fn record_placements(
     Some(new_nodes)
 }
 
-/// Whether there are requests, and machines of the label class are reserved against every one of them.
+/// Whether there are requests, and machines of the label class are reserved for resources that none of them needs.
 fn is_reserved_against_all(ctx: &Context<'_>, label_class: usize, requests: &[usize]) -> bool {
     let Some(class) = ctx.label_classes.get(label_class) else { return false };
     !requests.is_empty()

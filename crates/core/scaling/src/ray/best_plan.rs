@@ -4,6 +4,9 @@
 //! are starting, each plan is also built [as if they were not](starting). Candidates that leave something pending
 //! which the baseline places are dropped. Of the rest, the one with the lowest [`Objectives`] wins, and among equals
 //! the one by Ray's documented score, which comes first.
+//!
+//! An *offering* is a kind of machine that a pool can launch, and a *gang* is a placement group. The *fleet* is the
+//! machines that are running or starting, and are not being removed.
 
 use super::builder::{Heuristic, build_plan};
 use super::cluster::{CapacityView, group_machines};
@@ -113,7 +116,8 @@ fn unavoidable_accelerator_waste(ctx: &Context<'_>, plans: &[Plan]) -> u128 {
 
 /// Whether Ray's scheduler can provide a baseline for this input.
 fn can_run_ray_scheduler(ctx: &Context<'_>, scored: &Plan) -> bool {
-    // Ray knows nothing about shortages, so its plan for placement groups would count on refused machines.
+    // A shortage means that a provider has refused launches. Ray's scheduler does not know that, so its plan for
+    // placement groups would count on the refused machines.
     if ctx.has_gangs_during_shortage() {
         return false;
     }
@@ -134,12 +138,15 @@ fn can_run_ray_scheduler(ctx: &Context<'_>, scored: &Plan) -> bool {
 struct Objectives {
     /// Pending requests, and machines that are missing from minimums.
     shortfall: u64,
-    /// Placement groups that wait for a machine of an offering that the provider refused before.
+    /// Placement groups that wait for a probe: a launch that tests whether an offering that the provider refused is
+    /// available again.
     gangs_awaiting_probe: usize,
-    /// Using running and starting machines comes before all preferences. Otherwise every decision would launch again.
+    /// Whether the plan launches anything beyond minimums. Using running and starting machines comes before all
+    /// preferences, or else every decision would launch again.
     launches_for_demand: bool,
+    /// The cost of the new machines with a kind of accelerator that nothing on them requests.
     wasted_accelerator_cost: u128,
-    /// Launches that wait for a terminating machine, or that use an unreliable offering.
+    /// Launches that wait for a terminating machine, or that use an offering that is sold out or failed recently.
     last_resort_launches: u64,
     /// How many preferred label selectors are skipped in favour of a fallback.
     skipped_selectors: u64,
@@ -154,6 +161,7 @@ struct Objectives {
     extra_accelerators: i128,
     /// The new nodes of all PACK groups with accelerators.
     pack_group_nodes: u64,
+    /// The hourly price of the new machines.
     price: u128,
     /// The total size of the new machines, which decides if prices are equal or missing.
     size: i128,

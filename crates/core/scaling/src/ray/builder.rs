@@ -3,6 +3,9 @@
 //! `request_resources` calls (floors) are placed first, on the total capacity of the machines. Placement groups (gangs)
 //! and tasks follow on the free capacity, in an order that depends on the heuristic. Each step may launch machines,
 //! whose spare room the later steps can use.
+//!
+//! A *batch* is a list of requests that are placed together, and a [`MachineGroup`] is a number of identical machines.
+//! The *fleet* is the machines that are running or starting, and are not being removed.
 
 use super::cluster::{CapacityView, MachineGroup, Origin, group_machines};
 use super::context::Context;
@@ -23,6 +26,7 @@ use ostler_model::{LaunchCause, Strategy};
 const SEARCH_STEPS_PER_PLAN: u32 = 20_000;
 
 /// How a plan chooses new machines, and in which order it places demand. Existing machines are always chosen by score.
+/// The score is Ray's measure of how well a machine suits the requests that fit on it.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Heuristic {
     /// Chooses new machines one at a time by score, and then replaces them with cheaper ones that hold the same load.
@@ -71,7 +75,8 @@ pub(super) fn build_plan(
     match heuristic {
         Heuristic::BinPacking => {
             gang::place_gangs(&mut builder, |gang| needs_separate_placement(ctx, gang));
-            // During a shortage, only placing gangs one by one takes the refused launches into account.
+            // If a provider has refused launches (a shortage), gangs must be placed one by one, because only that code
+            // takes the refusals into account.
             if ctx.has_gangs_during_shortage() || !builder.try_place_gangs_with_tasks() {
                 gang::place_gangs(&mut builder, |gang| !needs_separate_placement(ctx, gang));
                 builder.place_tasks();
@@ -100,7 +105,7 @@ fn needs_separate_placement(ctx: &Context<'_>, gang: usize) -> bool {
         || ctx.pack_accelerator_mask(gang) != 0
 }
 
-/// The empty machines that are launched to reach the offerings' minimums.
+/// The empty machines that are launched to reach the minimum of each offering (kind of machine).
 fn minimum_groups(ctx: &Context<'_>, fleet: &RetainedFleet) -> Vec<MachineGroup> {
     fleet
         .minimum_launches
@@ -165,7 +170,8 @@ impl<'c, 'a> PlanBuilder<'c, 'a> {
         self.commit(&batch, &placement);
         self.plan.cluster.groups = free_capacity;
 
-        // To tasks and gangs, the new machines are empty. Their waste is measured by the floor's requests.
+        // To tasks and gangs, the new machines are empty. Whether their accelerators and custom resources are wasted
+        // depends only on the floor's requests.
         for launch in &placement.on_new {
             let group = MachineGroup::from_launch(ctx, launch.target, launch.count, LaunchCause::Floor);
             self.plan.cluster.groups.push(group);
@@ -202,7 +208,8 @@ impl<'c, 'a> PlanBuilder<'c, 'a> {
     fn place_tasks_and_bundles(&mut self, gang_bundles: Vec<PendingRequest>) -> bool {
         let ctx = self.ctx;
 
-        // When bin packing, requests that need special machines come first, and the others fill the room beside them.
+        // When bin packing, requests that need machines with custom resources or accelerators come first, and the
+        // others fill the room beside them.
         let needs_special_machine = |pending: &PendingRequest| {
             self.heuristic == Heuristic::BinPacking
                 && ctx.requests.all[pending.request].resource_mask & ctx.packed_first_mask != 0

@@ -3,6 +3,9 @@
 //! Machines with the same spec and the same free capacity form one [`MachineGroup`], so a thousand identical machines
 //! cost as much time as one. A [`Placement`] is computed without changing the cluster, and applied only if the caller
 //! accepts it. Applying splits the machines that receive requests off their groups.
+//!
+//! A machine's *spec* is what placement does not change, such as its total capacity and its labels. An *offering* is a
+//! kind of machine that can be launched, and a *load* is the requests that one machine receives.
 
 use super::context::{Context, MachineSpec};
 use super::fit::{Load, RequestBatch, fits};
@@ -80,7 +83,8 @@ pub(super) enum CapacityView {
 }
 
 impl SimulatedCluster {
-    /// Subtracts a placement from the free capacity, adds its new machines, and updates `needed_by`.
+    /// Subtracts a placement from the free capacity, adds its new machines, and records in `needed_by` which kind of
+    /// demand needs each existing machine.
     ///
     /// Afterwards, the groups that received requests come first, in the order in which they were chosen, then the
     /// unchanged groups, then the new machines. Ray has the same order, and it breaks ties in later placements.
@@ -169,8 +173,8 @@ impl MachineGroup {
     }
 }
 
-/// Groups the retained machines, and sorts the groups by their lowest instance id. Except in
-/// [`CapacityView::FreeIncludingFull`], machines on which no request fits are left out.
+/// Groups the machines that are not being removed (`is_retained`), and sorts the groups by their lowest instance id.
+/// Except in [`CapacityView::FreeIncludingFull`], machines on which no request fits are left out.
 pub(super) fn group_machines(
     ctx: &Context<'_>,
     is_retained: &[bool],
@@ -245,7 +249,7 @@ fn fill_order(ctx: &Context<'_>, machine: usize, view: CapacityView) -> FillOrde
 /// A sort key for interchangeable machines. The one with the lowest key receives requests first.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct MemberOrder {
-    /// Protected machines come first, because they stay in any case.
+    /// Protected machines, which Ostler may not remove, come first because they stay in any case.
     pub(super) is_unprotected: bool,
     /// From 0 for a running machine to 4 for a queued launch.
     pub(super) stages_until_running: u8,

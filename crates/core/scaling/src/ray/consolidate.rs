@@ -3,6 +3,9 @@
 //! For example, a request for 16 CPUs should not keep an idle GPU machine forever. This step plans as if the most
 //! expensive unused machines were gone, and adopts that plan if it places as much for less. The old machines stay until
 //! the new ones are running, because a floor guarantees capacity.
+//!
+//! An *offering* is a kind of machine that can be launched. A plan's `needed_by` says which kind of demand, if any, the
+//! plan has placed on each existing machine.
 
 use super::best_plan::{self, AllowedPlans};
 use super::context::Context;
@@ -47,7 +50,7 @@ pub(super) fn move_floors_to_cheaper_machines(
             continue;
         }
 
-        // Moving a floor from one spot market to another saves nothing in the end.
+        // Moving a floor from one spot market (an instance type in a zone) to another saves nothing in the end.
         let replaced = expensive
             .iter()
             .filter(|&&machine| {
@@ -139,7 +142,9 @@ fn restore_machines(ctx: &Context<'_>, current: &Plan, plan: &mut Plan, machines
     plan.update_totals(ctx);
 }
 
-/// Whether `plan` places as much as `current` for less, and its launches fit while the old machines still exist.
+/// Whether `plan` places as much as `current` for less, and its launches fit while the old machines still exist. It
+/// must also add no last-resort launch, which is one that waits for a terminating machine or uses an offering that is
+/// sold out or failed recently.
 fn is_cheaper_and_feasible(ctx: &Context<'_>, plan: &Plan, current: &Plan) -> bool {
     plan.places_all_of(current)
         && avoidable_cost(ctx, plan) < avoidable_cost(ctx, current)

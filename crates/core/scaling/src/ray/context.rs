@@ -3,7 +3,8 @@
 //! Resource names, requests and label sets become indices, and identical machines share one [`MachineSpec`]. Amounts
 //! are integers in ten-thousandths of a unit. A set of resources is a *mask*, with one [bit](resource_bit) for each.
 //! Every step of the policy reads the resulting [`Context`]. A *gang* is a placement group, and a *floor* is a
-//! `request_resources` call.
+//! `request_resources` call. An *offering* is a kind of machine that a pool can launch, and *headroom* is spare
+//! capacity that is kept free.
 
 use super::demand::{self, DemandId};
 use super::fit::{PendingRequest, fits};
@@ -32,7 +33,8 @@ pub(super) struct MachineSpec {
     pub(super) declared_mask: u128,
     /// An index into [`Context::label_classes`].
     pub(super) label_class: usize,
-    /// The offering's rank by recoverable availability, then priority, then availability. Higher is better.
+    /// The offering's rank by how long ago its launches last timed out, and by its priority. Higher is better. See
+    /// [`offering_rank`].
     pub(super) offering_rank: u32,
 }
 
@@ -88,7 +90,8 @@ pub(super) struct Context<'a> {
     /// All machines, sorted by instance id. Iterating in this order makes the result independent of the input's order.
     pub(super) machines_by_id: Vec<usize>,
 
-    /// Machines that plans treat as removed: those that earlier rounds chose, and those of a what-if plan.
+    /// Machines that plans treat as removed: idle ones that this decision has already chosen, and those that a step
+    /// leaves out temporarily to see whether the plan improves.
     pub(super) assumed_removals: Vec<Removal>,
     /// How many steps the backtracking searches of the current plan may still take.
     pub(super) search_steps_left: Cell<u32>,
@@ -222,7 +225,9 @@ impl<'a> Context<'a> {
         let free = self.resources.amounts(&node.available);
         let resource_mask = positive_mask(&total);
 
-        // Ray runs any work on a reserved node. Once the node is due for removal, other work is no reason to keep it.
+        // A reserved pool launches machines only for work that requests its special resources, but Ray runs any work on
+        // the nodes. So a node counts as reserved only once its idle timeout has passed, so that other work does not
+        // keep it.
         let reserved_mask =
             if is_unused_past_timeout(self, index) { self.reserved_mask(offering, resource_mask) } else { 0 };
         let template = offering.map(|offering| &self.templates[offering]);
@@ -445,7 +450,8 @@ fn max_capacity(input: &ScalingInput, resources: &ResourceIndex<'_>) -> Vec<i128
     resources.names().map(|name| max_amount(name).unwrap_or(0)).collect()
 }
 
-/// The number of offerings that rank below this one by recoverable availability, then priority, then availability.
+/// The number of offerings that rank below this one by recoverable availability, then priority, then availability. Both
+/// availabilities are scores that drop when a launch times out, and rise again with time.
 fn offering_rank(input: &ScalingInput, state: &OfferingState) -> u32 {
     let key = |state: &OfferingState| {
         (state.recoverable_availability, state.offering.pool.priority, state.availability)

@@ -8,7 +8,7 @@ use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 use ostler_model::{DemandRequest, LaunchCause, Strategy};
 
-/// Identifies a task, a gang, a floor, or the minimum of an offering.
+/// Identifies a task, a gang, a floor, or the minimum of an offering (a kind of machine).
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct DemandId {
     /// The kind of demand. Tasks have [`LaunchCause::Demand`].
@@ -32,6 +32,7 @@ impl DemandId {
 }
 
 /// The alternative lists of requests that satisfy a demand, in order of preference. Only gangs have more than one.
+/// `max_capacity` has the largest amount of each resource on any machine that can be launched.
 pub(super) fn alternatives<'a>(
     demand: DemandRequest<'a>,
     requests: &mut RequestTable<'a>,

@@ -3,6 +3,9 @@
 //! Greedy placement chooses an offering by its utilization, and ignores prices. Once the load of each new machine is
 //! known, this step moves the load to the cheapest offering on which it fits. The replacement must match the label
 //! selectors at least as well, and the limits must allow it.
+//!
+//! An *offering* is a kind of machine that can be launched, and a *load* is the requests on one machine. A machine
+//! *wastes* an accelerator or a custom resource if nothing in its load requests it.
 
 use super::context::Context;
 use super::fit::RequestBatch;
@@ -112,8 +115,9 @@ fn matches_selectors_as_well(
     })
 }
 
-/// Whether `offering` should replace `cheapest` because of its priority. It must rank higher, add no kind of
-/// accelerator or custom resource, and have the same amount of every `needed` resource.
+/// Whether `offering` should replace `cheapest` because of its priority. It must also have a higher `offering_rank`,
+/// which a recent launch timeout lowers, add no kind of accelerator or custom resource, and have the same amount of
+/// every `needed` resource.
 fn wins_by_priority(ctx: &Context<'_>, offering: OfferingIx, cheapest: OfferingIx, needed: &[i128]) -> bool {
     let spec = &ctx.templates[offering];
     let cheapest_spec = &ctx.templates[cheapest];

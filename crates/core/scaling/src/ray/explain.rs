@@ -1,4 +1,5 @@
-//! Explains why Ray demand stays pending: for each configured offering, the first reason why it cannot help.
+//! Explains why Ray demand stays pending: for each configured offering (kind of machine), the first reason why it
+//! cannot help.
 
 use super::context::Context;
 use super::demand::DemandId;
@@ -30,7 +31,8 @@ fn reasons_by_offering(ctx: &Context<'_>, plan: &Plan, demand: DemandId) -> Vec<
     let is_gang = demand.cause == LaunchCause::Gang;
     let requests = plan.unplaced.get(&demand).map_or(ctx.first_alternative(demand), Vec::as_slice);
 
-    // Withheld launches are not requested yet, so they should not make a limit look reached.
+    // While a gang waits for a launch that tests the provider's capacity, its other launches are planned but withheld.
+    // They are not requested yet, so they should not make a limit look reached.
     let mut limits = plan.cluster.limits.clone();
     for (&offering, &count) in &plan.withheld_launches {
         limits.release(offering, count);
@@ -43,6 +45,7 @@ fn reasons_by_offering(ctx: &Context<'_>, plan: &Plan, demand: DemandId) -> Vec<
             .filter(|pending| pending.count > 0)
             .find_map(|pending| why_not_on_offering(ctx, &limits, offering, pending.request));
 
+        // If the provider has refused machines of the offering, that is why a gang waits, even at a maximum.
         let has_shortage = ctx.input.shortages.contains_key(&offering);
         if is_gang && has_shortage && matches!(reason, None | Some(Unfit::PoolAtMax { .. })) {
             reason = Some(Unfit::BackingOff);

@@ -1,5 +1,5 @@
-//! Lists the invalid records in the input of the Ray policy, so that the planner can report them. The other steps
-//! correct or ignore these records, so none of them prevents a decision.
+//! Lists the invalid machines, minimums and requests in the input of the Ray policy, so that the planner can report
+//! them. The other steps correct or ignore these entries, so none of them prevents a decision.
 
 use super::context::Context;
 use super::retained_fleet::RetainedFleet;
@@ -17,7 +17,8 @@ pub(super) fn find_faults(ctx: &Context<'_>, fleet: &RetainedFleet) -> Vec<Fault
     }
 
     if fleet.minimums_exceed_total {
-        // Minimums are filled in the order of the configuration, so the last offering with one is affected most.
+        // Minimums are filled in the order of the configuration, so the last offering (kind of machine) with one is
+        // affected most.
         let last = ctx.input.offerings.iter().rfind(|state| state.offering.min > 0);
         let record = last.map(|state| state.offering.id.to_string()).unwrap_or_default();
         faults.push(Fault { record, kind: FaultKind::MinAboveMax });
@@ -29,6 +30,7 @@ pub(super) fn find_faults(ctx: &Context<'_>, fleet: &RetainedFleet) -> Vec<Fault
     faults
 }
 
+/// Checks one machine. `is_configured` is whether its kind of machine is still in the configuration.
 fn check_machine(machine: &Machine, is_configured: bool, faults: &mut Vec<Fault>) {
     // A machine that is being removed has no effect on the decision.
     if matches!(machine.stage, Stage::DrainRequested | Stage::Draining | Stage::Terminating) {

@@ -108,6 +108,8 @@ fn common_minimum(first: &[(usize, i128)], second: &[(usize, i128)]) -> Vec<(usi
 }
 
 /// Fills one machine from the batch: overwrites `load` with the requests that fit, and subtracts them from `free`.
+/// `label_class` is the index of the machine's [`LabelClass`](super::labels::LabelClass), which says what its labels
+/// allow.
 pub(super) fn fill_machine(
     ctx: &Context<'_>,
     batch: &RequestBatch,
@@ -146,7 +148,8 @@ pub(super) fn fill_machine(
     }
 }
 
-/// Whether label selectors, reserved pools and STRICT_SPREAD allow the request on machines of this label class.
+/// Whether label selectors, reserved pools and STRICT_SPREAD allow the request on machines of this label class. A
+/// reserved pool accepts only requests for its accelerators or custom resources.
 pub(super) fn labels_allow(ctx: &Context<'_>, pending: &PendingRequest, label_class: usize) -> bool {
     ctx.selector_rank(pending.request, label_class).is_some()
         && pending.spread_gang.is_none_or(|gang| !ctx.label_classes[label_class].spread_gangs.contains(&gang))

@@ -1,10 +1,12 @@
 //! Places Ray's placement groups (gangs), each completely or not at all.
 //!
-//! The most constrained and largest gangs come first. A gang's alternatives are tried in order, and the first one that
-//! fits is committed to the plan.
+//! The most constrained and largest gangs come first. A gang's alternatives (lists of bundles, of which it needs one)
+//! are tried in order, and the first one that fits is committed to the plan.
 //!
 //! A provider may launch fewer machines than a gang needs. The gang's other machines would then sit idle, be removed,
-//! and be launched again. [`Shortage`] describes how a gang avoids that.
+//! and be launched again. [`Shortage`] describes how a gang avoids that. An *offering* (a kind of machine) has a
+//! *shortage* if the provider has refused to launch it. A *probe* is a launch that tests whether that offering is
+//! available again.
 
 use super::builder::{Heuristic, PlanBuilder};
 use super::cluster::{CapacityView, FillOrder, group_machines};
@@ -86,7 +88,8 @@ fn place_gang(builder: &mut PlanBuilder<'_, '_>, gang: usize) {
     }
 }
 
-/// The plan's current limits, lowered to the machine counts of [`Shortage::Only`].
+/// The plan's current limits, lowered to the machine counts of [`Shortage::Only`]. That variant caps how many machines
+/// of a refused offering a gang may count on.
 pub(super) fn limits_for_gangs(builder: &PlanBuilder<'_, '_>) -> LaunchLimits {
     let ctx = builder.ctx;
     let mut limits = builder.plan.cluster.limits.clone();
@@ -184,7 +187,8 @@ fn try_place_gang(
         return feasible.next();
     }
 
-    // With a topology, the alternatives are its domains. They are equally good, so the cheapest one wins.
+    // With Ray's `topology_strategy`, there is one alternative for each value of the label, such as each rack. They are
+    // equally good, so the cheapest one wins.
     feasible.min_by_key(|found| (!found.placement.on_new.is_empty(), found.placement.launch_cost(ctx)))
 }
 
@@ -252,7 +256,8 @@ fn reduce_node_count(
             break;
         }
 
-        // The offerings with this many accelerators become a last resort, as the smaller ones already are.
+        // Mark the offerings with this many accelerators as a last resort, like the smaller ones before, so that
+        // placement uses them only if the larger ones are not enough.
         for offering in ctx.offerings().filter(|&offering| accelerators(offering) == too_small) {
             prefer_larger.mark_last_resort(offering, u64::MAX);
         }

@@ -1,5 +1,6 @@
 //! Greedy placement by score: the machine with the best [`Score`] receives all requests that fit on it, then the next
-//! best, until no machine can receive any more.
+//! best, until no machine can receive any more. A machine's *load* is the requests that it would receive, and the
+//! *batch* is the list of pending requests.
 //!
 //! Scoring every machine after every choice would be slow. But the load and score of a machine stay valid until fewer
 //! of some request are pending than that load contains. So the candidates wait in a priority queue, and are scored
@@ -50,7 +51,7 @@ struct QueueEntry {
 /// Assigns the requests of `batch` to the candidates, best score first, and leaves the rest in `batch`.
 ///
 /// For new machines, pass `limits`, in which the chosen machines are then reserved. In that case `groups` must have one
-/// entry for each offering, in order.
+/// entry for each offering (kind of machine that can be launched), in order.
 pub(super) fn assign_by_score<Target: From<usize>>(
     ctx: &Context<'_>,
     groups: &[MachineGroup],

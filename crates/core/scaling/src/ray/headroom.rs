@@ -3,6 +3,9 @@
 //! Headroom is placed like tasks, but after all real demand. [`keep_machines`] first puts it on machines that stay in
 //! any case, and then keeps idle machines for it, the cheapest first. [`launch_missing`] launches machines for the
 //! rest, within what the limits leave.
+//!
+//! An *offering* is a kind of machine that a pool can launch. A machine is *retained* if it is running or starting, and
+//! is not being removed.
 
 use super::builder::Heuristic;
 use super::cluster::MemberOrder;
@@ -162,7 +165,8 @@ fn find_hosts(ctx: &Context<'_>, plan: &Plan) -> Vec<Host> {
     hosts.sort_by_key(|host| {
         let cost = ctx.offering_of[host.machine].map(|offering| ctx.cost(offering));
         let order = MemberOrder::new(ctx, host.machine);
-        // Sort by the unused time, not the idle time. Headroom resets the idle time, which would change the next order.
+        // Sort by how long the node has run nothing (`unused`). Its `idle` time restarts whenever headroom needs the
+        // node, so sorting by that would choose other machines in the next decision.
         let node = ctx.input.machines[host.machine].node.as_ref();
         let unused = node.filter(|node| !node.busy).map(|node| node.unused);
         (cost, order.is_unprotected, order.stages_until_running, unused)
@@ -223,7 +227,8 @@ impl HeadroomBatch {
         }
     }
 
-    /// What may be launched for this headroom. Room that is a last resort is left to real demand.
+    /// What may be launched for this headroom. Launches that would wait for a terminating machine, or use an offering
+    /// that is sold out or failed recently (the last resort), are left to real demand.
     fn launch_limits(&self, ctx: &Context<'_>, plan: &Plan) -> LaunchLimits {
         let mut limits = plan.fleet.limits.without_last_resort().unwrap_or_else(|| plan.fleet.limits.clone());
         for offering in ctx.offerings() {

@@ -1,7 +1,7 @@
 //! Finds the machines that a plan does not need, and gives a reason for keeping each of the others.
 //!
-//! For each offering, unneeded starting machines are cancelled first. Then running machines whose idle timeout has
-//! passed are removed, the longest idle first. Neither step takes an offering below its minimum.
+//! For each offering (kind of machine), unneeded starting machines are cancelled first. Then running machines whose
+//! idle timeout has passed are removed, the longest idle first. Neither step takes an offering below its minimum.
 
 use super::context::Context;
 use super::plan::{NeededBy, Plan};
@@ -13,19 +13,20 @@ use alloc::vec::Vec;
 use core::cmp::Reverse;
 use ostler_model::{Millis, OfferingId, OfferingIx, RemovalCause};
 
-/// The result of [`review`].
+/// The result of [`find_removals`].
 #[derive(Default)]
-pub(super) struct IdleReview {
-    /// The idle and unneeded machines to remove. Removals that were decided before the review are not repeated.
+pub(super) struct IdleMachines {
+    /// The idle and unneeded machines to remove. Removals that were decided by earlier steps are not repeated.
     pub(super) removals: Vec<Removal>,
     /// For each machine that is not removed, the reason to keep it.
     pub(super) kept: Vec<(MachineIx, KeepReason)>,
-    /// The offerings with unneeded starting machines, whose timer the planner should start or keep running.
+    /// The offerings with unneeded starting machines. The caller times how long that lasts, and passes the duration to
+    /// the next decision.
     pub(super) pending_unneeded: Vec<OfferingId>,
 }
 
 /// Decides for every machine whether it is removed as idle, given what `plan` needs.
-pub(super) fn review(ctx: &Context<'_>, plan: &Plan) -> IdleReview {
+pub(super) fn find_removals(ctx: &Context<'_>, plan: &Plan) -> IdleMachines {
     // The entry of a machine becomes `None` when the machine is removed.
     let mut keep_reasons: Vec<Option<KeepReason>> =
         (0..ctx.input.machines.len()).map(|machine| Some(keep_reason(ctx, plan, machine))).collect();
@@ -41,23 +42,24 @@ pub(super) fn review(ctx: &Context<'_>, plan: &Plan) -> IdleReview {
     }
 
     let launches = plan.launches_per_offering(ctx);
-    let mut review = IdleReview::default();
+    let mut idle = IdleMachines::default();
     for (&offering, machines) in &machines_by_offering {
         let launch_count = offering.map_or(0, |offering| launches[offering]);
-        review.review_offering(ctx, plan, offering, machines, launch_count, &mut keep_reasons);
+        idle.add_removals_for_offering(ctx, plan, offering, machines, launch_count, &mut keep_reasons);
     }
 
     for (machine, reason) in keep_reasons.into_iter().enumerate() {
         if let Some(reason) = reason {
-            review.kept.push((MachineIx(machine), reason));
+            idle.kept.push((MachineIx(machine), reason));
         }
     }
-    review
+    idle
 }
 
-impl IdleReview {
-    /// Chooses the removals among the retained `machines` of one offering, and clears their `keep_reasons`.
-    fn review_offering(
+impl IdleMachines {
+    /// Chooses the removals among the `machines` of one offering that no earlier step has removed, and clears their
+    /// `keep_reasons`. `launch_count` is how many more the plan launches.
+    fn add_removals_for_offering(
         &mut self,
         ctx: &Context<'_>,
         plan: &Plan,

@@ -13,11 +13,13 @@ use ostler_model::{Labels, Strategy};
 /// Everything apart from free capacity that decides which requests may run on a machine.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct LabelClass {
-    /// For each selector list, the position of the first selector that the labels match, if any.
+    /// For each selector list, the position of the first selector that the labels match, if any. A selector list is a
+    /// request's alternative label selectors, in order of preference.
     first_match: Vec<Option<u32>>,
     /// The indices of the STRICT_SPREAD placement groups (gangs) that already have a bundle on the machine.
     pub(super) spread_gangs: Vec<usize>,
-    /// If this mask is not 0, the machine is reserved for requests that need one of these resources.
+    /// If this mask is not 0, the machine is reserved for requests that need one of these resources. Each bit stands
+    /// for one resource.
     reserved_mask: u128,
 }
 

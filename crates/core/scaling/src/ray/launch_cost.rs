@@ -16,10 +16,11 @@ use ostler_model::{LaunchCause, Millis, OfferingIx, Price};
 
 /// The new machines of a plan that are for tasks and placement groups, and the requests on them.
 ///
-/// If the plan was built as if no machine were starting, this includes the starting machines that it uses.
+/// A plan may be built as if no machine were starting, and have its launches replaced by starting machines afterwards.
+/// Those machines are still included here.
 #[derive(Clone)]
 pub(super) struct LaunchCost {
-    /// The fleet that the plan was built on. Its limits also apply to the lower bound.
+    /// The machines and launch limits that the plan started from. The limits also apply to the lower bound.
     fleet: Rc<RetainedFleet>,
     machine_count: u64,
     /// The hourly price of the machines together.
@@ -43,7 +44,7 @@ impl LaunchCost {
         }
     }
 
-    /// Counts new machines, if they are [for work](is_for_work).
+    /// Counts new machines, if they are [for work](is_for_work). `offering` is their kind of machine.
     pub(super) fn add_machines(
         &mut self,
         ctx: &Context<'_>,

@@ -3,6 +3,9 @@
 //! For example, a cluster is at its maximum with idle CPU machines while a GPU task is pending. This step plans as if
 //! the idle machines were gone. If that plan places more, the step narrows the machines down to those that actually
 //! block it, and removes only these.
+//!
+//! An *offering* is a kind of machine that can be launched. It is *backing off* while its launches are paused after a
+//! refusal. A *floor* is a `request_resources` call, and *headroom* is spare capacity that is kept free.
 
 use super::best_plan::{self, AllowedPlans};
 use super::context::Context;
@@ -48,7 +51,8 @@ pub(super) fn find_early_removals(
     }
     candidate_sets.dedup();
 
-    // Machines above a maximum are removed in any case. The trial plans must not keep them in the idle ones' place.
+    // Machines above a maximum are removed in any case. Treat them as gone, or else a plan without the idle machines
+    // would be back under the maximum, and would keep them.
     let mut removals = plan.fleet.removals.clone();
     let checkpoint = ctx.assumed_removals.len();
     ctx.assumed_removals.extend_from_slice(&removals);
@@ -74,6 +78,7 @@ pub(super) fn find_early_removals(
 fn may_remove_early(ctx: &Context<'_>, plan: &Plan, index: usize) -> bool {
     let machine = &ctx.input.machines[index];
     let Some(node) = &machine.node else { return false };
+    // `idle` restarts whenever a floor or headroom needs the node, while `unused` counts only real work.
     let is_idle = match plan.needed_by[index] {
         NeededBy::Nothing => node.idle > Millis(0),
         NeededBy::Headroom | NeededBy::Floor => node.unused > Millis(0),
@@ -86,8 +91,8 @@ fn may_remove_early(ctx: &Context<'_>, plan: &Plan, index: usize) -> bool {
         return true;
     }
 
-    // A working machine blocks other offerings only through a limit that they share. Without an idle timeout it is
-    // meant to stay, unless it provides headroom.
+    // A node that accepts work blocks other offerings only through a limit that they share: the cluster's maximum, or a
+    // limit on total resources or prices. Without an idle timeout it is meant to stay, unless it provides headroom.
     let has_shared_limit = ctx.input.max_machines.is_some() || !ctx.input.weighted_limits.is_empty();
     let may_expire = plan.needed_by[index] == NeededBy::Headroom
         || idle_timeout(ctx, index).is_some_and(|timeout| timeout < Millis::NEVER);

@@ -1,5 +1,6 @@
-//! The default scaling policy for Ray: finds machines for all tasks, placement groups and `request_resources` calls
-//! at the lowest price. In the code, a placement group is a *gang*, and a `request_resources` call is a *floor*.
+//! The default scaling policy for Ray: finds machines for all tasks, placement groups and `request_resources` calls at
+//! the lowest price. In the code, a placement group is a *gang*, and a `request_resources` call is a *floor*. An
+//! *offering* is one kind of machine that a pool can launch, and *headroom* is spare capacity that is kept free.
 //!
 //! A decision has these steps, each of which sees what the earlier ones placed:
 //!
@@ -14,6 +15,9 @@
 //!
 //! For speed, identical machines and identical requests are one entry with a count. All arithmetic is on integers.
 //! `docs/internals/ray-differences.md` explains where and why the result differs from that of Ray 2.60.0.
+//!
+//! [`decide`] may make several decisions and return one of them. [`plan_until_no_idle_removals`] runs the steps for
+//! each.
 #![deny(clippy::float_arithmetic)]
 
 mod baseline;
@@ -56,7 +60,7 @@ use alloc::vec::Vec;
 use best_plan::AllowedPlans;
 use context::{Context, SoftPreferences};
 use headroom::HeadroomBatch;
-use idle::IdleReview;
+use idle::IdleMachines;
 use ostler_model::{InstanceId, LaunchCause, NodeKind, Price};
 use plan::Plan;
 use types::{Decision, Machine, ScalingInput};
@@ -125,18 +129,20 @@ fn decide_within_price_factor(input: &ScalingInput, allowed: AllowedPlans) -> De
     let ctx = Context::new(input, SoftPreferences::Honour);
     let preferences_matter = ctx.resources.custom_mask != 0
         || input.machines.iter().any(|machine| machine.stage == Stage::Terminating);
-    let preferred = decide_once(ctx, allowed);
+    let preferred = decide_with_context(ctx, allowed);
     if !preferences_matter || launch_price(input, &preferred).is_zero() {
         return preferred;
     }
 
-    let plain = decide_once(Context::new(input, SoftPreferences::Ignore), allowed);
-    let is_far_cheaper =
-        launch_price(input, &plain).times(PREFERENCE_PRICE_FACTOR_MAX) < launch_price(input, &preferred);
-    let serves_same_demand = plain.unplaced_tasks == preferred.unplaced_tasks
-        && plain.unplaced_gangs == preferred.unplaced_gangs
-        && plain.unmet_floors == preferred.unmet_floors;
-    if is_far_cheaper && serves_same_demand { plain } else { preferred }
+    // The preferences avoid machines with unrequested custom resources, and launches that wait for a terminating
+    // machine. Decide again without them, to see what they cost.
+    let unconstrained = decide_with_context(Context::new(input, SoftPreferences::Ignore), allowed);
+    let is_far_cheaper = launch_price(input, &unconstrained).times(PREFERENCE_PRICE_FACTOR_MAX)
+        < launch_price(input, &preferred);
+    let serves_same_demand = unconstrained.unplaced_tasks == preferred.unplaced_tasks
+        && unconstrained.unplaced_gangs == preferred.unplaced_gangs
+        && unconstrained.unmet_floors == preferred.unmet_floors;
+    if is_far_cheaper && serves_same_demand { unconstrained } else { preferred }
 }
 
 /// The hourly price of all machines that the decision launches.
@@ -145,8 +151,9 @@ fn launch_price(input: &ScalingInput, decision: &Decision) -> Price {
     decision.launches.iter().map(price).sum()
 }
 
-/// Runs the steps that the module's documentation lists, and converts the final plan to a [`Decision`].
-fn decide_once(mut ctx: Context<'_>, allowed: AllowedPlans) -> Decision {
+/// Makes one decision: plans until no idle machine is left to remove, adds launches for missing headroom, and converts
+/// the final plan to a [`Decision`].
+fn decide_with_context(mut ctx: Context<'_>, allowed: AllowedPlans) -> Decision {
     let FinalPlan { mut plan, idle, missing_headroom } = plan_until_no_idle_removals(&mut ctx, allowed);
     let unmet_headroom = headroom::launch_missing(&ctx, &mut plan, missing_headroom);
     let mut decision = Decision { unmet_headroom, ..Decision::default() };
@@ -181,7 +188,7 @@ fn decide_once(mut ctx: Context<'_>, allowed: AllowedPlans) -> Decision {
 /// A plan that leaves no further idle machine to remove.
 struct FinalPlan {
     plan: Plan,
-    idle: IdleReview,
+    idle: IdleMachines,
     /// Headroom that does not fit on the machines that stay.
     missing_headroom: Vec<HeadroomBatch>,
 }
@@ -192,17 +199,19 @@ struct FinalPlan {
 /// ends because every round but the last removes at least one machine.
 fn plan_until_no_idle_removals(ctx: &mut Context<'_>, allowed: AllowedPlans) -> FinalPlan {
     loop {
+        // Steps 1 to 3: apply the configuration, place the demand with each heuristic, and take the best plan.
         let plan = best_plan::find(ctx, allowed);
+        // Step 4: move floors to cheaper machines, and keep machines for headroom.
         let mut plan = consolidate::move_floors_to_cheaper_machines(ctx, allowed, plan);
         let missing_headroom = headroom::keep_machines(ctx, &mut plan);
 
-        // Machines are removed before their idle timeout only if none has reached it.
-        let mut idle = idle::review(ctx, &plan);
+        // Step 5: find idle machines. They are removed before their idle timeout only if none has reached it.
+        let mut idle = idle::find_removals(ctx, &plan);
         if idle.removals.is_empty()
             && let Some(early_removals) = make_room::find_early_removals(ctx, allowed, &mut plan)
         {
-            // Making room can change the plan, so the review is out of date.
-            idle = idle::review(ctx, &plan);
+            // Making room can change which machines the plan needs, so look for idle ones again.
+            idle = idle::find_removals(ctx, &plan);
             if !early_removals.is_empty() {
                 idle.removals = early_removals;
             }

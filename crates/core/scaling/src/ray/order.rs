@@ -1,4 +1,5 @@
 //! Sorts the requests of a batch for placement. The hardest come first, so that easier ones fill the room beside them.
+//! A batch is a list of tasks or bundles that are placed together.
 
 use super::context::Context;
 use super::fit::PendingRequest;

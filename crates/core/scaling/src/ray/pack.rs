@@ -1,7 +1,10 @@
 //! Chooses the cheapest new machines for a batch of Ray requests with [`binpack`], which also packs Kubernetes pods.
 //!
-//! The bin packer has no notion of preferences, so each round offers a request only the offerings that suit it best.
-//! If those reach their limits, the next round offers the next best.
+//! The bin packer has no notion of preferences, so each round offers a request only the offerings (kinds of machine)
+//! that suit it best. If those reach their limits, the next round offers the next best.
+//!
+//! A *batch* is a list of pending requests, and a request is identified by its position in that list. The bin packer's
+//! own `Batch` is a number of machines with the same requests.
 
 use super::context::Context;
 use super::fit::{PendingRequest, RequestBatch, fits};
@@ -118,8 +121,12 @@ fn request_group(
 /// What speaks against running a request on an offering. The fields are compared in order, and less is better.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 struct Drawbacks {
+    /// The position of the first of the request's label selectors that the offering matches.
     selector_rank: u32,
+    /// Whether the offering has a kind of accelerator that the request does not need.
     wastes_accelerators: bool,
+    /// Whether the offering has a custom resource that the request does not need, although the request fits another
+    /// offering that has none to spare.
     wastes_custom_resource: bool,
 }
 

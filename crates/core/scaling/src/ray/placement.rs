@@ -1,9 +1,10 @@
-//! Places one batch of requests, without changing the simulated cluster.
+//! Places one batch of requests, without changing the simulated cluster. A batch is a list of pending tasks or bundles,
+//! and an *offering* is a kind of machine that can be launched.
 //!
 //! The requests go to running machines first, then to starting ones, and the rest to new machines. Some room under the
-//! limits is a *last resort*, because terminating machines still occupy it or its offering is unreliable. That room is
-//! used only if the rest is not enough. If greedy placement leaves requests over, a backtracking search tries to find
-//! another mix of new machines that holds them all.
+//! limits is a *last resort*, because terminating machines still occupy it or its offering is sold out or failed
+//! recently. That room is used only if the rest is not enough. If greedy placement leaves requests over, a backtracking
+//! search tries to find another mix of new machines that holds them all.
 
 use super::builder::Heuristic;
 use super::cluster::{FillOrder, MachineGroup, SimulatedCluster};
@@ -23,6 +24,7 @@ pub(super) struct Assignment<Target = usize> {
     pub(super) target: Target,
     /// The number of machines.
     pub(super) count: u64,
+    /// The requests that each of the machines receives.
     pub(super) load: Load,
 }
 
@@ -150,8 +152,8 @@ fn place_on_groups(
     assignments
 }
 
-/// Returns the requests of launches that waste accelerators to the batch. Room that is a last resort is the better
-/// choice for them, and has not been tried yet.
+/// Cancels the launches of machines whose accelerators nothing on them requests, and returns their requests to the
+/// batch. Room that is a last resort is the better choice for them, and has not been tried yet.
 fn undo_launches_wasting_accelerators(
     ctx: &Context<'_>,
     launches: &mut Vec<Assignment<OfferingIx>>,

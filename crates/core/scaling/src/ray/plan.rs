@@ -1,5 +1,6 @@
 //! A [`Plan`] is one possible placement of all demand: what it launches, which machines it needs, what stays pending
-//! and what it costs. The policy builds several plans, and [`best_plan`](super::best_plan) compares them.
+//! and what it costs. The policy builds several plans, and [`best_plan`](super::best_plan) compares them. An *offering*
+//! is a kind of machine that can be launched.
 
 use super::cluster::{MachineGroup, SimulatedCluster};
 use super::context::Context;
@@ -17,6 +18,7 @@ use ostler_model::{LaunchCause, OfferingIx};
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum NeededBy {
     Nothing,
+    /// Spare capacity that is kept free.
     Headroom,
     /// A `request_resources` call.
     Floor,
@@ -44,7 +46,8 @@ pub(super) struct Plan {
     pub(super) launch_cost: LaunchCost,
     /// For each machine of the input, what the plan needs it for.
     pub(super) needed_by: Vec<NeededBy>,
-    /// The demand that stays pending: the requests of its first alternative, with the counts that were not placed.
+    /// The demand that stays pending: the requests of its first alternative, with the counts that were not placed. Only
+    /// a placement group has several alternatives, which are lists of bundles.
     pub(super) unplaced: BTreeMap<DemandId, Vec<PendingRequest>>,
     /// The placement groups (gangs) that wait until a provider launches an offering that it refused before.
     pub(super) gangs_awaiting_probe: Vec<usize>,
@@ -123,7 +126,8 @@ impl Plan {
         counts
     }
 
-    /// How many new machines need room that the limits mark as a last resort. Launches for minimums do not count.
+    /// How many new machines are a last resort: they wait for a terminating machine to free its room under a maximum,
+    /// or their offering is sold out or failed recently. Launches for minimums do not count.
     pub(super) fn last_resort_launches(&self) -> u64 {
         let Some(mut preferred) = self.fleet.limits.without_last_resort() else { return 0 };
 

@@ -1,7 +1,9 @@
 //! Chooses which machines of a Ray cluster to remove when not all of them can stay.
 //!
-//! Launches that have no machine yet are removed first, and busy machines last. The head, protected machines and
-//! machines with actors or bundles are never chosen.
+//! Launches that have no machine yet are removed first, and busy machines last. The head, machines that Ostler does not
+//! manage or cannot reach, and machines with actors or bundles are never chosen.
+//!
+//! An *offering* is one kind of machine of a pool. Both the offering and the pool can have a minimum.
 
 use super::context::Context;
 use super::plan::Plan;
@@ -111,7 +113,8 @@ pub(super) fn removable_above_minimum(
         plan.fleet.is_retained[machine] && ctx.input.machines[machine].stage == Stage::Running
     });
 
-    // Count by how many nodes each minimum is exceeded. Nodes that accept no work do not count.
+    // Count by how many nodes each minimum is exceeded. Nodes that accept no work, and so report no capacity, do not
+    // count.
     let mut surplus_by_minimum: BTreeMap<&str, i64> = BTreeMap::new();
     for machine in running.clone() {
         let Some(offering) = ctx.offering_of[machine] else { continue };

@@ -11,10 +11,11 @@ use ostler_model::{Selector, Shape};
 /// What one task or bundle needs from a machine.
 #[derive(Clone)]
 pub(super) struct Request {
-    /// Pairs of a resource index and an amount above zero, sorted by resource.
+    /// Pairs of a resource index and an amount above zero, sorted by resource. Amounts are in ten-thousandths of a
+    /// unit.
     pub(super) amounts: Vec<(usize, i128)>,
-    /// Indices into [`RequestTable::selector_lists`]. A machine must match one selector of each list. Only merged
-    /// requests have several lists.
+    /// Indices into [`RequestTable::selector_lists`]. A machine must match one selector of each list. Only requests
+    /// that merge the bundles of a STRICT_PACK group have several lists.
     pub(super) selector_lists: Vec<usize>,
     /// One bit for each resource in `amounts`.
     pub(super) resource_mask: u128,
@@ -54,8 +55,8 @@ pub(super) struct RequestTable<'a> {
 }
 
 impl<'a> RequestTable<'a> {
-    /// Returns the request index of a shape, and adds the request if it is new. `max_capacity` has the largest amount
-    /// of each resource over all offerings.
+    /// Returns the request index of a shape (resources and label selectors), and adds the request if it is new.
+    /// `max_capacity` has the largest amount of each resource on any machine that can be launched.
     pub(super) fn intern(
         &mut self,
         shape: &'a Shape,

@@ -12,7 +12,8 @@ const IMPLICIT_PREFIX: &str = "node:__internal_implicit_resource_";
 /// The amount of an implicit resource: one unit, in ten-thousandths.
 const IMPLICIT_AMOUNT: i128 = 10_000;
 
-/// The resources that an offering declares or a request needs, numbered in alphabetical order.
+/// The resources that an offering (a kind of machine that can be launched) declares or a request needs, numbered in
+/// alphabetical order.
 ///
 /// Other resources cannot change a decision, and are left out. Examples are a node's own `node:10.0.0.1`, and the
 /// resources of placement groups that are already placed.
@@ -93,7 +94,8 @@ pub(super) const fn resource_bit(resource: usize) -> u128 {
     if resource < 128 { 1 << resource } else { 0 }
 }
 
-/// The shapes of all tasks, bundles, `request_resources` calls and headroom, with repetitions.
+/// The shapes (resources and label selectors) of all tasks, bundles, `request_resources` calls and spare capacity
+/// (headroom), with repetitions.
 pub(super) fn requested_shapes(input: &ScalingInput) -> impl Iterator<Item = &Shape> {
     let headroom = input.headroom.iter().map(|headroom| &headroom.tasks);
     input

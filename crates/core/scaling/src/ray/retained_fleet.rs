@@ -3,6 +3,9 @@
 //! Outdated machines are removed first, then those above an offering's maximum, then those above the cluster's maximum.
 //! Finally, each offering is filled up to its minimum. Machines that are draining or terminating count toward neither
 //! minimums nor maximums.
+//!
+//! An *offering* is one kind of machine that a pool can launch. A *weighted limit* is one on total resources or prices.
+//! Room under a maximum that is marked as a *last resort* is used only if nothing else can serve the demand.
 
 use super::context::{Context, SoftPreferences};
 use super::removal_order;
@@ -78,7 +81,8 @@ impl RetainedFleet {
             fleet.limits.reserve(None, 1);
         }
 
-        // An offering that is backing off launches nothing, and an unreliable one only as a last resort.
+        // An offering whose launches are paused after a refusal launches nothing. One that is sold out or failed
+        // recently launches only as a last resort.
         for (offering, state) in OfferingIx::enumerate(&input.offerings) {
             if state.backing_off {
                 fleet.limits.cap(offering, 0);
@@ -184,7 +188,8 @@ impl RetainedFleet {
         self.is_retained[machine] = false;
         self.limits.release(ctx.offering_of[machine], 1);
 
-        // A launch into the freed room has to wait until the machine is gone, which makes that room a last resort.
+        // A launch into the freed room has to wait until the machine is gone, which makes that room a last resort. For
+        // a machine that is already terminating, the caller may ignore the wait to get a much cheaper plan.
         let delays_launch = match ctx.input.machines[machine].stage {
             Stage::Queued => false,
             Stage::Terminating => ctx.soft_preferences == SoftPreferences::Honour,

@@ -37,7 +37,8 @@ pub(super) struct Score {
     /// How many of the machine's resource types are requested.
     requested_resource_types: u32,
     utilization: Utilization,
-    /// Higher if the offering is more likely to be available, or has a higher priority.
+    /// Higher if launches of this kind of machine (its offering) have not timed out recently, or its pool has a higher
+    /// priority.
     offering_rank: u32,
 }
 
@@ -54,8 +55,9 @@ pub(super) struct FilledMachine<'a> {
     pub(super) spec: &'a MachineSpec,
     /// The amounts that would stay free, by resource index.
     pub(super) free: &'a [i128],
+    /// A summary of the requests on the machine.
     pub(super) usage: Usage,
-    /// False if work that needs no GPU would occupy a machine whose accelerators should be conserved.
+    /// False if work that needs no GPU would occupy a machine with accelerators, while `conserve_gpu` is on.
     pub(super) gpu_ok: bool,
     /// False if the machine would be launched with a custom resource that nothing on it requests.
     pub(super) custom_resources_ok: bool,

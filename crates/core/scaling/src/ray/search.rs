@@ -2,6 +2,9 @@
 //!
 //! The search places a set of requests completely or not at all. [`place_leftovers`] therefore adds one pending demand
 //! at a time to what a plan already places, and keeps each addition for which the search finds a solution.
+//!
+//! A *demand* is a set of identical tasks, a placement group (gang) or a `request_resources` call (floor). A
+//! [`MachineGroup`] is a number of identical machines, and an *offering* is a kind of machine that can be launched.
 
 use super::builder::{Heuristic, PlanBuilder};
 use super::cluster::{CapacityView, MachineGroup, group_machines};
@@ -18,8 +21,8 @@ use ostler_model::{LaunchCause, OfferingIx};
 
 /// How many steps all searches of one [`place_leftovers`] call may take together.
 const SEARCH_STEPS: u32 = 100_000;
-/// With more groups of existing machines, [`place_leftovers`] is skipped. Only the searches for the new machines of
-/// single batches remain.
+/// With more groups of existing machines than this, [`place_leftovers`] is skipped. [`place_all`] is then used only to
+/// choose new machines.
 const MACHINE_GROUPS_MAX: usize = 64;
 
 /// Tries to place the demand that `plan` leaves pending, by rearranging all demand at once.

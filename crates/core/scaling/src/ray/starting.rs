@@ -3,6 +3,9 @@
 //! Greedy placement on starting machines can find a worse packing than the one for which they were launched, and would
 //! then launch more. So plans are also built as if no machine were starting, which repeats the earlier plan. This
 //! module subtracts the starting machines from the launches of such a plan.
+//!
+//! An *offering* is a kind of machine that can be launched. The *fleet* is the retained machines: those that are
+//! running or starting, and are not being removed.
 
 use super::cluster::MemberOrder;
 use super::context::Context;
@@ -39,8 +42,8 @@ pub(super) fn subtract_from_launches(
 ) -> Option<Plan> {
     let mut unassigned: Vec<_> = starting.iter().map(|machines| machines.iter().copied()).collect();
     for Substitution { planned, substitute } in substitutions(ctx, starting) {
-        // The machines for a minimum are filled before more of their offering are launched. So they are needed at least
-        // as much as any other launch of that offering.
+        // A launch for a minimum does not record which demand it holds. But those machines are filled before more of
+        // their offering are launched, so they are needed at least as much as any other launch of that offering.
         let need_of_minimum = plan
             .launches
             .iter()

@@ -1,5 +1,8 @@
 //! The input and the result of a scaling decision for a Ray cluster. Both policies, [`ray`](crate::ray) and
 //! [`ray_exact`](crate::ray_exact), use these types.
+//!
+//! A pool is a named group of machines in the configuration. An *offering* is one kind of machine that a pool can
+//! launch, and corresponds to one of Ray's node types.
 
 use crate::decision::{Launch, Removal, Unfit};
 use crate::fleet::{MachineIx, Stage};
@@ -29,9 +32,11 @@ pub struct ScalingInput {
     pub weighted_limits: Vec<WeightedLimit>,
     /// The offerings whose provider launched fewer machines than were requested.
     pub shortages: BTreeMap<OfferingIx, Shortage>,
-    /// The offerings whose last launch was refused. They launch a single machine, a probe, before any others.
+    /// The offerings whose last launch was refused. They launch a single machine, a probe, to test the provider's
+    /// capacity before any others.
     pub probed: BTreeSet<OfferingIx>,
-    /// The offerings that are used only for demand that no other offering can serve.
+    /// The offerings that are used only for demand that no other offering can serve, because they are sold out or
+    /// failed recently.
     pub last_resort: BTreeSet<OfferingIx>,
     /// The pools that launch machines only for work that requests their accelerators or custom resources.
     pub reserved: BTreeSet<PoolName>,
@@ -110,7 +115,7 @@ pub enum Shortage {
 /// A machine of the cluster, at any stage from a queued launch to termination.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Machine {
-    /// The id of the machine's instance record.
+    /// The id of Ostler's stored record of the machine.
     pub instance: InstanceId,
     /// The machine's offering, which may no longer be configured.
     pub offering: OfferingId,
@@ -135,7 +140,7 @@ pub struct RunningNode {
     /// The part of `total` that is free.
     pub available: Resources,
     pub labels: Labels,
-    /// For how long the node has neither run anything nor been needed.
+    /// For how long the node has neither run anything nor been needed by `request_resources` or headroom.
     pub idle: Millis,
     /// For how long the node has run nothing, whether or not `request_resources` needs it.
     pub unused: Millis,
@@ -214,7 +219,8 @@ pub enum KeepReason {
     /// The machine is still starting.
     #[serde(rename = "coming")]
     Starting,
-    /// The machine is protected or held, or its state is unknown.
+    /// Ostler may not remove the machine, for example because it cannot reach the provider, or does not know the
+    /// machine's state.
     Protected,
     /// The machine's node has the label `ostler.dev/keep`.
     #[serde(rename = "marked")]

@@ -11,7 +11,8 @@ pub(super) struct Usage {
     pub(super) resource_mask: u128,
     /// Whether any of the requests needs a GPU.
     pub(super) wants_gpu: bool,
-    /// Whether every request would also fit on an offering without surplus accelerators or custom resources.
+    /// Whether every request would also fit on a kind of machine (an offering) that has no accelerators or custom
+    /// resources beyond those that the request needs.
     pub(super) fits_plain_offering: bool,
     /// The [`label_preference`] of the first request that has label selectors, or 0 if none has.
     pub(super) label_preference: i32,
@@ -31,7 +32,8 @@ impl Usage {
         usage
     }
 
-    /// The usage after a machine with this spec has also received `load`.
+    /// The usage after a machine with this spec has also received `load`. `load` is a part of the pending requests in
+    /// `batch`.
     pub(super) fn with_load(
         mut self,
         ctx: &Context<'_>,

@@ -1,5 +1,6 @@
 //! Indexes all demand for the `ray-exact` policy. Resource names, labels and request shapes become ids. Requests are
-//! sorted in Ray's order, and consecutive identical ones are merged into a [`RequestRun`] with a count.
+//! sorted in Ray's order, and consecutive identical ones are merged into a [`RequestRun`] with a count. A *gang* is a
+//! placement group, and the cluster resource constraint is what `request_resources` asks for.
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;
@@ -85,7 +86,7 @@ pub(super) struct SortedDemand {
 }
 
 impl<'a> Catalog<'a> {
-    /// Indexes and sorts all demand that is not excluded.
+    /// Indexes and sorts all demand that is not excluded. Demand is excluded if Ray would raise an exception on it.
     pub(super) fn build(input: &Input<'a>, excluded: &ExcludedRecords) -> (Self, SortedDemand) {
         let mut catalog = Self {
             resources: NameInterner::default(),

@@ -4,6 +4,9 @@
 //! Each entry of the list points to a [`SchedulingNode`], and entries may share one. That reproduces a quirk of Ray,
 //! which creates the nodes for `min_workers` by repeating one Python object. A change to one of them affects all, until
 //! the node receives demand and is copied.
+//!
+//! Ray calls a node that is still starting *pending*. A node type or an instance is *excluded* if Ray would raise an
+//! exception on it (a fault).
 
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
@@ -71,7 +74,7 @@ pub(super) enum NodeStatus {
     ToTerminate(TerminationCause),
 }
 
-/// The state of one attempt to decide.
+/// The state of one attempt to decide. A new attempt begins after each fault that is found during scheduling.
 #[derive(Debug)]
 pub(super) struct ScheduleContext<'i, 'a> {
     pub(super) input: &'i Input<'a>,
@@ -171,7 +174,8 @@ impl<'i, 'a> ScheduleContext<'i, 'a> {
             }
             // A pending instance counts as an empty node of its type.
             _ if self.type_config(node_type).is_some() => [self.empty_state(node_type, is_head); 2],
-            // If its type is no longer configured, the instance is ignored, or terminated if the check is enabled.
+            // If its type is no longer configured, the instance is ignored, or terminated if the check for outdated
+            // launch configurations is enabled.
             _ if self.input.disable_launch_config_check => return,
             _ => {
                 is_head = false;
@@ -228,7 +232,8 @@ impl<'i, 'a> ScheduleContext<'i, 'a> {
         let no_config = NodeType::default();
         let config = self.type_config(node_type).unwrap_or(&no_config);
 
-        // Each type gets a score class of its own, because Ray never treats nodes of two types as equal.
+        // A score class holds the parts of a node's score that never change. Each type gets one of its own, because Ray
+        // never treats nodes of two types as equal.
         let mut resources = Vec::new();
         score_class::list_resources(&self.catalog, &config.resources, &config.resources, &mut resources);
         let class = ScoreClass::new(&self.catalog, &resources, self.type_ranks[node_type as usize]);
@@ -316,7 +321,7 @@ impl<'i, 'a> ScheduleContext<'i, 'a> {
 }
 
 /// Ranks the node types by recoverable availability, then priority, then availability. The worst has rank 0, and equal
-/// types have equal ranks.
+/// types have equal ranks. Both availabilities are Ray's scores for how likely a launch is to succeed.
 fn type_ranks(ctx: &ScheduleContext<'_, '_>, types_by_name: &BTreeMap<&str, u32>) -> Vec<u32> {
     // The last entry for a name wins. Adding 0.0 turns -0.0 into 0.0.
     let availability = |scores: &[(&str, f64)], name: &str| {

@@ -1,4 +1,7 @@
 //! The result of the `ray-exact` policy in Ray's own terms, and the state that it keeps between decisions.
+//!
+//! As in Ray's autoscaler, a *gang* is a placement group, the *cluster resource constraint* is what `request_resources`
+//! asks for, and a *pending* node is one that is still starting. A [`Record`] is any entry of the input.
 
 use alloc::collections::BTreeMap;
 use alloc::string::String;

@@ -1,5 +1,8 @@
 //! Places all demand in Ray's order: first the cluster resource constraint (`request_resources`), then placement groups
 //! (gangs), then the requests of tasks and actors.
+//!
+//! A [`RequestRun`] is a number of identical requests that are consecutive in that order. The functions fail with the
+//! [`Fault`]s, the entries of the input on which Ray would raise an exception.
 
 use alloc::vec::Vec;
 

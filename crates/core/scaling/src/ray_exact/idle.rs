@@ -1,7 +1,7 @@
 //! The last step of Ray's scheduler: terminates the nodes that have been idle for longer than their timeout.
 //!
 //! The GCS reports the idle time of running nodes. For pending nodes, which are not running yet, this module keeps
-//! timers in [`Memory`].
+//! timers in [`Memory`], the state that is passed from one decision to the next.
 
 use alloc::borrow::ToOwned;
 use alloc::vec::Vec;
@@ -41,6 +41,7 @@ fn is_unneeded_worker(ctx: &ScheduleContext<'_, '_>, node: &SchedulingNode) -> b
     node.status == NodeStatus::Schedulable && !node.is_head && !ctx.has_placed_requests(node)
 }
 
+/// Whether the node has been idle for longer than its timeout. Pending nodes have a timeout of their own.
 fn is_past_idle_timeout(ctx: &ScheduleContext<'_, '_>, node: &SchedulingNode) -> bool {
     let timeout_s = if cancellation_order(node).is_some() {
         ctx.input.pending_idle.map(|pending_idle| pending_idle.timeout_s)

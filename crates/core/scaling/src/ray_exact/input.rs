@@ -1,5 +1,5 @@
 //! The input of the `ray-exact` policy: a cluster in the form in which Ray's scheduler receives it. Amounts are `f64`,
-//! as in Ray's protobuf messages.
+//! as in Ray's protobuf messages. As in Ray, a *pending* node is one that is still starting.
 
 use alloc::vec::Vec;
 

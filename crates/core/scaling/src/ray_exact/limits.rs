@@ -82,7 +82,8 @@ pub(super) fn enforce_max_per_type(ctx: &mut ScheduleContext<'_, '_>) {
     let mut kept = Vec::new();
     for node_type in type_order {
         let mut entries = core::mem::take(&mut entries_by_type[node_type as usize]);
-        // Nodes of an unknown type are outdated or excluded by now. So only an excluded type has no configuration here.
+        // An instance or a type on which Ray would raise an exception is excluded from the decision. Nodes of an
+        // unknown type are outdated or excluded by now, so only an excluded type has no configuration here.
         let max = ctx.type_config(node_type).map_or(u64::MAX, |config| ctx.input.max_nodes_of(config));
         let excess = (entries.len() as u64).saturating_sub(max);
         if excess > 0 {

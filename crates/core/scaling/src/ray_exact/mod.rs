@@ -13,8 +13,8 @@
 //! places Ray follows the order of a protobuf map, which differs between processes: the sum by which requests are
 //! sorted, and means over a running node's resources. There, this module uses alphabetical order.
 //!
-//! Where Ray would raise an exception and decide nothing, this module excludes the offending record, and lists it in
-//! [`Decision::faults`].
+//! Where Ray would raise an exception and decide nothing, this module excludes the offending record (a node type, an
+//! instance or a request), and lists it in [`Decision::faults`].
 
 pub mod adapter;
 mod catalog;
@@ -58,7 +58,8 @@ const SINGLE_EXCLUSIONS_MAX: usize = 32;
 
 /// Decides which nodes to launch and which to terminate.
 ///
-/// Also returns the [`Memory`] for the next decision, which matters only if [`Input::pending_idle`] is set.
+/// Also returns the [`Memory`] (the timers of unneeded starting nodes) for the next decision, which matters only if
+/// [`Input::pending_idle`] is set.
 pub fn decide(input: &Input<'_>, memory: &Memory) -> (Decision, Memory) {
     let mut faults = validate::find_faults(input);
     let mut excluded = ExcludedRecords::default();

@@ -1,5 +1,8 @@
 //! Computes which of the pending requests one node would receive, and the node's score with them. This reproduces Ray's
 //! `SchedulingNode.try_schedule`, including its floating-point rounding.
+//!
+//! A request's *shape* is what it needs from a node. A *run* ([`RequestRun`]) is a number of requests with the same
+//! shape that are consecutive in Ray's order.
 
 use alloc::vec::Vec;
 use core::ops::Range;

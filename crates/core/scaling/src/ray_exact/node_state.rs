@@ -1,5 +1,6 @@
-//! Interns the scheduling state of nodes for the `ray-exact` policy. Nodes in equal states get the same id, so that
-//! the scheduler can evaluate one of them in place of all.
+//! Interns the scheduling state of nodes for the `ray-exact` policy. Nodes in equal states get the same id, so that the
+//! scheduler can evaluate one of them in place of all. A *shape* is what one request needs from a node, and a *score
+//! class* holds the parts of a node's score that never change.
 
 use alloc::vec::Vec;
 

@@ -29,7 +29,8 @@ pub(super) struct Schedule {
     pub(super) assignments: Vec<Assignment>,
 }
 
-/// A number of requests of one demand that are placed on one node.
+/// A number of requests of one demand that are placed on one node. A demand is one entry of the input, such as a
+/// placement group.
 #[derive(Debug)]
 pub(super) struct Assignment {
     /// The node's [`Entry::id`].
@@ -43,7 +44,8 @@ pub(super) struct Assignment {
 ///
 /// # Errors
 ///
-/// Returns the records on which Ray would raise an exception in its first failing round, in the order of the node list.
+/// Returns the entries of the input on which Ray would raise an exception in its first failing round, in the order of
+/// the node list.
 pub(super) fn try_schedule(
     ctx: &mut ScheduleContext<'_, '_>,
     runs: &[RequestRun],
@@ -107,7 +109,8 @@ struct QueueEntry {
     version: u32,
 }
 
-/// The number of requests of one run in the load of a group.
+/// The number of requests of one run in the load of a group. When fewer than that are pending, the group's load is no
+/// longer available, and the group must be evaluated again.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 struct Claim {
     count: u64,
@@ -124,7 +127,8 @@ struct RunCursor {
     placed: u64,
 }
 
-/// What the groups stand for in the current phase. It is needed to name the record that causes a fault.
+/// What the groups stand for in the current phase. It is needed to name the instance or node type on which Ray would
+/// raise an exception.
 #[derive(Clone, Copy)]
 enum Phase<'p> {
     /// A group's position is an index into these entries.

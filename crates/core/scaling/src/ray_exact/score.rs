@@ -13,7 +13,8 @@ pub(super) struct Score {
     /// How many of the node's resource types are requested.
     pub(super) requested_resource_types: u32,
     pub(super) utilization: UtilizationScore,
-    /// The rank of the node type by recoverable availability, then priority, then availability.
+    /// The rank of the node type by recoverable availability, then priority, then availability. Both availabilities are
+    /// Ray's scores for how likely a launch is to succeed.
     pub(super) type_rank: u32,
 }
 
@@ -49,7 +50,7 @@ impl PartialEq for OrderedFloat {
 impl Eq for OrderedFloat {}
 
 /// Evaluates the terms for a node with these free amounts, by resource id. Returns `None` if a utilization is below 0
-/// or above 1, in which case Ray raises an exception.
+/// or above 1, in which case Ray raises an exception. There is one term for each of the node's resources.
 pub(super) fn utilization_score(
     terms: &UtilizationTerms,
     free: &[f64],

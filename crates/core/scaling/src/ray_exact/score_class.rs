@@ -13,13 +13,14 @@ use super::score::cubed;
 /// Nodes of one class have equal scores if they have equal free amounts, labels and requests.
 #[derive(Debug)]
 pub(super) struct ScoreClass {
-    /// The rank of the node type by recoverable availability, then priority, then availability. Higher is better.
+    /// The rank of the node type by recoverable availability, then priority, then availability. Higher is better. Both
+    /// availabilities are Ray's scores for how likely a launch is to succeed.
     pub(super) type_rank: u32,
     pub(super) has_gpu: bool,
     /// By resource id, whether the node lists the resource among its totals, even with an amount of zero.
     pub(super) has_resource: Box<[bool]>,
-    /// The terms for each [`RequestSource`](super::context::RequestSource). For the cluster resource constraint, all of
-    /// the node's resources count as free.
+    /// The terms for each [`RequestSource`](super::context::RequestSource). For the cluster resource constraint
+    /// (`request_resources`), all of the node's resources count as free.
     pub(super) terms: [UtilizationTerms; 2],
 }
 
@@ -67,7 +68,8 @@ pub(super) enum Term {
         resource: u32,
         total: f64,
         /// Whether the term counts only once the resource is requested on the node. That applies to an implicit
-        /// resource that is missing from the node's available resources.
+        /// resource that is missing from the node's available resources. Ray gives every node one unit of each implicit
+        /// resource, without listing it.
         only_if_requested: bool,
     },
 }

@@ -1,5 +1,6 @@
-//! Finds the records of the input on which Ray's scheduler would raise an exception. The `ray-exact` policy excludes
-//! them and decides about the rest. Faults that show only during placement are found by [`super::scheduler`].
+//! Finds the records of the input (node types, instances, requests and placement groups) on which Ray's scheduler would
+//! raise an exception. The `ray-exact` policy excludes them and decides about the rest. Faults that show only during
+//! placement are found by [`super::scheduler`].
 
 use alloc::collections::BTreeSet;
 use alloc::vec::Vec;

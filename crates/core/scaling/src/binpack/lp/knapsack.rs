@@ -1,4 +1,6 @@
-//! Finds the most valuable load of one machine, which is the pricing step of column generation.
+//! Finds the most valuable load of one machine, which is the pricing step of column generation. A *load* is the
+//! requests on the machine, as a count for each *group* of equal requests. The value of a request is its dual in the
+//! master problem.
 //!
 //! This is a bounded knapsack problem with several resources, solved by branch and bound. Each branch gets an upper
 //! bound from its linear relaxation, and a real load from rounding that relaxation down. The search dives into the
@@ -94,6 +96,7 @@ impl<'a> Knapsack<'a> {
         budget: &mut WorkBudget,
     ) -> (Load, f64) {
         let mut best_load = Vec::new();
+        // The caller wants only the bound of the relaxation, and no load.
         if max_branches == 0 {
             return (best_load, self.root(type_ix).upper_bound(min_value, budget).max(min_value));
         }
@@ -188,6 +191,7 @@ impl<'a> Knapsack<'a> {
         free.clone_from(&branch.free);
 
         let mut value = branch.value;
+        // The first pass adds the rounded-down counts, and the second fills the gaps.
         for is_filling_gaps in [false, true] {
             for item in &branch.items[RESOURCES..] {
                 if (!is_filling_gaps && item.count == 0.0) || !self.packer.fits(item.group, free) {
@@ -263,6 +267,7 @@ impl Branch {
     fn upper_bound(&mut self, cutoff: f64, budget: &mut WorkBudget) -> f64 {
         let mut pivots = 0;
         loop {
+            // Charge an estimate of the work of one iteration.
             budget.spend(300 + 25 * self.items.len());
 
             // Set each nonbasic item to its maximum if its reduced value is positive, and otherwise to zero.

@@ -1,7 +1,8 @@
 //! Finds cheaper packings and lower bounds on their price, by linear programming with column generation.
 //! `docs/internals/adr/0011-column-generation.md` explains the method.
 //!
-//! Floats only propose loads. Whether a load fits, and whether a packing beats the first one, is decided with integers.
+//! Floating-point arithmetic is used only to propose *loads*, the sets of requests on single machines. Whether a load
+//! fits, and whether a packing beats the greedy one, is decided with integers.
 
 mod knapsack;
 mod relaxation;
@@ -17,7 +18,8 @@ use alloc::vec::Vec;
 use ostler_model::{OfferingIx, Price};
 use relaxation::Relaxation;
 
-/// The linear program is skipped for more groups. The simplex method needs quadratic memory and about cubic time.
+/// The linear program is skipped if there are more groups of equal requests than this. The simplex method needs
+/// quadratic memory and about cubic time.
 const GROUPS_MAX: usize = 300;
 /// The search ends once the price is within this fraction of the lower bound.
 const GAP: f64 = 0.001;
@@ -79,6 +81,7 @@ pub(crate) fn quote(input: &PackingInput<'_>, batches: Vec<Batch>) -> (Quote, Ve
         return (quote, Vec::new());
     }
 
+    // Build the linear relaxation, whose optimum is a lower bound on the price of any packing.
     let limits = input.effective_limits();
     let mut budget = WorkBudget::new(input);
     let all_unplaced = Packing::without_machines(input);

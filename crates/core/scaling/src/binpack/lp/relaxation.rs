@@ -1,5 +1,6 @@
 //! The linear relaxation of bin packing: the cheapest mix of loaded machines, if fractions of machines could be
-//! launched.
+//! launched. A machine's *load* is the requests on it, as a count for each *group* of equal requests. A batch is a
+//! number of machines with the same type and load.
 //!
 //! It is solved by column generation. The master problem chooses among the known [`Pattern`]s, and its duals give each
 //! request a value. [`Knapsack`] then looks for loads that are worth more than their machine costs, which become new
@@ -41,9 +42,10 @@ pub(super) struct Relaxation<'a> {
     packer: &'a Packer<'a>,
     /// The machine types for which patterns are generated.
     types: Vec<OfferingIx>,
-    /// The normalized price that counts as a cost of 1.
+    /// The price that counts as a cost of 1: that of the most expensive type, in the packer's rescaled (normalized)
+    /// unit.
     pub(super) price_unit: f64,
-    /// Added to the normalized price of every machine.
+    /// Added to the normalized price of every machine. It favours packings with fewer machines.
     fee: f64,
     /// The number of requests of each group. These are the first rows of the master problem.
     demand: Vec<u64>,

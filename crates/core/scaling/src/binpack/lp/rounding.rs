@@ -3,6 +3,10 @@
 //! Each round removes the least efficient machines of the best packing, and solves the relaxation for their requests.
 //! The most certain part of the solution is fixed, and the relaxation is solved again for the rest. After each of those
 //! steps, the greedy algorithm completes the packing, which is kept if it is cheaper.
+//!
+//! A machine's *load* is the requests on it, and a batch is a number of machines with the same type and load. A machine
+//! is efficient if the *value* (estimated cost) of its requests is high for its price. Machine types are packed in
+//! tiers of preference, and only the *active* types, those of the current tier, are changed.
 
 use super::relaxation::{Relaxation, clip_load};
 use super::{GAP, WorkBudget, reason_to_skip};
@@ -53,8 +57,8 @@ pub(in crate::binpack) fn improve(
         lp.reset(&partial.unplaced, &partial_limits, &removed);
         lp.solve(gap, budget.remaining() / 2, budget);
 
-        // The first round covers all machines, so its bound holds for the whole packing, and its duals are better
-        // values.
+        // The first round removes all machines, so its bound holds for the whole packing. Its duals also estimate the
+        // cost of each request better than the greedy values do, so later rounds rank machines by them.
         if lower_bound == 0.0 {
             lower_bound = lp.lower_bound() * lp.price_unit;
             values = lp.feasible_duals.iter().map(|dual| (dual * 1e12) as i64).collect();
@@ -82,6 +86,7 @@ pub(in crate::binpack) fn improve(
                 &local_search::HEURISTICS[2],
             );
             let greedy_batches = completed.batches[partial.batches.len()..].to_vec();
+            // The greedy algorithm counts no steps, so charge an estimate.
             budget.spend(
                 20 * (completed.batches.len() + 10 * greedy_batches.len())
                     * (packer.types.len() + partial.unplaced.len()),

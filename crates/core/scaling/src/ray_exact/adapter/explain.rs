@@ -1,5 +1,5 @@
 //! Explains to users why the `ray-exact` policy left a request pending. Ray's scheduler gives no reasons, so this
-//! module checks the request against each offering afterwards.
+//! module checks the request against each offering (one of Ray's node types) afterwards.
 
 use crate::decision::Unfit;
 use crate::fleet::Stage;
@@ -10,7 +10,7 @@ use alloc::vec::Vec;
 use ostler_model::{NodeKind, OfferingId, OfferingIx, Shape};
 
 /// For each offering, the first reason why it cannot serve a request of this shape. `launch_counts` has the number of
-/// machines of each offering that the decision launches.
+/// machines of each offering that the decision launches. A shape is a request's resources and label selectors.
 pub(super) fn reasons_by_offering(
     input: &ScalingInput,
     launch_counts: &[u64],
@@ -45,6 +45,7 @@ fn limits_after_launches(input: &ScalingInput, launch_counts: &[u64]) -> LaunchL
     limits
 }
 
+/// The first reason why a request of this shape gets no new machine of the offering.
 fn why_not_on_offering(
     input: &ScalingInput,
     limits: &LaunchLimits,

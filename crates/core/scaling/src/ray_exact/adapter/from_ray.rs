@@ -1,6 +1,9 @@
 //! Converts a decision of [`ray_exact`](crate::ray_exact), which is in Ray's own terms, to the [`Decision`] that the
 //! planner expects. Ray gives no cause for a launch and no reason for keeping a node, so this module derives both from
 //! where Ray placed the demand.
+//!
+//! Ostler calls a node type an *offering*, a placement group a *gang*, and Ray's cluster resource constraint
+//! (`request_resources`) a *floor*.
 
 use super::explain::reasons_by_offering;
 use super::to_ray::to_seconds;
@@ -13,7 +16,7 @@ use alloc::string::ToString;
 use alloc::vec::Vec;
 use ostler_model::{LaunchCause, NodeKind, OfferingIx, RemovalCause, Shape};
 
-/// Converts the decision. `memory` is the one that came with it.
+/// Converts the decision. `memory` is what Ray's scheduler returned with it: the timers of unneeded starting machines.
 pub(super) fn from_ray_decision(
     input: &ScalingInput,
     ray_input: &ray::Input<'_>,
@@ -188,7 +191,8 @@ fn keep_reason(ray_input: &ray::Input<'_>, machine: &Machine, need: Option<KeepR
     }
 }
 
-/// Replaces the index in a fault with a name that users recognize.
+/// Replaces the index in a fault with a name that users recognize. A fault is an entry of the input on which Ray would
+/// raise an exception.
 fn convert_fault(input: &ScalingInput, fault: &ray::Fault) -> Fault {
     let record = match fault.record {
         ray::Record::NodeType(index) => {

@@ -3,9 +3,9 @@
 //! The rest of [`ray_exact`] uses Ray's own data model, so that it can reproduce Ray bit for bit. This module converts
 //! the input to that model, and the decision back.
 //!
-//! Ray's scheduler knows nothing of protected machines, of offerings that are backing off, or of machines that are
-//! draining or terminating. Its decision is passed on unchanged, and the planner's lifecycle and audit decide which
-//! parts of it may be carried out.
+//! Ray's scheduler knows nothing of machines that Ostler may not remove, of offerings (node types) whose launches are
+//! paused, or of machines that are draining or terminating. Its decision is passed on unchanged. The planner and its
+//! safety checks then decide which parts of it may be carried out.
 
 mod explain;
 mod from_ray;

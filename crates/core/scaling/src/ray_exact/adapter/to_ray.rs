@@ -1,5 +1,6 @@
 //! Converts the input of Ostler's Ray policies to the input of [`ray_exact`](crate::ray_exact), which is in Ray's own
-//! terms. An offering becomes a node type, a machine an instance, and all `request_resources` calls one constraint.
+//! terms. An offering (a kind of machine) becomes a node type, a machine an instance, and all `request_resources` calls
+//! one constraint.
 
 use crate::fleet::Stage;
 use crate::ray::types::{Machine, OfferingState, ScalingInput};
@@ -24,7 +25,7 @@ impl GangLabels {
     }
 }
 
-/// Converts the input. Offerings, machines, tasks and gangs keep their indices.
+/// Converts the input. Offerings, machines, tasks and gangs (placement groups) keep their indices.
 pub(crate) fn to_ray_input<'a>(input: &'a ScalingInput, gang_labels: &'a GangLabels) -> ray::Input<'a> {
     ray::Input {
         node_types: input.offerings.iter().map(to_node_type).collect(),
