@@ -2,6 +2,9 @@
 //!
 //! An [`Action`] is validated and stored as an entry of the [`Overrides`] in the planner's memory. It changes no
 //! instance record itself: later plans read the overrides and act on them.
+//!
+//! An *instance record* is Ostler's stored state of one machine. An *offering* is one kind of machine of a pool, and a
+//! *slice* is a group of machines that can only be terminated together, such as the hosts of a TPU slice.
 
 use crate::memory::Memory;
 use crate::plan::{Note, Plan, Severity, Subject};
@@ -54,7 +57,8 @@ pub struct Overrides {
     pub protected: BTreeSet<InstanceId>,
     /// The lowered maximums of pools and offerings.
     pub caps: BTreeMap<PoolRef, u32>,
-    /// Machines that an operator has adopted, and that have no record yet or whose workload is still on hold.
+    /// Machines that an operator has adopted with `ostler adopt`, by the provider's id. A plan moves each to
+    /// `Identity::adopted` once the machine has a record and the identity of the cluster is not in doubt.
     pub adopted: BTreeSet<CloudId>,
 }
 
@@ -171,7 +175,8 @@ impl SnapshotView<'_> {
 
     /// The minimum number of machines of a pool or offering. Fails if the name matches none.
     fn configured_minimum(&self, name: &PoolRef) -> Result<u32, &'static str> {
-        // An offering from the catalogue has no minimum of its own, and need not be on the shortlist.
+        // A pool with `requirements` gets its offerings from the catalogue of instance types. Such an offering has no
+        // minimum of its own, and may have been left out of `self.offerings` as not worth considering.
         let as_offering = OfferingId::from(name.as_str());
         let mut catalogue_pools = self
             .offerings

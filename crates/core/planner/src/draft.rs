@@ -4,6 +4,9 @@
 //! [`Draft::create`] and [`Draft::apply`], which log the change, and later steps see the result. [`Draft::finish`] then
 //! turns the changes into a [`Plan`]. Because every state transition goes through `apply`, that is also where the
 //! safety check for terminations is enforced.
+//!
+//! An *instance record* is Ostler's stored state of one machine, and the [`Memory`] is the planner's other stored
+//! state. An *offering* is one kind of machine of a pool. A field called `cloud` holds the provider's id of a machine.
 
 use crate::attempts::recheck::ExpensiveFallback;
 use crate::evidence::members::ClusterMembers;
@@ -51,16 +54,18 @@ pub(crate) struct Draft<'a> {
     pub(crate) nodes: BTreeMap<&'a NodeId, &'a Node>,
     /// An index of the machines and their nodes. It is built on first use, because few plans need it.
     members: OnceCell<ClusterMembers<'a>>,
-    /// The machines that are left alone until an operator intervenes, each with the reason.
+    /// The machines that Ostler neither terminates nor sets up until an operator intervenes, because unobserved work
+    /// may run on them. Each has the reason to report.
     pub(crate) held: BTreeMap<Serial, Reason>,
-    /// Records that the scaling policies must not count as upcoming capacity, such as those of held machines, or of
-    /// machines that are overdue in starting.
+    /// Records that the scaling policies must not count as upcoming capacity, so that their work gets another machine.
+    /// Examples are machines that may belong to another cluster, or are overdue in starting.
     pub(crate) written_off: BTreeSet<Serial>,
     /// The providers' notices about machines, such as spot interruptions.
     pub(crate) notices: Notices<'a>,
     /// Whether some work on machines that are being removed fits nowhere else.
     pub(crate) has_displaced_work: bool,
-    /// Queued launches that are useless until a probe has succeeded: a single launch that tests a refused offering.
+    /// Queued launches that must wait, because their pods can only run together with pods that need an offering which
+    /// the provider has refused. A single launch (the *probe*) first tests that offering.
     pub(crate) blocked_by_probe: BTreeSet<Serial>,
     /// Set if a machine has appeared in this plan that was launched because a far cheaper offering was sold out.
     pub(crate) expensive_fallback: Option<ExpensiveFallback>,
@@ -84,7 +89,7 @@ pub(crate) struct Explanation {
     pub(crate) kept: Option<KeepReason>,
     /// What the record is waiting for, or what else an operator should know about it.
     pub(crate) reason: Option<Box<Reason>>,
-    /// Why new pods should avoid the node.
+    /// Why the Kubernetes node is *closed*: tainted so that new pods avoid it.
     pub(crate) closed: Option<CloseReason>,
     /// What the machine costs while it is unneeded.
     pub(crate) waste: Option<Waste>,
@@ -107,7 +112,7 @@ impl<'a> Draft<'a> {
             held: BTreeMap::new(),
             written_off: BTreeSet::new(),
             notices: Notices::from_listings(&snapshot.listings, &snapshot.policy)
-                .without_refused_requests(nodes),
+                .without_unsafe_removal_requests(nodes),
             has_displaced_work: false,
             blocked_by_probe: BTreeSet::new(),
             expensive_fallback: None,
@@ -172,8 +177,8 @@ impl<'a> Draft<'a> {
         self.members.get_or_init(|| ClusterMembers::new(self.snapshot))
     }
 
-    /// The stage in which the scaling policies should see the machine. A machine that is written off or has a
-    /// termination notice does not count as capacity.
+    /// The coarse lifecycle state in which the scaling policies should see the machine. A machine that is in
+    /// `written_off` or has a termination notice does not count as capacity.
     pub(crate) fn stage(&self, instance: &Instance) -> Stage {
         if self.written_off.contains(&instance.serial()) {
             Stage::Terminating
@@ -259,7 +264,8 @@ impl<'a> Draft<'a> {
         self.explanations.entry(serial).or_default().kept = Some(why);
     }
 
-    /// Records why new pods should avoid the node. A reason that also signals Kubernetes operators is not overwritten.
+    /// Records why new pods should avoid the node. A reason that also adds the cordon taint, to which Kubernetes
+    /// operators may react by relaxing a PodDisruptionBudget, is not overwritten.
     pub(crate) fn explain_closed_node(&mut self, serial: Serial, why: CloseReason) {
         let closed = &mut self.explanations.entry(serial).or_default().closed;
         if !matches!(closed, Some(CloseReason::Due { signals_operators: true, .. })) {
@@ -363,8 +369,8 @@ impl<'a> Draft<'a> {
         // Missing nodes cannot reappear during the outage, so their timeouts start again afterwards.
         self.memory.missing_since.clear();
 
-        // If a recent consolidation of pods is undone now, the outage or an unobserved change of the load may be the
-        // cause. Forgetting the load at the time of the move keeps it from being blamed.
+        // If pods that consolidation has just moved need a new machine again (a *bounce*), the outage or an unobserved
+        // change of the load may be the cause. Without a stored load, no bounce is counted against the move.
         for last_move in self.memory.kube.last_moves.values_mut() {
             if last_move.bounces == 0 {
                 last_move.load = None;

@@ -1,5 +1,5 @@
-//! Classifies instance records for the scaling policies, which work with a coarse [`Stage`] instead of the full
-//! lifecycle state.
+//! Classifies instance records (Ostler's stored state of each machine) for the scaling policies, which work with a
+//! coarse [`Stage`] instead of the full lifecycle state.
 
 use ostler_lifecycle::{Instance, StateName};
 use ostler_model::{CloudId, Offering, OfferingId};
@@ -20,8 +20,9 @@ pub(crate) const fn is_starting_or_running(state: StateName) -> bool {
     matches!(state, StateName::Running) || stage(state).is_starting()
 }
 
-/// Whether the machine was launched with an older configuration of the offering (drift, in Karpenter's terms).
-/// Returns `false` if either launch hash is unknown, as for an adopted machine.
+/// Whether the machine was launched with an older configuration of its offering (drift, in Karpenter's terms). An
+/// offering is one kind of machine of a pool, and the launch hash is a hash of its launch settings. Returns `false` if
+/// either hash is unknown, as for a machine that Ostler found instead of launching it.
 pub(crate) fn is_outdated(instance: &Instance, offering: &Offering) -> bool {
     let current_hash = offering.launch_hash.as_str();
     let hash_at_launch = instance.launch_hash();

@@ -1,14 +1,16 @@
 //! The planner's entry point, [`plan()`], and its result, the [`Plan`].
 //!
 //! Planning is one pass of a reconciliation loop. It works on a [`Draft`], which is a copy of the instance records
-//! (Ostler's stored state of each machine) and of the planner's memory:
+//! (Ostler's stored state of each machine) and of the planner's memory (its other stored state):
 //!
-//! 1. Prepare the snapshot: drop the offerings that are not worth considering, hide the machines that may belong to
-//!    another cluster, and match nodes to machines.
+//! 1. Prepare the snapshot: drop the offerings (kinds of machine of a pool) that are not worth considering, hide the
+//!    machines that may belong to another cluster, and match nodes to machines.
 //! 2. Update the records from what was observed: the providers' machines, the workload's nodes, the results of earlier
 //!    calls, and timeouts.
 //! 3. Ask the workload's scaling policy what to launch and remove, and change the states of the records accordingly.
-//! 4. Report problems, and delete old records.
+//! 4. Move records into the states that trigger calls: a queued launch becomes `Requested` once the limits allow it,
+//!    and a drained machine becomes `Terminating`.
+//! 5. Report problems, and delete old records.
 //!
 //! The planner calls no provider. After the plan is committed, the engine derives the calls from the states of the
 //! records: a record in `Requested` causes a launch, and one in `Terminating` a termination.
@@ -42,7 +44,7 @@ pub struct Plan {
     pub steps: Vec<Step>,
     /// New and changed records, as they are after the steps.
     pub changed: Vec<Instance>,
-    /// Records in a final state that are to be deleted from the store.
+    /// Records of terminated machines and failed launches that are to be deleted from the store.
     pub forgotten: Vec<InstanceId>,
     /// The planner's new state. `None` if it is unchanged.
     pub memory: Option<Memory>,
@@ -145,7 +147,8 @@ pub enum Severity {
 /// The function never fails, but decides less when it knows less:
 ///
 /// - If the workload cannot be observed, no record changes.
-/// - If the observed cluster may be a different one than before, records only follow the providers' listings.
+/// - If the observed cluster may be a different one than before (it is *disputed*), records only follow the providers'
+///   lists of machines.
 /// - If a provider cannot be listed, its offerings stay as they are.
 pub fn plan(snapshot: &Snapshot) -> Plan {
     // A pool can have thousands of offerings, so plan with a shortlist of those that could be the best choice.
@@ -219,20 +222,22 @@ fn reconcile(draft: &mut Draft<'_>, state: &WorkloadState, observed_at: Timestam
     // Decide which machines to add and remove. The drains that operators have requested come first, and so does the
     // removal of an expensive fallback machine whose cheaper offering has become available again.
     steps::start_requested_drains(draft, observed_at);
-    recheck::conclude(draft, observed_at);
+    // See `attempts::recheck`, which also starts the retry of that cheaper offering below.
+    recheck::remove_needless_fallbacks(draft, observed_at);
+    // This calls `kubernetes::scale`, `ray::scale` or `polars::scale`, which call the policies in `ostler_scaling`.
     steps::scale(draft, state, observed_at);
     sizes.store_and_report(draft);
 
     // Move records into the states that trigger calls to the providers and the workload.
     steps::terminate_machines(draft);
     steps::request_launches(draft);
-    recheck::begin(draft);
+    recheck::retry_cheapest_offering(draft);
     steps::drain_reclaimed_machines(draft, observed_at);
     steps::start_installs(draft);
 
     // Report the result.
     steps::report_shadow_decisions(draft);
-    steps::review_overrides(draft);
+    steps::prune_and_report_overrides(draft);
     steps::report_problems(draft);
     steps::report_idle_cluster(draft, state, observed_at);
 }

@@ -1,5 +1,5 @@
-//! The attributes by which the offerings of a pool are compared, such as zone and instance family. If launches of
-//! several offerings fail, the failure is attributed to what they have in common.
+//! The attributes by which the offerings (kinds of machine) of a pool are compared, such as zone and instance family.
+//! If launches of several offerings fail, the failure is attributed to what they have in common.
 
 use alloc::string::String;
 use ostler_model::kube::{ARCH, CAPACITY_TYPE, INSTANCE_TYPE, ZONE, architecture};

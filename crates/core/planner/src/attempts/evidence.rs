@@ -1,4 +1,5 @@
 //! Infers the cause of failed launches: the attributes that the failed offerings share, and that the working ones lack.
+//! An offering is one kind of machine of a pool, such as an instance type in one zone.
 //!
 //! If `c6g.large` and `m6g.large` fail in zone a, the Arm types of that zone are suspected. If `c6g.large` then works
 //! in zone b, the architecture is cleared, and all of zone a is suspected.
@@ -21,10 +22,11 @@ pub(crate) struct Attempt {
     pub(crate) price: Price,
     /// When the result of the attempt became known.
     pub(crate) at: Timestamp,
-    /// The retry round in which the attempt was made.
+    /// The number of the retry round in which the attempt was made. A round is a few attempts and the backoff after
+    /// them.
     pub(crate) round: u32,
-    /// The serial number of the first record that was planned together with the attempt. Records with lower numbers
-    /// were launched earlier, so their success does not disprove the failure.
+    /// The serial number of the first machine that was planned together with the attempt. Machines are numbered in the
+    /// order of their launch, and the success of an earlier one does not disprove the failure.
     pub(crate) batch: Serial,
     /// The offerings that the refusal covers, if the provider said so.
     pub(crate) scope: Option<Box<FailureScope>>,
@@ -50,14 +52,14 @@ impl Attempt {
 }
 
 /// The failed and the successful launches from which a cause is inferred.
-pub(super) struct Evidence<'a> {
+pub(super) struct FailureEvidence<'a> {
     pub(super) failed: Vec<&'a Attributes>,
     pub(super) working: &'a [Attempt],
     /// The attributes that can cause this kind of failure.
     pub(super) possible_causes: &'static [Attribute],
 }
 
-impl Evidence<'_> {
+impl FailureEvidence<'_> {
     /// The attributes to which the failures are attributed. If there are none, the whole pool is suspected.
     pub(super) fn blamed_attributes(&self) -> Vec<Attribute> {
         let mut shared: Vec<Attribute> = self

@@ -1,7 +1,8 @@
 //! The ways in which a launch can fail, and the length of the backoff after each of them.
 //!
-//! A group of related failures (a [`Suspect`]) goes through three periods. Its offerings are blocked until `retry_at`,
-//! are a last resort until `avoided_until`, and the failures are remembered until `expires_at`.
+//! A group of related failures (a [`Suspect`]) goes through three periods. Its offerings (kinds of machine of a pool)
+//! are blocked until `retry_at`. Until `avoided_until` they are a *last resort*, launched only if no other suits the
+//! work. The failures are remembered until `expires_at`.
 //!
 //! A suspect is *widened* once several offerings have failed, so that it also applies to similar ones.
 
@@ -14,7 +15,8 @@ pub(super) const SHORTAGE_PROBE_INTERVAL: Millis = Millis::secs(3 * 60);
 /// The longest backoff for lasting faults where each attempt costs money.
 pub(crate) const LONG_WAIT: Millis = Millis::secs(2 * 3600);
 const DAY: Millis = Millis::secs(24 * 3600);
-/// The backoff between trial launches, each of which costs a machine that will probably stay empty.
+/// The backoff between trial launches. A trial is one machine that tests whether an offering's nodes are still
+/// unusable, and will probably stay empty.
 pub(crate) const TRIAL_BACKOFF: Backoff = Backoff { initial: Millis::secs(10 * 60), max: DAY };
 /// A machine that is taken away sooner than this after its start counts as a failed launch.
 pub(super) const SHORT_LIFE: Millis = Millis::secs(30 * 60);
@@ -64,9 +66,12 @@ impl Suspect {
         }
 
         let exponential = policy.launch_retry_backoff().delay_after(self.in_a_row.max(1));
+        // Unless the user has configured the backoff, a sold-out offering is retried every few minutes. `ray-exact`,
+        // the policy that reproduces Ray's own autoscaler, never does that.
         let is_probed_shortage = self.is_shortage() && policy.probes_shortages && !policy.is_ray_exact();
         let backoff = match self.fault {
             LaunchFault::Unusable => TRIAL_BACKOFF.delay_after(self.in_a_row),
+            // These offerings are never blocked. They only become a last resort, in `avoided_until`.
             LaunchFault::Lost | LaunchFault::Reclaimed => Millis(0),
             _ if self.is_isolated_failure(policy) => Millis(0),
             _ if is_probed_shortage => exponential.min(SHORTAGE_PROBE_INTERVAL),

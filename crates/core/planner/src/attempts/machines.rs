@@ -2,6 +2,10 @@
 //!
 //! A machine has crashed if it ended by itself before its node had been up for `launch_backoff`. A node that was up
 //! only for a moment does not count as a success, or a crash loop would reset its own backoff.
+//!
+//! Failures with a common cause are grouped into a [`Suspect`], which puts offerings (kinds of machine of a pool) into
+//! backoff. A later success clears the suspect. A record is Ostler's stored state of one machine, and its `Serial`
+//! counts up in the order of the launches.
 
 use super::fault::SHORT_LIFE;
 use super::{FailedLaunch, LaunchFault, Suspect};
@@ -13,18 +17,18 @@ use ostler_lifecycle::{Instance, StateName};
 use ostler_model::{NodeStatus, OfferingId, RemovalCause, Timestamp};
 
 /// Records the machines that have ended too early and those that work, and drops the suspects that have expired.
-pub(crate) fn review(draft: &mut Draft<'_>) {
+pub(crate) fn record_launch_outcomes(draft: &mut Draft<'_>) {
     record_crashes(draft);
     record_early_losses(draft);
     record_spot_reclaims(draft);
-    review_timeouts(draft);
+    expire_failures_and_record_joins(draft);
     record_successes(draft, LaunchFault::Crashed, has_stayed_up);
     record_successes(draft, LaunchFault::SetupFailed, has_stayed_up);
 }
 
-/// Drops the expired suspects, and records the nodes that have joined. This is the part of [`review`] on which the
-/// timeouts of starting machines depend.
-pub(crate) fn review_timeouts(draft: &mut Draft<'_>) {
+/// Drops the expired suspects, and records the nodes that have joined. This is the part of [`record_launch_outcomes`]
+/// on which the timeouts of starting machines depend.
+pub(crate) fn expire_failures_and_record_joins(draft: &mut Draft<'_>) {
     let snapshot = draft.snapshot;
     draft.memory.attempts.suspects.retain(|suspect| snapshot.now < suspect.expires_at(&snapshot.policy));
     record_successes(draft, LaunchFault::Late, |_, record| join_time(record).is_some());
@@ -67,7 +71,8 @@ pub(crate) fn record_failure(
     }
 }
 
-/// Whether the record's launch is a probe: its result may still clear the suspect, so further launches should wait.
+/// Whether the record's launch is a *probe*: it tests a suspected offering and has no result yet. A success would clear
+/// the suspect, so further launches should wait.
 pub(crate) fn is_probe(draft: &Draft<'_>, suspect: &Suspect, record: &Instance) -> bool {
     let state = record.state().name();
     let is_result_pending = match suspect.fault {

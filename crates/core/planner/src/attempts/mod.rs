@@ -4,6 +4,9 @@
 //! works out which other offerings the cause would affect, and [`rounds`] when they are tried again. Refused launches
 //! are recorded when the provider responds, and [`machines`] records the machines that fail later. The rules are
 //! described for users in `docs/providers/failures.md`.
+//!
+//! An *offering* is one kind of machine of a pool, and a *record* is Ostler's stored state of one machine. A *trial* is
+//! a single launch that tests whether an offering's nodes are still unusable for the pending work.
 
 pub(crate) mod attributes;
 mod evidence;
@@ -35,7 +38,8 @@ pub struct FailedAttempts {
     pub(crate) suspects: Vec<Suspect>,
     /// The records whose machines have been counted as failed, so that none is counted twice.
     pub(crate) machines: BTreeMap<InstanceId, LaunchFault>,
-    /// Maps the record of each open [`recheck`] launch to that of the expensive machine that it would replace.
+    /// For each open retry of a sold-out offering (see [`recheck`]), maps its record to that of the expensive machine
+    /// that it would replace.
     pub(crate) rechecks: BTreeMap<InstanceId, InstanceId>,
 }
 
@@ -81,7 +85,8 @@ impl<'a> FailedLaunch<'a> {
 
     /// Adds the failure to the planner's memory.
     pub(crate) fn record(self, draft: &mut Draft<'_>) {
-        // An offering with an entry in the memory stays on the shortlist, and has a row of its own in the report.
+        // Large pools are narrowed to the offerings that are worth considering. An entry in the memory keeps this one
+        // among them, and gives it a row of its own in the report.
         draft.memory.offerings.entry(self.offering.id.clone()).or_default();
         draft.memory.attempts.add_failure(&self, &draft.snapshot.policy);
     }
@@ -102,8 +107,8 @@ pub(crate) fn record_allocation(draft: &mut Draft<'_>, serial: Serial) {
         draft.expensive_fallback = Some(recheck::ExpensiveFallback { serial, cheapest_offering });
     }
 
-    // A fallback is requested in the same plan that learns of the refusal. So at equal times, the request for another
-    // offering is the later event.
+    // A fallback (the launch of another offering for the same work) is requested in the same plan that learns of the
+    // refusal. So at equal times, the request for another offering is the later event.
     let requested_at = record.since();
     let precedes_success = |failure: &Attempt| {
         failure.at < requested_at || (failure.at == requested_at && !failure.applies_to(offering))

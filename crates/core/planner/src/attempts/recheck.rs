@@ -1,7 +1,9 @@
-//! Retries the cheapest offering once more while a far more expensive fallback boots.
+//! Retries the cheapest offering (kind of machine) of a pool once more while a far more expensive one boots. That
+//! *fallback* was launched because the cheap offering was out of capacity, and costs more than twice as much.
 //!
 //! Capacity can return between the refusal of the cheapest offering and the launch of the fallback. If this *recheck*
-//! gets a machine, the expensive one is terminated before it has taken any work.
+//! gets a machine, the expensive one is terminated before it has taken any work. A record is Ostler's stored state of
+//! one machine, and a `Serial` is its key.
 
 use super::LaunchFault;
 use crate::draft::{Draft, Serial};
@@ -26,6 +28,7 @@ pub(super) fn cheaper_offering(draft: &Draft<'_>, record: &Instance) -> Option<O
 
     // A fallback is planned in the same plan that records the refusal.
     let planned_at = super::machines::planned_at(record);
+    // A suspect is a group of related failed launches, here the out-of-capacity errors of this pool.
     let shortage = draft.memory.attempts.with_fault(LaunchFault::Refused).find(|suspect| {
         suspect.is_shortage()
             && suspect.extends_to_pool_of(offering)
@@ -36,7 +39,7 @@ pub(super) fn cheaper_offering(draft: &Draft<'_>, record: &Instance) -> Option<O
 }
 
 /// Launches the cheapest offering again if the machine of an expensive fallback has appeared in this plan.
-pub(crate) fn begin(draft: &mut Draft<'_>) {
+pub(crate) fn retry_cheapest_offering(draft: &mut Draft<'_>) {
     let Some(fallback) = draft.expensive_fallback.take() else { return };
     if !is_booting(&draft.instances[&fallback.serial]) {
         return;
@@ -51,13 +54,14 @@ pub(crate) fn begin(draft: &mut Draft<'_>) {
 
 /// Removes each expensive machine that is still booting when its recheck has got a machine. A recheck stays open until
 /// the provider has responded.
-pub(crate) fn conclude(draft: &mut Draft<'_>, observed_at: Timestamp) {
+pub(crate) fn remove_needless_fallbacks(draft: &mut Draft<'_>, observed_at: Timestamp) {
     for (cheap_id, expensive_id) in core::mem::take(&mut draft.memory.attempts.rechecks) {
         let Some(cheap) = find_serial(draft, &cheap_id) else { continue };
         let Some(expensive) = find_serial(draft, &expensive_id) else { continue };
 
         if draft.instances[&cheap].state().name() == StateName::Requested {
-            // The recheck will probably be refused, so it must not make the expensive machine look unneeded.
+            // The recheck will probably be refused. Do not count it as capacity, or the expensive machine would look
+            // unneeded.
             draft.written_off.insert(cheap);
             draft.memory.attempts.rechecks.insert(cheap_id, expensive_id);
         } else if is_booting(&draft.instances[&cheap]) && is_booting(&draft.instances[&expensive]) {

@@ -1,5 +1,5 @@
-//! Warns operators about groups of failed launches: which offerings are suspected, which of them have failed, and when
-//! they will be tried again.
+//! Warns operators about groups of failed launches: which offerings (kinds of machine of a pool) are suspected of the
+//! same fault, which of them have failed, and when they will be tried again.
 
 use super::{LaunchFault, Suspect};
 use crate::attempts::attributes::{Attribute, Attributes};
@@ -22,7 +22,8 @@ pub(crate) fn warn_about_suspects(draft: &mut Draft<'_>) {
     let now = draft.snapshot.now;
     let mut warnings = Vec::new();
     for suspect in &draft.memory.attempts.suspects {
-        // The refusals and crashes of a single offering already show in that offering's row of the report.
+        // The refusals and crashes of a single offering already show in that offering's row of the report. A *widened*
+        // suspect spans several offerings.
         let needs_warning =
             suspect.is_widened() || matches!(suspect.fault, LaunchFault::Late | LaunchFault::Unusable);
         let is_configured = suspect.failed.iter().any(|attempt| draft.offering(&attempt.offering).is_some());

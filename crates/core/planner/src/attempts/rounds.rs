@@ -1,14 +1,17 @@
 //! The retry strategy for a group of failed launches (a [`Suspect`]): which offerings may be launched, and which first.
+//! An offering is one kind of machine of a pool.
 //!
 //! Only the scaling policies know which offering suits the pending work. So a suspect does not pick one, but blocks
-//! some offerings, and makes others a last resort. Retries come in *rounds*. When a backoff ends, all offerings are
-//! unblocked together, and the work gets the one that suits it best. If that fails, a few others are tried, and then
-//! all offerings of the suspect are blocked until the next round.
+//! some offerings, and makes others a *last resort*, to be launched only if no other suits the work. Retries come in
+//! *rounds*. When a backoff ends, all offerings are unblocked together, and the work gets the one that suits it best.
+//! If that fails, a few others (*fallbacks*) are tried, and then all offerings of the suspect are blocked until the
+//! next round.
 //!
 //! A *shortage* is a suspect whose provider is out of capacity. A suspect is *widened* once several offerings have
-//! failed, so that it also applies to similar ones.
+//! failed, so that it also applies to similar ones. A *search for capacity* is a round of a shortage that tries up to
+//! ten offerings instead of three.
 
-use super::evidence::{Attempt, Evidence};
+use super::evidence::{Attempt, FailureEvidence};
 use super::fault::SHORTAGE_PROBE_INTERVAL;
 use super::{FailedLaunch, LaunchFault, Suspect};
 use crate::attempts::attributes::{Attribute, Attributes};
@@ -56,7 +59,8 @@ impl Suspect {
         // Double the backoff. A widened refusal starts from the shortest one again after a long time without launches.
         let should_double = match self.fault {
             LaunchFault::Refused => begins_round,
-            // The backoff for unusable nodes grows only with trial launches, which count themselves.
+            // The backoff for unusable nodes grows only with trials (single test launches), which `record_trial`
+            // counts.
             LaunchFault::Unusable => false,
             _ => is_new_attempt,
         };
@@ -137,7 +141,7 @@ impl Suspect {
 
     /// The failures that still count as evidence. Capacity returns in one zone or market at a time, so for a shortage
     /// these are only the failures of the current round.
-    fn current_evidence(&self) -> Evidence<'_> {
+    fn current_evidence(&self) -> FailureEvidence<'_> {
         if self.is_shortage() {
             self.evidence(self.failures_of_this_round())
         } else {

@@ -2,9 +2,10 @@
 //!
 //! It begins with one failure, which concerns only its own offering. Related failures *widen* it to all offerings that
 //! share the attributes of the failed ones. A success of another offering narrows or splits it, and a success of an
-//! offering that had failed clears it.
+//! offering that had failed clears it. An offering is one kind of machine of a pool, such as an instance type in one
+//! zone.
 
-use super::evidence::{Attempt, Evidence};
+use super::evidence::{Attempt, FailureEvidence};
 use super::{FailedLaunch, LaunchFault};
 use crate::attempts::attributes::{Attribute, Attributes};
 use alloc::vec::Vec;
@@ -13,7 +14,8 @@ use ostler_model::{Failure, FailureClass, Millis, Offering, Policy, PoolName, Pr
 
 /// The most attempts that a suspect stores. The oldest failures are dropped first.
 const ATTEMPTS_MAX: usize = 128;
-/// A launch that is planned this soon after a refusal is assumed to be the fallback for it.
+/// A launch that is planned this soon after a refusal is assumed to be the fallback for it: another offering for the
+/// same work.
 const FALLBACK_WITHIN: Millis = Millis::secs(30);
 
 /// Related failures of one kind in one pool, and their shared backoff.
@@ -50,7 +52,7 @@ impl Suspect {
             fault,
             refusal: None,
             backoff_started_at,
-            // The first trial after an unusable node is made without a wait.
+            // After an unusable node, the first trial (a single launch that tests the offering again) needs no wait.
             in_a_row: if matches!(fault, LaunchFault::Unusable) { 0 } else { 1 },
             failures: 0,
             round: 1,
@@ -105,7 +107,10 @@ impl Suspect {
     }
 
     /// Sets the given failures against the suspect's successes, to find the attributes that explain them.
-    pub(super) fn evidence<'a>(&'a self, failed: impl IntoIterator<Item = &'a Attempt>) -> Evidence<'a> {
+    pub(super) fn evidence<'a>(
+        &'a self,
+        failed: impl IntoIterator<Item = &'a Attempt>,
+    ) -> FailureEvidence<'a> {
         use Attribute::{
             Accelerators, Architecture, CapacityType, Category, Family, InstanceType, Size, Zone,
         };
@@ -120,7 +125,7 @@ impl Suspect {
             None => &ALL[1..],
         };
         let failed = failed.into_iter().map(|attempt| &attempt.attributes).collect();
-        Evidence { failed, working: &self.working, possible_causes }
+        FailureEvidence { failed, working: &self.working, possible_causes }
     }
 
     pub(super) fn last_failure_at(&self) -> Timestamp {
@@ -136,6 +141,7 @@ impl Suspect {
         if !is_same_kind
             || !self.may_widen()
             || launch.refusal.as_ref().is_some_and(has_explicit_scope)
+            // `ray-exact` reproduces Ray's own autoscaler, which treats each node type on its own.
             || policy.is_ray_exact()
         {
             return false;

@@ -1,11 +1,16 @@
 //! Decides whether the observed cluster is the one that the recorded machines belong to.
 //!
 //! If Ostler is pointed at the wrong cluster, all of its machines look as if they had lost their nodes, and would be
-//! terminated. So each plan first compares the cluster with the one in the store:
+//! terminated. So each plan first compares the cluster's *session* with the one in Ostler's state store. The session is
+//! Ray's session name, or the UID of a Kubernetes cluster's `kube-system` namespace.
 //!
-//! - A Kubernetes cluster with another id is always another cluster.
+//! - A Kubernetes cluster with another session is always another cluster.
 //! - A new Ray session counts as a restart only if there is evidence that the former head is gone.
-//! - Polars has no cluster id. There, a store that was copied to another place is treated as another cluster.
+//! - Polars has no cluster id. There, a state store that was copied and is used from another host or endpoint is
+//!   treated as another cluster.
+//!
+//! If the cluster may be another one while machines may still work in the former one, it is *disputed*, and scaling
+//! stops. A record is Ostler's stored state of one machine, and `cloud` is the provider's id of a machine.
 
 use super::members::{self, ClusterMembers};
 use crate::draft::Draft;
@@ -70,6 +75,7 @@ pub(crate) fn may_be_other_cluster(draft: &Draft<'_>) -> bool {
 /// Compares the observed cluster with the one that the store remembers.
 fn compare_with_store(snapshot: &Snapshot, state: &WorkloadState) -> ClusterMatch {
     let memory = &snapshot.memory;
+    // The host on which Ostler runs, and the endpoint through which it reaches the cluster.
     let observer = snapshot.policy.ownership.observer.as_ref();
     let is_same_session = memory.session.is_empty() || memory.session == state.session;
     let why = match snapshot.policy.workload {
@@ -194,7 +200,8 @@ fn machines_left_behind(snapshot: &Snapshot) -> BTreeSet<(CloudId, OfferingId)> 
     // The nodes of a Polars cluster are derived from the listings, so they do not show which cluster a worker serves.
     let is_polars = snapshot.policy.polars().is_some();
     let may_be_working = |machine: &CloudInstance| match machine.phase {
-        // Outside Polars, a machine that is still starting is later confirmed by its node, or held.
+        // Outside Polars, a machine that is still starting does not count: either its node joins the observed cluster
+        // later, or the machine is then left alone for an operator to decide.
         CloudPhase::Queued | CloudPhase::Pending => is_polars,
         CloudPhase::Running => true,
         CloudPhase::Stopping => false,
@@ -220,7 +227,8 @@ fn machines_left_behind(snapshot: &Snapshot) -> BTreeSet<(CloudId, OfferingId)> 
         }
     }
 
-    // If this store is a copy, the original may have launched machines of which it has no record.
+    // If this store is a copy, the original may have launched machines of which it has no record. Their ids contain the
+    // same random seed as those of this store.
     let recorded: BTreeSet<_> = snapshot.instances.iter().filter_map(machine_key).collect();
     for (provider, machine) in snapshot.listed_machines_with_provider() {
         let has_own_seed =
@@ -239,8 +247,9 @@ fn machines_left_behind(snapshot: &Snapshot) -> BTreeSet<(CloudId, OfferingId)> 
     left_behind
 }
 
-/// Detects that the machines belong to another cluster without help from the store: a provider reports that unconfirmed
-/// machines have joined a cluster, but no listed machine has a node in the observed one.
+/// Detects that the machines belong to another cluster without help from the store: a provider reports that machines
+/// have joined a cluster, but no listed machine has a node in the observed one. Only *unconfirmed* machines count,
+/// which nothing else ties to the observed cluster (see [`members`]).
 fn find_nodes_elsewhere(snapshot: &Snapshot) -> Option<Dispute> {
     let memory = &snapshot.memory;
     let joined = snapshot.listed_machines_with_provider().filter(|(_, machine)| is_joined_worker(machine));

@@ -1,8 +1,12 @@
 //! Decides whether a machine without a node belongs to the observed cluster. Only then does the lack of a node mean
 //! that the machine is unused.
 //!
-//! A machine that this store launched belongs to the cluster. A machine that Ostler only found is *unconfirmed* until
-//! it has a node in the cluster, or until another machine of the same [`Origin`] has one.
+//! A machine that Ostler launched with its current state store belongs to the cluster. A machine that Ostler only found
+//! in a provider's listing is *unconfirmed* until it has a node in the cluster, or until another machine of the same
+//! [`Origin`] has one.
+//!
+//! A record is Ostler's stored state of one machine, and `cloud` is the provider's id of a machine. An offering is one
+//! kind of machine of a pool. A machine's *launch token* is a tag with the id of the record that it was launched for.
 
 use super::Hold;
 use crate::draft::Draft;
@@ -32,7 +36,7 @@ pub(crate) struct ClusterMembers<'a> {
 enum Origin<'a> {
     /// The offering's node group or launch template.
     Offering(&'a OfferingId),
-    /// The store that launched the machine, identified by its seed.
+    /// The state store under which Ostler launched the machine, identified by the random seed in its record ids.
     Store(u32),
 }
 
@@ -144,6 +148,7 @@ pub(crate) fn needs_confirmation(
     }
 
     // Another store launched the machine. That store may still be in use if another Ostler can reach the provider.
+    // The mark is a short hash of a cluster's identity, at the end of the record id.
     let mark = IdParts::parse(name).and_then(|parts| parts.mark);
     let has_cluster_mark = mark.is_some() && mark == memory.mark.map(|mark| mark.to_string()).as_deref();
     ownership.reachable.contains(provider) && !is_checked_by_proof && !has_cluster_mark
@@ -175,6 +180,7 @@ pub(crate) fn unconfirmed_offerings<'d>(draft: &'d Draft<'_>) -> BTreeSet<&'d Of
     draft
         .instances
         .values()
+        // `awaits_a_node` is set after a switch to another cluster, until the first node joins that one.
         .filter(|record| identity.awaits_a_node || identity.unconfirmed.contains(record.id()))
         .filter(|record| members.joins_by_itself(record) && !members.offering_has_node(record.offering()))
         .map(Instance::offering)

@@ -8,6 +8,10 @@
 //! - [`ownership`] hides the machines that nothing proves to belong to the workload.
 //! - [`members`] decides whether a machine without a node belongs to the observed cluster.
 //! - [`partition`] decides whether unready nodes point to their machines or to the network.
+//!
+//! [`Evidence`] is a reason why the action is safe, and a [`Hold`] is a reason to leave the machine alone. A record is
+//! Ostler's stored state of one machine, a `Serial` is its key in the [`Draft`] (the plan being built), and `cloud` is
+//! the provider's id of the machine.
 
 pub(crate) mod cluster;
 pub(crate) mod members;
@@ -65,7 +69,7 @@ pub(crate) enum Evidence {
     NodeLeft,
     /// The cluster has listed the machine's node as not ready for the configured time.
     NodeUnready,
-    /// The Polars scheduler has just released the worker.
+    /// The Polars scheduler has asked to delete the worker, or has just requested a scale-down that does not keep it.
     Released,
     /// The provider reports that the machine has not started.
     NotStarted,
@@ -145,6 +149,7 @@ pub(crate) fn find_evidence(draft: &Draft<'_>, serial: Serial, intent: Intent) -
     if matches!(record.state(), State::Drained { .. } | State::TerminationFailed { .. }) {
         return Ok(Evidence::NodeEnded);
     }
+    // If the observed cluster may not be the one that the records belong to, its nodes prove nothing.
     if draft.memory.identity.disputed {
         return Err(Hold::OtherCluster);
     }
@@ -220,6 +225,7 @@ fn evidence_for_unjoined_machine(
 ) -> Result<Evidence, Hold> {
     let is_start_timeout = intent == Intent::Terminate(RemovalCause::NeverJoined);
     let is_setup = intent == Intent::SetUp;
+    // During a network partition, a healthy node may be unable to join.
     if is_start_timeout && draft.memory.kube.partition.is_some() {
         return Err(Hold::TooManyUnready);
     }
@@ -228,7 +234,7 @@ fn evidence_for_unjoined_machine(
     if has_pods(draft, record) {
         return Err(Hold::HasPods);
     }
-    if !is_setup && may_have_stray_pods(draft, record) {
+    if !is_setup && may_run_pods_of_deleted_node(draft, record) {
         return Err(Hold::MayBeBusy);
     }
     // A worker may share the head's host. Only the provider knows whether its start commands would stop the head.
@@ -265,7 +271,7 @@ fn has_pods(draft: &Draft<'_>, record: &Instance) -> bool {
 }
 
 /// Whether pods are bound to a deleted node that no record refers to. That node may have been on this machine.
-fn may_have_stray_pods(draft: &Draft<'_>, record: &Instance) -> bool {
+fn may_run_pods_of_deleted_node(draft: &Draft<'_>, record: &Instance) -> bool {
     let Some((_, cluster)) = draft.snapshot.kubernetes() else { return false };
     let is_running =
         draft.members().machine(record).is_some_and(|machine| machine.phase == CloudPhase::Running);

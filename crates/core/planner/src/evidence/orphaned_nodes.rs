@@ -2,6 +2,9 @@
 //!
 //! Without a cloud controller manager, nothing deletes these objects, and they stay `NotReady` forever. Ostler warns
 //! about them, and does not take them for a sign of an outage.
+//!
+//! A node is *released* when Ostler's record of its machine stops referring to it, for example at the machine's
+//! termination. `Node::cloud` is the provider's id of a node's machine.
 
 use crate::Subject;
 use crate::draft::Draft;
@@ -63,7 +66,7 @@ pub(crate) fn remember_released_node(draft: &mut Draft<'_>, id: &NodeId) {
 }
 
 /// Forgets the released nodes whose objects have been deleted, and warns about orphaned objects that remain.
-pub(crate) fn review(draft: &mut Draft<'_>, cluster: &Cluster) {
+pub(crate) fn prune_and_warn(draft: &mut Draft<'_>, cluster: &Cluster) {
     let node_memory = &mut draft.memory.kube.nodes;
     if node_memory.iter().any(|(_, node)| node.released_at.is_some()) {
         let existing: BTreeSet<&NodeId> = cluster.nodes.iter().map(|node| &node.id).collect();

@@ -1,11 +1,18 @@
-//! Decides which listed machines provably belong to a workload. All others are hidden from the plan, and only reported.
+//! Decides which of the machines that providers list provably belong to a workload (one cluster that Ostler scales).
+//! All others are hidden from the plan, so that they are never terminated, and are only reported.
 //!
 //! If several clusters share a provider account, tags alone do not show whose a machine is. Any of these is proof:
 //!
-//! - This store launched the machine, or has a record of it.
-//! - The machine's name ends with the cluster's mark, which is a short hash of the cluster's identity.
+//! - Ostler has a record of the machine in its state store, or has launched it with that store. A machine is tagged
+//!   with the id of the record that it was launched for, and that id contains the store's *seed*, a random number.
+//! - That id ends with the cluster's *mark*, which is a short hash of the cluster's identity.
 //! - The machine has a node in the cluster, or the Polars scheduler names it.
-//! - An operator has adopted the machine.
+//! - An operator has adopted the machine with `ostler adopt`.
+//!
+//! Polars has one further rule. If a user copies the state store to run a second cluster, the copy gets a new seed. A
+//! worker with the old seed may serve the original's scheduler, so its id is no proof on any provider.
+//!
+//! In the code, `cloud` is the provider's id of a machine, and an offering is one kind of machine of a pool.
 
 use crate::evidence::cluster::ClusterMatch;
 use crate::memory::Memory;
@@ -65,8 +72,8 @@ fn parse_eight_hex_digits(text: &str) -> Option<u32> {
     u32::from_str_radix(text, 16).ok()
 }
 
-/// The mark with which the names of the cluster's machines end. `None` if no provider is shared, or if the cluster has
-/// no identity yet.
+/// The mark with which the ids of the cluster's new records end. `None` if no provider is shared with other clusters,
+/// or if the cluster has no identity yet.
 pub(crate) fn cluster_mark(
     policy: &Policy,
     memory: &Memory,
@@ -79,7 +86,8 @@ pub(crate) fn cluster_mark(
         return policy.ownership.mark;
     }
 
-    // While the cluster cannot be observed, its last known session is used.
+    // The session identifies the cluster: Ray's session name, or the UID of the `kube-system` namespace. While the
+    // cluster cannot be observed, the last known one is used.
     let session = state.map_or(&memory.session, |state| &state.session);
     (!session.is_empty()).then(|| ClusterMark::from_identity(session))
 }
@@ -90,7 +98,8 @@ impl<'a> SnapshotView<'a> {
         to_unowned_workers(&self.machines_without_proof())
     }
 
-    /// The recorded machines that the last plan held for an operator, each with its offering.
+    /// The machines with a record that Ostler will not terminate until an operator confirms with `ostler adopt` that
+    /// they are this cluster's, each with its offering. The list is that of the last plan.
     pub fn held_machines(&self) -> impl Iterator<Item = (&'a CloudId, &'a OfferingId)> {
         let held = self.instances.iter().filter(|record| self.memory.identity.held.contains(record.id()));
         held.filter_map(|record| Some((record.state().cloud()?, record.offering())))
@@ -113,12 +122,15 @@ impl<'a> SnapshotView<'a> {
         let state = self.state.and_then(|observed| observed.result.as_ref().ok());
         let mark = cluster_mark(self.policy, self.memory, state).map(|mark| mark.to_string());
 
-        // The name is the cheapest proof to check, and nearly always settles the matter.
+        // The record id in a machine's tags is the cheapest proof to check, and nearly always settles the matter.
         let mut machines = Vec::new();
         for (provider, machine) in self.machines() {
             let needs_other_proof = self.policy.ownership.needs_proof(provider, machine)
                 && !self.is_proven_by_name(machine, mark.as_deref());
-            if needs_other_proof || launch_name(machine).is_some_and(|name| self.is_from_original_store(name))
+            // A Polars worker from before the store was copied always needs other proof, even if its id has the right
+            // mark.
+            if needs_other_proof
+                || launching_record_id(machine).is_some_and(|name| self.was_issued_by_original_store(name))
             {
                 machines.push((provider, machine));
             }
@@ -138,27 +150,28 @@ impl<'a> SnapshotView<'a> {
             let key = (&machine.id, &machine.offering);
             let is_proven = recorded.contains(&key)
                 || with_node.contains(&key)
-                || launch_name(machine).is_some_and(|name| proven_names.contains(name))
+                || launching_record_id(machine).is_some_and(|name| proven_names.contains(name))
                 || self.memory.overrides.adopted.contains(&machine.id);
             !is_proven
         });
         machines
     }
 
-    /// Whether the machine's name contains the seed of this store, or the mark of this cluster.
+    /// Whether the record id in the machine's tags contains the seed of this store, or the mark of this cluster.
     fn is_proven_by_name(&self, machine: &CloudInstance, mark: Option<&str>) -> bool {
-        let Some(parts) = launch_name(machine).and_then(IdParts::parse) else { return false };
+        let Some(parts) = launching_record_id(machine).and_then(IdParts::parse) else { return false };
         parts.seed == self.memory.seed as u32 || (parts.mark.is_some() && parts.mark == mark)
     }
 
-    /// The names of this store's records, and those in the last request of the Polars scheduler. Final records count
-    /// too, because a machine that one listing left out may reappear.
+    /// The record ids that prove ownership if a machine is tagged with one: the `name` of each record (the id under
+    /// which its machine was launched), and the workers in the last request of the Polars scheduler. Records in a
+    /// terminal state count too, because a machine that one listing left out may reappear.
     fn proven_names(&self) -> BTreeSet<&'a InstanceId> {
         let mut names: BTreeSet<&InstanceId> = self
             .instances
             .iter()
             .map(|record| record.name())
-            .filter(|name| !self.is_from_original_store(name))
+            .filter(|name| !self.was_issued_by_original_store(name))
             .collect();
         if let Some(target) = &self.memory.polars.target {
             names.extend(&target.request.keep);
@@ -167,8 +180,9 @@ impl<'a> SnapshotView<'a> {
         names
     }
 
-    /// Whether this store is a copy, and the original has launched the worker, which may then serve another scheduler.
-    fn is_from_original_store(&self, name: &InstanceId) -> bool {
+    /// Whether this store is a copy, and the id has the seed of the original. The worker with that id may serve the
+    /// original's Polars scheduler.
+    fn was_issued_by_original_store(&self, name: &InstanceId) -> bool {
         let Some(original_seed) = seed_of_original_store(self.policy, self.memory) else { return false };
         IdParts::parse(name).is_some_and(|parts| parts.seed == original_seed)
     }
@@ -218,8 +232,8 @@ fn seed_of_original_store(policy: &Policy, memory: &Memory) -> Option<u32> {
     policy.polars().and(memory.identity.former_seed)
 }
 
-/// The record id in the machine's launch token.
-fn launch_name(machine: &CloudInstance) -> Option<&InstanceId> {
+/// The id of the record for which the machine was launched, from its tags. `None` if Ostler did not launch it.
+fn launching_record_id(machine: &CloudInstance) -> Option<&InstanceId> {
     machine.launched_for.as_ref().map(|(name, _)| name)
 }
 
@@ -248,8 +262,8 @@ pub(crate) fn hide_unowned<'s>(
         return (Cow::Borrowed(snapshot), Vec::new());
     }
 
-    // The nodes of a disputed cluster are no proof. Their machines would get records, and keep them after Ostler has
-    // been pointed at the right cluster again.
+    // If the observed cluster may not be the one that the store was created for (`Disputed`), its nodes are no proof.
+    // Their machines would get records, and keep them after Ostler has been pointed at the right cluster again.
     let state =
         if matches!(cluster_match, ClusterMatch::Disputed(_)) { None } else { snapshot.state.as_ref() };
     let without_proof = SnapshotView { state, ..snapshot.view() }.machines_without_proof();

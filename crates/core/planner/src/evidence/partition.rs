@@ -3,6 +3,8 @@
 //! If many nodes are unready or missing at once, the cause is probably the network or the control plane, not their
 //! machines. No such machine is terminated while that lasts. Afterwards, each node's timeout starts again, because a
 //! partition does not heal everywhere at the same moment.
+//!
+//! A node is *missing* if its Node object is gone although Ostler's record of its machine still refers to it.
 
 use super::orphaned_nodes;
 use super::{Evidence, Hold};
@@ -26,7 +28,7 @@ pub struct Partition {
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum MissingNodes {
     All,
-    /// Only those that have been missing for `node_missing`, and whose machines may still run.
+    /// Only those that have been missing for the timeout `node_missing`, and whose machines may still run.
     Confirmed,
 }
 
@@ -34,6 +36,7 @@ enum MissingNodes {
 pub(crate) fn update(draft: &mut Draft<'_>) {
     let Some((policy, cluster)) = draft.snapshot.kubernetes() else { return };
     let was_partitioned = draft.memory.kube.partition.is_some();
+    // Only confirmed losses begin a partition, but any missing node keeps it from ending.
     let counted = if was_partitioned { MissingNodes::All } else { MissingNodes::Confirmed };
     let partition = detect(draft, policy, cluster, counted);
 

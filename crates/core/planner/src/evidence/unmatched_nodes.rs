@@ -9,7 +9,8 @@ use alloc::collections::BTreeSet;
 use ostler_lifecycle::Instance;
 use ostler_model::{Node, NodeId};
 
-/// Returns a ready node that may run on the record's machine, although no node reports that machine's id.
+/// Returns a ready node that may run on the record's machine, although no node reports that machine's id. The record is
+/// Ostler's stored state of the machine.
 ///
 /// The node either has the machine's id as its name, or has no provider id and was created after the launch.
 pub(super) fn possible_node<'a>(draft: &Draft<'a>, record: &Instance) -> Option<&'a Node> {

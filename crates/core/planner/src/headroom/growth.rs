@@ -1,8 +1,9 @@
-//! Records how demand has grown recently, so that `headroom: auto` can keep room for the same growth again.
+//! Records how demand has grown recently, so that `headroom: auto` can keep spare capacity for the same growth again.
 //!
 //! Demand is the sum of the running and the pending requests. The history consists of periods of one boot time each,
 //! because headroom only has to bridge the time until a new node is ready. Only net growth within a period counts: a
-//! request that follows a finished one takes over its room.
+//! request that follows a finished one takes over its room. A *shape* is what one task or pod requests, and a *burst*
+//! is a run of periods that begin close together.
 
 use super::{Request, count_covering, excess, multiply};
 use alloc::vec::Vec;

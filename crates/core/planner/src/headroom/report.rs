@@ -1,4 +1,5 @@
-//! Reports the spare capacity that is kept free, and the cost of the machines that run only to provide it.
+//! Reports the headroom, which is spare capacity that is kept free, and the cost of the machines that run only to
+//! provide it.
 
 use crate::draft::Draft;
 use crate::plan::Subject;
@@ -124,7 +125,7 @@ pub(crate) fn add_to_report(draft: &mut Draft<'_>, auto_slots: impl Iterator<Ite
 }
 
 /// Warns that a pool cannot provide `missing` of its slots. `why` has a reason for the pool, or for each of its
-/// offerings.
+/// offerings (kinds of machine).
 pub(crate) fn warn_of_shortfall(draft: &mut Draft<'_>, missing: u64, why: &[(OfferingId, Unfit)]) {
     if let Some((offering, _)) = why.first() {
         draft.warn(

@@ -4,6 +4,10 @@
 //! The shapes are examined largest first. Only one period happens at a time, so a slot serves every shape that fits
 //! into it, and the requests that it serves are then subtracted from each period. Rare shapes would get no slot on
 //! their own, so shapes of a similar size count together, and the largest of them determines the slot's size.
+//!
+//! A *shape* is what one task or pod requests. A *period* is one boot time in which demand grew (see
+//! [`GrowthHistory`]), and periods that begin close together form a *burst*. The setting `used_every` says how often a
+//! slot must be used to be worth keeping.
 
 use super::{GrowthHistory, Request, count_covering, count_fitting, paired_amounts};
 use alloc::vec::Vec;

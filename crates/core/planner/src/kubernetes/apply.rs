@@ -3,6 +3,10 @@
 //!
 //! Each step also stores what the next plan needs in order to continue: which pods a new node is for, which nodes a
 //! replacement removes, and where evicted pods should move.
+//!
+//! The [`Draft`] is the plan being built. An instance record is Ostler's stored state of one machine, and a `Serial` is
+//! its key in the draft. An offering is one kind of machine of a pool. Nothing here calls Kubernetes: after the plan is
+//! committed, the daemon passes each requested drain to `workloads/kubernetes`, whose `evict.rs` evicts the pods.
 
 use super::input::PreparedInput;
 use super::{changes, co_scheduling, move_backoff};
@@ -19,9 +23,10 @@ use ostler_scaling::decision::{Launch, Removal};
 use ostler_scaling::fleet::MachineIx;
 use ostler_scaling::kubernetes::types::{Change, Decision, PlannedNode, ScalingInput};
 
-/// The most planned placements that are stored. This limits them to about a megabyte for a very large plan.
+/// The maximum number of planned placements (which pending pods a new node is for) to store. This limits them to about
+/// a megabyte for a very large plan.
 const STORED_PLACEMENTS_MAX: usize = 50_000;
-/// The most recent drains that are stored. This is enough for every node of the largest clusters once.
+/// The maximum number of drains to remember. This is enough for every node of the largest clusters once.
 const RECENT_DRAINS_MAX: usize = 10_000;
 
 /// Starts the launches and removals of the decision. `observed_at` is when the cluster was observed.
@@ -35,8 +40,8 @@ pub(super) fn apply_decision(
 
     cancel_drains(draft, prepared, decision);
     launch_nodes(draft, prepared, decision);
-    let drained_to_save = remove_nodes(draft, prepared, decision, observed_at);
-    move_backoff::update_moves(draft, input, decision, &drained_to_save);
+    let drained_for_cost = remove_nodes(draft, prepared, decision, observed_at);
+    move_backoff::update_moves(draft, input, decision, &drained_for_cost);
     for replacement in &decision.replacements {
         launch_replacement(draft, input, replacement);
     }
@@ -71,6 +76,8 @@ fn launch_nodes(draft: &mut Draft<'_>, prepared: &PreparedInput<'_>, decision: &
         PlannedNode::New(offering, nth) => launched.get(&offering)?.get(nth).copied(),
     };
     store_planned_placements(draft, decision, serial_of);
+    // Some pods can only run together, as in a PodGroup. If they need an offering that the provider has refused, their
+    // other nodes wait until one launch (the probe) has shown that it is available again.
     draft.blocked_by_probe = co_scheduling::launches_waiting_for_probe(draft, prepared, decision, serial_of);
 }
 
@@ -101,7 +108,7 @@ fn remove_nodes(
     decision: &Decision,
     observed_at: Timestamp,
 ) -> Vec<MachineIx> {
-    let mut drained_to_save = Vec::new();
+    let mut drained_for_cost = Vec::new();
     for removal in &decision.removals {
         let Some(serial) = prepared.serials[removal.machine] else { continue };
 
@@ -114,12 +121,13 @@ fn remove_nodes(
 
         count_toward_budgets(draft, &prepared.input, removal);
         if matches!(removal.cause, RemovalCause::Underused | RemovalCause::Consolidated) {
-            drained_to_save.push(removal.machine);
+            drained_for_cost.push(removal.machine);
         }
         let node_id = NodeId::new(&*prepared.input.machines[removal.machine].name);
+        // Reset the unneeded timer, so that the node waits in full again if its drain is cancelled.
         draft.memory.kube.nodes.update(&node_id, |node| node.unneeded = None);
     }
-    drained_to_save
+    drained_for_cost
 }
 
 fn is_running(draft: &Draft<'_>, serial: Serial) -> bool {
@@ -149,7 +157,8 @@ fn count_toward_budgets(draft: &mut Draft<'_>, input: &ScalingInput<'_>, removal
     }
 }
 
-/// Launches the new machines of a replacement. A later plan drains the old nodes, once the new ones are ready.
+/// Launches the new machines of a replacement. A later plan drains the old nodes, once the new ones are ready. The
+/// policy describes a replacement as a [`Change`], and the memory tracks it across plans as an [`ActiveChange`].
 fn launch_replacement(draft: &mut Draft<'_>, input: &ScalingInput<'_>, replacement: &Change) {
     let old_nodes: BTreeSet<NodeId> = replacement
         .remove

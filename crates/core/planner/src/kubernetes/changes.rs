@@ -2,8 +2,8 @@
 //! machines that take their pods.
 //!
 //! A change stores only its members. In each plan, the machines that are gone are dropped from it, and its [`Phase`] is
-//! derived from the instance records of the rest. The change is deleted once it has finished, has stalled, or is no
-//! longer of use.
+//! derived from the instance records (Ostler's stored state of each machine) of the rest. The change is deleted once it
+//! has finished, has stalled, or is no longer of use.
 
 use super::input::PreparedInput;
 use crate::draft::Draft;
@@ -17,7 +17,8 @@ use ostler_model::{InstanceId, Millis, NodeId, Timestamp};
 use ostler_scaling::fleet::Stage;
 use ostler_scaling::kubernetes::types::Decision;
 
-/// The most expected pod moves that are stored. This limits them to about a megabyte for a very large plan.
+/// The maximum number of expected moves (the node to which an evicted pod should go) to store. This limits them to
+/// about a megabyte for a very large plan.
 const STORED_MOVES_MAX: usize = 10_000;
 
 /// The progress of a change. The phase is derived from the instance records, and is not stored.
@@ -34,7 +35,7 @@ enum Phase {
     Stalled,
 }
 
-/// The stage of an instance record, and when the record entered its current state.
+/// The stage (coarse lifecycle state) of an instance record, and when the record entered its current state.
 #[derive(Clone, Copy)]
 struct InstanceProgress {
     stage: Stage,

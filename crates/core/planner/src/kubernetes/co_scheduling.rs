@@ -1,8 +1,10 @@
 //! Identifies pods that can only be scheduled together: the members of a PodGroup, and pods whose affinity or topology
 //! spread constraint depends on the others.
 //!
-//! If such a group needs a node from an offering that the provider has refused, that launch acts as a probe. The
-//! group's other launches wait until the probe succeeds. Otherwise each retry would launch them again in vain.
+//! If such a group needs a node from an offering (a kind of machine) that the provider has refused, that launch acts as
+//! a *probe*: it tests whether the offering is available again. The group's other launches wait until the probe
+//! succeeds. Otherwise each retry would launch them again in vain. A `Serial` is the key of Ostler's record of one
+//! launch.
 
 use super::input::PreparedInput;
 use crate::draft::{Draft, Serial};

@@ -1,8 +1,9 @@
-//! Reconciles instance records with the drains that the cluster shows.
+//! Reconciles instance records (Ostler's stored state of each machine) with the drains that the cluster shows.
 //!
-//! A drain is requested in the record, and carried out by the Kubernetes workload, which marks the node as draining.
-//! The two can disagree. If the workload has cancelled a drain, the record returns to running and the failure is
-//! counted. If a drain is no longer allowed or wanted, the record requests its cancellation.
+//! A drain is requested in the record, and carried out by `workloads/kubernetes` (the *workload*), which marks the node
+//! with a taint. The two can disagree. If the workload has cancelled a drain, the record returns to running and the
+//! failure is counted. If a drain is no longer allowed or wanted, the record requests its cancellation
+//! (`UndrainRequested`).
 
 use super::{failed_drains, move_backoff};
 use crate::draft::{Draft, Serial};
@@ -12,7 +13,8 @@ use alloc::collections::BTreeSet;
 use ostler_lifecycle::{Event, Instance, StateName};
 use ostler_model::{NodeId, NodeStatus, RemovalCause, Timestamp, WorkloadState};
 
-/// Cancels the drains that are no longer allowed. A veto is not a failure, so the nodes do not back off afterwards.
+/// Cancels the drains that are *vetoed*: no longer allowed because of a pause, a protected node, disabled scale-down or
+/// a disruption budget of zero. A veto is not a failure, so the nodes do not back off afterwards.
 pub(crate) fn stop_vetoed_drains(draft: &mut Draft<'_>) {
     let snapshot = draft.snapshot;
     let Some((policy, cluster)) = snapshot.kubernetes() else { return };
@@ -56,7 +58,7 @@ pub(crate) fn reconcile_drains(draft: &mut Draft<'_>, state: &WorkloadState, obs
             StateName::UndrainRequested if !marked_as_draining.contains(&node.id) && in_service => {
                 draft.apply(serial, Event::DrainCancelled, Reason::NodeBack);
             }
-            // The mark is left over from a crash, or from a store that was lost.
+            // The taint is left over from a crash of Ostler, or from before its state store was lost.
             StateName::Running if marked_as_draining.contains(&node.id) => {
                 draft.apply(serial, Event::UndrainRequested, Reason::DrainLeftOver);
             }

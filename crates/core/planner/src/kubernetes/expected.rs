@@ -3,6 +3,10 @@
 //! The prediction starts from what the offering declares. It is corrected by what [`super::learn`] has observed on the
 //! offering's own nodes or, if there were none, on nodes of similar offerings in the same pool. Where the provider
 //! chooses the zone, [`zone`] may add a guess.
+//!
+//! An *offering* is one kind of machine of a pool, and *declares* its resources, labels and taints in the
+//! configuration. A node has *settled* once it has been ready for `node_settle`, so that its startup taints and late
+//! labels no longer change. A *defect* is an undeclared taint, a missing label or a resource below its declared amount.
 
 mod zone;
 

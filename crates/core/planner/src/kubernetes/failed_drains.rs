@@ -31,7 +31,8 @@ impl FailedDrains {
     }
 }
 
-/// Counts a drain that has just failed. The instance record must still be in its draining state.
+/// Counts a drain that has just failed. `serial` is the key of Ostler's record of the machine, which must still be in
+/// its draining state.
 pub(super) fn count_failure(draft: &mut Draft<'_>, serial: Serial) {
     let snapshot = draft.snapshot;
     let instance = &draft.instances[&serial];

@@ -1,8 +1,8 @@
 //! Connects Kubernetes to [`crate::headroom`], which decides how much spare capacity `headroom: auto` keeps.
 //!
 //! Demand is the sum of the requests of all running and pending pods that could cause a scale-up. When demand rises,
-//! the newest pods are taken as the cause. The result is a list of placeholder pods for which the policy keeps room
-//! free.
+//! the newest pods are taken as the cause. The result is a list of placeholder pods for which the scaling policy keeps
+//! room free. They exist only in its simulation. A *shape* is the spec of such a pod.
 
 use crate::draft::Draft;
 use crate::headroom::{GrowthHistory, Request, boot_time, count_fitting, multiply, report};

@@ -1,8 +1,8 @@
 //! Decides when a new Kubernetes node is initialized: it offers every resource that its offering declares, and its
 //! startup taints are gone. Until then its machine counts as starting, so no second one is launched for the same pods.
 //!
-//! A node is matched to its offering through its machine and not by labels, because only the provider knows how it
-//! labels nodes.
+//! An offering is the configured kind of machine. A node is matched to its offering through its machine and not by
+//! labels, because only the provider knows how it labels nodes.
 
 use crate::draft::{Draft, Serial};
 use alloc::collections::BTreeMap;
@@ -33,7 +33,8 @@ impl<'a> Initialization<'a> {
             && self.is_initialized(draft, serial, node)
     }
 
-    /// Whether the node of the instance `serial` has its declared resources and no startup taint.
+    /// Whether the node has its declared resources and no startup taint. `serial` is the key of Ostler's record of its
+    /// machine.
     pub(crate) fn is_initialized(&self, draft: &Draft<'_>, serial: Serial, node: &Node) -> bool {
         let offering = draft.instances.get(&serial).and_then(|instance| draft.offering(instance.offering()));
         let (Some(offering), Some(node)) = (offering, self.kube_nodes.get(&node.id)) else { return true };
@@ -57,7 +58,8 @@ fn must_wait_for_resource(draft: &Draft<'_>, offering: &Offering, node: &KubeNod
     }
     let Some((_, cluster)) = draft.snapshot.kubernetes() else { return true };
 
-    // The device is installed, and is only withheld from the node's allocatable.
+    // The device is installed. Ostler has only subtracted it from the allocatable, because it is in use without any pod
+    // requesting it.
     if !cluster.installed(node, resource).is_zero() {
         return false;
     }
@@ -65,7 +67,8 @@ fn must_wait_for_resource(draft: &Draft<'_>, offering: &Offering, node: &KubeNod
         return true;
     }
 
-    // The catalogue declares some resources that many clusters never offer. Wait for those only while a pod does.
+    // For a pool with `requirements`, the resources come from the instance type catalogue, which declares some that
+    // many clusters never offer. Wait for those only while a pending pod requests them.
     let is_optional = [POD_ENI, NEURON_CORE, WINDOWS_ADDRESS].contains(&resource)
         || cluster.device_classes.contains_key(resource);
     let mut pending_specs =

@@ -1,8 +1,9 @@
-//! Builds the input of `scaling::kubernetes` from the instance records, the planner's memory and the observed cluster.
+//! Builds the input of the scaling policy (`scaling::kubernetes`) from the instance records (Ostler's stored state of
+//! each machine), the planner's other stored state and the observed cluster.
 //!
-//! The offerings come first, each with a template of its next node. The machines refer to them by index. Last, the
-//! maximums of the offerings are lowered by the room that is reserved for replacing machines. Nothing changes the input
-//! once it is built.
+//! The offerings (the kinds of machine of each pool) come first, each with a template of its next node. The machines
+//! refer to them by index. Last, the maximums of the offerings are lowered by the room that is reserved for replacing
+//! machines. Nothing changes the input once it is built.
 
 use super::repair::BrokenNodes;
 use super::{machines, offerings};
@@ -33,6 +34,7 @@ impl<'a> PreparedInput<'a> {
     ) -> Self {
         let snapshot = draft.snapshot;
         let memory = &draft.memory.kube;
+        // Experiments can switch single heuristics off. Normally, all are on.
         let tuning = Tuning::without(&policy.ablated_rules);
 
         // When a maximum allows only a few more machines, pending pods should not use them up with small ones.
@@ -44,6 +46,7 @@ impl<'a> PreparedInput<'a> {
         let (machines, serials) = machines::describe_machines(draft, policy, cluster, &offerings, broken);
         let offerings = offerings::with_reserved_room(offerings, policy, &machines);
 
+        // Whether Ostler lacks the permission to set the annotation `pod-deletion-cost` on pods.
         let refuses_deletion_costs =
             snapshot.observed_state().is_some_and(|(state, _)| state.refuses_deletion_costs);
         let input = ScalingInput {
@@ -55,6 +58,7 @@ impl<'a> PreparedInput<'a> {
             offerings,
             machines,
             max_machines: snapshot.policy.max_workers.map(u64::from),
+            // What remains of the limits that offerings share, such as total CPUs or cost, counting all machines.
             weighted_limits: draft.weighted_limits(|_| true),
             markets: SpotMarkets::new(&snapshot.offerings, snapshot.policy.max_spot_share),
             too_many_unready: memory.partition.is_some(),

@@ -4,6 +4,10 @@
 //! In each plan, the ready and healthy nodes are grouped by offering. An offering gets their median allocatable, and
 //! the labels and taints that they all share. An offering without a ready node keeps what was learned before, until its
 //! configuration changes or [`unusable_nodes::forget_stale_defects`] resets it.
+//!
+//! An *offering* is one kind of machine of a pool, and its *launch hash* is a hash of its launch settings. An instance
+//! record is Ostler's stored state of one machine. A node has *settled* once it has been ready for `node_settle`, and
+//! is neither cordoned, draining nor marked to be kept.
 
 use super::overhead::Overhead;
 use super::unusable_nodes;
@@ -54,7 +58,8 @@ pub(super) fn learn_from_ready_nodes(draft: &mut Draft<'_>, policy: &KubePolicy,
     warn_of_differences(draft);
 }
 
-/// Groups the running nodes by offering, leaving out those that are unready, broken, outdated or superseded.
+/// Groups the running nodes by offering, leaving out those that are unready, broken, outdated or
+/// [superseded](is_superseded).
 fn ready_nodes_by_offering<'a, 'd: 'a>(
     draft: &Draft<'d>,
     cluster: &'a Cluster,

@@ -3,6 +3,10 @@
 //!
 //! A first pass matches each record with its offering and its node. A second pass adds what the policy cannot see in
 //! the cluster: the node's timers, why it must be replaced or must be kept, and the replacement that it is part of.
+//!
+//! An *instance record* is Ostler's stored state of one machine, and is *live* until the machine is terminated or its
+//! launch has failed. An *offering* is one kind of machine of a pool. A [`Stage`] is the coarse lifecycle state that
+//! the policy sees, and `cloud` is the provider's id of a machine.
 
 use super::move_backoff::RecentMoves;
 use super::repair::BrokenNodes;
@@ -165,7 +169,8 @@ impl MachineBuilder<'_, '_> {
         let memory = node.map(|node| draft.memory.kube.nodes.get(&node.id));
         let unneeded_since = memory.and_then(|memory| {
             let timer = memory.unneeded?;
-            // The wait of a node with pods caps the timer, even if the node is empty now.
+            // A decaying unneeded timer is capped by the node's configured wait. Use the wait for a node with pods,
+            // even if the node is empty now.
             let is_empty = false;
             timer.effective_since(now, policy.unneeded_for(instance.offering(), is_empty))
         });
@@ -318,7 +323,8 @@ fn keep_reason(
         return Some(KeepReason::CannotRemove);
     }
 
-    // No pods are planned for a trial launch or a launch for a minimum, so the policy would withdraw them.
+    // No pods are planned for a launch that tests an offering (a trial) or fills a pool's minimum, so the policy would
+    // withdraw it.
     if trials::is_on_trial(draft, instance) || minimum::is_starting_for_minimum(draft, instance) {
         return Some(KeepReason::Starting);
     }
@@ -333,6 +339,7 @@ fn keep_reason(
     }
 
     let node = node?;
+    // The node has an annotation against its removal, another autoscaler's taint, or a pod that cannot be parsed.
     if node.held.is_some() {
         return Some(KeepReason::Held);
     }

@@ -9,6 +9,10 @@
 //! 3. If the input or the decision shows that the state is wrong (a replacement is of no use, say), correct the state
 //!    and repeat step 2.
 //! 4. Report the decision and, unless in shadow mode or paused, apply it to the instance records.
+//!
+//! An *offering* is one kind of machine of a pool. *Instance records* are Ostler's stored state of each machine, and
+//! the *memory* is the planner's other stored state. The [`Draft`] is the working copy of both. *Shadow mode* is a dry
+//! run.
 
 mod apply;
 mod changes;
@@ -56,7 +60,7 @@ use ostler_scaling::kubernetes::types::{Decision, KeepReason};
 use ostler_scaling::limits::LaunchLimits;
 use repair::BrokenNodes;
 
-/// How often one plan may revise its state and decide again. The next plan makes any further revisions.
+/// How many times one plan may revise its state and decide again. The next plan makes any further revisions.
 ///
 /// A pod that kube-scheduler refuses to place anywhere needs one revision for each unmanaged node.
 const REVISIONS_MAX: usize = 32;
@@ -71,7 +75,7 @@ pub(crate) fn scale(draft: &mut Draft<'_>, policy: &KubePolicy, cluster: &Cluste
     learn::learn_from_ready_nodes(draft, policy, cluster);
     failed_drains::expire_and_report(draft, policy, cluster);
     node_timers::update_unready_timers(draft, cluster);
-    orphaned_nodes::review(draft, cluster);
+    orphaned_nodes::prune_and_warn(draft, cluster);
     if let Some(Partition { lost, nodes }) = draft.memory.kube.partition {
         draft.warn(Subject::Workload, Reason::TooManyUnready { unready: lost, nodes });
     }
@@ -100,8 +104,8 @@ pub(crate) fn scale(draft: &mut Draft<'_>, policy: &KubePolicy, cluster: &Cluste
     }
 }
 
-/// Records stalled replacements or, if there are none, withdraws launches above a maximum. Returns whether the draft
-/// has changed.
+/// Records the replacements whose new nodes are up but whose drains have been blocked for too long or, if there are
+/// none, withdraws launches above a maximum. Returns whether the draft has changed.
 fn revise_before_deciding(
     draft: &mut Draft<'_>,
     prepared: &PreparedInput<'_>,
@@ -161,6 +165,7 @@ fn report_and_apply(
     for launch in minimum::launches_for_minimums(draft, &[], &kept_only_for_minimum(prepared, decision)) {
         execute::queue_launch(draft, &launch);
     }
+    // If a pod fits an offering only as configured, and not as its nodes were observed, launch one node to check again.
     unusable_nodes::launch_trial_node(draft, &prepared.input, decision);
 }
 

@@ -7,7 +7,7 @@
 //! When a node is drained to save money, a [`LastMove`] is stored for the controller (such as the ReplicaSet) of each
 //! of its pods. Later plans watch for a bounce. After one, the pods are not moved again for a backoff that grows with
 //! each bounce. A move is not blamed for what happens after the controller was scaled or the cluster's load has
-//! changed.
+//! changed. The *load* is the cluster's number of long-running pods.
 
 use crate::draft::Draft;
 use crate::memory::LastMove;
@@ -34,7 +34,7 @@ pub(super) struct RecentMoves<'c> {
 }
 
 impl<'c> RecentMoves<'c> {
-    /// `stages` yields the stage of every machine, managed or not.
+    /// `stages` yields the coarse lifecycle state of every machine, whether or not Ostler manages it.
     pub(super) fn new(
         draft: &Draft<'_>,
         policy: &KubePolicy,
@@ -86,9 +86,9 @@ pub(super) fn update_moves(
     draft: &mut Draft<'_>,
     input: &ScalingInput<'_>,
     decision: &Decision,
-    drained_to_save: &[MachineIx],
+    drained_for_cost: &[MachineIx],
 ) {
-    if drained_to_save.is_empty() && draft.memory.kube.last_moves.is_empty() {
+    if drained_for_cost.is_empty() && draft.memory.kube.last_moves.is_empty() {
         return;
     }
 
@@ -106,7 +106,7 @@ pub(super) fn update_moves(
         detect_undone_moves(draft, input, replacement);
     }
 
-    record_moves(draft, input, &counts, drained_to_save);
+    record_moves(draft, input, &counts, drained_for_cost);
 }
 
 /// Stores a move for each controller that has pods on one of the machines.
@@ -147,7 +147,8 @@ fn detect_bounced_pods(
         }
     }
 
-    // A new pod that has used up the headroom is running, but causes a launch all the same.
+    // A new pod that has used up the headroom (the configured spare capacity) is running, but causes a launch all the
+    // same.
     if decision.launches.iter().any(|launch| launch.cause == LaunchCause::Headroom) {
         let drain_timeout = draft.snapshot.policy.drain_grace;
         for pod in pods.iter().filter(|pod| input.now <= pod.created_at + drain_timeout) {

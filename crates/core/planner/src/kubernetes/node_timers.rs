@@ -2,6 +2,10 @@
 //!
 //! Before the decision, the unready timers are updated from the cluster. After it, the unneeded timers, the overspend
 //! of each node and the scan cursor are updated from the decision, and expired entries are dropped.
+//!
+//! A node is *unneeded* while its pods could run on other nodes or on cheaper new ones. Its timer counts up during that
+//! time, and *decays* (counts down) otherwise. *Overspend* is how much more a node has cost than its pods need. The
+//! *scan cursor* is the node at which scale-down resumes in a cluster that is too large to examine in one plan.
 
 use super::input::PreparedInput;
 use crate::draft::Draft;
@@ -17,8 +21,8 @@ use ostler_scaling::kubernetes::types::{Decision, ScalingInput, ScanCursor};
 /// The most nodes whose overspend is stored. The nodes that overspend the most per hour are kept.
 const OVERSPEND_ENTRIES_MAX: usize = 1_000;
 
-/// Stores since when each node has been unready. Only time that Ostler has observed counts, so with a new store the
-/// whole timeout starts again.
+/// Stores since when each node has been unready. Only time that Ostler has observed counts, so if its stored state is
+/// lost, the whole timeout starts again.
 pub(super) fn update_unready_timers(draft: &mut Draft<'_>, cluster: &Cluster) {
     let now = draft.snapshot.now;
     let nodes = &mut draft.memory.kube.nodes;

@@ -16,8 +16,8 @@ use ostler_scaling::fleet::Stage;
 use ostler_scaling::kubernetes::scheduler::cluster::SimulatedCluster;
 use ostler_scaling::kubernetes::types::{Machine, OfferingOption};
 
-/// The configured offerings in their order, followed by the former offerings that still have machines. `too_small` are
-/// the offerings that should not use up the last machines below a maximum.
+/// The configured offerings in their order, followed by those that were removed from the configuration but still have
+/// machines. `too_small` are the offerings that should not use up the last machines below a maximum.
 pub(super) fn offering_options(
     draft: &Draft<'_>,
     cluster: &Cluster,
@@ -57,7 +57,8 @@ pub(super) fn offering_options(
 }
 
 /// Lowers the maximums by the room that pending pods may not use: a pool's `renewal_room`, which is reserved for
-/// replacing nodes, or all of the room of a suspended pool.
+/// replacing outdated, expired or broken nodes, or all of the room of a *suspended* pool, which another autoscaler
+/// runs.
 ///
 /// For example, a pool with `max: 10` and `renewal_room: 2` grows to 8 nodes, or to 9 while one node must be replaced.
 pub(super) fn with_reserved_room(
@@ -73,6 +74,7 @@ pub(super) fn with_reserved_room(
 
         let mut pool_size = 0;
         let mut due_for_replacement = 0;
+        // The stages up to `Running` are those of starting and running machines.
         for machine in machines.iter().filter(|machine| machine.stage <= Stage::Running) {
             if machine.offering.is_some_and(|offering| is_in_pool(&offerings[offering])) {
                 pool_size += 1;
@@ -105,7 +107,8 @@ pub(super) fn with_reserved_room(
     offerings
 }
 
-/// The offerings whose next node would suit at least one of the movable pods on `node`. Other pods are not considered.
+/// The offerings whose next node would suit at least one of the movable pods on `node`. Only properties of the node
+/// itself are tested, such as its labels and taints, and not other pods.
 pub(crate) fn offerings_suiting_pods_on(
     draft: &Draft<'_>,
     policy: &KubePolicy,

@@ -33,7 +33,8 @@ impl Overhead {
             by_node.entry(node.clone()).or_default().add(excess);
         }
 
-        // Devices that are withheld from a node's allocatable will be available on a new node, so subtract them.
+        // Devices that are in use without any pod requesting them have been subtracted from the node's allocatable.
+        // They will be free on a new node, so count them as negative overhead.
         for (node, devices) in &cluster.withheld_devices {
             let negated = devices.iter().map(|(name, count)| (name.clone(), Quantity::ZERO - count));
             by_node.entry(node.clone()).or_default().add(&negated.collect());

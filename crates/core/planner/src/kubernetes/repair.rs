@@ -98,7 +98,7 @@ fn warn_if_too_many_broken(
     true
 }
 
-/// Checks every running or draining node of a configured offering.
+/// Checks every running or draining node whose offering (its kind of machine) is still configured.
 fn check_nodes<'c, 'd: 'c>(
     draft: &Draft<'d>,
     policy: &KubePolicy,
@@ -199,7 +199,8 @@ impl BrokenNodes {
         since.is_some_and(|since| draft.snapshot.now.since(since) >= policy.repair.after)
     }
 
-    /// Closes the broken nodes to new pods, except for those that may not be removed.
+    /// Closes the broken nodes to new pods, except for those that may not be removed. The plan's report carries the
+    /// request, and `workloads/kubernetes` sets the taint.
     pub(super) fn close_all(&self, draft: &mut Draft<'_>, prepared: &PreparedInput<'_>) {
         let input = &prepared.input;
         if self.0.is_empty() || !input.policy.close || !input.policy.scale_down {
@@ -217,6 +218,7 @@ impl BrokenNodes {
             {
                 draft.explain_closed_node(
                     serial,
+                    // `Due` means that the node is removed regardless of cost. It gets no cordon taint.
                     CloseReason::Due { cause: RemovalCause::Broken, signals_operators: false },
                 );
             }

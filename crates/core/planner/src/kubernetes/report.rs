@@ -3,6 +3,9 @@
 //!
 //! The decision refers to machines, pods and offerings by index. The functions here translate the indexes to names and
 //! instance records, and change no record.
+//!
+//! An *offering* is one kind of machine of a pool, and an *instance record* is Ostler's stored state of one machine.
+//! *Shadow mode* is a dry run. An [`Unfit`] is the reason why a pod does not fit an offering.
 
 use super::input::PreparedInput;
 use super::unscheduled_pods::is_exclusion_label;
@@ -45,12 +48,15 @@ fn report_nodes(draft: &mut Draft<'_>, prepared: &PreparedInput<'_>, decision: &
     }
 
     warn_of_unready_nodes(draft, &prepared.input);
+    // These nodes must be removed regardless of cost, but one of their pods cannot be evicted.
     for Overdue { machine, cause, pod, blocker } in &decision.overdue {
         let node = NodeId::new(&*prepared.input.machines[*machine].name);
         let reason = Reason::Overdue { cause: *cause, pod: pod.to_string(), by: *blocker };
         draft.warn(Subject::Node(node), reason);
     }
 
+    // Waste is what removing an unneeded node would save. Overspend is how much more a node has cost than its pods
+    // need.
     for &(machine, waste) in &decision.waste {
         if let Some(serial) = prepared.serials[machine] {
             draft.report_waste(serial, waste);
@@ -123,7 +129,8 @@ fn hide_exclusion_label(mut unplaced: UnplacedPods) -> UnplacedPods {
             *unfit = Unfit::NotTaken;
         }
     }
-    // A user cannot remove this obstacle, so a remedy that includes it would not help.
+    // The remedy tells the user what to change so that the pods fit. A user cannot remove this obstacle, so a remedy
+    // that includes it would not help.
     unplaced.remedy.take_if(|remedy| remedy.obstacles.iter().any(is_exclusion));
     unplaced
 }
@@ -216,8 +223,8 @@ fn pod_name(cluster: &Cluster, pod: &Pod) -> String {
     format!("{namespace}/{}", pod.name)
 }
 
-/// Reports which nodes should get no new pods, and the order in which nodes should become empty. The Kubernetes
-/// workload reads both from the report, and taints the closed nodes.
+/// Reports which nodes are *closed*, so that they should get no new pods, and the order in which nodes should become
+/// empty. `workloads/kubernetes` reads both from the report, and taints the closed nodes.
 pub(super) fn report_closed_nodes(draft: &mut Draft<'_>, prepared: &PreparedInput<'_>, decision: &Decision) {
     for &(machine, why) in &decision.closed {
         if let Some(serial) = prepared.serials[machine] {

@@ -1,9 +1,10 @@
 //! Handles pods that kube-scheduler leaves pending although they fit in Ostler's simulation, for example because of a
 //! scheduler plugin that Ostler does not model. Without this, one such pod could fill an offering with empty nodes.
 //!
-//! If a pod has fitted a ready node for `pending_hold` and is still pending, its spec is excluded from that node's
-//! offering (or from the node itself, if it is unmanaged). The scaling policy needs no rule for this: in its copy of
-//! the cluster, every node gets an internal label, and the spec gets a node affinity that avoids the excluded values.
+//! If a pod has fitted a ready node for the setting `pending_hold` and is still pending, its spec is excluded from that
+//! node's offering (its kind of machine), or from the node itself if Ostler does not manage it. The scaling policy
+//! needs no rule for this: in its copy of the cluster, every node gets an internal label, and the spec gets a node
+//! affinity that avoids the excluded values.
 
 use super::co_scheduling::{SchedulingGroup, scheduling_group};
 use super::input::PreparedInput;

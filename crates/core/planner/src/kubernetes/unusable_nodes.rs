@@ -3,6 +3,9 @@
 //! Such a node counts as a failed launch, and [`learn`] records its defect so that no more nodes are launched in vain.
 //! But the node may have been an outlier, and without further launches what was learned would never be corrected. So a
 //! pending pod that would fit the offering as declared gets a single trial node, and old defects are forgotten in time.
+//!
+//! An *offering* is one kind of machine of a pool, and declares its resources, labels and taints in the configuration.
+//! Its *template* is the simulated form of its next node. A *trial* node is launched only to test the offering again.
 
 use super::expected::{ExpectedNode, NodePredictor};
 use super::{learn, repair};
@@ -22,7 +25,8 @@ use ostler_scaling::kubernetes::types::{Decision, ScalingInput};
 /// Counts a failed launch for each new node that fits none of the pods that its template fits. This must run before
 /// anything is learned from the node, since learning changes the template.
 pub(super) fn check_new_nodes(draft: &mut Draft<'_>, policy: &KubePolicy, cluster: &Cluster) {
-    // A node keeps its planned placements until it has settled, so those identify the new nodes.
+    // Ostler stores which pods a node was launched for until the node's labels and taints have settled. These planned
+    // placements therefore identify the new nodes.
     let new_serials = draft.serials_where(|instance| {
         instance.state().name() == StateName::Running
             && draft.memory.kube.planned_placements.contains_key(instance.id())

@@ -1,8 +1,9 @@
-//! Decides whether a voluntary drain of a Kubernetes node must stop. Whatever would forbid starting the drain also
-//! stops it: a pause, a protected node, disabled scale-down, or a disruption budget of zero nodes.
+//! Decides whether a voluntary drain of a Kubernetes node (one that Ostler chose, for example to save money) must stop.
+//! Whatever would forbid starting the drain also *vetoes* it: a pause, a protected node, disabled scale-down, or a
+//! disruption budget of zero nodes.
 //!
-//! The engine checks for a veto after every input, so evictions stop at once. The next plan then puts the node back
-//! into service.
+//! The engine (`ostler_engine`, which runs the plans) checks for a veto after every input, so evictions stop at once.
+//! The next plan then puts the node back into service.
 
 use crate::action::Overrides;
 use ostler_lifecycle::{Instance, State};
@@ -10,7 +11,7 @@ use ostler_model::kube::{DrainBudget, KubeNode, KubePolicy};
 use ostler_model::{NodeId, RemovalCause, Timestamp};
 use ostler_scaling::kubernetes::types::KeepReason;
 
-/// A drain that has been requested or is in progress, according to its instance record.
+/// A drain that has been requested or is in progress, according to Ostler's record of the machine.
 #[derive(Debug, Clone, Copy)]
 pub struct ActiveDrain<'r> {
     pub instance: &'r Instance,
@@ -43,6 +44,7 @@ impl<'r> ActiveDrain<'r> {
         if overrides.has_a_pause() {
             return Some(KeepReason::Paused);
         }
+        // `held` is set for an annotation against removal, another autoscaler's taint, or a pod that cannot be parsed.
         if overrides.protected.contains(self.instance.id()) || node.held.is_some() {
             return Some(KeepReason::Held);
         }

@@ -1,5 +1,9 @@
 //! Tracks former offerings: those that were renamed or removed from the configuration but still have machines. Their
 //! size and price are remembered, or else estimated, so that the machines count toward the limits until they are gone.
+//!
+//! An *offering* is one kind of machine of a pool, and its *launch hash* is a hash of its launch settings. An instance
+//! is Ostler's record of one machine, and is *live* until that is terminated or its launch has failed (a *final*
+//! state).
 
 use crate::draft::Draft;
 use crate::memory::Memory;
@@ -70,8 +74,9 @@ pub(crate) fn former_offerings<'i>(
     former
 }
 
-/// Estimates an offering that the memory does not have, because the store was lost or was written by an older release.
-/// The estimate is the most expensive configured offering that it could have been, so that limits are not exceeded.
+/// Estimates an offering that is not remembered, because Ostler's state store was lost or was written by an older
+/// release. The estimate is the most expensive configured offering that it could have been, so that limits are not
+/// exceeded.
 fn estimate_offering(
     id: &OfferingId,
     instances: &[&Instance],

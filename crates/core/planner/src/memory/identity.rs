@@ -1,5 +1,6 @@
 //! The planner's state for telling whether the observed cluster is the one that its machines belong to. If Ostler were
-//! pointed at another cluster, its machines would seem to have no nodes, and must not be terminated for that.
+//! pointed at another cluster, its machines would seem to have no nodes, and must not be terminated for that. An
+//! instance record is Ostler's stored state of one machine.
 
 use alloc::collections::BTreeSet;
 use ostler_model::location::{Head, ObserverLocation};
@@ -15,20 +16,22 @@ pub struct Identity {
     pub head: Option<Head>,
     /// Whether the last observation showed what may be a different cluster.
     pub disputed: bool,
-    /// The serial number of the newest instance record at the time when the cluster's session last changed.
+    /// The serial number of the newest instance record at the time when the control plane was last replaced, as by a
+    /// restart of the Ray head. Machines up to this number were set up for the earlier one.
     pub session_since: u64,
     /// Whether Ostler has switched to what may be a different cluster, and none of its machines has joined that one
     /// yet.
     pub awaits_a_node: bool,
-    /// The seed in the ids of machines that were launched for the previous cluster. A provider's listing may have
-    /// missed one that still exists.
+    /// The seed (the random part of record ids) of the machines that were launched for the previous cluster. It
+    /// identifies one that still exists, but that a provider's listing had missed at the time of the switch.
     pub former_seed: Option<u32>,
     /// The instances that have no node, and for which there is no evidence that they belong to this cluster.
     pub unconfirmed: BTreeSet<InstanceId>,
-    /// The machines with an instance record that an operator has adopted.
+    /// The machines with an instance record that an operator has declared to be this cluster's with `ostler adopt`, by
+    /// the provider's id.
     pub adopted: BTreeSet<CloudId>,
-    /// The instances that were waiting for an operator's decision in the last plan. `ostler adopt` reads this list
-    /// while Ostler is stopped.
+    /// The instances that the last plan neither used nor terminated, because an operator must first confirm that they
+    /// are this cluster's. `ostler adopt` reads this list while Ostler is stopped.
     pub held: BTreeSet<InstanceId>,
 }
 

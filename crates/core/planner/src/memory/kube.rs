@@ -1,5 +1,6 @@
 //! The planner's state for a Kubernetes cluster: the disruptions in progress, the outcome of past pod moves, and what
-//! it has learned about the nodes of each offering.
+//! it has learned about the nodes of each offering. An offering is one kind of machine of a pool, and an instance is
+//! Ostler's record of one machine.
 
 use super::Nodes;
 use crate::evidence::partition::Partition;
@@ -122,7 +123,7 @@ pub struct LearnedNode {
     pub taints: Vec<Taint>,
     /// The keys of the expected labels that none of the nodes has.
     pub missing_labels: BTreeSet<Arc<str>>,
-    /// The offering's launch hash at the time of the observation.
+    /// The hash of the offering's launch settings at the time of the observation.
     pub launch_hash: String,
     /// The resources that the offering declared at the time of the observation.
     pub declared: Resources,
@@ -134,7 +135,8 @@ pub struct LearnedNode {
     pub features: BTreeSet<Arc<str>>,
     /// The serial number of the newest instance that was observed.
     pub newest_serial: u64,
-    /// Whether the taints and the missing labels are unknown, because no node has settled yet or they are out of date.
+    /// Whether the taints and the missing labels are unknown, because no node has been ready for `node_settle` yet, or
+    /// because they are out of date.
     pub is_unsettled: bool,
 }
 

@@ -2,6 +2,9 @@
 //! launches, and what it has learned about nodes. The memory is committed with each plan, so it survives a restart.
 //!
 //! The types here can change freely. [`format_1`] converts them to and from the stable format of the store.
+//!
+//! An *instance record* is Ostler's stored state of one machine. An *offering* is one kind of machine of a pool, and
+//! its *launch hash* is a hash of its launch settings.
 
 mod format_1;
 pub(crate) mod former_offerings;
@@ -45,12 +48,14 @@ pub struct Memory {
     pub seed: u64,
     /// The serial number of the newest instance record.
     pub serial: u64,
-    /// The suffix of all new instance ids, if machines need proof of ownership.
+    /// A short hash of the cluster's identity, which ends all new instance ids as proof of ownership. `None` unless a
+    /// provider is shared with other clusters.
     pub mark: Option<ClusterMark>,
-    /// Where the machines of each pool or offering are. Ostler refuses to start with a configuration that would not
-    /// find them there.
+    /// For each pool or offering, a description of where its provider looks for machines. Ostler refuses to start with
+    /// a configuration that would not find them there.
     pub sites: BTreeMap<PoolRef, String>,
-    /// The most recently observed session id of the workload's control plane.
+    /// Identifies the most recently observed control plane: Ray's session name, or the UID of the `kube-system`
+    /// namespace.
     pub session: String,
     /// Which cluster the machines belong to.
     pub identity: Identity,
@@ -68,7 +73,7 @@ pub struct Memory {
     pub spending: Option<MonthlySpend>,
     /// Since when each instance has had an interruption notice from its provider.
     pub interruption_notices: Timers<InstanceId>,
-    /// The keys of the notes that were logged and still apply, so that they are not logged again.
+    /// The keys of the log messages whose conditions still apply, so that they are not logged again.
     pub reported: BTreeSet<String>,
     /// The manual overrides of operators, such as pauses and protected nodes.
     pub overrides: Overrides,
@@ -143,7 +148,7 @@ impl Memory {
         }
     }
 
-    /// Whether an operator has adopted the machine.
+    /// Whether an operator has declared with `ostler adopt` that the machine belongs to this cluster.
     pub fn is_adopted(&self, machine: &CloudId) -> bool {
         self.identity.adopted.contains(machine) || self.overrides.adopted.contains(machine)
     }

@@ -8,9 +8,9 @@ use ostler_scaling::kubernetes::overspend::Overspend;
 /// Everything that the planner remembers about one node. A field is `None` while its condition does not apply.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct NodeMemory {
-    /// For how long the node has been a candidate for removal.
+    /// For how long the node's pods could have run elsewhere, which makes it a candidate for removal.
     pub unneeded: Option<UnneededTimer>,
-    /// How much the node has cost beyond the value of its pods.
+    /// How much more the node has cost than its pods need.
     pub overspend: Option<Overspend>,
     /// Since when Ostler has observed that the node is not Ready.
     pub unready_since: Option<Timestamp>,
@@ -23,8 +23,8 @@ pub struct NodeMemory {
     /// The node's consecutive failed drains. They are kept for longer than `drain_failed_at`, so that the backoff can
     /// grow.
     pub failed_drains: Option<FailedDrains>,
-    /// When the node's instance record was detached from it without a drain. Nothing on the Node object itself shows
-    /// that Ostler managed it.
+    /// When Ostler's record of the machine stopped referring to the node without a drain. The Node object then has no
+    /// taint that shows that Ostler managed it, so this field identifies it if it is left behind.
     pub released_at: Option<Timestamp>,
 }
 

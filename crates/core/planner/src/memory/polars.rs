@@ -22,7 +22,7 @@ pub struct RefusedRequest {
     pub amount: u32,
     /// How many workers the request listed to keep.
     pub kept: usize,
-    /// The offering that would have had to shrink.
+    /// The offering (kind of machine) that would have had to shrink.
     pub offering: OfferingId,
     /// A worker to keep that Ostler does not know. `None` if the cause was a provider that cannot choose which machine
     /// it terminates.

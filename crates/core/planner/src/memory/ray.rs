@@ -11,15 +11,15 @@ use serde::{Deserialize, Serialize};
 pub struct RayMemory {
     /// The measured sizes of the node types that declare no resources, or no memory.
     pub measured: BTreeMap<OfferingId, crate::ray::sizes::MeasuredSize>,
-    /// The nodes that the last plan kept for pending demand or headroom.
+    /// The nodes that the last plan kept for pending demand or headroom (spare capacity).
     pub needed: BTreeSet<NodeId>,
     /// When each idle node was last in `needed`. Its idle timeout counts from then.
     pub needed_until: Timers<NodeId>,
-    /// Since when each instance has been unneeded, if that began during its boot.
+    /// Since when no demand has needed each machine, if that began during its boot.
     pub unneeded_since: Timers<InstanceId>,
     /// The idle nodes on which pending tasks fit but have not started.
     pub unscheduled_tasks: BTreeMap<NodeId, UnscheduledTasks>,
-    /// How often tasks that started on no node have been given a new one.
+    /// For each shape of task that Ray did not start although it fitted, how many times it has been given a new node.
     pub task_retries: Retries,
     /// Since when pending tasks have seemed to fit on the partly used accelerators of each node.
     pub fragmented_since: Timers<NodeId>,

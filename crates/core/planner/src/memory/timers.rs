@@ -1,5 +1,5 @@
-//! Timers in the planner's memory, and their adjustment after a clock jump or a gap in observation. No other code in
-//! the planner needs to know about either.
+//! Timers in the state that the planner keeps between plans ([`Memory`]), and their adjustment after a clock jump or a
+//! gap in observation. No other code in the planner needs to know about either.
 
 use super::unneeded::TimerState;
 use super::{KubeMemory, Memory, NodeMemory, OfferingMemory, PolarsMemory, RayMemory};
@@ -66,6 +66,7 @@ impl Memory {
     /// Replaces timestamps after `now` by `now`. They were taken before the clock was set back, and would make their
     /// timeouts last too long.
     pub fn clamp_times_to(&mut self, now: Timestamp) {
+        // The age of the last Polars request is then unknown, so it must not release any further worker.
         if self.polars.target.as_ref().is_some_and(|target| target.accepted_at > now) {
             self.expire_scale_down_request();
         }
@@ -90,6 +91,7 @@ impl Memory {
             self.kube.nodes.update_each(|_, node| {
                 node.unready_since.take_if(|since| now.since(*since) >= policy.unready);
             });
+            // `unready` is the timeout for nodes that are not Ready or whose Node object is missing.
             self.missing_since.retain(|_, since| now.since(*since) < policy.unready);
         }
         if policy.polars().is_some() {

@@ -1,6 +1,6 @@
-//! Measures for how long a Kubernetes node has been unneeded. The timer counts up while the node is unneeded, and
-//! decays while it is needed again. So a short interruption only delays a removal, but a node that is often needed
-//! stays.
+//! Measures for how long a Kubernetes node has been unneeded, which means that its pods could run elsewhere. The timer
+//! counts up while the node is unneeded, and decays while it is needed again. So a short interruption only delays a
+//! removal, but a node that is often needed stays.
 
 use ostler_model::{Millis, Timestamp};
 
@@ -14,7 +14,8 @@ pub struct UnneededTimer {
     pub(super) state: TimerState,
     /// The wait that the scaling policy last required before removing the node, if that was longer than configured.
     pub(crate) long_wait: Option<Millis>,
-    /// Whether the node's utilization is above the threshold. No decision depends on this, but plans show it.
+    /// Whether the node's utilization is above the scale-down threshold. No decision depends on this, but plans show
+    /// it.
     pub(crate) is_above_threshold: bool,
 }
 

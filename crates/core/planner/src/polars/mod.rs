@@ -2,6 +2,9 @@
 //!
 //! Polars has no drains. Instead, each request of the scheduler says which workers must be kept. A removal is a single
 //! committed step, so a worker that a later request keeps is either already terminated or stays.
+//!
+//! The last accepted request is the *target*. The stateless policy in `scaling::polars` decides, and this module
+//! applies the decision to the [`Draft`], the plan being built. An offering is one kind of machine of a pool.
 
 pub(crate) mod scale_request;
 pub(crate) mod snapshot_view;

@@ -1,6 +1,10 @@
 //! Accepts or refuses the scale requests of a Polars scheduler. A request has a number of workers, and lists of workers
 //! to keep and to delete. The result is a plan that only stores the request; the next plan launches and removes
 //! workers.
+//!
+//! The last accepted request is the *target*. A request *releases* a worker if it allows its termination. A worker's
+//! name is the id of the record (Ostler's stored state of a machine) that it was launched for. An offering is one kind
+//! of machine of a pool.
 
 use crate::fleet::is_starting_or_running;
 use crate::memory::PolarsMemory;
@@ -57,6 +61,7 @@ impl SnapshotView<'_> {
         }
 
         let request = &self.resolve_machine_ids(request);
+        // In shadow mode (a dry run), another autoscaler has launched the workers, so records are made up for them.
         self.with_assumed_records(|view| match view.find_unsafe_scale_down(request) {
             Some(cause) => view.refuse(request, cause),
             None => view.store_request(request),
@@ -129,8 +134,8 @@ impl SnapshotView<'_> {
         self.instances.iter().filter(|instance| is_starting_or_running(instance.state().name())).count()
     }
 
-    /// How many active workers were launched under an earlier store. The scheduler may have read the cluster's size
-    /// when only these existed.
+    /// How many active workers were launched before Ostler's current state store was created. The scheduler may have
+    /// read the cluster's size when only these existed.
     fn inherited_worker_count(&self) -> u32 {
         let names = self.worker_names();
         let workers =

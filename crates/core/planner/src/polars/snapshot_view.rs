@@ -1,5 +1,9 @@
 //! Builds the input of `scaling::polars` from the state of a Polars cluster. The planner, the handling of new requests
 //! and the scale that is reported to the scheduler all use this input, so that they agree.
+//!
+//! An *instance record* is Ostler's stored state of one machine, and `cloud` is the provider's id of that machine. An
+//! *offering* is one kind of machine of a pool. The *target* is the scheduler's last accepted request, which lists the
+//! workers to keep and to delete.
 
 use crate::fleet::is_launched;
 use crate::memory::Memory;
@@ -44,6 +48,7 @@ pub struct SnapshotView<'a> {
 impl SnapshotView<'_> {
     /// The desired, available, minimum and maximum numbers of workers, as reported to the scheduler.
     pub fn scale(&self) -> Scale {
+        // In shadow mode (a dry run), another autoscaler has launched the workers, so records are made up for them.
         self.with_assumed_records(|view| view.scale_from_records())
     }
 
@@ -193,7 +198,8 @@ impl SnapshotView<'_> {
         let health = OfferingHealth { memory: self.memory, offering, policy: self.policy, now: self.now };
         let backoff = health.active_backoff();
 
-        // For Polars, the minimums of all pools are added up. So only the first offering of a pool gets its minimum.
+        // For Polars, the minimums of all offerings are added up. So in a pool with `requirements`, which has many
+        // offerings, only the first gets the pool's minimum.
         let follows_sibling = offering.is_from_catalogue()
             && self.offerings[..index.0].iter().rev().any(|earlier| earlier.pool.name == offering.pool.name);
         let min = if follows_sibling { 0 } else { self.policy.min_at(offering, self.now) };

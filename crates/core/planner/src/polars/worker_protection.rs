@@ -1,5 +1,8 @@
 //! Decides whether a Polars worker may be terminated. The protocol has no drain: the scheduler lists its busy workers
 //! only when it sends a request, and that list is accurate only for a moment.
+//!
+//! The *target* is the scheduler's last accepted request. A worker is *released* once a request allows its termination.
+//! A `Serial` is the key of Ostler's record of the worker's machine in the [`Draft`], the plan being built.
 
 use crate::draft::{Draft, Serial};
 use crate::memory::Memory;

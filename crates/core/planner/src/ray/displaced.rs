@@ -1,6 +1,6 @@
 //! Estimates the tasks on machines that their provider is about to take away, such as spot instances with an
 //! interruption notice. Ray reports those tasks as demand only once the machine is gone, which is too late to launch a
-//! replacement.
+//! replacement. An offering is one node type or other kind of machine.
 
 use crate::draft::Draft;
 use alloc::collections::BTreeSet;

@@ -1,5 +1,9 @@
 //! Calls `scaling::ray_exact`, the port of Ray's own autoscaler, and adds the two things that it does not know:
 //! Ostler's `limits`, and nodes whose type is no longer configured.
+//!
+//! An *offering* is one node type or other kind of machine. The `limits` are *weighted*: offerings share them, and each
+//! uses a different amount, as with total CPUs or cost. A *gang* is a placement group, and a *floor* is a call of
+//! `request_resources`.
 
 use crate::memory::former_offerings::idle_timeout_of;
 use crate::supply::max_within_limits;

@@ -36,7 +36,8 @@ impl<'a> NodeShapes<'a> {
         Self(alloc::vec![NodeShape { resources, labels }])
     }
 
-    /// Whether the request, or one of its fallbacks, could run on enough of these nodes.
+    /// Whether the request, or one of its fallbacks, could run on enough of these nodes. The fallbacks are the
+    /// alternative bundles of a placement group.
     pub(super) fn can_run(&self, request: DemandRequest<'_>) -> bool {
         request.alternatives().any(|bundles| match request.strategy() {
             Some(Strategy::StrictPack) => self.fit_on_one_node(bundles),

@@ -59,7 +59,7 @@ struct ShareResource<'a> {
 }
 
 impl ShareResource<'_> {
-    /// Adds the shares to every offering, node and request that has the accelerator.
+    /// Adds the shares to every offering (node type), node and request that has the accelerator.
     fn add_to_input(&self, input: &mut ScalingInput) {
         for state in &mut input.offerings {
             self.add_capacity(&mut state.offering.resources);
@@ -76,6 +76,7 @@ impl ShareResource<'_> {
             }
         }
 
+        // `floors` are calls of `request_resources`, and `gangs` are placement groups.
         let requested = input.floors.iter_mut().flat_map(|floor| &mut floor.tasks);
         let bundles = input
             .gangs

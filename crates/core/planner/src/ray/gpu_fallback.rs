@@ -3,6 +3,9 @@
 //! When the provider refuses a CPU node type, the policy would launch a GPU type at once. That costs many times as
 //! much, and the tasks would hold the node until they finish. So the refused type is first retried for about one boot
 //! time.
+//!
+//! An *offering* is one node type or other kind of machine. A [`Suspect`] is a group of related failed launches, and a
+//! *last resort* is an offering that is sold out or avoided after failures.
 
 use crate::attempts::Suspect;
 use crate::draft::Draft;
@@ -60,7 +63,8 @@ fn launched_accelerators(input: &ScalingInput, decision: &Decision) -> Quantity 
         .sum()
 }
 
-/// The input without the refusals and shortages that may soon be over. `None` if there are none.
+/// The input in which the offerings that may soon recover have no backoff, no shortage (a known limit on what the
+/// provider delivers) and are no last resort. `None` if there is no such offering.
 fn without_transient_failures(draft: &Draft<'_>, input: &ScalingInput) -> Option<ScalingInput> {
     let mut recovered = None;
     for (index, offering) in OfferingIx::enumerate(&draft.snapshot.offerings) {

@@ -2,6 +2,9 @@
 //!
 //! Demand is the sum of the resources in use and of the pending tasks and bundles. Ray lists only pending tasks, so the
 //! shape of a task that starts at once must be inferred from the resources that come into use.
+//!
+//! A *slot* is free room for one task of a given shape (resources and label selectors). An *offering* is one node type
+//! or other kind of machine.
 
 use crate::draft::Draft;
 use crate::headroom::growth::Rise;
@@ -36,6 +39,7 @@ pub(crate) fn plan_headroom(
     state: &WorkloadState,
     observed_at: Timestamp,
 ) -> Vec<Headroom> {
+    // This policy reproduces Ray's own autoscaler, which has no headroom.
     if policy.scoring == Scoring::RayExact {
         draft.memory.ray.growth = GrowthHistory::default();
         return Vec::new();

@@ -1,5 +1,10 @@
 //! Builds the input of the Ray scaling policies from the instance records, the planner's memory and the observed
 //! cluster: the machines with their idle times, the pending demand, and the offerings with their recent failures.
+//!
+//! An *instance record* is Ostler's stored state of one machine, a `Serial` is its key, and `cloud` is the provider's
+//! id of the machine. An *offering* is one node type or other kind of machine. A *gang* is a placement group, and a
+//! *floor* is a call of `request_resources`. `Scoring::Ray` is Ostler's default policy, and `Scoring::RayExact`
+//! (`ray-exact`) reproduces Ray's own autoscaler.
 
 use super::slices::Slices;
 use super::unscheduled_tasks::Exclusions;
@@ -49,7 +54,8 @@ impl DemandOrder {
         Self { tasks, gangs }
     }
 
-    /// Drops the demand that no node accepts, and returns the remaining tasks with their reduced counts.
+    /// Drops the demand that Ray has failed to start on one node after another (see [`Exclusions`]), and returns the
+    /// remaining tasks with their reduced counts.
     fn drop_excluded(&mut self, demand: &Demand, exclusions: &mut Exclusions<'_>) -> Vec<Task> {
         let mut tasks = Vec::new();
         for index in core::mem::take(&mut self.tasks) {
@@ -107,7 +113,8 @@ impl PreparedInput {
         let mut demand_order = DemandOrder::new(policy, &state.demand);
         let tasks = demand_order.drop_excluded(&state.demand, &mut exclusions);
 
-        // Keep the machines that are needed for a reason that the policy cannot see.
+        // Keep the machines that are needed for a reason that the policy cannot see: a label, a launch that tests an
+        // offering (a trial), a cheaper replacement that is starting, or a pool's minimum.
         let labelled = kept_by_label(draft, state);
         for (machine, &serial) in machines.iter_mut().zip(&serials) {
             let Some(serial) = serial else { continue };
@@ -118,7 +125,9 @@ impl PreparedInput {
                 || minimum::is_starting_for_minimum(draft, instance);
         }
 
-        // Tell the policy about the recent failures of each offering.
+        // Tell the policy about the recent failures of each offering. `shortages` says how placement groups should
+        // treat an offering whose provider delivers only so many machines. The `probed` ones were refused, so that
+        // their next launch is only a test. A `last_resort` is launched only if no other offering suits the work.
         let mut shortages = BTreeMap::new();
         let mut probed = BTreeSet::new();
         let mut last_resort =
@@ -208,7 +217,8 @@ fn head_count(policy: &RayPolicy, state: &WorkloadState) -> u64 {
     running.max(u64::from(policy.head_pool.is_some()))
 }
 
-/// The configured offerings in their order, followed by the `former` ones.
+/// The configured offerings in their order, followed by the `former` ones, which were removed from the configuration
+/// but still have machines.
 fn offering_states(
     draft: &Draft<'_>,
     policy: &RayPolicy,

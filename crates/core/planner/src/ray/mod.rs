@@ -10,6 +10,9 @@
 //!    model, such as fractional GPUs and TPU slices.
 //! 3. Report the decision. Stop here if the head node is down, or if another autoscaler launches nodes.
 //! 4. Update the timers and, unless paused, remove nodes and then launch new ones.
+//!
+//! An *offering* is one node type or other kind of machine, and an *instance record* is Ostler's stored state of one
+//! machine. A *gang* is a placement group. `Scoring::Ray` selects the default policy.
 
 mod consolidation;
 mod displaced;
@@ -109,6 +112,7 @@ pub(super) fn scale(
         never_needed::update_timers(draft, policy, &prepared, &decision);
         unscheduled_tasks::detect(draft, policy, state, &startable);
     }
+    // The timers for consolidation are the exception: they start again after the pause.
     if hold_if_paused(draft) {
         draft.memory.ray.underused.clear();
         return;
@@ -123,7 +127,9 @@ fn decide(draft: &Draft<'_>, policy: &RayPolicy, prepared: &PreparedInput) -> De
     topology::expand_topology_strategies(&mut input);
     slice_heads::reserve_whole_slices(draft, policy, &prepared.serials, &mut input);
 
-    // Each layer calls the next one, and may call it again with a changed input. The last layer calls the policy.
+    // Each layer calls the next one, and may call it again with a changed input. `probes` keeps placement groups from
+    // relying on a refused offering, `gpu_fallback` delays GPU nodes for CPU work, and `duplicate_requests` calls the
+    // policy.
     let mut decision =
         probes::decide(draft, &input, |input| gpu_fallback::decide(draft, input, duplicate_requests::decide));
 

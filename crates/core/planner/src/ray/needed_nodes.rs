@@ -1,5 +1,5 @@
 //! Corrects the idle time of Ray nodes. Ray counts from the end of a node's last task, but a pending placement group or
-//! headroom may have needed the node since. The idle timeout should start only when that need ends.
+//! headroom (spare capacity) may have needed the node since. The idle timeout should start only when that need ends.
 
 use super::input::PreparedInput;
 use crate::draft::Draft;
@@ -14,6 +14,7 @@ pub(super) fn idle_time(draft: &Draft<'_>, node: &Node) -> Millis {
         return Millis(0);
     }
 
+    // `needed_until` holds past times: when each node was last needed.
     match memory.needed_until.elapsed(&node.id, draft.snapshot.now) {
         Some(unneeded_for) => unneeded_for.min(node.idle),
         None => node.idle,
@@ -32,7 +33,7 @@ pub(super) fn update(
         .iter()
         .filter(|(_, reason)| matches!(reason, KeepReason::NeededByDemand | KeepReason::Headroom))
         .filter_map(|&(machine, _)| prepared.input.machines[machine].node.as_ref())
-        .map(|running| running.id.clone())
+        .map(|node| node.id.clone())
         .collect();
 
     let memory = &mut draft.memory.ray;

@@ -1,7 +1,7 @@
 //! Removes a node without waiting for the idle timeout if its demand disappeared during the first half of its boot.
 //!
 //! The machine is still allowed to join first. A starting node can join and receive tasks at any moment, and only a
-//! drain gives Ray the chance to refuse the removal in that case.
+//! drain gives Ray the chance to refuse the removal in that case. An instance is Ostler's record of one machine.
 
 use super::input::PreparedInput;
 use crate::draft::Draft;
@@ -37,6 +37,7 @@ pub(super) fn update_timers(
         let is_timed = match keep_reason {
             // A timer starts only for a machine that Ostler launched, that exists, and that is kept only for starting.
             Some(KeepReason::Starting) => {
+                // `cloud` is the provider's id of the machine, and is known once the machine exists.
                 instance.state().cloud().is_some() && instance.launch_cause().is_some()
             }
             // After the node has joined, a running timer continues while the node is idle.

@@ -1,5 +1,5 @@
-//! Warns of Ray nodes that are outdated or exceed a maximum, but are not removed because they hold actors or placement
-//! group bundles.
+//! Warns of Ray nodes that are outdated or exceed a maximum, but are not removed because they are *stateful*: they hold
+//! actors or placement group bundles. An offering is one node type or other kind of machine.
 
 use super::input::PreparedInput;
 use crate::draft::Draft;

@@ -1,5 +1,8 @@
 //! Applies the removals that a Ray scaling policy proposes. The planner adds the checks that the policies lack:
 //! protected machines stay, a TPU slice is removed only as a whole, and no offering or pool falls below its minimum.
+//!
+//! An *offering* is one node type or other kind of machine. A pool with `requirements` has many offerings, which share
+//! its minimum. A `Serial` is the key of Ostler's record of a machine.
 
 use super::input::PreparedInput;
 use super::never_needed;
@@ -194,8 +197,8 @@ fn must_free_a_machine(draft: &Draft<'_>, pool: &Pool, decision: &Decision) -> b
         && !draft.launch_limits(|instance| is_starting_or_running(instance.state().name())).allows(launches)
 }
 
-/// The instance record of the removal's machine. `None` if the machine is unmanaged or must stay: `ray-exact` does not
-/// know protected machines, and may call a busy node idle.
+/// The key of the record of the removal's machine. `None` if the machine is unmanaged or must stay: `ray-exact`, which
+/// reproduces Ray's own autoscaler, does not know protected machines, and may call a busy node idle.
 fn removable_instance(prepared: &PreparedInput, removal: &Removal) -> Option<Serial> {
     let machine = &prepared.input.machines[removal.machine];
     let is_busy = machine.node.as_ref().is_some_and(|node| node.busy);

@@ -1,5 +1,9 @@
 //! Writes a Ray scaling decision into the plan's report: why each node is kept, which instance records are
 //! inconsistent, and why demand gets no node.
+//!
+//! An *instance record* is Ostler's stored state of one machine, and an *offering* is one node type or other kind of
+//! machine. A [`Fault`] is an inconsistency in the policy's input, such as a running record without a node. An
+//! [`Unfit`] is the reason why demand does not fit an offering.
 
 use super::feasibility::NodeShapes;
 use super::input::{PreparedInput, kept_by_label};

@@ -1,6 +1,8 @@
 //! Measures the size of Ray node types that declare no resources, from their running nodes. That is the case for
 //! `type: local`, and when the provider could not be queried. For a type that declares everything but memory, the
 //! memory is measured too, since Ray Data requests memory without being told to.
+//!
+//! In the code, a node type is an *offering*, and its *launch hash* is a hash of its launch settings.
 
 use crate::draft::Draft;
 use crate::plan::Subject;
@@ -77,8 +79,8 @@ impl MeasuredSizes {
         sizes
     }
 
-    /// Fills the measured sizes into the snapshot's offerings. `ray-exact` gets none, as Ray's autoscaler measures
-    /// nothing.
+    /// Fills the measured sizes into the snapshot's offerings. `ray-exact` gets none, because it reproduces Ray's own
+    /// autoscaler, which measures nothing.
     pub(crate) fn apply_to_snapshot<'a>(&self, mut snapshot: Cow<'a, Snapshot>) -> Cow<'a, Snapshot> {
         if snapshot.policy.is_ray_exact() {
             return snapshot;
@@ -186,6 +188,7 @@ fn launch_host_to_measure(draft: &mut Draft<'_>, offering: &OfferingId) {
     let live: Vec<&Instance> =
         draft.instances.values().filter(|instance| !instance.state().name().is_final()).collect();
     let has_room = policy.max_workers.is_none_or(|max| live.len() < max as usize);
+    // `hold` is set while scaling is stopped for the whole workload.
     let may_launch = draft.report.hold.is_none()
         && draft.has_listing(offering)
         && draft.active_backoff(offering).is_none();

@@ -2,7 +2,8 @@
 //!
 //! Only the first host of a slice has this resource, and a job reserves the slice by requesting it. While the hosts
 //! start, it is unknown which will be the first. So in the policy's input every host has the resource, and each request
-//! takes it from as many hosts as a slice has.
+//! takes it from as many hosts as a slice has. In the code, a placement group is a gang, and a call of
+//! `request_resources` is a floor.
 
 use super::slices::Slices;
 use crate::draft::{Draft, Serial};
@@ -20,8 +21,8 @@ pub(super) fn is_head_resource(name: &str) -> bool {
     name.starts_with("TPU-") && name.ends_with("-head")
 }
 
-/// Rewrites the input so that each request for a head resource occupies all hosts of a slice. `serials` has the
-/// instance record of each machine in the input.
+/// Rewrites the input so that each request for a head resource occupies all hosts of a slice. `serials` has the key of
+/// Ostler's record of each machine in the input, or `None` for a machine that Ostler does not manage.
 pub(super) fn reserve_whole_slices(
     draft: &Draft<'_>,
     policy: &RayPolicy,

@@ -7,13 +7,15 @@ use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 use ostler_model::{CloudId, OfferingId};
 
-/// For each slice, the instance records of its starting and running machines.
+/// For each slice, the keys of Ostler's records of its starting and running machines.
 pub(super) struct Slices(Vec<Vec<Serial>>);
 
 impl Slices {
     pub(super) fn new(draft: &Draft<'_>) -> Self {
         let listed =
             draft.snapshot.listings.values().filter_map(|listing| listing.result.as_ref().ok()).flatten();
+        // A machine is identified by the provider's id (`CloudId`) together with its offering, which is its kind of
+        // machine.
         let slice_by_machine: BTreeMap<(&CloudId, &OfferingId), &str> = listed
             .filter_map(|machine| Some(((&machine.id, &machine.offering), machine.slice.as_deref()?)))
             .collect();

@@ -1,7 +1,8 @@
 //! Expresses the `topology_strategy` of a placement group as fallbacks, which the scaling policy understands.
 //!
 //! Such a group needs all of its nodes in one topology domain, that is, with the same value of a label such as the
-//! rack. For each domain, the group gets one alternative whose bundles all select that value.
+//! rack. For each domain, the group gets one alternative whose bundles all select that value. In the code, a placement
+//! group is a gang, and an offering is a node type.
 
 use alloc::borrow::Cow;
 use alloc::collections::BTreeSet;
@@ -12,7 +13,8 @@ use ostler_scaling::ray::types::ScalingInput;
 /// The most domains that are tried for one group. A label that differs on every node would make a plan slow.
 const DOMAINS_MAX: usize = 256;
 
-/// Replaces the bundles and fallbacks of each group that has a topology strategy by one alternative per domain.
+/// Replaces the bundles and fallbacks of each group that has a topology strategy by one alternative per domain. A group
+/// stays unchanged if the domains of new nodes cannot be known.
 pub(super) fn expand_topology_strategies(input: &mut Cow<'_, ScalingInput>) {
     for index in 0..input.gangs.len() {
         let gang = &input.gangs[index];
@@ -70,6 +72,7 @@ fn restrict_to_domain(bundles: &[Bundle], domain: &Term) -> Vec<Bundle> {
         if shape.selectors.is_empty() {
             shape.selectors.push(Selector::default());
         }
+        // The selectors are alternatives, so each needs the term.
         for selector in &mut shape.selectors {
             selector.0.extend([domain.clone()]);
         }

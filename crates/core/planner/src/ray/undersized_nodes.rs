@@ -1,8 +1,8 @@
-//! Handles Ray nodes that have fewer resources than their offering declares. A task that fits the declaration but no
-//! real node would otherwise launch one node after another.
+//! Handles Ray nodes that have fewer resources than their offering (their node type) declares. A task that fits the
+//! declaration but no real node would otherwise launch one node after another.
 //!
-//! The planner stores the real amounts, and plans with those. Since the small nodes may have been outliers, demand that
-//! fits only the declared size gets a single trial node.
+//! The planner stores the real amounts (the *shortfall*), and plans with those. Since the small nodes may have been
+//! outliers, demand that fits only the declared size gets a single *trial* node, which tests the offering again.
 
 use super::feasibility::NodeShapes;
 use super::input::PreparedInput;
@@ -74,7 +74,7 @@ fn update_shortfall(draft: &mut Draft<'_>, offering: &Offering) {
 
 /// For each resource of which every running node has less than declared, the largest amount. `None` without nodes.
 fn amounts_below_declaration(draft: &Draft<'_>, offering: &Offering) -> Option<Resources> {
-    // Adopted machines may have an older configuration, and are left out.
+    // The launch hash identifies the launch settings. Machines with older or unknown settings are left out.
     let nodes = running_instances(draft, &offering.id)
         .filter(|instance| instance.launch_hash() == offering.launch_hash)
         .filter_map(|instance| draft.node_of(instance))

@@ -1,9 +1,9 @@
 //! Handles tasks and placement groups that Ray leaves pending although they fit on an idle node. Either the node hangs,
 //! or the tasks need something that Ray does not report, such as one particular node.
 //!
-//! After `not_taken_after`, the node is suspected first: it no longer counts as capacity, so another node takes its
-//! place. If the tasks do not start on that node either, the tasks are the cause, and nothing more is launched for
-//! them.
+//! After the setting `not_taken_after`, the node is suspected first: it no longer counts as capacity, so another node
+//! takes its place. If the tasks do not start on that node either, the tasks are the cause, and nothing more is
+//! launched for them until a backoff has passed.
 
 use crate::draft::Draft;
 use crate::memory::{Memory, RayMemory, UnscheduledTasks};
@@ -16,8 +16,8 @@ use ostler_model::{Bundle, Millis, Node, NodeId, NodeStatus, RayPolicy, Shape, T
 /// How far the idle time that Ray reports for a node may lag behind.
 const IDLE_TIME_LAG: Millis = Millis::secs(10);
 
-/// Drops the entries of nodes that have run something since, and of tasks that are no longer pending or are due a
-/// retry.
+/// Drops the entries (one timer for each idle node) of nodes that have run something since, and of tasks that are no
+/// longer pending or may be retried.
 pub(super) fn expire_entries(draft: &mut Draft<'_>, policy: &RayPolicy, state: &WorkloadState) {
     let RayMemory { unscheduled_tasks: entries, task_retries, .. } = &mut draft.memory.ray;
     if entries.is_empty() && task_retries.is_empty() {

@@ -1,5 +1,7 @@
 //! The English text of each reason. The texts are sentence fragments, because they appear in a table, after the name of
 //! a node or pool, or after a heading such as "Removing 2 nodes:".
+//!
+//! The variants are documented at [`Reason`].
 
 use super::{HoldReason, Reason, Vocabulary};
 use crate::attempts::LaunchFault;

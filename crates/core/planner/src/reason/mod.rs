@@ -1,5 +1,8 @@
 //! The reasons that the planner gives for every launch, removal, refusal and wait. They appear in logs, in
 //! `ostler status` and in `ostler explain`. [`codes`] gives each reason a stable code, and [`messages`] its text.
+//!
+//! An *instance record* is Ostler's stored state of one machine, and an *offering* is one kind of machine of a pool.
+//! The *workload* is the Ray, Kubernetes or Polars cluster, and the *store* is the database of Ostler's state.
 
 mod codes;
 mod messages;
@@ -315,9 +318,9 @@ pub enum Reason {
     WorkloadHeld { why: HoldReason },
     /// Scaling is on hold for a provider's pools, because its machines cannot be listed.
     ProviderHeld { provider: String, failure: Failure },
-    /// The workload's control plane was replaced.
+    /// The workload's control plane was replaced, as by a restart of the Ray head.
     SessionChanged {
-        /// The id of the new session.
+        /// The new session: Ray's session name, or the UID of the `kube-system` namespace.
         session: String,
     },
     /// A Polars scheduler's request for a number of workers was accepted.
@@ -413,8 +416,8 @@ pub enum HoldReason {
     },
     /// The Ray cluster has no running head node.
     NoHead,
-    /// The observed cluster has a different session than the one that the machines joined, and no restart explains
-    /// that.
+    /// The observed cluster has a different session (Ray's session name, or the UID of the `kube-system` namespace)
+    /// than the one that the machines joined, and no restart explains that.
     OtherCluster {
         session: String,
         /// The session that the machines joined.

@@ -1,5 +1,6 @@
-//! Formats the reasons for which offerings cannot provide a node for some demand. Each reason is an [`Unfit`]. A pool
-//! may have hundreds of offerings, so equal reasons are merged, and the offerings of a large pool are summarized.
+//! Formats the reasons for which offerings (the kinds of machine of a pool) cannot provide a node for some demand. Each
+//! reason is an [`Unfit`]. A pool may have hundreds of offerings, so equal reasons are merged, and the offerings of a
+//! large pool are summarized.
 
 use super::Vocabulary;
 use alloc::boxed::Box;

@@ -1,5 +1,8 @@
 //! The report that each plan produces: the state of every pool, instance and pending request, with the reasons. `ostler
 //! status`, `ostler explain` and the web console show it, and the workload publishes parts of it to its cluster.
+//!
+//! An *instance* is Ostler's record of one machine, and is *live* until that is terminated or its launch has failed. An
+//! *offering* is one kind of machine of a pool. *Shadow mode* is a dry run.
 
 pub(crate) mod demand_key;
 pub(crate) mod pool_rows;
@@ -100,7 +103,7 @@ impl WouldChange {
     }
 }
 
-/// A machine that is left alone because work may be running on it.
+/// A machine that Ostler neither terminates nor sets up, because work that Ostler cannot observe may be running on it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct HeldMachine {
     pub instance: InstanceId,

@@ -1,5 +1,6 @@
-//! Arranges the rows of the report's table of pools. A pool with `requirements` can have hundreds of offerings, so it
-//! gets one summary row, followed by rows for only those offerings that are in use.
+//! Arranges the rows of the report's table of pools. A pool with `requirements` can have hundreds of offerings (kinds
+//! of machine, from the catalogue of instance types), so it gets one summary row, followed by rows for only those
+//! offerings that are in use.
 
 use crate::memory::Memory;
 use crate::reason::Reason;

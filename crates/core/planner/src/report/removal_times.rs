@@ -25,7 +25,8 @@ impl<'a> RemovalTimes<'a> {
         Self { snapshot, memory, idle_times: OnceCell::new() }
     }
 
-    /// When the instance's node will be removed. `None` unless a running timer is the only thing that keeps it.
+    /// When the node of Ostler's record `instance` will be removed. `None` unless a running timer is the only thing
+    /// that keeps it. `explanation` has the reason why this plan keeps the node.
     pub(crate) fn expected_removal(
         &self,
         instance: &Instance,
@@ -38,7 +39,8 @@ impl<'a> RemovalTimes<'a> {
 
         match (explanation.kept, explanation.reason.as_deref()) {
             (_, Some(Reason::Protected)) => None,
-            // For a Kubernetes node, the scaling policy has computed the end of the wait.
+            // For a Kubernetes node, the scaling policy has computed the end of the wait, and reports it with the
+            // node's `waste` (what removing it would save).
             (_, Some(Reason::NodeKept { why: KubeKeepReason::NotLongEnough })) => {
                 Some(explanation.waste?.until)
             }

@@ -3,6 +3,10 @@
 //! A cloud knows better than Ostler which spot market has capacity, so a launch may name several types and leave it the
 //! choice. Each alternative must hold the same work at an acceptable price. No market may exceed its share of the pool,
 //! even if all open launches end up there.
+//!
+//! An *offering* is one kind of machine of a pool, and a *market* is the spot capacity of one instance type in one
+//! zone. A market's *share* is the part of the pool's cores that it may hold (`max_spot_share`). A launch is *open*
+//! while its record (Ostler's stored state of the machine) is `Requested`, and has no machine yet.
 
 use super::Contender;
 use super::needs::Needs;
@@ -28,8 +32,8 @@ impl SpotAlternatives {
         self.0.get(record).map(Vec::as_slice)
     }
 
-    /// Chooses alternatives for the new spot launches, and forgets the launches that are no longer open. `all` are the
-    /// offerings before they were narrowed to the shortlist.
+    /// Chooses alternatives for the new spot launches, and forgets the launches that are no longer open. `all` are all
+    /// offerings, of which the snapshot has only those that are worth considering in a plan.
     pub fn update(&mut self, all: &[Offering], snapshot: &Snapshot) {
         let indexes: BTreeMap<&OfferingId, OfferingIx> =
             OfferingIx::enumerate(all).map(|(index, offering)| (&offering.id, index)).collect();
@@ -112,6 +116,7 @@ impl Snapshot {
         price_ceiling: Price,
         needs: &Needs,
     ) -> Vec<OfferingIx> {
+        // Offerings of one class look the same to the selectors of all work.
         let class = needs.class_of(planned);
         let location = id_without_type(planned);
         let planned_contender = Contender::new(planned, needs);
@@ -166,8 +171,8 @@ impl Snapshot {
             .sum()
     }
 
-    /// Whether the offering is healthy and has no cap, and its nodes have not been found to reject pods or lack
-    /// anything.
+    /// Whether the offering has no recent failures and no operator's cap (`ostler cap`), and its nodes have not been
+    /// found to reject pods or lack anything.
     fn has_no_known_problems(&self, offering: &Offering) -> bool {
         let health = OfferingHealth { memory: &self.memory, offering, policy: &self.policy, now: self.now };
         let kube = &self.memory.kube;

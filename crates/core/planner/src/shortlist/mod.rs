@@ -1,12 +1,12 @@
-//! Narrows thousands of offerings down to those that a plan could launch, because each offering costs time in every
-//! plan.
+//! Narrows thousands of offerings down to the *shortlist* of those that a plan could launch, because each offering
+//! costs time in every plan. An offering is one kind of machine of a pool, such as an instance type in one zone.
 //!
 //! An offering is left out if another one *dominates* it: the other costs no more, looks the same to all selectors, has
 //! as much of every requested resource, and is available. [`Needs`] holds all that this comparison depends on.
 //!
-//! The engine narrows the offerings from the instance catalogue before it takes a snapshot, and only when the needs
-//! change. Offerings that are listed in the configuration are in every snapshot and report, so the planner narrows
-//! those.
+//! A pool with `requirements` takes its offerings from the *catalogue* of instance types. The engine, which calls the
+//! planner, narrows those before it takes a snapshot, and only when the needs change. Offerings that are listed in the
+//! configuration are in every snapshot and report, so the planner narrows those.
 
 mod alternatives;
 mod needs;
@@ -123,7 +123,8 @@ fn narrow(offerings: &[Offering], is_droppable: fn(&Offering) -> bool, needs: &N
     let prices = generations::ranking_prices(offerings);
     cheapest_first.sort_by_key(|&(index, _)| prices[index]);
 
-    // Compare each offering with the cheaper ones of its group that have been kept.
+    // Compare each offering with the cheaper ones of its group that have been kept. The offerings of a group are in one
+    // pool, look the same to all selectors, and equally resemble the offerings that have recently failed or worked.
     let examples = needs.examples.attributes_among(offerings);
     let mut kept_by_group: BTreeMap<_, Vec<Contender<'_>>> = BTreeMap::new();
     let mut is_kept = alloc::vec![true; offerings.len()];

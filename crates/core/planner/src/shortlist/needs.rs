@@ -1,5 +1,5 @@
-//! Extracts from a snapshot everything that decides which offerings belong on the shortlist: the offerings that are
-//! worth considering in a plan.
+//! Extracts from a snapshot everything that decides which offerings (kinds of machine of a pool) belong on the
+//! shortlist: those that are worth considering in a plan.
 //!
 //! The result, [`Needs`], changes much less often than the cluster does. The shortlist is computed again only when it
 //! has changed.
@@ -23,8 +23,9 @@ pub(super) struct Needs {
     referenced: BTreeSet<OfferingId>,
     /// The scopes, such as a zone or a quota, for which providers have refused launches.
     refused_scopes: Vec<FailureScope>,
+    /// The offerings that have recently failed or worked, from which conclusions about similar ones are drawn.
     pub(super) examples: Examples,
-    /// How many spot markets a pool needs in order to keep each within its share.
+    /// How many spot markets a pool needs in order to keep each within the share `max_spot_share`.
     pub(super) spot_markets: usize,
     /// The resources that the workload's `limits` count.
     limited_resources: Vec<Arc<str>>,

@@ -1,4 +1,5 @@
-//! Keeps the shortlist diverse after failed launches.
+//! Keeps the shortlist diverse after failed launches. The shortlist holds the offerings (kinds of machine of a pool)
+//! that a plan considers, and leaves out those that a cheaper one can replace.
 //!
 //! An offering that resembles a faulty one, for example by zone or instance family, may have the same fault. So it must
 //! not push an offering off the shortlist that does not resemble it. Offerings are compared only if they have the same
@@ -21,6 +22,7 @@ impl Examples {
     pub(super) fn new(snapshot: &Snapshot) -> Self {
         let memory = &snapshot.memory;
         let mut examples = Self::default();
+        // A suspect is a group of related failed launches. Use only those that allow conclusions about other offerings.
         for suspect in memory.attempts.suspects.iter().filter(|suspect| suspect.may_widen()) {
             examples.faulty.extend(suspect.failed.iter().map(|attempt| attempt.offering.clone()));
             examples.working.extend(suspect.working.iter().map(|attempt| attempt.offering.clone()));
@@ -49,6 +51,7 @@ impl Examples {
         for report in &snapshot.reports {
             if matches!(&report.outcome, EffectOutcome::Failed(_))
                 && let Some(record) = snapshot.instances.iter().find(|record| *record.id() == report.instance)
+                // A record without a machine id means that the failed call was a launch.
                 && record.state().cloud().is_none()
             {
                 examples.faulty.insert(record.offering().clone());

@@ -1,7 +1,8 @@
 //! Finds the node labels by which the cluster's pods can tell two offerings apart.
 //!
 //! A label matters only if a node selector, an affinity, a topology spread constraint or a volume refers to it.
-//! Offerings that differ only in other labels are interchangeable, so the shortlist needs only the cheaper one.
+//! Offerings (kinds of machine of a pool) that differ only in other labels are interchangeable, so a plan needs to
+//! consider only the cheaper one.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::sync::Arc;

@@ -1,4 +1,5 @@
-//! Uses IP addresses to relate nodes that report no machine id to listed machines.
+//! Uses IP addresses to relate nodes that report no machine id to the machines that providers list. In the code,
+//! `cloud` is the provider's id of a machine. It is unique together with the machine's offering (its kind of machine).
 //!
 //! An address can match a node to a machine that Ostler already manages, and can protect a machine from termination.
 //! It never proves ownership, because the same address can occur in several networks.

@@ -1,7 +1,8 @@
-//! Makes up instance records for workers that another autoscaler has launched.
+//! Makes up instance records (Ostler's stored state of each machine) for workers that another autoscaler has launched.
 //!
-//! Shadow mode and `ostler snapshot` have no records of these workers. With assumed records, a plan can also show which
-//! workers Ostler would remove. Shadow mode never commits the assumed records.
+//! Shadow mode (a dry run) and `ostler snapshot` have no records of these workers. With assumed records, a plan can
+//! also show which workers Ostler would remove. Shadow mode never commits the assumed records. In the code, `cloud` is
+//! the provider's id of a machine, and a *listing* is a provider's list of its machines.
 
 use crate::polars::snapshot_view::SnapshotView;
 use crate::snapshot::Snapshot;
@@ -142,7 +143,8 @@ fn assumed_machine(node: &Node, offering: &Offering) -> CloudInstance {
         phase: CloudPhase::Running,
         notice: None,
         slice: None,
-        // The node is in the cluster, which is all the proof of ownership that is needed.
+        // Membership in a named group counts as proof of ownership. Claim it, because the node is in the cluster, which
+        // is proof enough.
         in_named_group: true,
         joined_as: None,
         outdated: None,

@@ -1,5 +1,6 @@
-//! Tracks when the machines of each offering were last listed by their provider. A machine that is missing from a
-//! listing is known to be gone only if that listing succeeded and is newer than the machine's record.
+//! Tracks when the machines of each offering (a kind of machine of a pool) were last listed by their provider. A
+//! machine that is missing from a listing is known to be gone only if that listing succeeded and began after the last
+//! change of Ostler's record of the machine.
 
 use crate::snapshot::Snapshot;
 use alloc::collections::BTreeMap;

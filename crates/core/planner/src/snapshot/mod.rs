@@ -1,5 +1,6 @@
 //! The [`Snapshot`], which is the only input of a plan. The submodules index its contents, and fill in what an
-//! observation leaves out.
+//! observation leaves out. A *workload* is one cluster that Ostler scales, and an *instance record* is Ostler's stored
+//! state of one machine.
 
 pub(crate) mod addresses;
 pub(crate) mod assumed_records;

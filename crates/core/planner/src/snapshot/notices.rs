@@ -1,5 +1,6 @@
 //! Indexes the notices that providers attach to listed machines: that a machine will be taken away (such as a spot
-//! interruption), that it cannot be terminated, or that it is outdated.
+//! interruption), that it cannot be terminated, or that it is outdated. A record, or instance, is Ostler's stored state
+//! of one machine, and `cloud` is the provider's id of that machine.
 
 use crate::fleet;
 use crate::polars::snapshot_view::Listings;
@@ -8,7 +9,8 @@ use ostler_lifecycle::Instance;
 use ostler_model::{CloudId, DrainMotive, Node, OfferingId, Policy, TerminationNotice};
 use ostler_scaling::fleet::Stage;
 
-/// Identifies a machine. Machine ids are unique only within a provider, so the offering is part of the key.
+/// Identifies a machine. Machine ids are unique only within a provider, so its offering (its kind of machine) is part
+/// of the key.
 type MachineKey<'a> = (&'a CloudId, &'a OfferingId);
 
 /// The providers' notices, by machine.
@@ -43,15 +45,16 @@ impl<'a> Notices<'a> {
         notices
     }
 
-    /// Drops the notices that only request a removal, if the work on the machine's node would not survive a drain.
-    /// Those machines stay in use.
-    pub(crate) fn without_refused_requests(mut self, nodes: &[Node]) -> Self {
+    /// Drops the notices that only request a removal, and that the provider will not enforce, if the machine's node has
+    /// work that a drain would destroy, such as Ray actors. Those machines stay in use.
+    pub(crate) fn without_unsafe_removal_requests(mut self, nodes: &[Node]) -> Self {
         if !self.termination_notices.values().any(|notice| notice.is_request) {
             return self;
         }
 
         let undrainable: BTreeSet<&CloudId> = nodes
             .iter()
+            // `Renewal` is the motive of a drain that replaces an outdated node.
             .filter(|node| !DrainMotive::Renewal.may_drain(node))
             .filter_map(|node| node.cloud.as_ref())
             .collect();

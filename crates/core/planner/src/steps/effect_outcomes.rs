@@ -1,8 +1,8 @@
-//! Applies the results of effects, which are the calls that Ostler makes for a record: launch, set up, drain,
-//! terminate.
+//! Applies the results of effects, which are the calls that Ostler makes for a record (its stored state of one
+//! machine): launch, set up, drain, terminate.
 //!
 //! Mostly failures matter here, because a success shows in the next observation. A refused launch also puts its
-//! offering into backoff, so that the scaling policy sends the demand elsewhere in the same plan.
+//! offering (kind of machine) into backoff, so that the scaling policy sends the demand elsewhere in the same plan.
 
 use crate::attempts;
 use crate::draft::{Draft, Serial};
@@ -28,7 +28,8 @@ pub(crate) fn apply_effect_outcomes(draft: &mut Draft<'_>) {
     let serials: BTreeMap<InstanceId, Serial> =
         draft.instances.values().map(|record| (record.id().clone(), record.serial())).collect();
     for report in reports {
-        // A result with another epoch belongs to an earlier transition of the record, and is stale.
+        // The epoch counts a record's state transitions. A result with another epoch belongs to an earlier state, and
+        // is stale.
         if let Some(&serial) = serials.get(&report.instance)
             && draft.instances[&serial].epoch() == report.epoch
         {
@@ -119,6 +120,7 @@ fn fail_launch(draft: &mut Draft<'_>, serial: Serial, failure: &Failure, reason:
 /// avoid launching a part of a group that cannot be completed.
 fn remember_shortage(draft: &mut Draft<'_>, refused: Serial) {
     let policy = &draft.snapshot.policy;
+    // `Scoring::Ray` is Ostler's default policy for Ray, as opposed to the exact copy of Ray's own autoscaler.
     if policy.ray().is_none_or(|ray| ray.scoring != Scoring::Ray) {
         return;
     }

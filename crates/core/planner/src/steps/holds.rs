@@ -1,8 +1,11 @@
 //! Tracks the machines that may belong to another cluster, and reports those that Ostler therefore leaves alone.
 //!
-//! A machine that Ostler found instead of launching it is *unconfirmed* until it, or a machine of the same origin, has
-//! a node in the observed cluster (see [`members`]). If that does not happen in time, the machine is *held*: Ostler
-//! does not terminate it, and asks an operator to adopt it.
+//! A machine that Ostler found instead of launching it is *unconfirmed* until it, or a machine of the same origin (such
+//! as its node group), has a node in the observed cluster (see [`members`]). If that does not happen in time, the
+//! machine is *held*: Ostler does not terminate it, and asks an operator to confirm it with `ostler adopt`.
+//!
+//! A record is Ostler's stored state of one machine, and `cloud` is the provider's id of that machine. An offering is
+//! one kind of machine of a pool.
 
 use super::start_timeout;
 use crate::draft::{Draft, Serial};
@@ -58,8 +61,8 @@ fn leave_former_cluster(draft: &mut Draft<'_>) {
     let policy = &draft.snapshot.policy;
     let memory = &mut draft.memory;
 
-    // Instance ids contain the store's random seed. If this store is a copy, the original keeps using the old seed, so
-    // derive a new one.
+    // Record ids contain the random seed of Ostler's state store. If a user has copied the store, the original keeps
+    // using the old seed, so derive a new one.
     let location =
         policy.ownership.observer.as_ref().map(|observer| (observer.host.to_string(), &observer.endpoint));
     memory.identity.former_seed = Some(memory.seed as u32);
@@ -120,8 +123,8 @@ fn hold_overdue_machines(draft: &mut Draft<'_>) {
         let created_at = draft.members().machine(record).and_then(|machine| machine.created_at);
         let age = draft.snapshot.now.since(created_at.map_or(record.since(), |at| at.min(record.since())));
 
-        // The timeout grows with each late machine, which must not release a machine that is already held. A machine
-        // that needs a setup is held at once, because it cannot join by itself.
+        // The start timeout doubles with each machine that misses it, which must not release a machine that is already
+        // held. A machine that needs a setup is held at once, because it cannot join by itself.
         let is_overdue = draft.memory.identity.held.contains(record.id())
             || start_timeout::has_timed_out(draft, serial, age)
             || draft.snapshot.policy.installs_machines(record.offering());

@@ -1,6 +1,7 @@
 //! Starts the setup of machines that do not join their cluster by themselves.
 //!
-//! Once such a machine runs, its record moves to `Installing`, and Ostler runs the setup and start commands on it.
+//! Once such a machine runs, Ostler's record of it moves to the state `Installing`, and Ostler runs the setup and start
+//! commands on it. In the code, `cloud` is the provider's id of a machine.
 
 use crate::draft::Draft;
 use crate::reason::Reason;

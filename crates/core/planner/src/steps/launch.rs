@@ -3,6 +3,10 @@
 //! The scaling policy decides what to launch, and only queues it. This step decides when: a launch stays in the queue
 //! while its offering is in backoff, or while it would exceed a limit on machines, concurrency or upscaling speed.
 //! Launches in flight count toward these limits, so planning again launches no more.
+//!
+//! An *offering* is one kind of machine of a pool, and a *record* is Ostler's stored state of one machine. Related
+//! failed launches form a *suspect*. After its backoff, a single launch (the *probe*) tests whether the suspected
+//! offerings work again, and their other launches wait for its result.
 
 use super::scale::execute;
 use crate::attempts::machines::is_probe;
@@ -41,7 +45,8 @@ pub(crate) fn request_launches(draft: &mut Draft<'_>) {
     reset_pending_unneeded_timers(draft);
 }
 
-/// Creates and requests one launch even if its offering is in backoff. `None` if a hold or a limit forbids it.
+/// Creates and requests one launch even if its offering is in backoff. `None` if scaling is on hold or paused, if the
+/// provider cannot be listed, if another autoscaler runs the pool, or if a limit forbids the launch.
 pub(crate) fn launch_at_once(draft: &mut Draft<'_>, id: &OfferingId) -> Option<Serial> {
     let usage = LaunchUsage::new(draft);
     let offering = *usage.offering_indexes.get(id)?;
@@ -182,7 +187,8 @@ fn launch_blocker(
         return Some(HoldReason::Probing);
     }
 
-    // Capacity that was requested as a whole is launched at once. The upscaling speed limits only the rest.
+    // Capacity that was requested as a whole is launched at once: a pool's minimum, `request_resources` (`Floor`), a
+    // Polars request (`Target`) or a placement group (`Gang`). The upscaling speed limits only the rest.
     let is_exempt_from_speed = match draft.instances[&serial].launch_cause() {
         Some(LaunchCause::Min | LaunchCause::Floor | LaunchCause::Target) => true,
         Some(LaunchCause::Gang) => !policy.is_ray_exact(),

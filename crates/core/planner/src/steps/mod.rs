@@ -1,5 +1,5 @@
-//! The steps of a plan. Each step is a function that reads the snapshot and changes the
-//! [`Draft`](crate::draft::Draft). `plan.rs` calls them, and so defines their order.
+//! The steps of a plan. Each step is a function that reads the snapshot (the planner's input) and changes the
+//! [`Draft`](crate::draft::Draft), which is the plan being built. `plan.rs` calls them, and so defines their order.
 //!
 //! [`start_timeout`] and [`stragglers`] are not steps themselves, but rules that [`timeouts`] applies.
 
@@ -30,7 +30,7 @@ pub(crate) use idle_stop::report_idle_cluster;
 pub(crate) use install::start_installs;
 pub(crate) use launch::{launch_at_once, request_launches};
 pub(crate) use monthly_spend::update_monthly_spend;
-pub(crate) use overrides::{review_overrides, start_requested_drains};
+pub(crate) use overrides::{prune_and_report_overrides, start_requested_drains};
 pub(crate) use prune_records::prune_records;
 pub(crate) use reclaim::drain_reclaimed_machines;
 pub(crate) use report_problems::report_problems;

@@ -16,7 +16,7 @@ pub(crate) fn update_monthly_spend(draft: &mut Draft<'_>) {
         return;
     }
 
-    // Machines still cost money after their offering has been removed from the configuration.
+    // Machines still cost money after their offering (kind of machine) has been removed from the configuration.
     let former_offerings = draft.former_offerings();
     let existing = draft.instances.values().filter(|record| is_launched(record));
     let counts = count_by_offering(&snapshot.offerings, &former_offerings, existing);

@@ -1,5 +1,8 @@
 //! Applies the [`Overrides`](crate::Overrides) that operators have set with `ostler drain`, `pause`, `protect` and
 //! `cap`, and drops those that are obsolete.
+//!
+//! A record is Ostler's stored state of one machine. `ostler pause` stops all scaling, or only voluntary removals
+//! (`disruption_paused`). A cap lowers the maximum of a pool.
 
 use super::scale::execute;
 use crate::draft::Draft;
@@ -11,7 +14,8 @@ use ostler_model::{RemovalCause, Timestamp};
 
 /// Starts the drains that operators have requested, even while scaling is paused.
 ///
-/// Each drain is tried only once, because [`review_overrides`] drops the request when the record leaves `Running`.
+/// Each drain is tried only once, because [`prune_and_report_overrides`] drops the request when the record leaves
+/// `Running`.
 pub(crate) fn start_requested_drains(draft: &mut Draft<'_>, observed_at: Timestamp) {
     let requested = &draft.memory.overrides.to_drain;
     if requested.is_empty() || super::shutdown::drain_blocker(draft).is_some() {
@@ -35,7 +39,7 @@ pub(crate) fn hold_if_paused(draft: &mut Draft<'_>) -> bool {
 }
 
 /// Drops the obsolete overrides, and shows the effect of the others in the report.
-pub(crate) fn review_overrides(draft: &mut Draft<'_>) {
+pub(crate) fn prune_and_report_overrides(draft: &mut Draft<'_>) {
     if draft.memory.overrides.is_empty() {
         return;
     }
@@ -49,6 +53,7 @@ pub(crate) fn review_overrides(draft: &mut Draft<'_>) {
 
     if overrides.disruption_paused {
         draft.warn(Subject::Workload, Reason::DisruptionPaused);
+        // For Kubernetes, the scaling policy already gives the pause as the reason for keeping each node.
         if draft.snapshot.policy.kubernetes().is_none() {
             for serial in draft.serials_where(|record| can_be_kept(draft, record)) {
                 draft.explain(serial, Reason::DisruptionPaused);

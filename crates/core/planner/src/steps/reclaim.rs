@@ -3,6 +3,9 @@
 //! The scaling policy sees such a machine as draining, so it has already launched a replacement if one is needed. This
 //! step only picks the moment of the drain: when the replacement is up, or else when there is just enough time left
 //! before the deadline. Polars workers cannot be drained, and are terminated instead.
+//!
+//! A *notice* is the provider's announcement, and a *voluntary* drain is one that Ostler chose, for example to save
+//! money. A record is Ostler's stored state of one machine, and a `Serial` is its key.
 
 use super::scale::execute;
 use crate::draft::{Draft, Serial};
@@ -38,6 +41,7 @@ pub(crate) fn drain_reclaimed_machines(draft: &mut Draft<'_>, observed_at: Times
         let reason = Reason::EndAnnounced { at: notice.at, why: notice.reason.clone() };
         draft.note(Subject::Instance(id), Severity::Warning, reason.clone());
 
+        // Scaling is on hold for the whole workload, for example during a pause.
         let is_held = draft.report.hold.is_some();
         let state = draft.instances[&serial].state();
         if state.removal_cause().is_some() {
@@ -153,11 +157,13 @@ fn is_replacement_ready(draft: &Draft<'_>, serial: Serial, noticed_at: Timestamp
     {
         return false;
     }
+    // After a failed drain, try again only when the deadline forces it.
     if node.is_some_and(|node| draft.memory.kube.nodes.get(node).drain_failed_at.is_some()) {
         return false;
     }
 
-    // Wait for each machine that was launched since the notice and could take the work. `None` means any offering.
+    // Wait for each machine that was launched since the notice and could take the work. `None` means any offering. An
+    // offering is one kind of machine of a pool.
     let suitable_offerings = match (draft.snapshot.kubernetes(), node) {
         (Some((policy, cluster)), Some(node)) => {
             Some(offerings_suiting_pods_on(draft, policy, cluster, node))

@@ -1,5 +1,7 @@
 //! Reports the problems that remain after the other steps have run: invalid or stuck records, machines that are
 //! overdue, offerings at a limit, and launches that keep failing. The step changes no record.
+//!
+//! A record is Ostler's stored state of one machine, and an offering is one kind of machine of a pool.
 
 use crate::draft::Draft;
 use crate::plan::{Severity, Subject};
@@ -29,6 +31,7 @@ fn report_offering_conditions(draft: &mut Draft<'_>) {
             let reason = Reason::Scheduled { name: schedule.name.clone(), min: schedule.min };
             report_condition(draft, index, Severity::Info, reason);
         }
+        // A weighted limit is one that offerings share and use to different degrees, such as total CPUs or cost.
         if let Some(limit) = limits.reached_weighted_limit(index)
             && offering.max > 0
         {
@@ -44,8 +47,8 @@ fn report_offering_conditions(draft: &mut Draft<'_>) {
 fn report_condition(draft: &mut Draft<'_>, index: OfferingIx, severity: Severity, reason: Reason) {
     draft.report.pools[index].reasons.push(reason.clone());
 
-    // A pool from the catalogue can have thousands of offerings with the same minimum and limits. Log those conditions
-    // once for the pool, when its first and cheapest offering has them.
+    // A pool with `requirements` can have thousands of offerings from the instance type catalogue, all with the same
+    // minimum and limits. Log those conditions once for the pool, when its first and cheapest offering has them.
     let offering = &draft.snapshot.offerings[index];
     if !offering.is_from_catalogue() || matches!(reason, Reason::PoolLosesMachines { .. }) {
         draft.note(Subject::Pool((&offering.id).into()), severity, reason);

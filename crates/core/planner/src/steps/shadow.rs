@@ -2,6 +2,9 @@
 //!
 //! The other steps plan as usual. [`report_shadow_decisions`] then describes their launches and removals in the report,
 //! and [`discard_changes`] removes them from the plan.
+//!
+//! A [`Step`] is one change to a record, which is Ostler's stored state of one machine. An offering is one kind of
+//! machine of a pool.
 
 use crate::draft::Draft;
 use crate::memory::{Memory, RayMemory};
@@ -30,7 +33,8 @@ pub(crate) fn report_shadow_decisions(draft: &mut Draft<'_>) {
         report_removals(draft, &steps);
     }
 
-    // Keep any other hold, because it explains why Ostler would do nothing.
+    // The report shows one reason why scaling is on hold. Keep any other, because it explains why Ostler would do
+    // nothing.
     if draft.report.hold.is_none() {
         draft.report.hold = Some(HoldReason::Shadow);
         draft.note(Subject::Workload, Severity::Info, Reason::WorkloadHeld { why: HoldReason::Shadow });

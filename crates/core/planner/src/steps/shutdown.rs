@@ -3,6 +3,9 @@
 //! Launches without a machine are withdrawn, and machines without a node are terminated. Nodes are drained until the
 //! deadline of the shutdown, and terminated after it. Machines that somebody else launched are kept, unless an operator
 //! has adopted them.
+//!
+//! A record is Ostler's stored state of one machine, and `cloud` is the provider's id of that machine. A *launch token*
+//! is a tag on each machine that Ostler launches, with the id of its record.
 
 use crate::draft::{Draft, Serial};
 use crate::evidence::cluster::may_be_other_cluster;
@@ -56,6 +59,7 @@ pub(crate) fn remove_all_machines(draft: &mut Draft<'_>, is_past_deadline: bool)
 
 /// Why no node can be drained at the moment. `None` if drains are possible.
 pub(super) fn drain_blocker(draft: &Draft<'_>) -> Option<HoldReason> {
+    // The observed cluster may not be the one that the machines belong to.
     if draft.memory.identity.disputed && draft.report.hold.is_some() {
         return draft.report.hold.clone();
     }
@@ -77,7 +81,8 @@ fn owned_machines(draft: &Draft<'_>) -> BTreeSet<(CloudId, OfferingId)> {
         .collect();
     let has_valid_token = |machine: &CloudInstance| {
         let Some((name, _)) = &machine.launched_for else { return false };
-        // If the listings may show a different cluster, a token from any Ostler is not enough.
+        // If the listings may show a different cluster, a token from any Ostler is not enough. The id must come from
+        // this installation's state store, or the machine must have been used in its cluster.
         !may_be_other_cluster(draft)
             || memory.serial_of(name).is_some()
             || used_in_own_cluster.contains(&machine.id)
@@ -98,7 +103,7 @@ fn was_used_in_own_cluster(record: &Instance) -> bool {
     state.name() == StateName::Installing || state.node().is_some() || state.removal_cause().is_some()
 }
 
-/// Whether this store launched the record's machine, or the machine is among the `owned` ones.
+/// Whether Ostler launched the machine for this record, or the machine is among the `owned` ones.
 fn is_owned(record: &Instance, owned: &BTreeSet<(CloudId, OfferingId)>) -> bool {
     record.launch_cause().is_some()
         || record

@@ -2,8 +2,11 @@
 //!
 //! With a fixed timeout, a pool whose nodes need longer would replace its machines forever. So the timeout doubles each
 //! time that it expires. For example, nodes take 18 minutes and the timeout is 15. The first machine is terminated
-//! after 15 minutes. The second gets 30, even if it is of another offering, because both failures are grouped into one
-//! [`Suspect`]. The number of doublings is stored as `timeout_doublings` in each offering's memory.
+//! after 15 minutes. The second gets 30, even if it is of another offering, because related failures are grouped into
+//! one [`Suspect`]. The number of doublings is stored as `timeout_doublings` in each offering's memory.
+//!
+//! An offering is one kind of machine of a pool, and a record is Ostler's stored state of one machine. A machine is
+//! *overdue* once it has been counted as a late launch, so that its work gets another machine while it keeps booting.
 
 use super::stragglers::{is_overdue, recent_boots};
 use crate::attempts::machines::planned_at;
@@ -123,8 +126,8 @@ fn follows_an_overdue_launch(draft: &Draft<'_>, record: &Instance) -> bool {
         })
 }
 
-/// How many times in a row the offering has timed out. A machine from the same batch as `record` does not count, or the
-/// first timeout of a batch would extend the timeouts of all the others.
+/// How many times in a row the offering has timed out. A machine that was launched by the same plan as `record` does
+/// not count, or the first timeout of a batch would extend the timeouts of all the others.
 fn earlier_timeouts(draft: &Draft<'_>, record: &Instance, offering: &OfferingId) -> u32 {
     let timeouts = draft.memory.offerings.get(offering).map_or(0, |memory| memory.timeout_doublings);
     let is_timed_out_sibling = |other: &Instance| {

@@ -3,6 +3,8 @@
 //! Such a machine is *overdue*. It stops counting as upcoming capacity, so its work gets another machine, but it still
 //! counts toward the maximums. It may come up until its timeout, unless a later launch of the same offering joins first
 //! and so shows that it is stuck.
+//!
+//! An offering is one kind of machine of a pool, and a record is Ostler's stored state of one machine.
 
 use crate::attempts::LaunchFault;
 use crate::attempts::attributes::Attributes;
@@ -35,6 +37,8 @@ impl<'a> Stragglers<'a> {
     pub(super) fn record_if_overdue(&mut self, draft: &mut Draft<'a>, serial: Serial, waited: Millis) {
         let record = &draft.instances[&serial];
         let Some(offering) = draft.offering(record.offering()) else { return };
+        // The start time of a machine that Ostler only found is unknown. `ray-exact` copies Ray's own autoscaler, which
+        // has no such rule.
         let is_adopted = record.launch_cause().is_none();
         if !is_booting(record) || is_adopted || draft.snapshot.policy.is_ray_exact() {
             return;
@@ -79,7 +83,8 @@ pub(super) fn write_off_overdue(draft: &mut Draft<'_>) {
     draft.written_off.extend(overdue);
 }
 
-/// Reports the overdue machines. This must run after the scaling policy, which describes them as being terminated.
+/// Reports the overdue machines. This must run after the scaling policy, and replaces its reason: the policy sees these
+/// machines as terminating, so that they do not count as capacity.
 pub(super) fn report_overdue(draft: &mut Draft<'_>) {
     for serial in draft.written_off.clone() {
         let id = draft.instances[&serial].id().clone();

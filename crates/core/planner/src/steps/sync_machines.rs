@@ -1,11 +1,13 @@
-//! Reconciles the instance records with the machines that the providers list.
+//! Reconciles the instance records (Ostler's stored state of each machine) with the machines that the providers list.
 //!
-//! 1. A record that is waiting for its launch claims the machine that carries its launch token.
+//! 1. A record that is waiting for its launch is matched with the machine that carries its *launch token*: tags with
+//!    the record's id and the number of the launch attempt.
 //! 2. A record whose machine is no longer listed is terminated. The listing must have begun after the record's last
 //!    transition, or an old listing would terminate the records of machines that were launched after it.
 //! 3. A machine without a record is adopted: it gets a new record.
 //!
-//! If a provider cannot be listed, only the records of its own offerings stay as they are.
+//! If a provider cannot be listed, only the records of its own offerings (kinds of machine) stay as they are. In the
+//! code, `cloud` is the provider's id of a machine.
 
 use crate::attempts;
 use crate::draft::{Draft, Serial};
@@ -88,7 +90,8 @@ fn report_failed_listings(draft: &mut Draft<'_>) {
     }
 }
 
-/// Detects a store that was restored from an old copy, and corrects its memory. Returns whether the store is outdated.
+/// Detects that Ostler's state store was restored from an old copy, and corrects the planner's memory. Returns whether
+/// the store is outdated.
 ///
 /// The sign of an old copy is a machine whose launch token names a record that the store has never had.
 fn catch_up_outdated_store(draft: &mut Draft<'_>, machines: &[&CloudInstance]) -> bool {
@@ -218,7 +221,7 @@ fn record_successful_launch(draft: &mut Draft<'_>, serial: Serial) {
         .filter(|other| other.offering() == offering && other.state().cloud().is_some());
     let machine_count = 1 + other_machines.count();
 
-    // A shortage is over once the offering has more machines than at the time of the refusal.
+    // A shortage stores how many machines the offering had when one more was refused. It is over once there are more.
     if let Some(memory) = draft.memory.offerings.get_mut(offering) {
         memory.shortage.take_if(|shortage| machine_count > shortage.machine_count as usize);
     }
@@ -296,7 +299,8 @@ fn external_end_cause(draft: &Draft<'_>, record: &Instance) -> Option<RemovalCau
 }
 
 /// Creates records for the workers that have none, for example because their launch was given up or the store was lost.
-/// Machines that may belong to another cluster are marked as unconfirmed.
+/// Machines that may belong to another cluster are marked as unconfirmed, which protects them from termination until a
+/// node shows that they belong to this one.
 fn adopt_unrecorded_machines(draft: &mut Draft<'_>, machines: &[&CloudInstance]) {
     // Build the indexes once, because a lost store leaves every machine without a record.
     let owners = draft.owners();

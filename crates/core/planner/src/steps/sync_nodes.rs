@@ -1,11 +1,12 @@
-//! Reconciles the instance records with the nodes that the workload lists.
+//! Reconciles the instance records (Ostler's stored state of each machine) with the nodes that the workload lists.
 //!
 //! 1. A record whose node is draining, drained or dead moves to the matching state.
 //! 2. A node that no record refers to is matched to a record by its machine id. Usually it is the node that a starting
 //!    machine was waiting for. If the workload was restarted on a machine, the new node gets a new record.
 //! 3. A record whose node has been missing for too long gives the node up, or has its machine set up again.
 //!
-//! Nodes on machines without a record are capacity that Ostler does not manage, and are left alone.
+//! Nodes on machines without a record are capacity that Ostler does not manage, and are left alone. In the code,
+//! `cloud` is the provider's id of a machine, and a `Serial` is the key of a record.
 
 use crate::draft::{Draft, Serial};
 use crate::evidence::{Hold, Intent, partition};
@@ -28,7 +29,8 @@ pub(crate) fn sync_nodes(draft: &mut Draft<'_>, state: &WorkloadState, observed_
         record.state().node().is_some() && draft.node_of(record).is_none_or(|node| !node.status.is_up())
     });
 
-    // Stop vetoed drains first, because a veto also keeps a node that has just become empty.
+    // Stop the drains that are no longer allowed (by a pause, say) first, so that a node which has just become empty is
+    // kept too.
     crate::kubernetes::stop_vetoed_drains(draft);
     sync_draining_and_dead_nodes(draft, &not_up);
     crate::kubernetes::reconcile_drains(draft, state, observed_at);
@@ -107,7 +109,8 @@ fn match_new_nodes(draft: &mut Draft<'_>, state: &WorkloadState) {
         let is_booting = is_booting(&draft.instances[&serial]);
         match node.status {
             NodeStatus::Running | NodeStatus::Idle => {
-                // Until a node has all that its offering declares, its machine counts as starting, and can time out.
+                // Until a Kubernetes node has its declared resources and no startup taint, its machine counts as
+                // starting, and can time out.
                 if !initialization.is_initialized(draft, serial, node) {
                     continue;
                 }
@@ -152,6 +155,7 @@ fn is_repeated_setup(draft: &Draft<'_>, serial: Serial) -> bool {
     let record = &draft.instances[&serial];
     let was_adopted =
         record.launch_cause().is_none() && draft.snapshot.policy.installs_machines(record.offering());
+    // `session_since` is the serial number of the newest record at the time when the Ray head last restarted.
     let predates_head = serial <= draft.memory.identity.session_since;
     was_adopted || (record.state().name() == StateName::Installing && predates_head)
 }
@@ -331,6 +335,7 @@ pub(crate) fn awaits_setup(draft: &Draft<'_>, record: &Instance) -> bool {
 fn can_be_set_up_again(draft: &Draft<'_>, serial: Serial) -> bool {
     let policy = &draft.snapshot.policy;
     let record = &draft.instances[&serial];
+    // `session_since` is the serial number of the newest record at the time when the Ray head last restarted.
     let predates_head = serial <= draft.memory.identity.session_since;
     let is_up_to_date =
         draft.offering(record.offering()).is_some_and(|offering| !fleet::is_outdated(record, offering));

@@ -1,8 +1,10 @@
 //! Keeps the planner's memory of the cluster's identity up to date.
 //!
-//! A *session* identifies one life of the workload's control plane, so it changes when a Ray head restarts, for
-//! example. The step remembers the session, where the cluster was reached, and where its machines are. Later plans use
-//! these to tell a restart from a different cluster.
+//! A *session* identifies one life of the workload's control plane: Ray's session name, which changes when the head
+//! restarts, or the UID of the `kube-system` namespace. The step remembers the session, where the cluster was reached,
+//! and where its machines are. Later plans use these to tell a restart from a different cluster.
+//!
+//! A cluster is *disputed* while it may be a different one than the one in which Ostler's machines work.
 
 use crate::draft::Draft;
 use crate::evidence::cluster::ClusterMatch;
@@ -18,7 +20,7 @@ pub(crate) fn sync_session(draft: &mut Draft<'_>, state: &WorkloadState, cluster
     let was_disputed = draft.memory.identity.disputed;
     draft.memory.identity.disputed = matches!(cluster_match, ClusterMatch::Disputed(_));
     if let ClusterMatch::Disputed(dispute) = cluster_match {
-        // The Polars request in a copied store came from the original's scheduler.
+        // If a user has copied Ostler's state store, the stored Polars request came from the scheduler of the original.
         if dispute.why == HoldReason::StoreCopied && !was_disputed {
             draft.memory.polars = PolarsMemory::default();
         }
@@ -31,6 +33,7 @@ pub(crate) fn sync_session(draft: &mut Draft<'_>, state: &WorkloadState, cluster
         begin_session(draft, state);
     }
     remember_cluster_location(draft, state);
+    // The mark is a short hash of the cluster's identity. New machines carry it as proof of ownership.
     draft.memory.mark = ownership::cluster_mark(&draft.snapshot.policy, &draft.memory, Some(state));
     remember_sites(draft);
 
@@ -69,8 +72,9 @@ fn remember_cluster_location(draft: &mut Draft<'_>, state: &WorkloadState) {
     }
 }
 
-/// Remembers each pool's site, which is where its provider keeps the machines. The site of a pool that has been removed
-/// from the configuration is kept for as long as the pool has machines.
+/// Remembers each pool's *site*, a description of where its provider looks for machines. Ostler refuses to start with a
+/// configuration that looks elsewhere, and so would lose them. The site of a pool that has been removed from the
+/// configuration is kept for as long as the pool has machines.
 fn remember_sites(draft: &mut Draft<'_>) {
     let configured = &draft.snapshot.policy.ownership.sites;
     if draft.memory.sites == *configured {

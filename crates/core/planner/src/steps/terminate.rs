@@ -2,6 +2,9 @@
 //!
 //! A failed termination is normally retried. If the machine has become useful again in the meantime, the termination is
 //! cancelled instead, and the machine continues under a new record.
+//!
+//! A record is Ostler's stored state of one machine, and a `Serial` is its key. An offering is one kind of machine of a
+//! pool.
 
 use super::sync_nodes::create_successor;
 use crate::draft::{Draft, Serial};
@@ -26,7 +29,7 @@ pub(crate) fn cancel_failed_terminations(draft: &mut Draft<'_>) {
     }
     let failed = draft.serials_where(|record| {
         let has_failed = record.state().name() == StateName::TerminationFailed || awaits_retry(draft, record);
-        // A reclaimed machine is about to disappear in any case.
+        // A machine that the provider reclaims, as in a spot interruption, is about to disappear in any case.
         has_failed && record.state().removal_cause() != Some(RemovalCause::Reclaimed)
     });
     if failed.is_empty() {

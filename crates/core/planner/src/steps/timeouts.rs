@@ -1,4 +1,6 @@
-//! Handles the records that have been in a transitional state for too long.
+//! Handles the records (Ostler's stored state of each machine) that have been in a transitional state for too long:
+//! `Requested` (the launch was sent), `Allocated` (the machine exists, but has no node), `Installing`, or a state of a
+//! drain or a termination.
 //!
 //! The step measures how long each record has been waiting, counts the machines that are late to start as failed
 //! launches, and then retries or gives up whatever has timed out. The rules and default timeouts are those of the
@@ -41,8 +43,8 @@ pub(crate) fn handle_timeouts(draft: &mut Draft<'_>) {
         return;
     }
 
-    // Count the late machines first. A machine gets more time if its failure is grouped with earlier ones that have
-    // already extended the timeout.
+    // Count the late machines first. Failed launches of similar machines are grouped, and a machine gets more time if
+    // earlier ones of its group have already extended the timeout.
     let mut stragglers = Stragglers::default();
     for &Wait { serial, waited } in &waits {
         stragglers.record_if_overdue(draft, serial, waited);
@@ -51,7 +53,7 @@ pub(crate) fn handle_timeouts(draft: &mut Draft<'_>) {
             record_late_launch(draft, serial);
         }
     }
-    machines::review_timeouts(draft);
+    machines::expire_failures_and_record_joins(draft);
 
     for Wait { serial, waited } in waits {
         apply_timeout(draft, serial, waited);
@@ -130,7 +132,8 @@ fn may_give_up(draft: &mut Draft<'_>, serial: Serial) -> bool {
     draft.check_safety(serial, Intent::Terminate(RemovalCause::NeverJoined)).is_ok()
 }
 
-/// Counts the machine as a failed launch, so that its work gets another machine. `ray-exact` does not track these.
+/// Counts the machine as a failed launch, so that its work gets another machine. `ray-exact`, which reproduces Ray's
+/// own autoscaler, does not track these.
 fn record_late_launch(draft: &mut Draft<'_>, serial: Serial) {
     if !draft.snapshot.policy.is_ray_exact() {
         machines::record_failure(draft, serial, LaunchFault::Late, draft.snapshot.now);
@@ -193,8 +196,8 @@ fn give_up(draft: &mut Draft<'_>, serial: Serial, waited: Millis) {
     draft.apply(serial, event, Reason::NodeNeverJoined { after: waited });
 }
 
-/// Keeps a node that runs pods although it lacks something that its offering declares, such as a GPU. The launch still
-/// counts as failed, so that other offerings are preferred.
+/// Keeps a node that runs pods although it lacks something that its offering (its configured kind of machine) declares,
+/// such as a GPU. The launch still counts as failed, so that other offerings are preferred.
 fn keep_uninitialized_node(draft: &mut Draft<'_>, serial: Serial, waited: Millis) {
     let record = &draft.instances[&serial];
     let offering = draft.offering(record.offering());

@@ -1,5 +1,6 @@
 //! Prefers newer generations of an instance type, such as `m7a` over `m6a`. Of two types with the same size and nearly
-//! the same price, the newer one has the faster cores.
+//! the same price, the newer one has the faster cores. An offering is one kind of machine of a pool, such as an
+//! instance type in one zone.
 
 use crate::draft::Draft;
 use alloc::vec::Vec;
@@ -75,6 +76,7 @@ struct PricedGeneration {
 fn find_upgrades(offerings: &[Offering]) -> Vec<Upgrade> {
     let mut by_price = Vec::new();
     for (index, offering) in OfferingIx::enumerate(offerings) {
+        // Only pools with `requirements` are upgraded, which take their offerings from the instance type catalogue.
         if offering.is_from_catalogue()
             && !offering.price.is_zero()
             && let Some(generation) = generation(&offering.instance_type)

@@ -1,5 +1,9 @@
-//! Summarizes the [failed launches](crate::attempts) for one offering. It is either in backoff and not launched at
-//! all, a last resort that is launched only if no other offering suits the work, or healthy.
+//! Summarizes the [failed launches](crate::attempts) for one offering, which is one kind of machine of a pool. It is
+//! either in backoff and not launched at all, a *last resort* that is launched only if no other offering suits the
+//! work, or healthy.
+//!
+//! A [`Suspect`] is a group of related failed launches. It *implicates* the offerings that have failed, and those that
+//! probably share the cause.
 
 use crate::attempts::{LONG_WAIT, LaunchFault, Suspect};
 use crate::draft::Draft;
@@ -160,6 +164,7 @@ impl<'m> OfferingHealth<'m> {
             // The group has lost nodes. Launching them again would probably run into the same refusal.
             let must_wait = self.now < shortage.relaunch_at(self.policy);
             return if must_wait {
+                // Plan with at most as many machines as the provider gave before.
                 Some(PlacementGroupAdvice::Only(shortage.machine_count.into()))
             } else {
                 None
@@ -168,6 +173,7 @@ impl<'m> OfferingHealth<'m> {
 
         let retry_at = self.refusals().map(|suspect| suspect.retry_at(self.policy)).max();
         let Some(retry_at) = retry_at.filter(|&retry_at| self.now < retry_at) else {
+            // No backoff is running, so a single launch tests whether the provider has recovered.
             return Some(PlacementGroupAdvice::Probe);
         };
 

@@ -1,8 +1,8 @@
 //! Prefers larger machines when a limit on the number of machines is about to be reached.
 //!
 //! Work that arrives gradually gets one small machine after the other, until these fill a maximum that larger machines
-//! would not have reached. So if the free *slots* under a pool's or the workload's maximum are running out, small
-//! offerings become a last resort.
+//! would not have reached. So if the free *slots* (further machines) under a pool's or the workload's maximum are
+//! running out, small offerings (kinds of machine) are launched only if no other suits the work.
 
 use crate::draft::Draft;
 use alloc::collections::{BTreeMap, BTreeSet};

@@ -3,6 +3,9 @@
 //!
 //! This works on launches whose size has already been chosen. Nodes for pending pods are spread during bin packing
 //! instead, where their size can still change.
+//!
+//! An *offering* is one kind of machine of a pool, and a *market* is the spot capacity of one instance type in one
+//! zone. A market's *share* is the part of the pool's cores that it may hold (`max_spot_share`).
 
 use crate::draft::Draft;
 use alloc::vec::Vec;

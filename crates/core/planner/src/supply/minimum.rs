@@ -1,7 +1,8 @@
 //! Keeps a pool with `requirements` at its minimum number of machines.
 //!
-//! Such a pool has many offerings, and a machine of any of them counts toward the minimum. The machines that work needs
-//! count first, and the cheapest available offering supplies the rest.
+//! Such a pool has many offerings (kinds of machine, such as an instance type in one zone), and a machine of any of
+//! them counts toward the minimum. The machines that work needs count first, and the cheapest available offering
+//! supplies the rest. A record is Ostler's stored state of one machine, and a `Serial` is its key.
 
 use super::generations;
 use super::markets::{self, LabelRule};
@@ -42,6 +43,7 @@ pub(crate) fn launches_for_minimums(draft: &Draft<'_>, planned: &[Launch], kept:
 
         let mut cheapest_first = members.to_vec();
         cheapest_first.sort_by_cached_key(|&index| {
+            // Offerings that are sold out or have failed recently (last resorts) come last.
             (draft.health(&offerings[index]).is_last_resort(), prices[index], machine_counts[index])
         });
         for offering in cheapest_first {

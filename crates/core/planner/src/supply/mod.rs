@@ -2,6 +2,10 @@
 //!
 //! This file turns the configured maximums and `limits` into the amounts that the existing machines leave of them.
 //! [`health`] says which offerings are in backoff. The other submodules refine the choice of offerings.
+//!
+//! An *offering* is one kind of machine of a pool, and a *former* one has been removed from the configuration but still
+//! has machines. A *record* is Ostler's stored state of one machine, and is *final* once the machine is gone. A
+//! *weighted* limit is one that offerings share and use to different degrees, such as total CPUs or cost.
 
 pub(crate) mod generations;
 pub(crate) mod health;
@@ -98,7 +102,7 @@ fn usage_per_machine(limit: &LimitKind, offering: &Offering) -> i128 {
         LimitKind::Resource(name) => offering.resources.get(name).as_ten_thousandths().max(0),
         LimitKind::PerHour | LimitKind::PerMonth => offering.price.0.into(),
         LimitKind::OfPool { pool, .. } if **pool != *offering.pool.name.as_str() => 0,
-        // A plain pool has one offering, whose own maximum already limits its machines.
+        // A plain pool is configured as a single offering, whose own maximum already limits its machines.
         LimitKind::OfPool { resource, .. } if &**resource == MACHINES && offering.node.is_none() => {
             if offering.pool.is_plain() {
                 0
@@ -163,14 +167,16 @@ impl<'a> Draft<'a> {
         limits.with_weighted_limits(&self.weighted_limits(is_counted))
     }
 
-    /// Whether the offering can be launched now: its provider is listed, and it is neither suspended nor in backoff.
+    /// Whether the offering can be launched now: its provider's machines could be listed, no other autoscaler runs its
+    /// pool, and it is not in backoff.
     pub(crate) fn can_launch(&self, offering: &Offering) -> bool {
         self.has_listing(&offering.id)
             && !self.is_suspended(&offering.id)
             && self.health(offering).active_backoff().is_none()
     }
 
-    /// Whether the machine is running or starting, and is neither written off nor about to be removed.
+    /// Whether the machine is running or starting, and is neither given up as capacity (see `Draft::written_off`) nor
+    /// about to be removed.
     fn counts_as_capacity(&self, record: &Instance) -> bool {
         let stage = self.stage(record);
         stage == Stage::Running || stage.is_starting()

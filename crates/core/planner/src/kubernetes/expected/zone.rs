@@ -1,4 +1,5 @@
-//! Guesses the zone of the next node for offerings whose provider chooses it, such as a node group in three zones.
+//! Guesses the zone of the next node for offerings whose provider chooses it, such as a node group in three zones. An
+//! offering is one kind of machine of a pool, and its *template node* is the simulated form of its next node.
 //!
 //! Without a zone, the template node suits no pod that depends on zones. A guess may be wrong, so it is made only while
 //! pods are pending that no other new node would take. The search simulates a node in each possible zone, and picks the
@@ -154,9 +155,11 @@ impl<'a> ZoneSearch<'a, '_> {
         zones
     }
 
-    /// Whether the offering must wait before the next guess. The first two unusable nodes cause no wait, so that each
-    /// of three zones gets a chance. After that, guesses back off like trial launches.
+    /// Whether the offering must wait before the next guess. A node in the wrong zone counts as an unusable node. The
+    /// first two cause no wait, so that each of three zones gets a chance. After that, the wait doubles from 10 minutes
+    /// up to a day.
     fn is_backing_off_after_wrong_guesses(&self, offering: &Offering) -> bool {
+        // A suspect is a group of related failed launches.
         self.draft.memory.attempts.with_fault(LaunchFault::Unusable).any(|suspect| {
             let excess_failures = suspect.failures.saturating_sub(TYPICAL_ZONE_COUNT as u32 - 1);
             suspect.has_failed(offering)

@@ -1,6 +1,8 @@
 //! Converts failed launches to and from the format of releases up to 0.5, which store each kind of failure in a field
-//! of its own. Those legacy fields are read if a stored memory has no `attempts`. The fields about single offerings are
-//! still written, so that their backoffs survive a rollback.
+//! of its own. Those legacy fields are read if the stored state has no field `attempts`. The fields about single
+//! offerings (kinds of machine of a pool) are still written, so that their backoffs survive a rollback.
+//!
+//! The current release groups related failures into a [`Suspect`], with one [`Attempt`] for each failed offering.
 
 use super::is_default;
 use crate::attempts::attributes::Attributes;
@@ -47,10 +49,12 @@ struct Refusal {
 struct Losses {
     at: Timestamp,
     in_a_row: u32,
+    /// The serial number of the newest record at the time. Only machines with higher numbers count as a further loss.
     serial: u64,
 }
 
-/// The consecutive trial launches of one pool whose nodes were unusable.
+/// The consecutive trial launches of one pool whose nodes were unusable. A trial is a single launch that tests whether
+/// nodes are still worse than their offering declares.
 #[derive(Serialize, Deserialize)]
 pub(super) struct Trials {
     at: Timestamp,

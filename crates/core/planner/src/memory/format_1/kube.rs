@@ -1,5 +1,9 @@
-//! The serialized form of [`KubeMemory`]. The planner keeps one struct for each node, but the store has one collection
-//! for each fact about nodes, keyed by node.
+//! The serialized form of [`KubeMemory`], the state that the planner keeps between plans for a Kubernetes cluster. The
+//! planner keeps one struct for each node, but the state store has one collection for each fact about nodes, keyed by
+//! node.
+//!
+//! A *change* is a removal or replacement of nodes in progress, and its *moves* say to which node each evicted pod is
+//! expected to go. An *unneeded timer* counts up while a node could be removed, and decays while it is needed again.
 
 use super::retired::{Consolidation, Retired};
 use crate::evidence::partition::Partition;
@@ -23,12 +27,13 @@ use serde::{Deserialize, Serialize};
 pub(in crate::memory) struct StoredKube {
     /// The unneeded timers that are counting up.
     unneeded_since: BTreeMap<NodeId, Timestamp>,
-    /// The nodes whose unneeded timer has `is_above_threshold` set.
+    /// The nodes with an unneeded timer whose utilization is above the scale-down threshold.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     used: BTreeSet<NodeId>,
     /// When each decaying unneeded timer reaches zero.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     waste_fades_at: BTreeMap<NodeId, Timestamp>,
+    /// The wait before each node's removal, if the scaling policy has made it longer than configured.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     long_waits: BTreeMap<NodeId, Millis>,
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]

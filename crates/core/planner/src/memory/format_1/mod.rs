@@ -1,7 +1,8 @@
-//! Version 1 of the serialized form of [`Memory`], as it appears in stores, recordings and plans. The names and the
-//! order of the fields are released, and must not change.
+//! Version 1 of the serialized form of [`Memory`], the state that the planner keeps between plans, as it appears in
+//! state stores, recordings and plans. The names and the order of the fields are released, and must not change.
 //!
-//! A field may be added if earlier releases can ignore it. Any other change needs a new format (ADR 2).
+//! A field may be added if earlier releases can ignore it. Any other change needs a new format. [`Retired`] holds the
+//! fields that are only preserved for a rollback.
 
 mod attempts;
 mod kube;
@@ -28,13 +29,15 @@ use ostler_model::{
 };
 use serde::{Deserialize, Serialize};
 
-/// [`Memory`] with the fields of Ray and Polars at the top level. Each field is documented at its counterpart there.
+/// [`Memory`] with the fields of Ray and Polars at the top level. A field without a comment is documented at the field
+/// of the same name in [`Memory`], [`RayMemory`] or [`PolarsMemory`].
 #[derive(Serialize, Deserialize)]
 pub(super) struct StoredMemory {
     seed: u64,
     serial: u64,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     mark: Option<ClusterMark>,
+    /// For each pool, where its provider looks for machines.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     sites: BTreeMap<PoolRef, String>,
     session: String,
@@ -44,13 +47,14 @@ pub(super) struct StoredMemory {
     pools: BTreeMap<OfferingId, StoredOffering>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     attempts: Option<FailedAttempts>,
-    /// Written by releases up to 0.5. Read only if `attempts` is missing.
+    /// The backoffs of whole pools in releases up to 0.5. No longer written, and read only if `attempts` is missing.
     #[serde(default, skip_serializing)]
     pool_backoffs: Vec<PoolBackoff>,
-    /// Written for releases up to 0.5. Read only if `attempts` is missing.
+    /// The backoff between each pool's trial launches, which test whether its nodes are still worse than declared.
+    /// Still written, so that release 0.5 can read it after a rollback. Read only if `attempts` is missing.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     trials: BTreeMap<PoolName, Trials>,
-    /// [`Memory::trial_instance`].
+    /// [`Memory::trial_instance`]: the trial launch in progress.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     on_trial: Option<InstanceId>,
     /// [`Memory::known_offerings`].
@@ -83,6 +87,7 @@ pub(super) struct StoredMemory {
     /// [`Memory::interruption_notices`].
     #[serde(default, skip_serializing_if = "Timers::is_empty")]
     announced: Timers<InstanceId>,
+    /// The keys of the messages that have been logged, and are not logged again.
     reported: BTreeSet<String>,
     #[serde(default, skip_serializing_if = "Overrides::is_empty")]
     overrides: Overrides,
@@ -105,7 +110,7 @@ fn is_default<T: Default + PartialEq>(value: &T) -> bool {
 
 impl From<Memory> for StoredMemory {
     fn from(memory: Memory) -> Self {
-        // If `attempts` were left out, a reader would take the memory for that of release 0.5, and would count each
+        // If `attempts` were left out, a later read would assume that release 0.5 wrote the state, and would count each
         // `timed_out_at` as a failed launch.
         let has_timeouts = memory.offerings.values().any(|offering| offering.timed_out_at.is_some());
         let writes_attempts = has_timeouts || !is_default(&memory.attempts);

@@ -1,5 +1,6 @@
-//! The serialized form of the memory's types that map field by field to the store's format. Listing the stored names
-//! here lets the planner rename its own fields without changing the format.
+//! The serialized form of those types of the planner's stored state that map to the format field by field. Listing the
+//! stored names here lets the planner rename its own fields without changing the format. Each field is documented in
+//! the type of the same name.
 
 use super::is_default;
 use crate::action::Overrides;

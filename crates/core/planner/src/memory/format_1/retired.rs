@@ -7,7 +7,7 @@ use alloc::vec::Vec;
 use ostler_model::{PoolName, Price, Timestamp};
 use serde::{Deserialize, Serialize};
 
-/// The legacy fields of a Kubernetes cluster's memory.
+/// The legacy fields of the planner's stored state for a Kubernetes cluster.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub(crate) struct Retired {
     pub(super) consolidation: Option<Consolidation>,

@@ -1,7 +1,10 @@
-//! Ray spreads a steady stream of tasks over all nodes, so none becomes idle. This drains the nodes whose tasks have fitted
-//! elsewhere for an idle timeout. If they fit only on a cheaper type, one of that is launched first.
+//! Consolidates underused Ray nodes to save money. Ray spreads a steady stream of tasks over all nodes, so none becomes
+//! idle. This module drains the nodes whose tasks would have fitted on other nodes for a whole idle timeout. If the
+//! tasks fit only on a cheaper node type, a node of that type is launched first.
 //!
-//! No task is moved: the node takes no new ones, and is terminated after its last.
+//! No task is moved: the drained node takes no new tasks, and is terminated when its last one has finished.
+//!
+//! An *offering* is one node type or other kind of machine, and a `Serial` is the key of Ostler's record of a machine.
 
 mod room;
 

@@ -1,4 +1,7 @@
-//! Where the next tasks of a drained node would run.
+//! Checks whether a Ray node can be drained to save money: whether further tasks like those that it runs now (its
+//! [`Load`]) would fit on the free resources of the other nodes, or on one cheaper replacement.
+//!
+//! An *offering* is one node type or other kind of machine.
 
 use crate::draft::Draft;
 use crate::ray::displaced::{divide_resources, selectable_labels};

@@ -1,4 +1,5 @@
-//! Turns the decisions of a scaling policy into changes of instance records, for all kinds of workload.
+//! Turns the decisions of a scaling policy into changes of instance records, for all kinds of workload. An instance
+//! record is Ostler's stored state of one machine, and a `Serial` is its key in the [`Draft`], the plan being built.
 //!
 //! A launch creates queued records. A removal picks the lifecycle event that suits the machine's state: a queued launch
 //! is withdrawn, a machine without a node is terminated, and a node is drained.
@@ -15,8 +16,8 @@ use ostler_scaling::quote::Quote;
 
 /// Creates a queued record for each machine of the launch, and returns their serial numbers.
 pub(crate) fn queue_launch(draft: &mut Draft<'_>, launch: &Launch) -> Vec<Serial> {
-    // The scaling policy lists the snapshot's offerings first. A higher index is an offering that is no longer
-    // configured.
+    // The scaling policy lists the snapshot's offerings (kinds of machine) first. A higher index is an offering that is
+    // no longer configured.
     let Some(offering) = draft.snapshot.offerings.get(launch.offering.0) else { return Vec::new() };
 
     let mut queued = Vec::new();

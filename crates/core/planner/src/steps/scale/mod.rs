@@ -1,8 +1,11 @@
 //! The step that decides which machines to launch and remove.
 //!
 //! It first updates the history of failed launches, and withdraws the queued launches that can no longer be sent. It
-//! then calls the scaling code for the kind of workload: [`kubernetes`], [`ray`] or [`polars`]. The submodules hold
-//! what those three share.
+//! then calls the scaling code for the kind of workload: [`kubernetes`], [`ray`] or [`polars`]. Each of those builds
+//! the input of a stateless *scaling policy* in `ostler_scaling`, and applies its decision to the [`Draft`], the plan
+//! being built. The submodules hold what the three share.
+//!
+//! An *offering* is one kind of machine of a pool, and a *record* is Ostler's stored state of one machine.
 
 pub(crate) mod execute;
 pub(crate) mod samples;
@@ -18,12 +21,15 @@ use ostler_lifecycle::{Event, StateName};
 use ostler_model::{OfferingId, RemovalCause, Scoring, Timestamp, WorkloadPolicy, WorkloadState};
 use ostler_scaling::decision::Unfit;
 
-/// Queues launches and starts removals as the workload's scaling policy decides. The policy is given all limits, so its
-/// decision needs no correction afterwards.
+/// Queues launches and starts removals as the workload's scaling policy decides. The limits are part of the policy's
+/// input. Only `ray-exact`, the copy of Ray's own autoscaler, cannot take all of them, so its launches are cut to the
+/// limits afterwards.
 pub(crate) fn scale(draft: &mut Draft<'_>, state: &WorkloadState, observed_at: Timestamp) {
-    machines::review(draft);
+    // Count the machines that crashed or were reclaimed as failed launches, which may put their offerings into backoff.
+    machines::record_launch_outcomes(draft);
     withdraw_blocked_launches(draft);
-    trials::review(draft);
+    // A trial is a single launch that tests whether an offering's nodes are still worse than it declares.
+    trials::end_finished_trial(draft);
 
     let snapshot = draft.snapshot;
     match (&snapshot.policy.workload, &state.cluster) {
@@ -36,7 +42,8 @@ pub(crate) fn scale(draft: &mut Draft<'_>, state: &WorkloadState, observed_at: T
         (WorkloadPolicy::Kubernetes(_), None) => {}
     }
 
-    // This comes last, because it needs to know which demand the policy could not place.
+    // A node that runs work clears earlier failures of the kind "unusable node", unless other demand is left without a
+    // node and may be what the failures were about. That is known only after the policy has run.
     machines::record_usable_nodes(draft);
 }
 
@@ -60,14 +67,16 @@ fn withdraw_blocked_launches(draft: &mut Draft<'_>) {
             && draft.notices.termination_notice(record).is_none()
     });
 
+    // For Kubernetes, any backoff withdraws the queued launches, so that their pods can get other offerings. For Ray
+    // and Polars, `effect_outcomes` withdraws them when a launch is refused.
     let is_kubernetes = snapshot.policy.kubernetes().is_some();
     let is_backing_off: Vec<bool> = snapshot
         .offerings
         .iter()
         .map(|offering| is_kubernetes && draft.active_backoff(&offering.id).is_some())
         .collect();
-    // Ostler's policy for Ray queues launches that fit only once it has removed other machines. It withdraws those
-    // itself if necessary.
+    // `Scoring::Ray` is Ostler's default policy for Ray, as opposed to `Scoring::RayExact`. It queues launches that fit
+    // the limits only once it has removed other machines, and withdraws those itself if necessary.
     let may_exceed_limits = snapshot.policy.ray().is_some_and(|ray| ray.scoring == Scoring::Ray);
 
     // Go from the newest launch to the oldest, so that the oldest ones remain within a limit.
@@ -75,11 +84,13 @@ fn withdraw_blocked_launches(draft: &mut Draft<'_>) {
         let offering = offering_indexes.get(draft.instances[&serial].offering()).copied();
         let cause = match offering {
             None => RemovalCause::PoolGone,
-            // A suspension lowers the maximum of the pool to the machines that it has.
+            // A pool is suspended while another autoscaler runs it, which lowers its maximum to the machines that it
+            // has.
             Some(offering) if draft.is_suspended(&snapshot.offerings[offering].id) => {
                 RemovalCause::MaxPerPool
             }
             Some(offering) if is_backing_off[offering] => RemovalCause::PoolRefused,
+            // A limit that offerings share, such as one on total CPUs, memory or cost.
             Some(offering) if limits.exceeds_weighted_limit(offering) && !may_exceed_limits => {
                 RemovalCause::MaxTotal
             }
@@ -92,8 +103,9 @@ fn withdraw_blocked_launches(draft: &mut Draft<'_>) {
     }
 }
 
-/// Completes the reason why demand is too large for an offering. If the offering declares enough of the resource, and
-/// only its real nodes have less, the reason also names the declared amount.
+/// Adds the configured amount to a "too large" reason, if the offering declares enough of the resource and only its
+/// real nodes have less. For example, a pod requests 15.5 GiB, the offering declares 16, and its nodes have 15.2. The
+/// pair is an entry of the report: an offering, and why some demand does not fit it.
 pub(crate) fn add_declared_amount(draft: &Draft<'_>, (offering, why): &mut (OfferingId, Unfit)) {
     let (resource, needed, declared) = match why {
         Unfit::TooLarge { resource, asked, declared, .. } => (resource, *asked, declared),

@@ -1,4 +1,5 @@
-//! Predicts the nodes of an offering that has had none yet, from the nodes of other offerings in its pool.
+//! Predicts the nodes of an offering that has had none yet, from the nodes of other offerings in its pool. An offering
+//! is one kind of machine of a pool, and a *sample* is what was observed on the nodes of one offering.
 //!
 //! Real nodes can differ from what their offering declares, for example by reserved memory or an extra taint. One node
 //! is evidence for its instance type in all zones. A prediction for another type needs nodes of two different types,
@@ -24,18 +25,19 @@ struct Sample<'a, T> {
 /// Observations of nodes, one for each offering, the newest first. `T` is the observed data, such as the resources.
 pub(crate) struct Samples<'a, T>(Vec<Sample<'a, T>>);
 
-/// How well an offering is covered by the samples. A trial launch prefers the lowest value: it reveals the most, and
-/// avoids the price of accelerators.
+/// How well an offering is covered by the samples. When Ostler launches one machine to test its predictions, it prefers
+/// the lowest value: that reveals the most, and avoids the price of accelerators. The fields are compared in order.
 #[derive(Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Familiarity {
     has_accelerators: bool,
+    /// Whether a sample has the same architecture and capacity type.
     is_platform_sampled: bool,
     is_family_sampled: bool,
 }
 
 impl<'a, T> Samples<'a, T> {
     pub(crate) fn new(newest_first: impl Iterator<Item = (&'a Offering, T)>) -> Self {
-        // A plain pool has only one offering, so there is nothing to predict.
+        // A plain pool is configured as a single kind of machine, so there is no other offering to predict.
         let samples =
             newest_first.filter(|(offering, _)| !offering.pool.is_plain()).map(|(offering, observed)| {
                 Sample { offering, attributes: Attributes::from_offering(offering), observed }

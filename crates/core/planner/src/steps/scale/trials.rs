@@ -1,8 +1,12 @@
-//! Trial launches give an offering another chance after its nodes turned out worse than it declares.
+//! Trial launches give an offering (one kind of machine of a pool) another chance after its nodes turned out worse than
+//! its configuration declares, for example smaller or with an extra taint.
 //!
 //! Ostler plans with what it has observed on an offering's nodes. One faulty node could therefore prevent the very
 //! launch that would correct the observation. So if work fits an offering only as declared, and fits nowhere else, one
 //! machine is launched as a trial. If its node is no better, the next trial follows after an exponential backoff.
+//!
+//! The backoff is kept for each pool in a *suspect*, a group of failed launches (see [`crate::attempts`]). A record is
+//! Ostler's stored state of one machine.
 
 use super::execute;
 use super::samples::Samples;
@@ -17,7 +21,7 @@ use ostler_model::{LaunchCause, Offering, OfferingIx, Resources, Timestamp};
 use ostler_scaling::decision::Launch;
 
 /// Ends the current trial if its node has come up, or if it can no longer succeed.
-pub(crate) fn review(draft: &mut Draft<'_>) {
+pub(crate) fn end_finished_trial(draft: &mut Draft<'_>) {
     // The trial is taken out of the memory, and put back below only if it continues.
     let Some(id) = draft.memory.trial_instance.take() else { return };
     let Some(record) = draft.instances.values().find(|record| *record.id() == id) else { return };
@@ -88,6 +92,7 @@ fn most_promising_offering(
         .filter(|(index, offering)| draft.can_launch(offering) && limits.remaining(*index) > 0)
         .min_by_key(|(_, offering)| {
             (
+                // A last resort is sold out, or is avoided after recent failures.
                 draft.health(offering).is_last_resort(),
                 failed_trials(draft, offering),
                 samples.familiarity(offering),
