@@ -1,7 +1,7 @@
 //! Smooths a fluctuating live price, such as a spot price, with a moving average.
 //!
-//! Among hundreds of fluctuating offerings, a different one is always the cheapest by chance. Without smoothing,
-//! consolidation would move pods for a saving that disappears with the next price update.
+//! Among hundreds of instance types and zones with fluctuating prices, a different one is always the cheapest by
+//! chance. Without smoothing, consolidation would move pods for a saving that disappears with the next price update.
 
 use ostler_model::Price;
 

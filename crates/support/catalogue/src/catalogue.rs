@@ -13,9 +13,9 @@ use std::sync::Arc;
 /// Everything that is known about the instance types of one provider.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Catalogue {
-    /// Whether the built-in instance types and prices of EC2 apply.
+    /// Whether the provider launches EC2 instances, so that the built-in instance types and prices apply.
     pub is_ec2: bool,
-    /// The latest prices from the provider.
+    /// The latest prices that were polled from the provider, such as from EC2's API or Karpenter's metrics.
     pub live: Arc<Prices>,
     /// The user's own price table.
     pub own: Arc<Prices>,
@@ -83,7 +83,8 @@ impl Source {
 }
 
 impl Catalogue {
-    /// Looks up an instance type, merging what all layers say about it. An unknown type has a size of zero.
+    /// Looks up an instance type. The live data overrides the built-in data, and the user's table overrides both. An
+    /// unknown type has a size of zero.
     pub fn instance_type(&self, name: &str) -> MachineType {
         let entries = || [&self.live, &self.own].into_iter().filter_map(|prices| prices.entry(name));
         let mut machine = ec2::machine(name).unwrap_or_else(|| MachineType {
@@ -111,7 +112,8 @@ impl Catalogue {
         names.into_iter().map(|name| self.instance_type(name)).filter(MachineType::has_size).collect()
     }
 
-    /// The price list that names everything available, if there is one. Live prices take precedence.
+    /// The price list that names everything available, if there is one. Whatever that list omits cannot be launched.
+    /// Live prices take precedence.
     pub(crate) fn complete_list(&self) -> Option<&Prices> {
         [&*self.live, &*self.own].into_iter().find(|prices| prices.is_complete)
     }
@@ -171,6 +173,8 @@ impl Catalogue {
             return listed;
         }
 
+        // Without a spot or reserved price, use the on-demand one. `max` picks the less reliable source, so that an
+        // estimate is still reported as an estimate.
         if capacity != CapacityType::OnDemand {
             let on_demand = self.list_price(machine, CapacityType::OnDemand, zone);
             return SourcedPrice { source: on_demand.source.max(Source::OnDemand), ..on_demand };

@@ -1,4 +1,9 @@
-//! From the requirements of a pool to its offerings.
+//! Selects the offerings that meet the `requirements` of a pool, which are written as in a Karpenter NodePool. An
+//! offering is one instance type with one capacity type (such as spot) in one zone.
+//!
+//! A [`CatalogueQuery`] is first applied to the instance types. Each remaining type is then combined with the allowed
+//! zones and capacity types in which it is available, and gets a price. If nothing remains, [`Excluded`] says why. The
+//! caller can also ask to keep offerings that still have machines, even if they are no longer available.
 
 use crate::catalogue::{Catalogue, Source, SourcedPrice};
 use crate::kubelet::Kubelet;

@@ -38,14 +38,15 @@ pub enum Threshold {
 }
 
 impl Kubelet {
-    /// The allocatable CPU in millicores. `default_reserved` is the instance type's default for `kubeReserved`.
+    /// The allocatable CPU in millicores. `default_reserved` applies if `kubeReserved` has no CPU amount.
     pub(crate) fn usable_millicpus(&self, capacity: u64, default_reserved: u64) -> u64 {
         capacity
             .saturating_sub(self.kube_reserved.millicpus.unwrap_or(default_reserved))
             .saturating_sub(self.system_reserved.millicpus.unwrap_or(0))
     }
 
-    /// The allocatable memory in bytes. `default_reserved` is the instance type's default for `kubeReserved`.
+    /// The allocatable memory in bytes. `default_reserved` applies if `kubeReserved` has no memory amount. The eviction
+    /// threshold defaults to 100 MiB, as in the kubelet.
     pub(crate) fn usable_memory(&self, capacity: u64, default_reserved: u64) -> u64 {
         let threshold = self.memory_available.unwrap_or(Threshold::Bytes(100 * MIB));
         capacity
@@ -54,7 +55,8 @@ impl Kubelet {
             .saturating_sub(threshold.bytes(capacity))
     }
 
-    /// The allocatable `ephemeral-storage` in bytes, rounded down to whole mebibytes.
+    /// The allocatable `ephemeral-storage` in bytes, rounded down to whole mebibytes. By default, 1 GiB is reserved,
+    /// and the eviction threshold is 10%.
     pub fn usable_disk(&self, capacity: u64) -> u64 {
         let threshold = self.nodefs_available.unwrap_or(Threshold::Millionths(MILLION / 10));
         let usable = capacity
@@ -85,6 +87,7 @@ impl Threshold {
             return u64::try_from(parse_nanos(text).ok()? / NANO).ok().map(Self::Bytes);
         };
 
+        // Convert the percentage to millionths: `5%` becomes 50,000.
         match u64::try_from(parse_nanos(percent).ok()? / (NANO / 10_000)).ok()? {
             share @ ..MILLION => Some(Self::Millionths(share)),
             // The kubelet takes 100% to mean that there is no threshold.

@@ -57,6 +57,7 @@ impl LiveSource {
                 return;
             }
         };
+        // A response in which no instance type is available counts as a failure.
         if !new_prices.entries.values().any(|entry| entry.zones().next().is_some()) {
             self.problem = Some("it offers no machine".to_owned());
             return;
@@ -71,7 +72,8 @@ impl LiveSource {
         if implausible <= plausible {
             self.updated_at = Some(now);
         } else if self.updated_at.is_some() {
-            // If most prices are implausible, the rest of the response is suspect too, so keep the last good one.
+            // If most prices are implausible, the rest of the response cannot be trusted either, so keep the last good
+            // one. If there has never been a good one, the few plausible prices are used below.
             return;
         }
         self.prices = Arc::new(new_prices);
@@ -83,6 +85,7 @@ impl LiveSource {
         for (key, entry) in &mut new_prices.entries {
             let range = plausible_prices(entry);
             let previous_entry = self.prices.entries.get(key);
+            // A market is one capacity type in one zone, and a quote is the type's price and availability there.
             for (market, quote) in &mut entry.quotes {
                 let Some(price) = quote.price else { continue };
                 let previous = previous_entry

@@ -15,8 +15,8 @@ pub const GOOGLE_LABEL_DOMAIN: &str = "karpenter.k8s.gcp";
 /// The Kubernetes resource for a node's disk space.
 pub const DISK: &str = "ephemeral-storage";
 pub(crate) const MIB: u64 = 1 << 20;
-/// The default disk size on AWS. Azure's is larger, so the prediction is corrected once an offering's first node has
-/// joined.
+/// The default disk size on AWS, which is assumed for other clouds too. Where the real disk is larger, as on Azure, the
+/// planner learns its size from the first node of that type that joins.
 const DEFAULT_DISK_BYTES: u64 = 20 << 30;
 /// The kubelet's default for `maxPods`.
 const DEFAULT_MAX_PODS: u32 = 110;
@@ -146,7 +146,8 @@ impl MachineType {
     /// The number of IP addresses for Windows pods, which use only the first network interface. `None` unless this is
     /// an EC2 type.
     pub fn windows_addresses(&self) -> Option<u32> {
-        // The pod limit is `interfaces * addresses per interface + 2`, so search for a per-interface count that fits.
+        // The pod limit is `interfaces * addresses per interface + 2`, but the table has only the total. Find a known
+        // per-interface count that divides it, assuming at least two interfaces.
         const PER_INTERFACE: [u32; 9] = [49, 63, 29, 14, 11, 9, 5, 3, 1];
         let total = self.pod_limit()?.checked_sub(2)?;
         PER_INTERFACE.into_iter().find(|&count| total > count && total.is_multiple_of(count))
@@ -191,6 +192,7 @@ impl MachineType {
         known.map_or(Label::Unknown, Label::Is)
     }
 
+    /// `amd64` or `arm64`: from the built-in specification, or else guessed from the type's name.
     fn architecture(&self) -> &'static str {
         let fallback = if self.name.contains("arm64") { "arm64" } else { "amd64" };
         self.ec2_spec.map(|spec| spec.architecture).or_else(|| architecture(&self.name)).unwrap_or(fallback)
@@ -243,7 +245,8 @@ impl MachineType {
         is_accelerated && self.ec2_spec.is_none() && self.devices().0.is_empty()
     }
 
-    /// The resources that a workload can use on a machine of this type. The result is empty if the size is unknown.
+    /// The resources that pods or Ray tasks can use on a machine of this type. The result is empty if the size is
+    /// unknown.
     pub fn usable_resources(&self, model: &ResourceModel) -> Resources {
         if !self.has_size() {
             return Resources::default();
@@ -265,7 +268,8 @@ impl MachineType {
         }
     }
 
-    /// Predicts `status.allocatable` of a Kubernetes node of this type.
+    /// Predicts `status.allocatable` of a Kubernetes node of this type. [`ResourceModel::Node`] describes the
+    /// arguments.
     fn allocatable(&self, fixed: &Resources, local_disks: bool, kubelet: &Kubelet) -> Resources {
         // Start with the defaults. A disk is assumed only for the types of clouds that are recognized.
         let mut resources = self.devices();
@@ -295,7 +299,8 @@ impl MachineType {
             resources.0.insert(PODS.into(), pods);
         }
 
-        // CPU and memory come last, because the memory reservation depends on the pod limit. Fixed amounts stay.
+        // CPU and memory come last, because the memory reservation depends on the pod limit. If the pool has set them
+        // in `fixed`, those amounts are kept.
         let pods = resources.get(PODS).to_f64() as u64;
         let millicpus = kubelet.usable_millicpus(self.millicpus, self.default_reserved_millicpus());
         let memory = kubelet.usable_memory(self.visible_memory(), self.default_reserved_memory(pods));
@@ -340,6 +345,7 @@ impl MachineType {
     /// per GiB and 10 per device) are above those of the large clouds, so that types with a known price are preferred.
     pub(crate) fn estimated_price(&self) -> Price {
         const PRICE_FOR_UNKNOWN_SIZE: Price = Price(1_000_000);
+        // A `Price` counts millionths, so these rates are per millicore and per MiB.
         let by_size = Price(60).times(self.millicpus) + Price(8).times(self.memory / MIB);
         let devices = self.devices().iter().map(|(_, count)| count.to_f64() as u64).max().unwrap_or(0);
         if self.has_size() { by_size + Price(10_000_000).times(devices) } else { PRICE_FOR_UNKNOWN_SIZE }

@@ -17,7 +17,8 @@ pub(crate) fn is_prometheus_text(text: &str) -> bool {
     text.lines().any(|line| is_declaration(line) || line.starts_with("karpenter_"))
 }
 
-/// Parses the metrics into a complete price list. Fails if they contain no prices.
+/// Parses the metrics into a price list that is marked as complete: a type that it omits cannot be launched. Fails if
+/// the metrics contain no prices.
 pub(crate) fn parse(text: &str) -> Result<Prices, String> {
     let samples: Vec<_> =
         text.lines().filter_map(|line| parse_sample(line.strip_prefix(METRIC_PREFIX)?)).collect();

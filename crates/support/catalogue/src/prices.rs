@@ -146,7 +146,8 @@ impl Prices {
         self.entries.values().map(|entry| &entry.machine)
     }
 
-    /// Returns a copy in which each spot price is multiplied by `thousandths() / 1000`. Simulations use it.
+    /// Returns a copy in which each spot price is multiplied by `thousandths() / 1000`, with a new call for each price.
+    /// The simulator uses it to make spot prices fluctuate.
     #[must_use]
     pub fn with_spot_scaled(&self, mut thousandths: impl FnMut() -> u64) -> Self {
         let mut scaled = self.clone();

@@ -4,7 +4,9 @@ use crate::machine::Label;
 use ostler_model::kube::{ARCH, INSTANCE_TYPE, OS, ZONE};
 use std::fmt;
 
-/// The maximum number of combinations of values for a pool's custom labels. Each combination multiplies its offerings.
+/// The maximum number of combinations of values for a pool's custom labels. For example, `team In [red, blue]` and
+/// `tier In [a, b]` make four. Ostler plans with a copy of each instance type per combination, so their number is
+/// limited.
 pub const VARIANTS_MAX: usize = 8;
 
 /// Deprecated label keys and their replacements, which Karpenter treats as equivalent.

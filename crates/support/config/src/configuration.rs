@@ -1,5 +1,8 @@
 //! The validated configuration that the rest of Ostler uses, whichever kind of file it was read from. All validation
 //! happens in this crate; other crates do not repeat it.
+//!
+//! A *workload* is a cluster that Ostler scales, and a *provider* launches and terminates its machines. A workload has
+//! pools of machines, and each kind of machine in a pool is an *offering*.
 
 pub use crate::kubernetes::{DeploymentName, KubeConnection, KubernetesConfig, LeaseConfig};
 pub use crate::polars::{PolarsConfig, Probe, ProbeKind};
@@ -23,10 +26,12 @@ pub struct Configuration {
     pub providers: BTreeMap<ProviderId, ProviderConfig>,
     /// The rate limits of calls to each provider. A provider without an entry has the defaults.
     pub call_limits: BTreeMap<ProviderId, CallLimits>,
-    /// The providers whose `site` (the tag that marks this Ostler's machines) differs from the default. A default site
-    /// is no proof of ownership, because other clusters may use it too.
+    /// The providers whose `site` (the tag that marks this installation's machines) differs from the default, which is
+    /// the provider's name. A default site is no proof of ownership, because other clusters may use it too.
     pub providers_with_custom_site: BTreeSet<ProviderId>,
+    /// Where Ostler keeps its state.
     pub store: StoreConfig,
+    /// The address and the tokens of Ostler's own HTTP API.
     pub api: ApiConfig,
     /// The timeouts of calls to workloads and providers.
     pub deadlines: Deadlines,
@@ -43,6 +48,7 @@ pub struct WorkloadConfig {
     /// The name of the workload. In a Ray cluster file, it is `cluster_name`.
     pub id: WorkloadId,
     pub kind: WorkloadKind,
+    /// The settings that the planner follows when it scales the cluster, such as limits and timeouts.
     pub policy: Policy,
     /// The offerings of all pools, in the order of the file. Ray's scaling decisions depend on this order.
     pub offerings: Vec<OfferingConfig>,
@@ -55,7 +61,7 @@ pub struct WorkloadConfig {
 pub enum WorkloadKind {
     /// A Ray cluster.
     Ray(RayConfig),
-    /// A Polars cluster, and how to check that its workers are ready.
+    /// A Polars cluster: the settings of the service that its scheduler calls, and the readiness probe of its workers.
     Polars(Box<PolarsConfig>, Box<Probe>),
     /// The nodes of a Kubernetes cluster.
     Kubernetes(Box<KubernetesConfig>),
@@ -110,9 +116,9 @@ impl fmt::Debug for OfferingConfig {
 /// Command-line options that take precedence over the file.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Overrides {
-    /// `--address`: the GCS of the only Ray cluster.
+    /// `--address`: the GCS of the Ray cluster. It is an error if the file has several workloads.
     pub address: Option<String>,
-    /// `--store`: the file of the store.
+    /// `--store`: the SQLite file in which Ostler keeps its state.
     pub store_path: Option<PathBuf>,
     /// `--listen`: the address of the API.
     pub listen: Option<SocketAddr>,

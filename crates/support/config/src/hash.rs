@@ -1,5 +1,6 @@
-//! Computes launch hashes. A launch hash identifies the settings from which a machine was created, and a machine whose
-//! hash differs from that of its offering is outdated. The result must be the same on every host and in every release.
+//! Computes launch hashes. A launch hash identifies the settings from which a machine was created. A machine whose hash
+//! differs from that of the current configuration is outdated, and may be replaced. The result must therefore be the
+//! same on every host and in every release.
 
 use serde_json::Value;
 use sha2::{Digest, Sha256};

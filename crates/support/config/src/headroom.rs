@@ -1,5 +1,8 @@
 //! Settings for headroom: spare capacity that is kept free so that new work does not wait for a machine to boot. A pool
 //! can have a fixed amount, and `headroom: auto` on a workload adapts the amount to the growth of demand.
+//!
+//! A fixed amount is a `count` of copies of a *shape*, the resources of one task or pod. It is checked against the
+//! pool's offerings, which are the kinds of machine that the pool can launch.
 
 use crate::reader::cursor::Cursor;
 use crate::reader::diagnostic::Code;
@@ -91,6 +94,7 @@ pub(crate) fn apply_to_pool(
     }
 }
 
+/// Warns that headroom is ignored with `scoring: ray-exact`, which reproduces the decisions of Ray's own autoscaler.
 fn warn_if_ray_exact(cursor: &Cursor<'_>, policy: &Policy) {
     if policy.is_ray_exact() {
         let message =
@@ -116,7 +120,8 @@ pub(crate) fn warn_if_too_large(
     offerings: &[&Offering],
     policy: &Policy,
 ) {
-    // The node size is not known yet if the pool has `requirements`, or if Ostler learns it from the pool's nodes.
+    // The node size is not known yet if `requirements` select the pool's instance types, or if Ostler learns the size
+    // from the pool's nodes.
     let has_unknown_size = offerings.iter().any(|offering| offering.resources.0.is_empty());
     if headroom.count == 0 || cursor.has_sibling("requirements") || has_unknown_size {
         return;
@@ -162,7 +167,7 @@ struct NodeFit {
     scarcest_resource: Arc<str>,
 }
 
-/// How often `shape` fits on an empty node of `offering`. `None` if the shape requests nothing.
+/// How many copies of `shape` fit on an empty node of `offering`. `None` if the shape requests nothing.
 fn fit_on_node(shape: &Resources, offering: &Offering) -> Option<NodeFit> {
     shape
         .iter()
@@ -198,6 +203,7 @@ fn node_limit(offering: &Offering, policy: &Policy) -> NodeLimit {
             }
         }
 
+        // A monthly budget is converted to the hourly price that it allows while nothing has been spent.
         let hourly_limits =
             [("per_hour", limits.per_hour), ("per_month", limits.max_hourly_price(None, Timestamp(0)))];
         for (key, max) in hourly_limits {
@@ -208,7 +214,7 @@ fn node_limit(offering: &Offering, policy: &Policy) -> NodeLimit {
     }
 
     let mut tightest = bounds.into_iter().min_by_key(|bound| bound.nodes).unwrap_or_default();
-    // The head of a Ray cluster comes on top of the workers, and has room too.
+    // The head of a Ray cluster does not count towards the limits on workers, and has room too.
     if policy.head_pool() == Some(&offering.id) {
         tightest.nodes += 1;
     }

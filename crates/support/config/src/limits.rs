@@ -1,4 +1,8 @@
 //! The `limits` section of a workload, which caps the total resources and cost of its machines, and its validation.
+//!
+//! A workload is a cluster that Ostler scales. Each of its pools has one or more offerings, the kinds of machine that
+//! it can launch. A pool with `requirements` is *expanded* into an offering for each matching instance type, capacity
+//! type and zone.
 
 use crate::configuration::OfferingConfig;
 use crate::reader::cursor::Cursor;
@@ -58,6 +62,7 @@ pub(crate) fn check(policy: &Policy, workload: &Cursor<'_>, offerings: &[Offerin
         }
     }
 
+    // A monthly budget is converted to the hourly price that it allows while nothing has been spent.
     let hourly_limits =
         [("per_hour", limits.per_hour), ("per_month", limits.max_hourly_price(None, Timestamp(0)))];
     for (key, max) in hourly_limits {
@@ -110,7 +115,8 @@ fn check_minimums_fit(
     policy: &Policy,
     offerings: &[&Offering],
 ) {
-    // A pool with `requirements` can meet its minimum with any offering, so count only the one that uses the least.
+    // A pool with `requirements` (`Catalogue`) can meet its minimum with any offering, so count only the one that uses
+    // the least. In other pools, each offering has a minimum of its own.
     let mut counted: Vec<&Offering> = Vec::new();
     for (pool, indices) in Pools::from_offerings(offerings.iter().map(|offering| &offering.pool)).iter() {
         let members = indices.iter().map(|&index| offerings[index]);

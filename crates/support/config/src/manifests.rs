@@ -49,6 +49,7 @@ pub fn load_manifests(text: &str, path: &Path) -> Result<Vec<Manifest>, Diagnost
     let overrides = Overrides::default();
     let parse = |document: &str| {
         let file = SourceFile::new(path, document, &|_| None, &overrides);
+        // `Dialect::Ray` tolerates duplicate keys, and keeps the last one.
         let root = yaml::parse(document, Dialect::Ray, &file);
         file.into_result().map(|_| root)
     };

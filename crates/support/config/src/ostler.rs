@@ -1,4 +1,7 @@
 //! The top-level section of `ostler.yaml`, and its conversion to a [`Configuration`].
+//!
+//! The file has *workloads*, the clusters to scale, and *providers*, which launch their machines. A [`Cursor`] points
+//! at a value in the file, and reports problems at its location.
 
 use crate::configuration::{
     ApiConfig, Configuration, Deadlines, ProviderConfig, StoreConfig, WorkloadConfig,
@@ -62,7 +65,8 @@ pub(crate) fn read(root: &Cursor<'_>, read_file: ReadFile<'_>) -> Option<Configu
     let mut call_limits = BTreeMap::new();
     let mut providers_with_custom_site = BTreeSet::new();
     for (name, mut config) in settings.providers.0 {
-        // Check this before `complete`, which makes an empty `site` the provider's name.
+        // `site` is the tag that marks this installation's machines. Note whether the user has chosen one before
+        // calling `complete`, which sets an empty `site` to the provider's name.
         if config.settings_mut().site().is_some_and(|site| !site.is_empty() && *site != name) {
             providers_with_custom_site.insert(name.as_str().into());
         }
@@ -70,6 +74,7 @@ pub(crate) fn read(root: &Cursor<'_>, read_file: ReadFile<'_>) -> Option<Configu
         check_name(&cursor, &name);
         config.complete(&ProviderSection { name: &name, cursor: &cursor, store: &store.path });
         providers.insert(name.as_str().into(), config);
+        // The rate limits are written in the provider's section too, but are the same settings for every type.
         call_limits.insert(name.as_str().into(), Settings::read(&cursor));
     }
 
@@ -95,6 +100,7 @@ pub(crate) fn read(root: &Cursor<'_>, read_file: ReadFile<'_>) -> Option<Configu
             }
             Workload::Ray(settings) => Some(ray::build_workload(id, settings, &cursor, &providers)),
         };
+        // Replace each pool whose `requirements` select instance types with the matching offerings.
         if let Some(workload) = workload {
             workloads.push(requirements::expand(workload, &cursor, &providers, &providers_cursor, read_file));
         }

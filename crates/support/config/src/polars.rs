@@ -1,5 +1,8 @@
 //! Polars workloads in `ostler.yaml`: the scaling service that the Polars scheduler calls, the readiness probe of the
 //! workers, and the pools. This file declares and validates their settings, and converts them to a [`WorkloadConfig`].
+//!
+//! A workload is a cluster that Ostler scales. Each Polars pool has one kind of machine, which becomes its only
+//! [`Offering`].
 
 use crate::configuration::{OfferingConfig, WorkloadConfig, WorkloadKind};
 use crate::limits;
@@ -277,6 +280,7 @@ pub(crate) fn build_workload_without_service(
     let timeouts = settings.pools.0.iter().map(|(name, pool)| (name.as_str(), pool.start_timeout));
     let policy = Policy {
         start_timeouts: start_timeouts(timeouts),
+        // Unless the user has set a backoff, a pool that is out of capacity is retried every few minutes.
         probes_shortages: probes_shortages(cursor),
         schedule: schedule::scheduled_minimums(
             &settings.pools,
@@ -310,7 +314,8 @@ fn base_policy(settings: &Polars) -> Policy {
         launch_backoff_max: settings.launch_backoff_max,
         timeouts: Timeouts {
             request: settings.launch_timeout,
-            // A retry would start a second worker with the same name. A new instance record gets a new name instead.
+            // Repeating a launch would start a second worker with the same name. So give up on it instead; the launch
+            // that replaces it gets a new name.
             request_retries: 0,
             allocate: settings.ready.start_deadline,
             node_missing: settings.ready.lost_after,

@@ -1,4 +1,7 @@
 //! Settings and validation that the pools of Kubernetes, Ray and Polars workloads share.
+//!
+//! A workload is a cluster that Ostler scales. A pool's `template` holds the settings with which its provider launches
+//! machines. The [`Cursor`] arguments point into the YAML file, and report problems there.
 
 use crate::configuration::OfferingConfig;
 use crate::providers::interface::PoolTemplate;
@@ -56,7 +59,8 @@ pub(crate) fn check_tag(cursor: &Cursor<'_>, name: &str) {
 /// The result of [`check_pool`].
 pub(crate) struct CheckedPool {
     pub(crate) provider: ProviderId,
-    /// The hash of the template and of the provider settings that determine what the pool's machines are.
+    /// The hash of the template and of the provider settings that determine what the pool's machines are. A machine
+    /// that was launched with another hash is outdated.
     pub(crate) launch_hash: String,
 }
 
@@ -99,6 +103,7 @@ pub(crate) fn check_bounds(section: &Cursor<'_>, min_key: &str, min: u32, max_de
 
     let cursor = section.key(min_key);
     let message = format!("{cursor} is {min}, but {max_description} is only {max}");
+    // Ray accepts such a cluster file, so Ostler must not reject it.
     if cursor.file.is_for_ray_up.get() {
         cursor.warning(Code::MinAboveMax, message, "the maximum takes precedence");
     } else {
@@ -106,7 +111,7 @@ pub(crate) fn check_bounds(section: &Cursor<'_>, min_key: &str, min: u32, max_de
     }
 }
 
-/// Warns if the minimums of all offerings add up to more than the workload's `max`, which then takes precedence.
+/// Warns if the minimums of all pools add up to more than the workload's `max`, which then takes precedence.
 pub(crate) fn check_total(cursor: &Cursor<'_>, max: Option<u32>, offerings: &[OfferingConfig]) {
     let Some(max) = max else { return };
     let sum: u64 = offerings.iter().map(|config| u64::from(config.offering.min)).sum();

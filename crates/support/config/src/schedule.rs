@@ -95,8 +95,8 @@ pub(crate) fn check_clock_change(window: &Window, entry: &Cursor<'_>) {
     );
 }
 
-/// Validates the schedules of all `pools`, and converts them to minimums per offering. `schedule_of` returns the
-/// `schedule` setting of a pool.
+/// Validates the schedules of all `pools`, and converts them to minimums per offering (one kind of machine in a pool).
+/// `schedule_of` returns the `schedule` setting of a pool.
 pub(crate) fn scheduled_minimums<T>(
     pools: &Named<T>,
     schedule_of: fn(&T) -> &Named<ScheduleEntry>,

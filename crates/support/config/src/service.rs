@@ -1,4 +1,5 @@
-//! The settings of the Ostler process itself: its store, its HTTP API, and the timeouts of its calls.
+//! The settings of the Ostler process itself: its store (where it saves its records of machines, and the journal of its
+//! decisions), its HTTP API, and the timeouts of its calls to workloads (the clusters that it scales) and providers.
 
 use crate::kubernetes::KubeConnection;
 use crate::reader::cursor::Cursor;

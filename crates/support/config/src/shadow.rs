@@ -1,5 +1,5 @@
-//! Shadow mode, in which Ostler only reports what it would do. This file decides which clients are read-only, and which
-//! store a shadow run uses.
+//! Shadow mode, in which Ostler only reports what it would do for a workload (a cluster that it scales). This file
+//! decides which clients are read-only, and which store (the file with Ostler's saved state) a shadow run uses.
 
 use crate::configuration::{Configuration, StoreConfig, WorkloadConfig};
 use ostler_model::{Access, ProviderId};

@@ -1,4 +1,4 @@
-//! A minimal reverse proxy, with which a standby replica forwards a request to the leader.
+//! A minimal reverse proxy, with which a standby replica of Ostler forwards an API request to the leader.
 
 use axum::body::Body;
 use axum::http::header::{CONNECTION, HOST, TRANSFER_ENCODING};

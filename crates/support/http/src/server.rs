@@ -26,7 +26,8 @@ use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 use tower::ServiceExt;
 
-/// The time limit for a TLS handshake. A Polars scheduler gives up after 5 s.
+/// The time limit for a TLS handshake. It matches that of a Polars scheduler, one of the clients, which gives up after
+/// 5 s.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
 /// The time limit for receiving a request's headers, and for a connection without requests.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(10);
@@ -69,6 +70,7 @@ pub async fn serve(
                 let stop = stop.clone();
                 connections.spawn(async move {
                     let served = serve_stream(stream, tls, &connection, router, stop);
+                    // If there are too many connections, `limit` closes an old one by cancelling its `displaced` token.
                     connection.displaced.run_until_cancelled(served).await;
                 });
             }

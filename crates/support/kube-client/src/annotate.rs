@@ -33,7 +33,8 @@ pub async fn annotate_pod<P: DeserializeOwned>(
     let list: Value = client.request(pods.list(&by_name).map_err(Error::BuildRequest)?).await?;
     let stored = list["items"].as_array().into_iter().flatten().find(|pod| pod["metadata"]["name"] == name);
 
-    // If the specs differ, either another writer or admission has changed it. Only the former changes the version.
+    // If the specs differ, either another writer or an admission policy has caused that. A dry run stores nothing, so
+    // only another writer can have changed the `resourceVersion`.
     let version = |pod: &Value| pod["metadata"]["resourceVersion"].clone();
     let (code, reason, message) = match stored {
         Some(stored) if stored["spec"] == dry_run_result["spec"] => {

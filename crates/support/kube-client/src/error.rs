@@ -94,7 +94,7 @@ impl KubeError {
     }
 }
 
-/// A request that got no HTTP response.
+/// A request that got no HTTP response. The message names the server, the cause, and what to check.
 #[derive(Debug, thiserror::Error)]
 #[error("the request to the API server at {route} failed: {cause}; {remedy}")]
 pub(crate) struct TransportError {

@@ -1,4 +1,7 @@
 //! Support for providers whose machines are Kubernetes objects, such as pods or Karpenter's NodeClaims.
+//!
+//! A *site* is the name of one installation of Ostler. Each object carries it as a label, so that several installations
+//! can share a cluster without touching each other's machines.
 
 use crate::error::{ErrorCause, KubeError, status_code};
 use k8s_openapi::api::core::v1::{Event, EventSource};
@@ -21,8 +24,9 @@ const EVENTS_MAX: u32 = 500;
 
 /// A client for the objects of one kind that represent the machines of one site.
 ///
-/// Each object is named after its launch token, so a repeated launch finds the object of the first attempt. After a
-/// deletion, an Event serves as a tombstone for an hour. Users see it in `kubectl get events`.
+/// Each object is named after its launch token, the idempotency key of the launch, so a repeated launch finds the
+/// object of the first attempt. After a deletion, an Event serves as a tombstone for an hour, so that a late retry does
+/// not create the object again. Users see it in `kubectl get events`.
 #[derive(Clone)]
 pub struct Machines {
     objects: Api<DynamicObject>,

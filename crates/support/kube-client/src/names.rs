@@ -8,8 +8,9 @@ use std::collections::BTreeMap;
 /// The maximum length of a DNS label. The name of a machine's object may become a host name.
 const NAME_LENGTH_MAX: usize = 63;
 
-/// The name of the object that is created for a launch token. Dots become hyphens. If the result is not a valid DNS
-/// label, it is shortened and gets a hash of the token, so that it stays unique.
+/// The name of the object that is created for a launch token, the idempotency key of a machine's launch. Dots become
+/// hyphens. If the result is not a valid DNS label, it is shortened and gets a hash of the token, so that it stays
+/// unique.
 pub fn object_name(token: &str) -> String {
     let name = token.replace('.', "-");
     let is_allowed = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-';

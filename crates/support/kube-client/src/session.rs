@@ -16,12 +16,14 @@ use tower::BoxError;
 
 /// The API server aborts a request after 60 s, so no response can come later. Many callers use shorter timeouts.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(65);
-/// The minimum time between two renewals. A credential plugin may call a login service, which must not be flooded.
+/// The minimum time between two renewals, each of which reloads the credentials. A credential plugin may call a login
+/// service, which must not be flooded.
 const RENEWAL_INTERVAL_MIN: Duration = Duration::from_secs(10);
 
 /// The connection to one API server, with credentials that may change.
 pub(crate) struct Session {
-    /// Has an explicit context, so that `kubectl config use-context` does not affect a renewal.
+    /// Where the credentials come from. A kubeconfig's context is fixed here, so that `kubectl config use-context` does
+    /// not affect a renewal.
     connection: Connection,
     server: Uri,
     /// The server and its proxy, for messages.
@@ -63,6 +65,7 @@ impl Session {
 
         let (head, body) = response.into_parts();
         let body = body.collect_bytes().await?;
+        // kube's errors have no headers, so copy any `Retry-After` into the body.
         let body = embed_retry_after(&head, &body).map_or(Body::from(body), Body::from);
         Ok(Response::from_parts(head, body))
     }

@@ -1,4 +1,5 @@
-//! A blocking client for ConfigMaps. The `Store` trait is synchronous, so requests run on a background runtime.
+//! A blocking client for the ConfigMaps that hold Ostler's state. The `Store` trait is synchronous, so requests run on
+//! a background runtime.
 
 use k8s_openapi::api::core::v1::ConfigMap;
 use kube::api::{Api, PostParams};

@@ -1,4 +1,5 @@
-//! Stores a provider's persistent state in a ConfigMap next to the Kubernetes store.
+//! Keeps the persistent state of a provider (a component that launches machines) in a ConfigMap of its own, next to the
+//! [`KubernetesStore`] that holds the rest of Ostler's state.
 
 use crate::config_maps::ConfigMaps;
 use crate::format::{BODY_BYTES_MAX, new_config_map, pack, read_body, unpack};
@@ -14,7 +15,8 @@ const OWNER_KEY: &str = "owner";
 
 /// A provider's state, stored as text in one ConfigMap.
 ///
-/// Only the store's leader may write it. Once a new leader has loaded the document, saves by earlier leaders fail.
+/// Only the replica that is the store's leader may write it. Once a new leader has loaded the document, saves by
+/// earlier leaders fail.
 #[derive(Debug)]
 pub struct Document {
     config_maps: ConfigMaps,
@@ -22,7 +24,7 @@ pub struct Document {
     name: String,
     /// The store's location, `kubernetes:NAMESPACE/NAME`.
     store_location: PathBuf,
-    /// The name under which this process leads the store.
+    /// This process's name in the store's leader election.
     owner: String,
     /// The `resourceVersion` that the next write expects. `None` if the write should create the ConfigMap.
     version: Mutex<Option<String>>,

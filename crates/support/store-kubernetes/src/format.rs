@@ -1,6 +1,10 @@
-//! Encodes and decodes the ConfigMaps of the Kubernetes store, without any IO.
+//! Encodes and decodes the ConfigMaps of the Kubernetes store, the backend that keeps Ostler's state in ConfigMaps.
+//! This file does no IO.
 //!
 //! Each ConfigMap has its format number in `data`, and a body of gzipped JSON in `binaryData`.
+//!
+//! The state consists of a *snapshot*, which is split over several ConfigMaps, and of the commits since then, which are
+//! in the [`Head`].
 
 use flate2::Compression;
 use flate2::read::MultiGzDecoder;
@@ -45,8 +49,9 @@ pub(crate) struct Head {
 /// The store's leader and its lease.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub(crate) struct Leader {
+    /// The fencing token. Each new leader increments it, and a commit with an older one is rejected.
     pub(crate) term: Term,
-    /// The leader's name. `None` before the first leader, and after a release.
+    /// The leader's name. `None` before the first leader, and after the leader has given up the lease.
     pub(crate) holder: Option<String>,
     /// When the lease expires, by the leader's clock.
     pub(crate) until: Timestamp,
@@ -55,7 +60,7 @@ pub(crate) struct Leader {
 }
 
 impl Leader {
-    /// Whether `term` is the current term, and has not been released.
+    /// Whether `term` is the current term, and its leader has not given up the lease.
     pub(crate) fn holds_term(&self, term: Term) -> bool {
         self.holder.is_some() && self.term == term
     }
@@ -71,9 +76,9 @@ pub(crate) enum DecodeError {
 }
 
 impl Head {
-    pub(crate) fn to_config_map(&self, name: &str, version: Option<String>) -> ConfigMap {
+    pub(crate) fn to_config_map(&self, name: &str, resource_version: Option<String>) -> ConfigMap {
         let head = serde_json::to_string(self).unwrap_or_default(); // Cannot fail: all keys are strings.
-        let mut object = new_config_map(name, version, self.commits.clone());
+        let mut object = new_config_map(name, resource_version, self.commits.clone());
         object.data.get_or_insert_default().insert("head".to_owned(), head);
         object
     }
@@ -86,14 +91,14 @@ impl Head {
     }
 }
 
-/// Builds a ConfigMap with `body`, to replace the one with the `resourceVersion` `version`, if any.
+/// Builds a ConfigMap with `body`, to replace the one with this `resource_version`, if any.
 ///
 /// The ConfigMap records the version of Ostler, so that an older release can name it in its error message.
-pub(crate) fn new_config_map(name: &str, version: Option<String>, body: Vec<u8>) -> ConfigMap {
+pub(crate) fn new_config_map(name: &str, resource_version: Option<String>, body: Vec<u8>) -> ConfigMap {
     let managed_by = ("app.kubernetes.io/managed-by".to_owned(), "ostler".to_owned());
     let metadata = ObjectMeta {
         name: Some(name.to_owned()),
-        resource_version: version,
+        resource_version,
         labels: Some(BTreeMap::from([managed_by])),
         ..ObjectMeta::default()
     };

@@ -1,4 +1,5 @@
-//! Stores the archive of disruptions and costs in Kubernetes, with one ConfigMap for each page of the archive.
+//! Stores the archive, Ostler's history of node drains and daily costs, in Kubernetes. The archive consists of a few
+//! numbered blobs, called pages, and each gets one ConfigMap.
 
 use crate::config_maps::ConfigMaps;
 use crate::format::{new_config_map, read_body};

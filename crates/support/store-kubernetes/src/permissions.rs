@@ -1,4 +1,5 @@
-//! Checks in advance that Ostler has all the RBAC permissions that the Kubernetes store needs.
+//! Checks in advance that Ostler has all the RBAC permissions that it needs to keep its state in ConfigMaps (the
+//! Kubernetes store).
 
 use crate::store::{PARTS, kube_error, location};
 use k8s_openapi::api::core::v1::ConfigMap;
@@ -19,6 +20,7 @@ pub async fn check_permissions(
     let to_error = |error| kube_error(&location(namespace, name), error);
     let client = connection.client().map_err(to_error)?;
 
+    // The head ConfigMap holds the latest commits. Snapshots alternate between two sets of `PARTS` ConfigMaps.
     let head = format!("{name}-records");
     let parts = (0..2 * PARTS).map(|n| format!("{head}-{n}"));
     let documents = providers.iter().map(|provider| object_name(&format!("{name}-provider-{provider}")));

@@ -1,7 +1,8 @@
-//! [`KubernetesStore`], the implementation of [`Store`] on ConfigMaps.
+//! [`KubernetesStore`], the implementation of [`Store`] that keeps Ostler's state in ConfigMaps.
 //!
-//! Every write is a compare-and-swap on one ConfigMap, the head. The [crate] documentation describes the layout of the
-//! head and of the snapshot's parts.
+//! Every write is a compare-and-swap on one ConfigMap, the *head*. It names the leader with its *term* (a fencing
+//! token), and holds a log of the latest commits. Older state is in a *snapshot*, split over ConfigMaps called *parts*.
+//! The [crate] documentation describes the layout.
 
 use crate::config_maps::ConfigMaps;
 use crate::format::{
@@ -21,7 +22,8 @@ use std::path::{Path, PathBuf};
 pub(crate) const PARTS: usize = 4;
 /// The size of the head's commit log that triggers a snapshot. Every commit rewrites the whole log.
 const COMMIT_LOG_BYTES_MAX: usize = 128 * 1024;
-/// The maximum number of journal entries to retain. It is lower than for SQLite, because etcd has little room.
+/// The maximum number of entries to retain in the journal of decisions. It is lower than for SQLite, because etcd has
+/// little room.
 const JOURNAL_ENTRIES_MAX: u32 = 5_000;
 /// How many times an operation is attempted if it conflicts with another writer. Two attempts are usually enough.
 const ATTEMPTS_MAX: u32 = 5;
@@ -36,6 +38,7 @@ pub struct KubernetesStore {
     name: String,
     /// The number of journal entries to retain.
     journal_entries: u32,
+    /// Tracks another leader's renewals, to decide by the local clock when its lease expires.
     foreign_lease: ForeignLease,
     /// The state as of the last read or write. `None` after a failed write, whose outcome may be unknown.
     cache: RefCell<Option<CachedState>>,
@@ -120,7 +123,8 @@ impl KubernetesStore {
                 None => Head::default(),
             };
 
-            // If the parts do not match the head, the leader has written two more snapshots since it was read.
+            // Snapshots alternate between two sets of parts. If the parts do not match the head, the leader has written
+            // two more snapshots since the head was read, so start again.
             let Some(mut contents) = self.read_snapshot(&head)? else { continue };
             for commit in unpack::<Commit>(&head.commits).map_err(|error| self.decode_error(error))? {
                 contents.apply(&commit, self.journal_entries);

@@ -1,4 +1,7 @@
 //! The conformance suite for [`Store`]. Every implementation calls [`check`] from its tests.
+//!
+//! A store holds Ostler's state for each *workload* (a cluster that it scales), and a journal of its decisions. A
+//! commit must name the workload's current *version* and the leader's current *term*, a fencing token.
 
 use crate::contract::{
     Commit, JournalEntry, JournalQuery, MAX_DATA_BYTES, MAX_MESSAGE_BYTES, Order, Records, Store, Subject,

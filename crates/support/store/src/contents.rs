@@ -1,4 +1,7 @@
 //! The in-memory form of a store's records and journal, shared by the stores that have no database engine.
+//!
+//! For each workload (a cluster that Ostler scales), a store has one *instance record* per machine, and the planner's
+//! state. The *journal* is the log of Ostler's decisions for all workloads.
 
 use crate::contract::{
     Commit, JournalEntry, JournalQuery, JournalRecord, MAX_QUERY_LIMIT, Order, Records, Subject,
@@ -21,7 +24,9 @@ pub struct Contents {
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 struct StoredWorkload {
     version: u64,
+    /// The JSON text of each machine's record.
     instances: BTreeMap<InstanceId, String>,
+    /// The state that the planner keeps between passes, as JSON text.
     memory: Option<String>,
 }
 
@@ -47,7 +52,7 @@ impl Contents {
     }
 
     /// Applies a commit, and truncates the journal to its newest `journal_entries` entries.
-    /// The caller must have checked the commit's term and version.
+    /// The caller must have checked that the commit is from the current leader, and based on the current version.
     pub fn apply(&mut self, commit: &Commit, journal_entries: u32) {
         self.workloads.entry(commit.workload.clone()).or_default().apply(commit);
         for entry in &commit.journal {
@@ -131,7 +136,7 @@ fn is_about(entry: &JournalEntry, subject: &Subject) -> bool {
     }
     let id = &subject.id;
     match (&*subject.kind, &*entry.subject.kind) {
-        // A pool includes its offerings, which are named `POOL/OFFERING`, and the instances of both.
+        // A pool includes its offerings (kinds of machine), which are named `POOL/OFFERING`, and the machines of both.
         ("pool", "pool") => entry.subject.id.starts_with(&format!("{id}/")),
         ("pool", "instance") => {
             ['"', '/'].iter().any(|end| entry.data.contains(&format!("\"pool\":\"{id}{end}")))

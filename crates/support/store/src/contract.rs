@@ -1,4 +1,8 @@
 //! The [`Store`] trait, and the types of its commits and journal queries.
+//!
+//! For each *workload* (a cluster that Ostler scales), a store holds one *instance record* per machine, with that
+//! machine's lifecycle state, and the planner's own state. It also has a journal of decisions, and elects the one
+//! process that may write, the leader.
 
 use crate::error::{CommitError, LeaderError, StoreError};
 use ostler_model::{InstanceId, Millis, Timestamp, WorkloadId};
@@ -32,7 +36,8 @@ pub trait Store: Send + fmt::Debug {
     /// The commit is rejected if its version or term is no longer current.
     fn commit(&mut self, commit: &Commit) -> Result<u64, CommitError>;
 
-    /// Makes `holder` the only writer, until [`release`](Store::release) or until the process exits.
+    /// Makes the process named `holder` the leader, and so the only writer, until [`release`](Store::release) or until
+    /// the process exits.
     ///
     /// Returns a term higher than all earlier ones, even if `holder` is the leader already. The lease, which lasts
     /// `ttl` from `now`, only matters to candidates on other hosts. On the same host, a dead leader is replaced at
@@ -147,7 +152,7 @@ pub struct JournalRecord {
 pub struct JournalQuery {
     /// Selects the entries of this workload.
     pub workload: Option<WorkloadId>,
-    /// Selects the entries about this object. A pool includes its offerings and instances.
+    /// Selects the entries about this object. A pool includes its offerings (kinds of machine) and its machines.
     pub subject: Option<Subject>,
     /// Selects entries at or after this time.
     pub since: Option<Timestamp>,

@@ -1,4 +1,7 @@
-//! The errors of a store. Each message ends with a stable code that `docs/reference/errors.md` documents.
+//! The errors of a store, which holds Ostler's state in an SQLite file or in ConfigMaps. Each message ends with a
+//! stable code that `docs/reference/errors.md` documents.
+//!
+//! Only one process, the leader, may write. Its *term* is a fencing token that each new leader increments.
 
 use crate::contract::Term;
 use ostler_model::Timestamp;

@@ -1,7 +1,7 @@
 //! Past states of the cluster, for the web console's charts and timeline.
 //!
-//! The history is a separate SQLite file next to the store, so a problem with it never delays a decision, and the file
-//! can safely be deleted.
+//! The history is a separate SQLite file next to the store, which holds the state that scaling depends on. So a problem
+//! with the history never delays a decision, and its file can safely be deleted.
 
 use crate::error::StoreError;
 use crate::sqlite::store_error;

@@ -1,4 +1,5 @@
-//! Decides when the lease of a leader on another host expires, without trusting that host's clock.
+//! Decides when the lease of a leader on another host expires, without trusting that host's clock. The leader is the
+//! one Ostler process that may write to a shared store.
 
 use ostler_model::{Millis, Timestamp};
 
@@ -8,6 +9,7 @@ pub struct ForeignLease {
     last_renewal: Option<Renewal>,
 }
 
+/// The most recent renewal that this process has seen.
 #[derive(Debug, Clone, Copy)]
 struct Renewal {
     /// The expiry time that the holder wrote, by the holder's clock.

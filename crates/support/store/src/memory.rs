@@ -1,4 +1,7 @@
 //! [`MemoryStore`], an implementation of [`Store`] that keeps everything in memory, for simulations and tests.
+//!
+//! As in the other stores, only the leader may commit, and its *term* is a fencing token that each [`Store::acquire`]
+//! increments.
 
 use crate::contents::Contents;
 use crate::contract::{Commit, JournalQuery, JournalRecord, Records, Store, Term};
@@ -30,6 +33,7 @@ struct Shared {
     leader: Option<Leader>,
 }
 
+/// The current leader, with its name (`holder`) and its lease, which ends at `until` and lasts `ttl` per renewal.
 #[derive(Debug)]
 struct Leader {
     /// The handle that acquired the store.

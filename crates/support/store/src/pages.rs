@@ -1,5 +1,5 @@
-//! Storage for the archive of disruptions and costs: a few numbered blobs, called pages, next to the store.
-//! No scaling decision depends on the archive.
+//! Storage for the archive, Ostler's history of node drains and daily costs. It consists of a few numbered blobs,
+//! called pages, which are kept apart from the state that scaling depends on.
 
 use crate::error::StoreError;
 use crate::sqlite::store_error;
@@ -7,7 +7,7 @@ use rusqlite::{Connection, OptionalExtension, params};
 use std::fmt::Debug;
 use std::path::PathBuf;
 
-/// Reads and writes numbered blobs. Only the leader may write. All methods block on IO.
+/// Reads and writes numbered blobs. Only the Ostler process that is the leader may write. All methods block on IO.
 pub trait Pages: Send + Debug {
     /// Reads a page. A page that was never written is empty.
     ///

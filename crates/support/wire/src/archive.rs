@@ -1,4 +1,5 @@
-//! The archive of disruptions and daily costs, encoded as a few blobs of bounded size, called pages.
+//! The archive of disruptions and daily costs, encoded as a few blobs of bounded size, called pages. A [`Disruption`]
+//! is a set of Kubernetes nodes that Ostler drained together, with the pods that it evicted.
 //!
 //! Page 0 is the *head*, which holds all data that can still change. Finished disruptions move in batches to the other
 //! pages, which form a ring buffer: when the newest page is full, the oldest one is cleared and reused. All pages are
@@ -52,7 +53,7 @@ pub struct Head {
     pub recent: Vec<Disruption>,
     /// The daily totals of each pool, oldest first.
     pub days: Vec<DailyPoolCost>,
-    /// The hourly cost of each workload when the daily totals were last updated.
+    /// The hourly cost of each workload (a cluster that Ostler scales) when the daily totals were last updated.
     pub rates: BTreeMap<WorkloadId, Rates>,
 }
 

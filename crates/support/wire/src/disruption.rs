@@ -1,4 +1,6 @@
 //! The archived record of a disruption: Kubernetes nodes that Ostler drained together, and the pods that it evicted.
+//!
+//! An *offering* is one kind of machine in a pool. An *instance record* is Ostler's stored state of one machine.
 
 use ostler_model::{InstanceId, NodeId, OfferingId, Price, RemovalCause, Timestamp, WorkloadId};
 use serde::{Deserialize, Serialize};

@@ -1,6 +1,7 @@
 //! The error for stored data that cannot be decoded.
 
-/// Why a record, recording or archive cannot be decoded.
+/// Why data that Ostler has written cannot be decoded: a machine's record, a recording of a cluster, or the archive of
+/// drains and costs.
 #[derive(Debug, thiserror::Error)]
 pub enum WireError {
     /// The data is not valid JSON, or does not match the format's schema.

@@ -1,4 +1,5 @@
-//! The stored form of instance records and of the planner's state: JSON with an additional `format` field.
+//! The stored form of instance records ([`Instance`], Ostler's state of one machine) and of [`Memory`], the planner's
+//! state between passes. Both are JSON with an additional `format` field.
 //!
 //! Reading also upgrades the field layouts of earlier releases, which share the same format number.
 
@@ -40,8 +41,9 @@ pub fn memory_to_text(memory: &Memory) -> String {
     if memory.polars.target.is_none() {
         return to_text(memory);
     }
-    // A Polars request is serialized both as `request` and under its old name `wish`. Store only one of them, because
-    // some earlier releases reject both together, and a downgrade must work.
+    // The number of workers that a Polars scheduler has requested is serialized both as `request` and under its old
+    // name `wish`. Store only one of them, because some earlier releases reject both together, and a downgrade must
+    // work.
     let mut fields = serde_json::to_value(memory).expect("our words have text keys only");
     if let Some(target) = fields["target"].as_object_mut() {
         target.remove("wish");
@@ -68,7 +70,8 @@ pub struct Restored {
     pub unreadable: Vec<(Option<InstanceId>, WireError)>,
 }
 
-/// Decodes the stored state of a workload, skipping damaged records. `seed` is used if the planner has to start afresh.
+/// Decodes the stored state of a workload (a cluster that Ostler scales), skipping damaged records. `seed` is the
+/// random number that makes new instance ids unique; it is used only if the planner's state is missing or damaged.
 pub fn restore(records: &[(InstanceId, String)], memory: Option<&str>, seed: u64) -> Restored {
     let mut restored = Restored {
         instances: Vec::new(),
@@ -84,7 +87,8 @@ pub fn restore(records: &[(InstanceId, String)], memory: Option<&str>, seed: u64
     for (id, text) in records {
         match record_from_text(text) {
             Ok(instance) => {
-                // If the planner's state was lost, new instances must still not reuse a serial number.
+                // Records are numbered serially, and `serial` is the latest number. Even if the planner's state was
+                // lost, new records must not reuse one.
                 restored.memory.serial = restored.memory.serial.max(instance.serial());
                 restored.instances.push(instance);
             }
@@ -138,7 +142,8 @@ fn upgrade(value: &mut Value) {
     }
 }
 
-/// Moves the price of a Kubernetes offering from `node.price`, where release 0.1.0 stored it, to `price`.
+/// Moves the price of a Kubernetes offering (one kind of machine) from `node.price`, where release 0.1.0 stored it, to
+/// `price`.
 fn move_price(offering: &mut Map<String, Value>) {
     let Some(Value::Object(node)) = offering.get_mut("node") else { return };
     // With a `provider`, this is a pool that the user has named `node`, in a map of pools.
@@ -180,8 +185,9 @@ fn add_workload_kind(policy: &mut Map<String, Value>) {
     }
 }
 
-/// Sets `in_named_group` on the machines of `exclusive_pools`. Snapshots of release 0.2.0 list the pools that need no
-/// proof of ownership, whereas the current layout marks each machine.
+/// Sets `in_named_group` on the machines of `exclusive_pools`. Machines in a group that the configuration names, such
+/// as an Auto Scaling group, need no other proof that they belong to this cluster. Recorded planner inputs of release
+/// 0.2.0 list the pools of such groups, whereas the current layout marks each machine.
 fn mark_group_members(snapshot: &mut Map<String, Value>) {
     let ownership = snapshot.get_mut("policy").and_then(|policy| policy.get_mut("ownership"));
     let Some(Value::Object(ownership)) = ownership else { return };

@@ -51,6 +51,7 @@ impl Recording {
 
     /// Serializes a plan as `ostler plan --format json` prints it.
     pub fn plan_text(plan: &Plan) -> String {
+        // `memory` is the state that the planner carries over to its next pass.
         let Some(memory) = &plan.memory else { return to_pretty_json(plan) };
         if !has_kubernetes_offerings(memory) {
             return to_pretty_json(plan);
@@ -72,6 +73,8 @@ impl Recording {
     }
 }
 
+/// Whether the planner knows an offering (a kind of machine) that has a Kubernetes node template, or whose pool can
+/// have several offerings.
 fn has_kubernetes_offerings(memory: &Memory) -> bool {
     memory.known_offerings.values().any(|offering| offering.node.is_some() || !offering.pool.is_plain())
 }

@@ -1,4 +1,7 @@
 //! The status document, which the HTTP API serves and `ostler status` prints.
+//!
+//! A *workload* is a cluster that Ostler scales, and a *provider* launches its machines. An *offering* is one kind of
+//! machine in a pool.
 
 use ostler_model::kube::{Cluster, Pod};
 use ostler_model::{
@@ -62,14 +65,14 @@ pub struct WorkloadStatus {
     pub observed_at: Option<Timestamp>,
     /// Why the latest observation failed, if it did.
     pub failure: Option<Failure>,
-    /// Identifies one incarnation of the workload. For Ray, this is the session name.
+    /// Identifies the cluster's control plane, and changes when that is replaced. For Ray, this is the session name.
     pub session: String,
     /// The nodes in the latest successful observation.
     pub nodes: Vec<NodeStatusLine>,
     /// For machines that have not joined yet, the provider's hint on where to learn more, such as a log file.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub details: BTreeMap<InstanceId, String>,
-    /// The demand in the latest successful observation.
+    /// The pending resource requests in the latest successful observation.
     pub demand: Demand,
     /// The pods of a Kubernetes cluster.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]

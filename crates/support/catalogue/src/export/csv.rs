@@ -1,4 +1,7 @@
 //! Streams the CSV formats of downloaded price lists: the AWS Price List, and SkyPilot's catalogues.
+//!
+//! Each function picks the prices of plain Linux machines out of a list, as [`SelectedPrices`]. The parent module then
+//! writes those as a price table in Ostler's own format.
 
 use super::{OfferingKey, Quote, SelectedPrices, Size, parse_number};
 use crate::ec2;
@@ -27,6 +30,7 @@ const PLAIN_LINUX_CELLS: [(&str, &str); 9] = [
 pub(super) fn read_aws_price_list(source: &mut dyn BufRead) -> Result<SelectedPrices, String> {
     let mut selected = SelectedPrices::default();
     for_each_row(source, "PricePerUnit", &["Linux", "Shared", "OnDemand"], |row| {
+        // Skip a row for any other product, such as Windows or a dedicated host.
         if PLAIN_LINUX_CELLS.iter().any(|(title, value)| row.0.get(title).is_some_and(|cell| cell != value)) {
             return Ok(());
         }

@@ -1,4 +1,7 @@
 //! Streams the JSON formats of downloaded price lists: EC2's spot price history, and Azure's Retail Prices.
+//!
+//! Only the hourly prices of plain Linux machines are kept, as [`SelectedPrices`]. The parent module then writes those
+//! as a price table in Ostler's own format.
 
 use super::{OfferingKey, Quote, SelectedPrices, parse_number};
 use crate::prices::CapacityType;
@@ -40,6 +43,7 @@ struct SpotPrice {
     timestamp: String,
 }
 
+/// Deserializes EC2's `SpotPriceHistory` array, keeping only the prices for Linux.
 fn spot_prices<'de, D: Deserializer<'de>>(list: D) -> Result<SelectedPrices, D::Error> {
     list.deserialize_seq(RowVisitor(|row: SpotPrice, selected| {
         if !row.product_description.starts_with("Linux/UNIX") {
@@ -85,6 +89,7 @@ impl RetailPrice {
     }
 }
 
+/// Deserializes Azure's `Items` array, keeping only the prices of plain Linux VMs.
 fn retail_prices<'de, D: Deserializer<'de>>(list: D) -> Result<SelectedPrices, D::Error> {
     list.deserialize_seq(RowVisitor(|row: RetailPrice, selected| {
         if !row.is_plain_linux_vm() {

@@ -141,6 +141,7 @@ impl SelectedPrices {
         Ok(())
     }
 
+    /// Writes one line per price, as `NAME [CPUS MEMORY] PRICE LOCATION CAPACITY-TYPE [KEY=VALUE…]`.
     fn to_table(&self) -> String {
         let mut table = String::new();
         for (OfferingKey { instance_type, capacity, location }, Quote { price, size, extras, .. }) in &self.0

@@ -57,6 +57,7 @@ fn parse_number(text: &str, separator: u8) -> Result<Option<f64>, String> {
         (Some(comma), None) => {
             let decimal = text.replace(',', ".");
             let whole = text.replace(',', "");
+            // A comma may separate thousands if three digits follow it and at most three precede it, as in `1,234`.
             let may_be_thousands = text.len() - comma == 4 && comma <= 3 && !text.starts_with('0');
             if may_be_thousands && separator != b';' && whole.parse::<u64>().is_ok() {
                 return Err(format!("is `{text}`, which may mean {decimal} or {whole}; write one of them"));

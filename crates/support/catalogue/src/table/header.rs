@@ -136,6 +136,7 @@ impl Header {
     /// Parses the cells of one line into one [`Row`] for each price that it has. Unrecognized columns are ignored.
     pub(super) fn parse_line(&self, line: &[String], separator: u8) -> Result<Vec<Row>, String> {
         // With whitespace as the separator, a line with a different number of cells cannot be matched to the columns.
+        // Parse it as in a table without a header.
         if separator == b' ' && line.len() != self.titles.len() {
             return Row::parse_positional(line, separator).map(|row| vec![row]);
         }

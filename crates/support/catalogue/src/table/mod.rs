@@ -153,7 +153,8 @@ fn detect_separator(lines: &[Line<'_>]) -> u8 {
 #[derive(Default)]
 struct TableBuilder {
     prices: Prices,
-    /// The line number of each price, by the type's lower-case name and the market, for warnings about duplicates.
+    /// The line number of each price, for warnings about duplicates. The key is the type's lower-case name, and the
+    /// capacity type and zone.
     line_numbers: BTreeMap<(String, Market), usize>,
     omitted_warnings: usize,
 }

@@ -14,7 +14,8 @@ const DEVICE_SUFFIXES: [&str; 8] =
     ["/gpu", "/tpu", "/neuron", "/neuroncore", "/gaudi", "/efa", "/pod-eni", "/fpga"];
 const CPUS_MAX: f64 = 1e6;
 
-/// The hourly price of one instance type in one market.
+/// The hourly price of one instance type in one [`Market`]: a capacity type and a zone, each of which may be
+/// unspecified.
 #[derive(Clone, Default)]
 pub(super) struct Row {
     pub(super) machine: MachineType,

@@ -1,7 +1,9 @@
 //! Merges the settings that were converted from Karpenter's NodePools into the YAML tree of `ostler.yaml`, for a
 //! workload with `follow_node_pools`. The merged tree is then read and validated like any other configuration.
 //!
-//! Each NodePool becomes a pool of the same name. Settings in the file take precedence over converted ones.
+//! Each NodePool becomes a pool of the same name, and is then said to be *followed*: its pool changes whenever it does.
+//! Settings in the file take precedence over converted ones. The file may also hold pools that `ostler init` converted
+//! once; see [`PoolRole`].
 
 use super::tree::{TreeEditor, child, entries};
 use super::{Following, NodePools};
@@ -18,7 +20,8 @@ const FOLLOW_KEY: &str = "follow_node_pools";
 /// The default name of the provider. `ostler init` uses it too, so the same NodeClaims are found with and without
 /// `follow_node_pools`.
 const DEFAULT_PROVIDER: &str = "karpenter";
-/// The pool settings that `ostler init` writes. In a converted file, they would override later changes of the NodePool.
+/// The pool settings that `ostler init` converts from a NodePool. They are removed from a pool that it has written,
+/// because they would override later changes of the NodePool.
 const CONVERTED_KEYS: [&str; 18] = [
     "drain_first",
     "kubelet",
@@ -39,7 +42,7 @@ const CONVERTED_KEYS: [&str; 18] = [
     "template",
     "time_slices",
 ];
-/// The pool settings for replacing old nodes.
+/// The pool settings for renewal, which replaces nodes because they are old or outdated.
 const RENEWAL_KEYS: [&str; 3] = ["max_age", "drain_first", "renewal_room"];
 /// The pool settings that launch or keep nodes without any demand.
 const MINIMUM_KEYS: [&str; 3] = ["min", "schedule", "headroom"];
@@ -200,6 +203,7 @@ fn merge_workload(
 
         let section = child(child(Some(&workload), "pools"), name).cloned();
         workload = editor.set(Some(&workload), &["pools", name], None);
+        // The real NodePools have not been read yet, so assume that one exists for each pool in the file.
         if matches!(node_pools, NodePools::Unknown) {
             converted_pools.insert(name.to_owned(), placeholder_node_pool());
         }
@@ -231,6 +235,7 @@ fn merge_workload(
         }
 
         let mut pool = editor.overlay(addition, &editor.node(&settings));
+        // The NodePool was deleted, or has no valid settings.
         if matches!(node_pools, NodePools::Read(settings) if settings.closed_pools.contains(&name)) {
             pool = close_pool(editor, &pool);
         }
@@ -257,7 +262,7 @@ fn remove_converted_settings(editor: TreeEditor, pool: &Node, cursor: &Cursor<'_
     additions
 }
 
-/// Removes the budgets that `ostler init` converted for a pool. They are named `POOL-NUMBER`.
+/// Removes the disruption budgets that `ostler init` converted for a pool. They are named `POOL-NUMBER`.
 fn remove_converted_budgets(editor: TreeEditor, workload: &Rc<Node>, pool: &str) -> Rc<Node> {
     let Some(budgets) = child(child(Some(workload), "scale_down"), "budgets") else {
         return workload.clone();
@@ -268,8 +273,9 @@ fn remove_converted_budgets(editor: TreeEditor, workload: &Rc<Node>, pool: &str)
     editor.set(Some(workload), &["scale_down", "budgets"], Some(editor.remove_keys(budgets, is_converted)))
 }
 
-/// Removes `replace_outdated: true` from the workload, with a warning. Another release of Ostler may convert the same
-/// NodePool differently, and that must not replace its nodes.
+/// Removes `replace_outdated: true` from the workload, with a warning. That setting replaces nodes whenever the
+/// settings of their pool change, which could happen only because a new release of Ostler converts the same NodePool
+/// differently.
 fn remove_replace_outdated(editor: TreeEditor, workload: &Rc<Node>, cursor: &Cursor<'_>) -> Rc<Node> {
     let cursor = cursor.key("replace_outdated");
     if json_at(&cursor) != true {

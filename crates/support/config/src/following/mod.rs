@@ -1,4 +1,5 @@
-//! Supports `follow_node_pools`, with which a Kubernetes workload takes its pools from Karpenter's NodePools.
+//! Supports `follow_node_pools`, with which a Kubernetes workload takes its pools from Karpenter's NodePools. A
+//! NodePool is *followed* if Ostler has a pool for it that changes whenever the NodePool does.
 //!
 //! [`load`] validates the file without the NodePools, and remembers everything that it read. Whenever the NodePools
 //! change, [`Following::load_with`] reads the remembered file again, with their settings merged in.
@@ -30,7 +31,8 @@ pub struct Following {
     pub accepts_any_scheduler: bool,
     /// The node classes, keyed by the JSON text of `template.node_class` in a pool.
     pub node_classes: BTreeMap<String, NodeClass>,
-    /// The pools whose NodePools Karpenter still scales, because they have not been handed over to Ostler.
+    /// The pools whose NodePools Karpenter still scales, because `ostler handover` has not yet transferred them to
+    /// Ostler.
     pub scaled_by_karpenter: BTreeSet<String>,
     source: Arc<Source>,
 }
@@ -40,9 +42,10 @@ pub struct Following {
 pub struct NodePoolSettings {
     /// A workload section as in `ostler.yaml`, with a pool for each NodePool. Settings in the file take precedence.
     pub workload: Json,
-    /// The pools that must not launch or replace nodes, whatever the file says. Only their empty nodes are removed.
+    /// The pools whose NodePool was deleted or has no valid settings. They must not launch or replace nodes, whatever
+    /// the file says, and only their empty nodes are removed.
     pub closed_pools: BTreeSet<String>,
-    /// The NodePools that Karpenter still scales, because they have not been handed over to Ostler.
+    /// The NodePools that Karpenter still scales, because `ostler handover` has not yet transferred them to Ostler.
     pub scaled_by_karpenter: BTreeSet<String>,
     /// The URL of Karpenter's metrics, which contain its prices.
     pub prices_url: Option<String>,
@@ -94,7 +97,8 @@ impl Following {
         let configuration = &mut loaded.configuration;
         configuration.warnings.extend(settings.warnings.iter().cloned());
 
-        // Not every NodePool is followed: an independent pool in the file may have the same name.
+        // Not every NodePool is followed: if the file defines a complete pool of the same name, that pool is used
+        // instead.
         let followed_pools: BTreeSet<&str> = configuration
             .workloads
             .iter()
@@ -162,7 +166,8 @@ pub(crate) fn load(
         let _ = recording_read(table_path);
     }
 
-    // The validated configuration contains placeholder pools, so read it again without any NodePools.
+    // To validate the file, a fake NodePool was assumed for its pools. Read it again without any NodePools, so that
+    // those pools are not used.
     let source = Source {
         text: text.to_owned(),
         path: path.to_owned(),

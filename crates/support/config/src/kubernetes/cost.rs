@@ -1,4 +1,5 @@
-//! The `cost` section of a Kubernetes workload: the costs other than node prices that count when plans are compared.
+//! The `cost` section of a Kubernetes workload. When Ostler compares plans (the sets of nodes that it could launch or
+//! keep), these costs count in addition to the prices of the nodes.
 
 use crate::reader::cursor::Cursor;
 use crate::reader::settings::settings;

@@ -1,5 +1,6 @@
-//! Kubernetes workloads in `ostler.yaml`. [`settings`] declares their settings, and [`build_workload`] validates them
-//! and converts them to a policy and a list of offerings.
+//! Kubernetes workloads (clusters whose nodes Ostler scales) in `ostler.yaml`. [`settings`] declares their settings.
+//! [`build_workload`] validates them, and converts them to the planner's [`Policy`] and to a list of offerings, one for
+//! each kind of machine in each pool.
 
 mod cost;
 mod pools;
@@ -24,7 +25,8 @@ use settings::{Budget, NodePool};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// Validates the settings of a Kubernetes workload, and converts them. Pools with `requirements` are expanded later.
+/// Validates the settings of a Kubernetes workload, and converts them. Problems are reported through `cursor`, which
+/// points at the workload's section. A pool whose `requirements` select instance types gets its real offerings later.
 pub(crate) fn build_workload(
     id: WorkloadId,
     settings: Kubernetes,
@@ -54,6 +56,7 @@ pub(crate) fn build_workload(
 
     let mut policy = Policy {
         start_timeouts: start_timeouts(&settings),
+        // Unless the user has set a backoff, a pool that is out of capacity is retried every few minutes.
         probes_shortages: probes_shortages(cursor),
         schedule: schedule::scheduled_minimums(
             &settings.pools,
@@ -140,6 +143,7 @@ fn kube_policy(settings: &Kubernetes) -> KubePolicy {
     };
 
     KubePolicy {
+        // Only Ostler's own benchmarks disable planner rules.
         ablated_rules: Vec::new(),
         expander: settings.expander,
         cost: settings.cost.to_policy(),
@@ -155,9 +159,11 @@ fn kube_policy(settings: &Kubernetes) -> KubePolicy {
         buy_for_preferences: settings.buy_for_preferences,
         scale_down: scale_down.enabled,
         consolidate: scale_down.consolidate,
+        // Whether nodes that should be removed get a `PreferNoSchedule` taint.
         close: scale_down.close,
         deletion_costs: scale_down.deletion_costs,
         min_saving_percent: scale_down.min_saving.unwrap_or(defaults.min_saving_percent),
+        // Unless `min_saving` is set, a smaller saving suffices for a node that has been too expensive for long.
         takes_small_savings: scale_down.min_saving.is_none(),
         move_cost: scale_down.move_cost,
         while_pending: scale_down.while_pending,
@@ -182,7 +188,8 @@ fn kube_policy(settings: &Kubernetes) -> KubePolicy {
     }
 }
 
-/// The fixed headroom of a pool, if it has any. In a pool that lists `offerings`, it refers to the first one.
+/// The fixed headroom (spare capacity) of a pool, if it has any. In a pool that lists `offerings`, it refers to the
+/// first one.
 fn pool_headroom(name: &str, pool: &NodePool) -> Option<PoolHeadroom> {
     let headroom = pool.headroom.as_ref()?;
     let id = pool.offerings.0.first().map_or_else(|| name.to_owned(), |(first, _)| format!("{name}/{first}"));

@@ -1,5 +1,9 @@
-//! Converts the pools of a Kubernetes workload to offerings. A pool without an `offerings` section becomes a single
-//! offering; otherwise each entry of that section becomes one, and inherits the settings that it does not override.
+//! Converts the pools of a Kubernetes workload to offerings, the kinds of machine that a pool can launch. A pool
+//! without an `offerings` section becomes a single offering; otherwise each entry of that section becomes one, and
+//! inherits the settings that it does not override.
+//!
+//! Each offering gets a *launch hash* of the settings from which its machines are created. A machine with another hash
+//! is outdated. `NodePool` here is a pool's section in `ostler.yaml`, not Karpenter's object.
 
 use super::settings::{NodePool, OfferingSettings};
 use crate::configuration::{OfferingConfig, ProviderConfig};
@@ -32,8 +36,8 @@ pub(crate) fn count_as_a_node(offering: &mut Offering) {
     }
 }
 
-/// Validates a pool, and returns its offerings. A pool with `requirements` gets a single one here, which is replaced
-/// when the requirements are expanded.
+/// Validates a pool, and returns its offerings. A pool whose `requirements` select instance types gets a single one
+/// here, which is later replaced by one for each matching type, capacity type and zone.
 pub(super) fn read_pool(
     name: &str,
     settings: &NodePool,
@@ -53,6 +57,7 @@ pub(super) fn read_pool(
 
     let lists_offerings = !settings.offerings.0.is_empty();
     let pool = Pool {
+        // A plain pool has a single offering, which carries the maximum itself. Listed offerings share the pool's.
         kind: if lists_offerings { PoolKind::Listed } else { PoolKind::Plain },
         max: if lists_offerings { Some(settings.max) } else { None },
         limits: settings.limits.resources.0.clone(),
@@ -219,8 +224,9 @@ impl OfferingBuilder {
 
 /// The labels that the provider adds to each node, which depend on its node class.
 ///
-/// On AWS and Azure, a node gets the label of its offering and an empty NodePool label. Pods that must not depend on an
-/// autoscaler, such as Karpenter's own, use these to avoid the node. EKS Auto Mode labels its nodes too.
+/// On AWS and Azure, a node gets a label that names its offering, and `karpenter.sh/nodepool` with an empty value. Pods
+/// that must not depend on an autoscaler, such as Karpenter's own, avoid nodes with these labels. EKS Auto Mode labels
+/// its nodes too.
 fn provider_labels(offering: &OfferingId, template: &Json) -> Labels {
     match template["node_class"]["group"].as_str() {
         Some("karpenter.k8s.aws" | "karpenter.azure.com") => {

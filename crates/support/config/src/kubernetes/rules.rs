@@ -1,4 +1,7 @@
 //! The settings of a Kubernetes pool that control when its nodes are removed or replaced, and their validation.
+//!
+//! A *renewal* is the replacement of a node that is too old or outdated. An *offering* is one kind of machine in a
+//! pool; all offerings of a pool get the same rules.
 
 use super::settings::{Kubernetes, NodePool};
 use crate::configuration::OfferingConfig;
@@ -54,6 +57,7 @@ pub(super) fn rules_by_offering(
         check_conflicts(settings, pool, &pools_cursor.key(name));
         let Rules { scale_down, max_age, drain_first, renewal_room, rollout_taints } = pool.rules.clone();
         let rules = PoolRules {
+            // `keep` disables scale-down for the pool.
             keep: scale_down.enabled == Some(false),
             utilization_threshold_percent: scale_down.utilization_threshold,
             unneeded: scale_down.unneeded,
@@ -61,6 +65,7 @@ pub(super) fn rules_by_offering(
             max_age,
             drain_first,
             renewal_room,
+            // Not a setting: it is set at run time, while another autoscaler runs the pool.
             is_suspended: false,
             rollout_taints,
         };

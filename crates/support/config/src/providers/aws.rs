@@ -112,6 +112,8 @@ choices! {
     CapacityType: [("on-demand", CapacityType::OnDemand), ("spot", CapacityType::Spot)];
 }
 
+/// The provider's identity, which must not change while it has machines, consists of its `site` tag and its region.
+/// While Ostler runs, the profile is part of it too.
 impl ProviderSettings for AwsConfig {
     fn site(&mut self) -> Option<&mut String> {
         Some(&mut self.site)
@@ -158,6 +160,8 @@ impl ProviderSettings for AwsConfig {
         }
     }
 
+    /// The settings whose change makes running instances outdated. The provider's lists of instance types, capacity
+    /// types and subnets are not among them.
     fn launch_hash_input(&self, template: Json) -> Json {
         let AwsLaunch { image, launch_template, user_data, environment, parameters, .. } = &self.template;
         let provider = json!({

@@ -35,6 +35,8 @@ settings! {
     }
 }
 
+/// The identity of a provider determines which machines it lists, and must not change while it has any. `site` is the
+/// name that distinguishes this installation of Ostler from others.
 impl ProviderSettings for ClusterApiConfig {
     fn site(&mut self) -> Option<&mut String> {
         Some(&mut self.site)
@@ -49,6 +51,7 @@ impl ProviderSettings for ClusterApiConfig {
     }
 
     fn machine_traits(&self) -> MachineTraits {
+        // A machine is found through its MachineDeployment or MachineSet, so only while a pool names that object.
         MachineTraits { are_found_by_pool: true, ..MachineTraits::KUBERNETES }
     }
 

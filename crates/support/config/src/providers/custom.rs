@@ -1,4 +1,5 @@
-//! The settings that the `exec` and `webhook` providers share, and the type of URL settings.
+//! The settings that the `exec` and `webhook` providers share, and the type of URL settings. Both providers call the
+//! user's own code to list, launch and terminate machines. The "store" is the SQLite file with Ostler's state.
 
 use crate::reader::settings::settings;
 use crate::reader::value::{Text, text_values};

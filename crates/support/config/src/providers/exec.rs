@@ -22,6 +22,8 @@ settings! {
     }
 }
 
+/// The provider's identity, which must not change while it has machines, is its `site`: the tag that marks the machines
+/// of this installation of Ostler.
 impl ProviderSettings for ExecConfig {
     fn site(&mut self) -> Option<&mut String> {
         Some(&mut self.calls.site)
@@ -36,6 +38,7 @@ impl ProviderSettings for ExecConfig {
     }
 
     fn machine_traits(&self) -> MachineTraits {
+        // Assume the worst of the command: other clusters may share its account, and its list may be incomplete.
         MachineTraits::CLOUD
     }
 
@@ -44,9 +47,12 @@ impl ProviderSettings for ExecConfig {
         section.fill_state_dir(&mut self.calls.state_dir);
     }
 
+    /// Prepares for a trial, in which `ostler check --live --launch` launches a real machine to test the command.
+    /// Another `site` hides that machine from a running Ostler.
     fn isolate(&mut self, trial: &Trial<'_>) -> bool {
         self.calls.site.push_str("-check");
-        // A command may rely on its state directory after a restart, so both halves of the trial use the same one.
+        // The trial opens the provider a second time, to simulate a restart. A command may rely on its state directory
+        // after a restart, so it gets the same one both times.
         self.calls.state_dir = trial.scratch.join("command");
         true
     }

@@ -30,18 +30,22 @@ settings! {
 
 impl ProviderSettings for ExternalGrpcConfig {
     fn site(&mut self) -> Option<&mut String> {
+        // Machines have no tags in this protocol, so there is no `site` tag to mark those of this installation.
         None
     }
 
+    /// Determines which machines the provider lists. A reload must not change it while there are any.
     fn identity(&self, name: &ProviderId) -> String {
         format!("{name} {}", self.address.0)
     }
 
+    /// The part of the identity that must also stay the same across restarts.
     fn stored_identity(&self, _: &ProviderId, _: &Path) -> String {
         "`type: externalgrpc`".to_owned()
     }
 
     fn machine_traits(&self) -> MachineTraits {
+        // The machines are those of the node groups that the pools name, so they cannot be another cluster's.
         MachineTraits { may_be_shared: false, are_found_by_pool: true, ..MachineTraits::CLOUD }
     }
 
@@ -53,7 +57,8 @@ impl ProviderSettings for ExternalGrpcConfig {
     }
 
     fn launch_hash_input(&self, _: Json) -> Json {
-        // The server defines the machines of a node group, so no setting here can make them outdated.
+        // A machine is outdated if its launch hash has changed. The server defines the machines of a node group, so no
+        // setting here goes into that hash.
         Json::Null
     }
 }

@@ -1,4 +1,7 @@
 //! The [`ProviderSettings`] trait, which the settings of every type of provider implement, and its argument types.
+//!
+//! A provider lists, launches and terminates machines. A *store* is where Ostler saves its state, and a pool's
+//! `template` holds the provider's settings for launching that pool's machines.
 
 use crate::configuration::Overrides;
 use crate::reader::cursor::Cursor;
@@ -13,8 +16,8 @@ use std::path::{Path, PathBuf};
 
 /// The settings of one type of provider.
 pub(crate) trait ProviderSettings {
-    /// The `site` setting, a tag that marks the machines of this Ostler. It defaults to the provider's name. `None` if
-    /// this type of provider has no such setting.
+    /// The `site` setting, a tag that marks the machines of this installation of Ostler. It defaults to the provider's
+    /// name. `None` if this type of provider has no such setting.
     fn site(&mut self) -> Option<&mut String>;
 
     /// A text with the settings that determine which machines the provider lists. A reload that changes it is rejected
@@ -49,8 +52,8 @@ pub(crate) trait ProviderSettings {
         None
     }
 
-    /// Changes the settings so that a running Ostler does not see the machines of a trial launch. Returns `false` if
-    /// this type of provider cannot do that.
+    /// Changes the settings so that a running Ostler does not see the machines that a [`Trial`] launches. Returns
+    /// `false` if this type of provider cannot do that.
     fn isolate(&mut self, _trial: &Trial<'_>) -> bool {
         false
     }
@@ -142,7 +145,7 @@ pub(crate) fn read_template<T: Settings>(template: &Json) -> Result<T, String> {
     Ok(settings.expect("a section that cannot be read causes an error"))
 }
 
-/// A trial launch, in which `ostler check` tests a provider with real machines.
+/// A trial launch, in which `ostler check --live --launch` tests a provider with real machines.
 pub(crate) struct Trial<'a> {
     /// A temporary directory.
     pub(crate) scratch: &'a Path,

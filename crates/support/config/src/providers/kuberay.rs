@@ -31,13 +31,16 @@ settings! {
 
 impl ProviderSettings for KubeRayConfig {
     fn site(&mut self) -> Option<&mut String> {
+        // The pods belong to one RayCluster, so no `site` tag is needed to mark those of this installation.
         None
     }
 
+    /// Determines which machines the provider lists. A reload must not change it while there are any.
     fn identity(&self, _: &ProviderId) -> String {
         format!("kuberay {}/{} {:?}", self.namespace, self.cluster, self.connection)
     }
 
+    /// The part of the identity that must also stay the same across restarts.
     fn stored_identity(&self, _: &ProviderId, _: &Path) -> String {
         "`type: kuberay`".to_owned()
     }
@@ -47,7 +50,8 @@ impl ProviderSettings for KubeRayConfig {
     }
 
     fn launch_hash_input(&self, _: Json) -> Json {
-        // The RayCluster defines the pods of a worker group, so no setting here can make them outdated.
+        // A machine is outdated if its launch hash has changed. The RayCluster defines the pods of a worker group, so
+        // no setting here goes into that hash.
         Json::Null
     }
 }

@@ -1,5 +1,5 @@
-//! The settings of the `kwok` provider, which creates fake Node objects without machines. The simulator's scenarios use
-//! the same template.
+//! The settings of the `kwok` provider, which creates fake Node objects without machines. A pool's `template` says how
+//! its nodes behave. Scenarios, the input files of Ostler's simulator, use the same template.
 
 use super::interface::{MachineTraits, PoolTemplate, ProviderSettings, read_template};
 use super::nodeclaims::NodeClaimsTemplate;
@@ -51,6 +51,8 @@ impl KwokTemplate {
     }
 }
 
+/// This provider has no `site` tag to mark the machines of one installation. Its identity, which must not change while
+/// it has machines, is based on its name instead.
 impl ProviderSettings for KwokConfig {
     fn site(&mut self) -> Option<&mut String> {
         None

@@ -1,5 +1,8 @@
 //! The `providers` section of `ostler.yaml`. A provider lists, launches and terminates machines. Each type of provider
 //! has a module here, which declares its settings and implements [`ProviderSettings`] for them.
+//!
+//! A pool's `template` holds the provider's settings for launching that pool's machines. The *store* is where Ostler
+//! saves its state.
 
 pub(crate) mod aws;
 pub(crate) mod cluster_api;
@@ -104,9 +107,9 @@ impl ProviderConfig {
         self.settings().prices()
     }
 
-    /// A copy of the provider for a trial launch by `ostler check`, whose machines a running Ostler does not see.
-    /// `None` if this type cannot be isolated. `scratch` is a temporary directory, and `is_restarted` selects the
-    /// second half of the trial, which simulates a restart.
+    /// A copy of the provider for a trial, in which `ostler check --live --launch` launches real machines. A running
+    /// Ostler does not see the copy's machines. `None` if this type cannot be isolated. `scratch` is a temporary
+    /// directory, and `is_restarted` selects the second half of the trial, which simulates a restart.
     pub fn isolated_for_trial(&self, scratch: &Path, is_restarted: bool) -> Option<Self> {
         let mut provider = self.clone();
         let is_isolated = provider.settings_mut().isolate(&Trial { scratch, is_restarted });
@@ -116,6 +119,7 @@ impl ProviderConfig {
     /// Validates the combination of settings, and fills in the defaults that depend on the rest of the configuration.
     pub(crate) fn complete(&mut self, section: &ProviderSection<'_>) {
         let settings = self.settings_mut();
+        // `site` is the tag that marks the machines of this installation. It defaults to the provider's name.
         if let Some(site) = settings.site()
             && site.is_empty()
         {
@@ -129,8 +133,8 @@ impl ProviderConfig {
     }
 }
 
-/// Validates the template of a pool, and returns the pool's launch hash. `provider` is `None` if the pool names an
-/// unknown provider.
+/// Validates the template of a pool, and returns the pool's launch hash: a hash of the settings whose change makes its
+/// machines outdated. `provider` is `None` if the pool names an unknown provider.
 pub(crate) fn check_template(provider: Option<&ProviderConfig>, pool: &PoolTemplate<'_>) -> String {
     let Some(settings) = provider.map(ProviderConfig::settings) else { return launch_hash(&Json::Null) };
     settings.check_template(pool);

@@ -1,4 +1,8 @@
 //! The settings of the `nodeclaims` provider, which creates NodeClaims for Karpenter to launch.
+//!
+//! A pool may originate from a Karpenter NodePool ([`NodePoolOrigin`]). Either `ostler init` has converted it once, or
+//! it is *followed*: with `follow_node_pools`, it is converted again whenever the NodePool changes. To *renew* a node
+//! is to replace it with a new one.
 
 use super::interface::{MachineTraits, PoolTemplate, ProviderSettings, read_template, type_and_site};
 use crate::kubernetes::KubeConnection;
@@ -82,6 +86,7 @@ impl NodeClaimsTemplate {
     }
 }
 
+/// The provider's identity, which must not change while it has machines, is based on its `site` label.
 impl ProviderSettings for NodeClaimsConfig {
     fn site(&mut self) -> Option<&mut String> {
         Some(&mut self.site)

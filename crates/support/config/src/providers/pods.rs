@@ -35,6 +35,7 @@ settings! {
     }
 }
 
+/// The provider's identity, which must not change while it has machines, is based on its `site` label.
 impl ProviderSettings for PodsConfig {
     fn site(&mut self) -> Option<&mut String> {
         Some(&mut self.site)

@@ -1,4 +1,8 @@
 //! The settings of the `process` provider, which runs each machine as a process group on Ostler's own host.
+//!
+//! The provider finds its machines through records in `state_dir`. That directory is therefore its identity, which must
+//! not change while it has machines, and it needs no `site` tag to mark them. The *store* is the SQLite file with
+//! Ostler's own state.
 
 use super::interface::{MachineTraits, PoolTemplate, ProviderSection, ProviderSettings};
 use crate::reader::diagnostic::Code;
@@ -60,7 +64,8 @@ impl ProviderSettings for ProcessConfig {
     }
 
     fn machine_traits(&self) -> MachineTraits {
-        // The state directory is locked, and `/proc` shows every process.
+        // The state directory is locked, so no other Ostler shares the machines. `/proc` shows every process, so the
+        // list is never incomplete.
         MachineTraits {
             may_be_shared: false,
             may_be_omitted: false,
@@ -92,7 +97,8 @@ impl ProviderSettings for ProcessConfig {
 }
 
 impl ProcessConfig {
-    /// The provider settings that go into the launch hash. `user` is included only if it is set.
+    /// The provider settings that go into the launch hash, whose change makes running machines outdated. `user` is
+    /// included only if it is set.
     pub(crate) fn hashed_settings(&self) -> Json {
         let command = self.command.as_ref().map(Command::to_json);
         let mut settings = json!({ "command": command, "environment": self.environment.0 });

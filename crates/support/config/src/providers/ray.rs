@@ -46,6 +46,8 @@ settings! {
     }
 }
 
+/// The provider's identity, which must not change while it has machines, consists of its `site` tag and the cluster's
+/// name.
 impl ProviderSettings for RayNodesConfig {
     fn site(&mut self) -> Option<&mut String> {
         Some(&mut self.site)
@@ -74,6 +76,7 @@ impl ProviderSettings for RayNodesConfig {
         pool.template.section::<RayNodesTemplate>(None);
     }
 
+    /// The settings whose change makes running machines outdated.
     fn launch_hash_input(&self, template: Json) -> Json {
         json!({ "provider": self.provider.0, "template": template })
     }

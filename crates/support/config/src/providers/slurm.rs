@@ -55,6 +55,8 @@ settings! {
     }
 }
 
+/// The provider's identity, which must not change while it has machines, is based on its `site`: the name that marks
+/// the jobs of this installation of Ostler.
 impl ProviderSettings for SlurmConfig {
     fn site(&mut self) -> Option<&mut String> {
         Some(&mut self.site)
@@ -69,6 +71,7 @@ impl ProviderSettings for SlurmConfig {
     }
 
     fn machine_traits(&self) -> MachineTraits {
+        // Make the cautious assumptions: other clusters may share the account, and a list may be incomplete.
         MachineTraits::CLOUD
     }
 
@@ -86,6 +89,7 @@ impl ProviderSettings for SlurmConfig {
         }
     }
 
+    /// The settings whose change makes running jobs outdated.
     fn launch_hash_input(&self, template: Json) -> Json {
         let provider = json!({
             "command": self.command.as_ref().map(Command::to_json),
@@ -96,6 +100,8 @@ impl ProviderSettings for SlurmConfig {
         json!({ "provider": provider, "template": template })
     }
 
+    /// Prepares for a trial, in which `ostler check --live --launch` submits a real job. Another `site` hides that job
+    /// from a running Ostler.
     fn isolate(&mut self, _: &Trial<'_>) -> bool {
         self.site.push_str("-check");
         true

@@ -1,4 +1,6 @@
 //! The settings of the `ssh` provider, which starts workers on a fixed list of hosts over SSH.
+//!
+//! A "machine" here is one worker on one host. The "store" is the SQLite file with Ostler's state.
 
 use super::install::{InstallTemplate, LoginConfig};
 use super::interface::{MachineTraits, PoolTemplate, ProviderSection, ProviderSettings, type_and_site};
@@ -35,6 +37,8 @@ settings! {
     }
 }
 
+/// The provider's identity, which must not change while it has machines, is its `site`: the name that marks the
+/// machines of this installation of Ostler.
 impl ProviderSettings for SshConfig {
     fn site(&mut self) -> Option<&mut String> {
         Some(&mut self.site)
@@ -49,6 +53,7 @@ impl ProviderSettings for SshConfig {
     }
 
     fn machine_traits(&self) -> MachineTraits {
+        // Make the cautious assumptions: other clusters may share the hosts, and a list may be incomplete.
         MachineTraits::CLOUD
     }
 

@@ -25,6 +25,8 @@ settings! {
     }
 }
 
+/// The provider's identity, which must not change while it has machines, is its `site`: the tag that marks the machines
+/// of this installation of Ostler.
 impl ProviderSettings for WebhookConfig {
     fn site(&mut self) -> Option<&mut String> {
         Some(&mut self.calls.site)
@@ -39,6 +41,7 @@ impl ProviderSettings for WebhookConfig {
     }
 
     fn machine_traits(&self) -> MachineTraits {
+        // Assume the worst of the endpoint: other clusters may share its account, and its list may be incomplete.
         MachineTraits::CLOUD
     }
 
@@ -57,10 +60,12 @@ impl ProviderSettings for WebhookConfig {
         }
     }
 
+    /// Prepares for a trial, in which `ostler check --live --launch` launches a real machine to test the endpoint.
+    /// Another `site` hides that machine from a running Ostler.
     fn isolate(&mut self, trial: &Trial<'_>) -> bool {
         self.calls.site.push_str("-check");
-        // A webhook must work without the state directory after a restart, so the second half of the trial gets a new
-        // one.
+        // The trial opens the provider a second time, to simulate a restart. A webhook must work without its state
+        // directory after a restart, so it then gets a new one.
         self.calls.state_dir = trial.scratch.join(if trial.is_restarted { "restarted" } else { "webhook" });
         true
     }

@@ -1,5 +1,9 @@
-//! Reads the cluster files of `ray up` (as of Ray 2.61.0), with Ray's defaults and environment variables. Each node
-//! type becomes a pool with one offering.
+//! Reads the cluster files of `ray up` (as of Ray 2.61.0), with Ray's defaults and environment variables. The cluster
+//! becomes a *workload* in Ostler's configuration. Each node type becomes a pool with one *offering*, which is one kind
+//! of machine.
+//!
+//! A file is *prepared* once `ray up` has completed it and copied it to the head. `ray-exact` is the mode in which
+//! Ostler reproduces the decisions of Ray's own autoscaler.
 
 use crate::configuration::{
     Configuration, OfferingConfig, ProviderConfig, RayConfig, StoreConfig, WorkloadConfig, WorkloadKind,
@@ -127,6 +131,7 @@ impl RayCluster {
 /// otherwise Ostler's stricter rules apply.
 pub(crate) fn read_settings(root: &Cursor<'_>) -> Option<RayCluster> {
     let provider = up::provider_type(root);
+    // Only Ray's own providers have default node types.
     root.file.is_for_ray_up.set(!up::default_node_types(provider).is_empty());
     let mut settings: RayCluster =
         root.section_with_foreign_keys(None, &[], |key| up::ray_accepts_key(root, key))?;
@@ -183,7 +188,8 @@ pub(crate) fn read(root: &Cursor<'_>) -> Option<Configuration> {
 /// The workload and the provider that a cluster file describes.
 pub(crate) struct Cluster {
     pub(crate) workload: WorkloadConfig,
-    /// `None` if the cluster is only observed, or if the `provider` section is invalid.
+    /// `None` if the command only observes the cluster, and so needs no provider, or if the `provider` section is
+    /// invalid.
     pub(crate) provider: Option<(ProviderId, ProviderConfig)>,
 }
 
@@ -390,8 +396,8 @@ fn head_node_type(settings: &RayCluster, root: &Cursor<'_>) -> Option<String> {
     }
 }
 
-/// The launch hash of a node type. It omits `resources` and `labels`, which only describe the machines. Changing its
-/// input makes all running machines outdated.
+/// The launch hash of a node type: a hash of the settings from which its machines are created. It omits `resources` and
+/// `labels`, which only describe the machines. Changing its input makes all running machines outdated.
 fn node_type_hash(settings: &RayCluster, node_type: &ClusterNodeType, is_head: bool) -> String {
     // For Ray's own providers, the template already contains all commands.
     let provider = &settings.provider;
@@ -448,6 +454,7 @@ pub(crate) fn policy_from_variables(
             head_pool,
             idle_timeout: Some(idle_timeout),
             pending_idle_timeout,
+            // Unless that timeout is set, a node that was not needed for most of its boot is removed when it joins.
             removes_unneeded_on_join: file.env_var("RAY_AUTOSCALER_PENDING_NODE_IDLE_TIMEOUT_S").is_none(),
             conserve_gpu: variables.AUTOSCALER_CONSERVE_GPU_NODES.0 != 0,
             ..RayPolicy::default()

@@ -55,6 +55,7 @@ fn gcs_address(configured: Option<&Address>, file: &SourceFile<'_>) -> String {
         check_external_address(&address, "environment", "RAY_ADDRESS", file);
         return address;
     }
+    // The example address is Ray's default, `127.0.0.1:6379`.
     Address::EXAMPLE.to_owned()
 }
 

@@ -39,7 +39,8 @@ settings! {
     }
 }
 
-/// Validates the `idle_stop` section of a Ray workload, if it has one, and copies its durations into the policy.
+/// Validates the `idle_stop` section of a Ray workload, if it has one, and copies its durations into the planner's
+/// policy. `workload` points at the workload's section in the file.
 pub(crate) fn apply(settings: Option<&IdleStopConfig>, workload: &Cursor<'_>, policy: &mut Policy) {
     let Some(settings) = settings else { return };
     let WorkloadPolicy::Ray(ray) = &mut policy.workload else { return };

@@ -1,5 +1,6 @@
-//! Ray workloads. This file declares their settings in `ostler.yaml`, and converts them to a policy and offerings. The
-//! submodules [`cluster_file`] and [`kuberay`] read Ray's own formats instead.
+//! Ray workloads (Ray clusters that Ostler scales). This file declares their settings in `ostler.yaml`, and converts
+//! them to the planner's [`Policy`] and to one [`Offering`], a kind of machine, for each node type. The submodules
+//! [`cluster_file`] and [`kuberay`] read Ray's own formats instead.
 
 pub(crate) mod cluster_file;
 mod connection;
@@ -239,7 +240,7 @@ pub(crate) fn build_workload(
     options.apply(cursor, &mut policy, &mut offerings, &mut prices);
     limits::check(&policy, cursor, &offerings);
 
-    // A pool with `requirements` gets its prices from the catalogue later, so it needs no estimate.
+    // A pool whose `requirements` select instance types gets their prices later, so it needs no estimate.
     let without_requirements = offerings
         .iter_mut()
         .filter(|config| !pools_cursor.key(config.offering.id.as_str()).key("requirements").is_set());
@@ -297,6 +298,7 @@ fn build_policy(settings: PolicySettings, cursor: &Cursor<'_>, offerings: &[Offe
             head_pool: settings.head_pool.map(OfferingId::from),
             idle_timeout: settings.idle_timeout.0,
             pending_idle_timeout: settings.pending_idle_timeout.and_then(|timeout| timeout.0),
+            // Unless that timeout is set, a node that was not needed for most of its boot is removed when it joins.
             removes_unneeded_on_join: settings.pending_idle_timeout.is_none(),
             conserve_gpu: settings.conserve_gpu,
             not_taken_after: settings.not_taken_after,
@@ -309,6 +311,7 @@ fn build_policy(settings: PolicySettings, cursor: &Cursor<'_>, offerings: &[Offe
         availability_recovery: settings.availability_recovery,
         launch_backoff: settings.launch_backoff,
         launch_backoff_max: settings.launch_backoff_max,
+        // Unless the user has set a backoff, a node type that is out of capacity is retried every few minutes.
         probes_shortages: probes_shortages(cursor),
         drain_grace: settings.drain_grace,
         timeouts: settings.timeouts,

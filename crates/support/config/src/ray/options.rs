@@ -1,5 +1,9 @@
-//! Ostler's own settings for a Ray cluster, such as headroom and prices, which Ray does not have. The same settings can
-//! be written in `ostler.yaml`, under `provider.ostler` in a Ray cluster file, or in an annotation of a RayCluster.
+//! Ostler's own settings for a Ray cluster, such as headroom (spare capacity) and prices, which Ray does not have. The
+//! same settings can be written in `ostler.yaml`, under `provider.ostler` in a Ray cluster file, or in an annotation of
+//! a RayCluster.
+//!
+//! Each Ray node type is a pool with one offering (kind of machine) of the same name. With `scoring: ray-exact`, Ostler
+//! reproduces the decisions of Ray's own autoscaler, so some of these settings do not apply.
 
 use crate::configuration::OfferingConfig;
 use crate::headroom::{self, AutoSetting, RayHeadroom};

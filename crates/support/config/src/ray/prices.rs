@@ -1,6 +1,8 @@
 //! Determines the price of each Ray node type. The user's own price comes first, then EC2's list price, then the price
 //! that the provider reports, and last an estimate from the node's size. A missing price does not mean free; only
 //! `price: 0` does.
+//!
+//! Each node type is represented by an [`Offering`], which holds its hourly price.
 
 use crate::configuration::{OfferingConfig, WorkloadConfig};
 use crate::reader::diagnostic::Code;
@@ -32,6 +34,7 @@ impl WorkloadConfig {
         let is_ray = self.policy.ray().is_some();
         let prices = &mut self.expansion.ray_prices;
         for OfferingConfig { offering, .. } in &mut self.offerings {
+            // Only Ray workloads have estimates. In the others, a price of zero is the only sign of a missing one.
             let needs_price = offering.price.is_zero() || is_ray && !prices.is_known(offering);
             if let Some(price) = provider_price(&offering.id)
                 && needs_price
@@ -54,7 +57,8 @@ impl NodeTypePrices {
         self.known.insert(offering.id.clone());
     }
 
-    /// Whether the offering has a price that is not an estimate.
+    /// Whether the offering has a price that was not estimated here. One that a pool's `requirements` selected has its
+    /// price from the catalogue of instance types.
     fn is_known(&self, offering: &Offering) -> bool {
         offering.is_from_catalogue() || self.known.contains(&offering.id)
     }
@@ -111,7 +115,8 @@ impl NodeTypePrices {
             offerings.map(|config| &mut config.offering).partition(|offering| self.is_known(offering));
         missing.retain(|offering| offering.max > 0);
 
-        // Without any known price or a mix of spot and on-demand types, estimates would only restate the sizes.
+        // If no type has a price and all have the same capacity type, estimates would only be proportional to the
+        // sizes, and tell the planner nothing new.
         let highest_price = known.iter().map(|offering| offering.price).max().unwrap_or_default();
         let spot_count = missing.iter().filter(|offering| self.spot.contains(&offering.id)).count();
         let mixes_spot_and_on_demand = spot_count > 0 && spot_count < missing.len();

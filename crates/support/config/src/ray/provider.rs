@@ -1,5 +1,9 @@
 //! The `provider` and `auth` sections of a Ray cluster file. They are translated to one of Ostler's providers
 //! (`process`, `ssh` or `ray`), and each node type to a template for that provider.
+//!
+//! A template holds the settings with which a provider launches and sets up a machine. Its hash, the *launch hash*,
+//! tells whether a running machine is outdated. A file is *prepared* once `ray up` has completed it and copied it to
+//! the head.
 
 use crate::configuration::{ProcessConfig, ProviderConfig, StoreConfig};
 use crate::providers::interface::ProviderSection;
@@ -76,7 +80,7 @@ pub(crate) enum RayProvider {
     Hosts(RayHosts),
     /// One of Ray's Python node providers, with its `type` and its whole section.
     NodeProvider(&'static str, RedactedJson),
-    /// The cluster is only observed, or the section is invalid.
+    /// The command only observes the cluster, and so needs no provider, or the section is invalid.
     None,
 }
 
@@ -99,6 +103,7 @@ impl Value for RayProvider {
             return Some(Self::None);
         }
 
+        // `ostler-local` is the deprecated name of `ostler-process`.
         let name = cursor.read_tag("type", &TYPES, &[("ostler-local", TYPES[0])], &UNSUPPORTED_TYPES, "");
         Some(match name {
             Some("ostler-process") => cursor.section(Some("type")).map_or(Self::None, Self::Process),
@@ -151,7 +156,8 @@ impl RayProvider {
         cursor: &Cursor<'_>,
         store: &StoreConfig,
     ) -> Option<ProviderConfig> {
-        // The settings that a cluster file lacks have the defaults of `ostler.yaml`.
+        // The settings that a cluster file lacks have the defaults of `ostler.yaml`. `site`, the tag that marks this
+        // installation's machines, is the cluster's name.
         let defaults = Cursor::root(cursor.file, None);
         let mut provider = match self {
             Self::Process(process) => ProviderConfig::Process(process.config()),
@@ -239,7 +245,8 @@ impl RayProvider {
             "start_commands": start,
         });
 
-        // Until `ray up` has added the network and the SSH key, the file can be checked, but no launch can be tried.
+        // Until `ray up` has added the network and the SSH key, a launch cannot work. Mark the template, so that the
+        // file can be checked without trying one.
         if self.requires_ray_up() && !cluster.is_prepared() {
             template["awaits_ray_up"] = json!(true);
         }

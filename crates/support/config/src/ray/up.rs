@@ -1,5 +1,7 @@
 //! Models how `ray up` treats a cluster file: the defaults that it adds, the settings that it rejects, and how it
 //! starts the head. `ostler check --ray` uses this to report problems before the user runs `ray up`.
+//!
+//! A file is *prepared* once `ray up` has completed it and copied it to the head, as `~/ray_bootstrap_config.yaml`.
 
 use crate::ray::cluster_file::RayCluster;
 use crate::ray::provider::LOCAL_NODE_TYPE;
@@ -117,8 +119,8 @@ pub(crate) fn check_head_starts_ostler(cluster: &RayCluster, root: &Cursor<'_>) 
         return;
     }
 
-    // Ray's own autoscaler always causes a warning. Without it, only `ostler check` warns, and only if no command
-    // mentions Ostler.
+    // Always warn if the commands start Ray's own autoscaler. Otherwise, only `ostler check` warns, and only if no
+    // command mentions Ostler.
     let starts_ray_autoscaler =
         all_words.contains(&"--autoscaling-config") && !all_words.contains(&"--no-monitor");
     let is_check = root.file.overrides.check_only;
@@ -222,7 +224,8 @@ pub(crate) fn check_refusals(cluster: &RayCluster, root: &Cursor<'_>, requires_r
         report(&docker, "an incomplete container", "set both `image` and `container_name`".to_owned());
     }
 
-    // Without `head_node_type`, Ostler uses the only node type for the head, but `ray up` requires its default name.
+    // Without `head_node_type`, Ostler uses the only node type for the head, but `ray up` requires that type to have
+    // Ray's default name.
     let types = &cluster.available_node_types.0;
     if requires_ray_up
         && cluster.head_node_type.is_none()

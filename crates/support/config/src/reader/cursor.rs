@@ -1,4 +1,7 @@
 //! Navigates the YAML tree, reads declared settings from it, and reports problems at the right location.
+//!
+//! A *section* is a YAML mapping whose keys are declared with `settings!`. `is_for_ray_up` marks a Ray cluster file, in
+//! which whatever `ray up` accepts must be valid for Ostler too.
 
 use crate::reader::diagnostic::{Code, Location, format_alternatives, suggest};
 use crate::reader::file::SourceFile;
@@ -85,7 +88,8 @@ impl<'a> Cursor<'a> {
     /// Reads one declared setting of this section. If it is missing or invalid, returns its default, so that reading
     /// can continue and find further problems.
     pub(crate) fn get<T: Value>(&self, spec: Spec) -> T {
-        // The fallback of a settings struct reads its fields from the given section, which is what `flat` means.
+        // A `flat` field has no key of its own. The fallback of its struct reads that struct's settings from this
+        // section.
         if let DefaultValue::Flat = spec.default {
             return T::fallback(self);
         }
@@ -125,7 +129,8 @@ impl<'a> Cursor<'a> {
         self.section_with(tag, &[])
     }
 
-    /// Like [`Self::section`], but also accepts the keys of the `common` settings.
+    /// Like [`Self::section`], but also accepts the keys of `common`: the settings that all variants of the section
+    /// have.
     pub(crate) fn section_with<T: Settings>(&self, tag: Option<&str>, common: &[Setting]) -> Option<T> {
         // Ray allows any key in the `provider` section of a cluster file.
         self.section_with_foreign_keys(tag, common, |_| {
@@ -280,8 +285,8 @@ impl<'a> Cursor<'a> {
 
     /// In a file for `ray up`, clamps a value that Ray accepts but Ostler would reject. Other files are not affected.
     ///
-    /// Ray has no upper bounds, and no lower bounds for `min_workers` or inside a node type. The nearest valid value
-    /// has the same effect there.
+    /// Ray has no upper bounds, and no lower bounds for `min_workers` or inside a node type. Ostler uses the nearest
+    /// valid value instead, which has the same effect.
     pub(crate) fn clamp_for_ray<T: PartialOrd>(&self, value: T, min: T, max: T) -> T {
         if !self.file.is_for_ray_up.get() {
             return value;

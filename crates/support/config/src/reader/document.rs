@@ -1,4 +1,7 @@
 //! Generates the reference page and the JSON schema of `ostler.yaml` from the declared settings.
+//!
+//! A [`Section`] describes one YAML mapping that `settings!` has declared. The *common* settings are those that most
+//! users need; the page lists them first.
 
 use crate::kubernetes::KubeConnection;
 use crate::ostler::{OstlerFile, Workload};
@@ -124,6 +127,7 @@ fn write_common_settings(page: &mut String, workload: &Section) {
 /// The table rows of the common settings in a section and its nested sections. Each is named by its path in the
 /// workload.
 fn common_rows(section: &Section) -> Vec<String> {
+    // A title is the section's path, possibly followed by a remark: `workloads.NAME (kind: ray)`.
     let path = section.title.split(' ').next().unwrap_or_default();
 
     let mut rows = Vec::new();

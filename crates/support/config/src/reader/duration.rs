@@ -85,7 +85,7 @@ pub(crate) fn read_duration(cursor: &Cursor<'_>, never: Never) -> Option<Millis>
 
     let duration = match parse_duration(&text) {
         Ok(duration) => duration,
-        // The hint offers two readings.
+        // A hint of the form "write A, or B" means that the text has two possible meanings, as `1:30` has.
         Err(hint) if hint.contains(", or `") => return reject("is ambiguous", &hint),
         Err(hint) => return reject("is not a valid duration", &hint),
     };

@@ -16,6 +16,7 @@ pub(crate) struct SourceFile<'a> {
     /// Looks up an environment variable.
     env: &'a dyn Fn(&str) -> Option<String>,
     pub(crate) overrides: &'a Overrides,
+    /// Whether this is a scenario, an input file of the simulator.
     is_scenario: bool,
     /// Whether this is a cluster file for one of Ray's own node providers. Whatever `ray up` accepts is then valid.
     pub(crate) is_for_ray_up: Cell<bool>,
@@ -130,7 +131,8 @@ impl<'a> SourceFile<'a> {
     }
 
     fn report(&self, severity: Severity, code: Code, location: Location, message: String, mut hint: String) {
-        // Line 0 marks a value that does not come from the file. Any problem with such a value is an error.
+        // Line 0 marks a value that does not come from the file, but from an environment variable or a command-line
+        // override of a scenario. Any problem with such a value is an error.
         if location.line == 0 {
             let source = if self.is_scenario { "command line" } else { "environment" };
             self.external_error(source, Code::BadVariable, message, hint);
@@ -203,7 +205,7 @@ impl<'a> SourceFile<'a> {
                 || file_and_line(diagnostic).is_none_or(|line| !error_lines.contains(&line))
         });
 
-        // A price may only seem to be missing because it is the setting with the error.
+        // Drop the warnings about estimated prices, since a price may be missing only because its setting has an error.
         if has_errors {
             all.retain(|diagnostic| diagnostic.code != Code::EstimatedPrice);
         }

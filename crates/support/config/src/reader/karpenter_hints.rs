@@ -12,8 +12,9 @@ const CONSOLIDATION_POLICY_HINT: &str =
     "for Karpenter's `WhenEmpty`, set `scale_down: {consolidate: false, utilization_threshold: 0}`";
 const CONSOLIDATE_AFTER_HINT: &str = "Karpenter's `consolidateAfter` is `scale_down.unneeded`";
 
-/// Each entry has a field of a NodePool, the sections in which its hint applies, and the hint. A section is identified
-/// by a setting that it accepts: `taints`, for example, identifies a Kubernetes pool.
+/// Each entry has a field of a NodePool, the sections of `ostler.yaml` in which its hint applies, and the hint. A
+/// section is identified by a setting that it accepts: `taints` identifies a Kubernetes pool, and `lasts` a disruption
+/// budget or a schedule entry.
 const KEY_HINTS: &[(&str, &[&str], &str)] = &[
     ("disruption", &["scale_down"], DISRUPTION_HINT),
     ("consolidationPolicy", &["scale_down", "unneeded"], CONSOLIDATION_POLICY_HINT),

@@ -54,6 +54,7 @@ pub(crate) fn read_quantity(cursor: &Cursor<'_>) -> Option<Quantity> {
     let value = &cursor.node?.value;
     let (text, quantity) = match value {
         Value::Integer(_) => {
+            // In a Ray cluster file, a larger amount is capped at `MAX` instead of being rejected.
             let n = cursor.clamp_for_ray(cursor.integer("a quantity")?, i128::MIN, 1_000_000_000_000_000_000);
             (n.to_string(), Some(Quantity::ten_thousandths(n.saturating_mul(10_000))))
         }

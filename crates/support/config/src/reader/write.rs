@@ -1,5 +1,5 @@
-//! Writes JSON values as readable YAML: short values on one line and without needless quotes, as in
-//! `{CPU: 1, memory: 8Gi}`. Used for generated configurations and scenarios.
+//! Writes JSON values as readable YAML: short values on one line and without needless quotes, as in `{CPU: 1, memory:
+//! 8Gi}`. Used for generated configurations, and for generated scenarios (input files of the simulator).
 
 use crate::reader::yaml::{Value, parse_plain_scalar};
 use serde_json::Value as Json;
@@ -16,6 +16,7 @@ pub fn write_settings(text: &mut String, object: &Json, indent: usize) {
         text.push_str(&quote_for_any_parser(key));
 
         let is_long = indent + key.len() + line.len() > MAX_WIDTH;
+        // `pools` and `offerings` always get a line for each entry, however short they are.
         if value.is_object() && (is_long || key == "pools" || key == "offerings") {
             text.push_str(":\n");
             write_settings(text, value, indent + 2);

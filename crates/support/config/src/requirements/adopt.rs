@@ -1,4 +1,5 @@
-//! Matches a node that Karpenter launched to an offering, so that Ostler can adopt the node during a handover.
+//! Matches a node that Karpenter launched to an offering (one kind of machine of a pool), so that Ostler can adopt the
+//! node when `ostler handover` takes the cluster over from Karpenter.
 
 use super::open_labels;
 use super::pool_requirements::PoolRequirements;
@@ -16,8 +17,8 @@ impl WorkloadConfig {
         let node_pool = label_value(node_pool);
         let mut ids = Vec::new();
 
-        // Pools with `requirements`. A followed pool also accepts nodes from before its labels changed, so that it can
-        // replace them.
+        // Pools whose `requirements` select instance types. A followed pool, which changes whenever its NodePool does,
+        // also accepts nodes from before its labels changed, so that it can replace them.
         for (pool, requirements) in self.expansion.pool_requirements() {
             if source_node_pool(pool) == node_pool
                 && (requirements.is_followed || has_labels(node, &pool.labels))
@@ -30,6 +31,7 @@ impl WorkloadConfig {
         for offering in self.offerings.iter().map(|config| &config.offering) {
             let matches_type =
                 offering.instance_type.is_empty() || offering.instance_type == label(node, INSTANCE_TYPE);
+            // `is_from_catalogue` marks the offerings of pools with `requirements`, which were handled above.
             if !offering.is_from_catalogue()
                 && matches_type
                 && source_node_pool(offering) == node_pool
@@ -49,6 +51,10 @@ fn source_node_pool(offering: &Offering) -> &str {
 }
 
 /// The ids that expanding a pool's `requirements` could give to the offering of `node`, with the most specific first.
+///
+/// An id is `POOL/TYPE-CAPACITY-ZONE`, followed by up to three suffixes: the variant (the values of custom labels that
+/// the requirements list, such as `+red`), `+efa` for Elastic Fabric Adapters, and the open labels (custom labels whose
+/// values pods choose, such as `+team=red`).
 fn expanded_ids(pool: &Offering, requirements: &PoolRequirements, node: &KubeNode) -> Vec<OfferingId> {
     let variant = match requirements.variants.iter().find(|(_, labels)| has_labels(node, labels)) {
         Some((suffix, _)) => suffix.as_str(),

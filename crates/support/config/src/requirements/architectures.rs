@@ -54,7 +54,8 @@ pub(crate) fn check_node_claims(offerings: &[OfferingConfig], cursor: &Cursor<'_
     cursor.warning(Code::TwoArchitectures, message, format!("add the label `{ARCH}: amd64`, or `arm64`"));
 }
 
-/// Whether the instance type, a label or a requirement in the template determines the architecture of an offering.
+/// Whether the instance type, a label or a requirement in the template determines the architecture of an offering (one
+/// kind of machine of the pool).
 fn has_one_architecture(OfferingConfig { offering, template, .. }: &OfferingConfig) -> bool {
     let label_keys = offering.labels.keys().map(|key| &**key);
     let requirements = template["requirements"].as_array().into_iter().flatten();

@@ -1,4 +1,8 @@
 //! Validates the `requirements` of a pool against its other settings and against the catalogue of instance types.
+//!
+//! The requirements select instance types by their labels, as in a Karpenter NodePool. The catalogue holds the known
+//! types with their labels and prices, and the provider's `prices_url` can add more while Ostler runs. An *offering* is
+//! a matching type with one capacity type in one zone.
 
 use super::architectures;
 use super::pool_requirements::PoolRequirements;
@@ -41,6 +45,7 @@ pub(super) fn check_conflicts(workload: &WorkloadConfig, pool: &Cursor<'_>) {
     }
 
     let cursor = pool.key("requirements");
+    // `ray-exact` reproduces the decisions of Ray's own autoscaler, which cannot choose between types by price.
     if workload.policy.is_ray_exact() {
         cursor.error(
             Code::Conflict,
@@ -60,7 +65,8 @@ pub(super) fn check_conflicts(workload: &WorkloadConfig, pool: &Cursor<'_>) {
 /// Reports requirements that cannot be evaluated, have no effect, or match no instance type. The cursor points at the
 /// list.
 pub(super) fn check_requirements(pool: &PoolRequirements, cursor: &Cursor<'_>, provider: &ProviderConfig) {
-    // The catalogue knows few labels of other clouds than AWS, but Karpenter can still evaluate them at launch.
+    // First, the requirements that the catalogue cannot evaluate. It knows few labels of other clouds than AWS, but
+    // Karpenter can still evaluate them at launch.
     let has_karpenter = matches!(provider, ProviderConfig::NodeClaims(_));
     for requirement in &pool.undecided {
         let message = format!("{cursor}: it is not known which instance types meet {requirement}");
@@ -74,7 +80,8 @@ pub(super) fn check_requirements(pool: &PoolRequirements, cursor: &Cursor<'_>, p
         }
     }
 
-    // Without Karpenter, nothing evaluates the requirements that would be passed on to it.
+    // Without Karpenter, nothing evaluates the requirements that would be passed on to it. Open labels are exempt: they
+    // are custom labels that Ostler itself sets to the value that a pod selects.
     if !has_karpenter {
         for requirement in
             pool.passed_on.iter().filter(|requirement| !pool.open_labels.0.contains(requirement))
@@ -134,7 +141,8 @@ fn report_no_instance_type(excluded: &Excluded, has_prices_url: bool, list: &Cur
     }
 }
 
-/// Warns if all spot machines would have the same instance type and zone, so that they could be reclaimed at once.
+/// Warns if the pool has only one spot market (one instance type in one zone), because all its spot machines could then
+/// be reclaimed at once.
 fn warn_of_single_spot_market(offerings: &[PricedType], has_prices_url: bool, cursor: &Cursor<'_>) {
     let markets: Vec<_> = offerings
         .iter()

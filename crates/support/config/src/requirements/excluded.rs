@@ -1,8 +1,10 @@
-//! Keeps the offerings that a followed NodePool (see `follow_node_pools`) no longer allows, as long as they have nodes.
+//! Keeps the offerings (combinations of instance type, capacity type and zone) that a Karpenter NodePool no longer
+//! allows, as long as they have nodes. This applies with `follow_node_pools`, which updates Ostler's pool whenever its
+//! NodePool changes.
 //!
-//! Removing such an offering would remove its nodes. But Karpenter decides whether they have drifted, and the
-//! NodePool's budgets decide when they are replaced. So the offering stays, and gets a fake resource whose limit in the
-//! pool is zero. A limit prevents launches, but never removes a node.
+//! Ostler removes the nodes of an offering that disappears from the configuration. But here Karpenter should decide
+//! whether they have drifted, and the NodePool's budgets when they are replaced. So the offering stays, and gets a fake
+//! resource whose limit in the pool is zero. A limit prevents launches, but never removes a node.
 
 use crate::configuration::OfferingConfig;
 use ostler_catalogue::{CapacityType, Identity};
@@ -12,13 +14,13 @@ use std::sync::Arc;
 /// The fake resource of an excluded offering. Users see its name if a pod fits no other offering.
 const EXCLUDED_RESOURCE: &str = "excluded-by-nodepool";
 
-/// The identity for an offering whose id does not name an instance type, because the pool once listed its offerings
-/// under names of the user's choice.
+/// The instance type, capacity type and zone to assume for an offering whose id does not name them, because the pool
+/// once listed its offerings under names of the user's choice.
 pub(super) fn unknown_identity() -> Identity {
     Identity { instance_type: "unknown".to_owned(), capacity: CapacityType::OnDemand, zone: String::new() }
 }
 
-/// Marks an offering as excluded and sold out.
+/// Gives an offering the fake resource, and marks it as sold out, so that the planner considers it last.
 pub(super) fn mark_excluded(mut config: OfferingConfig) -> OfferingConfig {
     config.offering.capacity.0.insert(EXCLUDED_RESOURCE.into(), Quantity::ONE);
     config.offering.is_sold_out = true;

@@ -1,4 +1,11 @@
-//! Puts the offerings of pools with `requirements` in their place.
+//! Replaces each pool whose `requirements` select instance types with its offerings: one for each matching instance
+//! type, capacity type and zone.
+//!
+//! The workload's original pools are retained, so that [`WorkloadConfig::expanded`] can repeat the expansion when
+//! prices, node classes or pods change. An offering is also copied for each variant (a combination of the custom label
+//! values that the requirements list), for Elastic Fabric Adapters, and for open labels (custom labels whose values
+//! pods choose). Offerings that still have machines are kept even if they are no longer available, since removing an
+//! offering would remove its machines.
 
 use super::pool_requirements::PoolRequirements;
 use super::pool_requirements::with_open_labels;

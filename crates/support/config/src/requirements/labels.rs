@@ -1,5 +1,8 @@
 //! Predicts the labels that a node gets because of its instance type, such as `karpenter.k8s.aws/instance-family`, so
 //! that pods which select them can be planned before the node exists.
+//!
+//! A label is *required* if the launch requests it, for example in a NodeClaim. It is *expected* if Karpenter adds it
+//! to the node by itself.
 
 use ostler_catalogue::{
     AZURE_LABEL_DOMAIN, GOOGLE_LABEL_DOMAIN, Label, MachineType, Requirement, is_instance_type_label,
@@ -67,7 +70,8 @@ impl TypeLabels {
 
     /// For nodes that Karpenter launches. `aws_domain` is the domain of their labels, or `None` if they are not on EC2.
     pub(super) fn for_karpenter(aws_domain: Option<&str>, requirements: &[Requirement]) -> Self {
-        // Require the type labels that the pool's requirements mention, except for bandwidths and clock speeds.
+        // Require the type labels that the pool's requirements mention. Bandwidths and clock speeds are exempt, so that
+        // a launch succeeds even if Karpenter's value differs from Ostler's.
         let mut labels = Self::for_kubelet();
         for Requirement { key, .. } in requirements {
             let is_speed = key.ends_with("-bandwidth") || key.ends_with("-mhz");
@@ -81,6 +85,7 @@ impl TypeLabels {
         labels.required.extend(REQUIRED_ON_AWS.map(full_key));
         labels.expected.extend(EXPECTED_ON_AWS.map(full_key));
 
+        // Tenancy does not depend on the instance type. Assume `default` unless the requirements exclude it.
         let tenancy = full_key("tenancy");
         let value = if ostler_catalogue::requirements_allow(requirements, &tenancy, "default") {
             "default"

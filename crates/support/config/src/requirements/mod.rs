@@ -1,8 +1,9 @@
 //! Pools with `requirements`, which select instance types by their labels, as a Karpenter NodePool does.
 //!
-//! Such a pool is first read like any other, and gets one placeholder offering. `expand.rs` then replaces the
-//! placeholder with an offering for each matching instance type, capacity type and zone: once when the file is read,
-//! and again whenever prices change.
+//! Such a pool is first read like any other, as a single offering (one kind of machine) without an instance type. That
+//! offering is only a template: `expand.rs` replaces it with one for each matching instance type, capacity type and
+//! zone, once when the file is read, and again whenever prices change. The known types and their prices are in a
+//! *catalogue*.
 
 mod adopt;
 pub(crate) mod architectures;
@@ -58,10 +59,10 @@ pub(crate) fn expand(
     let pools_cursor = cursor.key("pools");
     let mut by_pool = BTreeMap::new();
     let mut catalogues = BTreeMap::new();
-    for placeholder in &workload.offerings {
-        let pool_cursor = pools_cursor.key(placeholder.offering.id.as_str());
+    for pool_template in &workload.offerings {
+        let pool_cursor = pools_cursor.key(pool_template.offering.id.as_str());
         let requirements_cursor = pool_cursor.key("requirements");
-        let provider_id = &placeholder.offering.pool.provider;
+        let provider_id = &pool_template.offering.pool.provider;
         let Some(requirements) = <RequirementsSetting as Settings>::read(&pool_cursor).requirements else {
             continue;
         };
@@ -95,19 +96,20 @@ pub(crate) fn expand(
         }
         prices::warn_if_for_other_region(&catalogue.own, &zones_and_regions, &requirements_cursor);
 
-        // The requirements of a followed NodePool were already validated when it was converted.
+        // A followed pool was converted from a Karpenter NodePool by `follow_node_pools`, and its requirements were
+        // validated then.
         let pool =
-            PoolRequirements::new(requirements, placeholder, &pool_cursor, &workload, provider, catalogue);
+            PoolRequirements::new(requirements, pool_template, &pool_cursor, &workload, provider, catalogue);
         if !pool.is_followed {
             checks::check_requirements(&pool, &requirements_cursor, provider);
         }
-        by_pool.insert(placeholder.offering.id.clone(), pool);
+        by_pool.insert(pool_template.offering.id.clone(), pool);
     }
     if by_pool.is_empty() {
         return workload;
     }
 
-    // Only now are the sizes and prices known that the workload's limits count.
+    // The workload's limits count sizes and prices, which are known only after the expansion.
     let workload = expand::expand_initially(workload, by_pool);
     if workload.expansion.problems.is_empty() {
         limits::check(&workload.policy, cursor, &workload.offerings);

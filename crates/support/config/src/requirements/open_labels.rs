@@ -1,5 +1,8 @@
-//! Open labels: custom node labels for which a pool allows too many values to create an offering for each, as with
-//! `{key: team, operator: Exists}`. Offerings for a value, such as `team=red`, are created while pods select it.
+//! Open labels: custom node labels for which a pool allows too many values to list, as with `{key: team, operator:
+//! Exists}`.
+//!
+//! Ostler plans with offerings, each of which is one kind of machine with fixed labels. It cannot have one for every
+//! possible value, so offerings for a value, such as `team=red`, are created while pods select it.
 
 use ostler_catalogue::{Operator, Requirement, requirements_allow};
 use ostler_model::Labels;

@@ -1,9 +1,10 @@
-//! The analyzed `requirements` of one pool, and how to build an offering from each instance type that meets them.
+//! The analyzed `requirements` of one pool, and how to build its offerings. An offering is one kind of machine: an
+//! instance type that meets the requirements, with one capacity type in one zone.
 //!
-//! Requirements on the instance type, zone and capacity type become a query of the catalogue. A requirement on a custom
-//! label that lists a few values, such as `team In [red, blue]`, gives one variant of each offering per value. Any
-//! other requirement is passed on to Karpenter, and its label may be an [open label](open_labels), whose value is
-//! chosen by the pods that select it.
+//! Requirements on the instance type, zone and capacity type become a query of the catalogue, which holds the known
+//! types and their prices. A requirement on a custom label that lists a few values, such as `team In [red, blue]`,
+//! gives one *variant* of each offering per value. Any other requirement is passed on to Karpenter, and its label may
+//! be an [open label](open_labels), whose value is chosen by the pods that select it.
 
 use super::labels::{TypeLabels, ZONE_ID};
 use super::open_labels::{self, OpenLabels};
@@ -47,17 +48,20 @@ pub(super) struct PoolRequirements {
     pub(super) catalogue: Catalogue,
     /// The requirements on instance types that the catalogue cannot evaluate.
     pub(super) undecided: Vec<Requirement>,
-    /// The requirements on other labels that give no variant. They are passed on to Karpenter, which can evaluate them.
+    /// The requirements on other labels that cannot be expanded into variants. They are passed on to Karpenter, which
+    /// can evaluate them.
     pub(super) passed_on: Vec<Requirement>,
     /// Each combination of values of the custom labels gets its own offerings. The string is the suffix of their ids.
     pub(super) variants: Vec<(String, Labels)>,
     /// The custom labels whose values are chosen by pods.
     pub(super) open_labels: OpenLabels,
-    /// Whether the pool comes from a NodePool, through `follow_node_pools`.
+    /// Whether the pool is converted from a Karpenter NodePool whenever that changes (`follow_node_pools`).
     pub(super) is_followed: bool,
     /// How many `nvidia.com/gpu` the device plugin advertises for each physical GPU.
     time_slices: u32,
-    labels: TypeLabels,
+    /// Predicts the labels that a node gets from its instance type. A launch requests the *required* ones, and the
+    /// provider sets the *expected* ones by itself.
+    type_labels: TypeLabels,
     launcher: Launcher,
 }
 
@@ -73,24 +77,26 @@ enum Launcher {
 }
 
 impl PoolRequirements {
-    /// Analyzes the `requirements` of the pool at `cursor`. `placeholder` is the pool's offering before the expansion.
+    /// Analyzes the `requirements` of the pool at `cursor`. `pool_template` holds the pool's own settings, as the
+    /// single offering that the pool has before the expansion.
     pub(super) fn new(
         mut requirements: Vec<Requirement>,
-        placeholder: &OfferingConfig,
+        pool_template: &OfferingConfig,
         cursor: &Cursor<'_>,
         workload: &WorkloadConfig,
         provider: &ProviderConfig,
         catalogue: Catalogue,
     ) -> Self {
         // A pool label such as `kubernetes.io/arch: arm64` restricts the instance types like a requirement.
-        for (key, value) in placeholder.offering.labels.iter() {
+        for (key, value) in pool_template.offering.labels.iter() {
             if varies_by_offering(key) {
                 requirements.push(Requirement::new(key, Operator::In, [&**value]));
             }
         }
+        // For the `aws` provider, this also appends requirements on the capacity type.
         let launcher = Launcher::new(provider, &cursor.key("template"), &mut requirements);
         let is_kubernetes = workload.policy.kubernetes().is_some();
-        let node_class = &placeholder.template["node_class"];
+        let node_class = &pool_template.template["node_class"];
         let class_group = node_class["group"].as_str();
         let catalogue = Catalogue {
             is_ec2: class_group.is_none_or(|group| EC2_CLASS_GROUPS.contains(&group)),
@@ -98,7 +104,7 @@ impl PoolRequirements {
         };
 
         let CustomLabels { variants, passed_on } =
-            expand_custom_labels(&requirements, &placeholder.offering.labels);
+            expand_custom_labels(&requirements, &pool_template.offering.labels);
         // Open labels need a launcher that can set labels on a Kubernetes node.
         let open_labels = if is_kubernetes && !launcher.is_ec2() {
             OpenLabels(
@@ -110,7 +116,7 @@ impl PoolRequirements {
         let time_slices = read_time_slices(&cursor.key("time_slices"));
 
         // Only Kubernetes nodes get labels from their instance type, and which ones depends on the launcher.
-        let labels = if !is_kubernetes {
+        let type_labels = if !is_kubernetes {
             TypeLabels::default()
         } else if launcher.is_ec2() {
             TypeLabels::for_kubelet()
@@ -121,15 +127,22 @@ impl PoolRequirements {
             TypeLabels::for_karpenter(aws_domain, &requirements).with_node_class(node_class)
         };
 
-        let is_followed = placeholder.template["node_pool"]["followed"] == true;
+        let is_followed = pool_template.template["node_pool"]["followed"] == true;
         let query = CatalogueQuery {
+            // Unlike a requirement, a preference is dropped if no instance type would be left.
             preferences: default_preferences(&requirements, &launcher, is_kubernetes),
             requirements,
+            // How the usable resources of a type are computed: as a node's allocatable, or as a Ray or Polars worker's.
             shape: if is_kubernetes { read_resource_model(cursor) } else { ResourceModel::Worker },
-            // A followed pool keeps the types that exceed its limits, so that a pending pod can report the limit as its
-            // reason.
-            limits: if is_followed { Resources::default() } else { placeholder.offering.pool.limits.clone() },
-            // On EC2 without subnets, the launch template determines the zone.
+            // The query drops the types that exceed these limits. A pool from a NodePool keeps them, so that a pending
+            // pod can report the limit as its reason.
+            limits: if is_followed {
+                Resources::default()
+            } else {
+                pool_template.offering.pool.limits.clone()
+            },
+            // Kubernetes pods can select a zone, so each zone gets its own offerings. The exception is EC2 without
+            // subnets, where the launch template determines the zone.
             by_zone: is_kubernetes && launcher != Launcher::Ec2 { subnets: Vec::new() },
             ..CatalogueQuery::default()
         };
@@ -143,7 +156,7 @@ impl PoolRequirements {
             open_labels,
             is_followed,
             time_slices,
-            labels,
+            type_labels,
             launcher,
         }
     }
@@ -154,9 +167,10 @@ impl PoolRequirements {
     }
 
     /// The catalogue query, narrowed to the zones of the pool's subnets and the architectures of its node class's
-    /// images.
-    pub(super) fn narrowed_query(&self, live: &Prices, class: &NodeClass) -> CatalogueQuery {
-        let mut query = CatalogueQuery { reach: self.subnet_zones(live), ..self.query.clone() };
+    /// images. `provider_data` is the provider's latest price list, which also has the zone of each subnet.
+    pub(super) fn narrowed_query(&self, provider_data: &Prices, class: &NodeClass) -> CatalogueQuery {
+        // `reach` is the set of zones in which the pool can launch, or `None` for any zone.
+        let mut query = CatalogueQuery { reach: self.subnet_zones(provider_data), ..self.query.clone() };
         // Only a preference: a requirement would also remove the nodes whose image is no longer in the node class.
         if !class.architectures.is_empty() {
             let architectures = class.architectures.iter().map(String::as_str);
@@ -165,8 +179,11 @@ impl PoolRequirements {
         query
     }
 
-    /// The zones for an instance type if neither the requirements nor the prices name any. An empty name leaves the
-    /// choice to Karpenter. `template` is that of the pool.
+    /// The zones for an instance type if neither the requirements nor the prices name any. `template` is that of the
+    /// pool.
+    ///
+    /// An empty name in the set stands for an additional offering whose zone Karpenter chooses. An empty set means
+    /// that the provider always chooses the zone.
     pub(super) fn default_zones(
         &self,
         template: &Json,
@@ -194,60 +211,68 @@ impl PoolRequirements {
     }
 
     /// The zones of the pool's subnets. `None` until the provider has reported any.
-    fn subnet_zones(&self, live: &Prices) -> Option<BTreeSet<String>> {
+    fn subnet_zones(&self, provider_data: &Prices) -> Option<BTreeSet<String>> {
         let zones: BTreeSet<String> =
-            self.subnets().iter().filter_map(|subnet| live.subnets.get(subnet).cloned()).collect();
+            self.subnets().iter().filter_map(|subnet| provider_data.subnets.get(subnet).cloned()).collect();
         (!zones.is_empty()).then_some(zones)
     }
 
-    /// Builds what all offerings of one instance type share. `placeholder` is the pool's offering before the expansion.
+    /// Builds what all offerings of one instance type share: the pool's own settings from `pool_template`, with the
+    /// type's resources and labels.
     pub(super) fn base_offering(
         &self,
         pool: &Arc<Pool>,
-        placeholder: &OfferingConfig,
+        pool_template: &OfferingConfig,
         priced_type: &PricedType,
         device_classes: &DeviceClasses,
     ) -> OfferingConfig {
-        let mut config = placeholder.clone();
+        let mut config = pool_template.clone();
         let offering = &mut config.offering;
         offering.instance_type.clone_from(&priced_type.identity.instance_type);
         offering.resources = priced_type.resources.clone();
-        offering.labels.extend(self.labels.required(&priced_type.machine));
+        // An offering's own labels are requested at launch.
+        offering.labels.extend(self.type_labels.required(&priced_type.machine));
 
+        // The minimum applies to the pool as a whole, and any of its offerings may provide it.
         offering.min = 0;
         offering.pool = pool.clone();
 
         // Only Kubernetes offerings have a node template. For Ray and Polars, the pool's own `resources` take
         // precedence.
         let Some(node) = &mut offering.node else {
-            offering.resources.overwrite(&placeholder.offering.resources);
+            offering.resources.overwrite(&pool_template.offering.resources);
             return config;
         };
 
-        // A simulated node has only the labels that its launch requests.
+        // The labels that the provider sets by itself are not requested, and only tell the planner what the node will
+        // have. Nothing would set them on a simulated node, so there they are requested too.
         let expected = if self.launcher == Launcher::Simulated {
             &mut offering.labels
         } else {
             &mut node.provider_labels
         };
-        expected.extend(self.labels.expected(&priced_type.machine));
+        expected.extend(self.type_labels.expected(&priced_type.machine));
+        // The pool's limits count the whole machine, before the kubelet's reservations. A limit on `nodes` needs one
+        // unit of that pseudo-resource in the capacity.
         offering.capacity = priced_type.machine.capacity();
         crate::kubernetes::count_as_a_node(offering);
+        // Open labels have their default values here. `with_open_labels` makes copies for the values that pods select.
         offering.labels.extend(self.open_labels.defaults());
         offering.resources.overwrite(&self.extended_resources(
             priced_type,
             device_classes,
-            &placeholder.offering,
+            &pool_template.offering,
         ));
         config
     }
 
-    /// The resources that drivers in the cluster advertise for the hardware, except for those that the pool declares.
+    /// The resources that drivers in the cluster advertise for the hardware, except for those that the pool's own
+    /// settings (`pool_template`) declare.
     fn extended_resources(
         &self,
         priced_type: &PricedType,
         device_classes: &DeviceClasses,
-        pool: &Offering,
+        pool_template: &Offering,
     ) -> Resources {
         const GPU: &str = "nvidia.com/gpu";
         let hardware = &priced_type.resources;
@@ -261,14 +286,14 @@ impl PoolRequirements {
 
         // Each Windows pod on EKS requests a private IP address as a resource.
         let is_windows = !ostler_catalogue::requirements_allow(&self.query.requirements, OS, "linux")
-            || pool.labels.get(OS).is_some_and(|os| &**os == "windows");
+            || pool_template.labels.get(OS).is_some_and(|os| &**os == "windows");
         if is_windows && let Some(count) = priced_type.machine.windows_addresses() {
             extended.push((WINDOWS_ADDRESS, Quantity::units(count.into())));
         }
 
         extended
             .into_iter()
-            .filter(|(name, amount)| !amount.is_zero() && !pool.resources.0.contains_key(*name))
+            .filter(|(name, amount)| !amount.is_zero() && !pool_template.resources.0.contains_key(*name))
             .collect()
     }
 
@@ -280,23 +305,26 @@ impl PoolRequirements {
         id: OfferingId,
         priced_type: &PricedType,
         variant_labels: &Labels,
-        live: &Prices,
+        provider_data: &Prices,
         class: &NodeClass,
     ) -> OfferingConfig {
         let mut config = base.clone();
-        self.fill_template(&mut config.template, &priced_type.identity, live);
+        self.fill_template(&mut config.template, &priced_type.identity, provider_data);
 
-        // The hash omits everything from the catalogue, because a change there must not make machines outdated.
+        // A machine is outdated if its launch hash differs from the offering's. The hash omits everything from the
+        // catalogue, because a change there must not make machines outdated.
         let offering = &mut config.offering;
         offering.launch_hash = launch_hash(&json!([offering.launch_hash, variant_labels]));
-        offering
-            .labels
-            .extend(variant_labels.clone().into_iter().chain(self.market_labels(&priced_type.identity)));
+        offering.labels.extend(
+            variant_labels.clone().into_iter().chain(self.zone_and_capacity_labels(&priced_type.identity)),
+        );
         offering.price = priced_type.priced.price;
 
+        // The planner tries an offering last while the provider reports no capacity for it.
         offering.is_sold_out = !priced_type.is_sold;
         offering.capacity_type = Some(priced_type.identity.capacity.name().into());
 
+        // The rest applies only to Kubernetes. The pool's `interruption_rate` counts only for its spot offerings.
         let Some(node) = &mut offering.node else { return with_id(config, id) };
         if priced_type.identity.capacity != CapacityType::Spot {
             node.terms.interruption_rate = 0;
@@ -308,14 +336,15 @@ impl PoolRequirements {
     }
 
     /// A copy of an offering with Elastic Fabric Adapters. `None` if its instance type has none, its launcher cannot
-    /// request them, or it already has them. The copy costs a millionth more, so that it is chosen only for pods that
-    /// request them.
+    /// request them, or it already has them. The copy costs 0.000001 more per hour (the smallest step of a price), so
+    /// that it is chosen only for pods that request them.
     pub(super) fn with_efa(
         &self,
         plain: &OfferingConfig,
         priced_type: &PricedType,
     ) -> Option<OfferingConfig> {
         let efas = Quantity::units(priced_type.machine.efas().into());
+        // Only Kubernetes nodes can have them, and the `aws` provider cannot request them.
         let can_request = self.query.shape != ResourceModel::Worker && !self.launcher.is_ec2();
         if efas.is_zero() || !can_request || plain.offering.resources.0.contains_key(EFA) {
             return None;
@@ -329,7 +358,7 @@ impl PoolRequirements {
     }
 
     /// The labels for the zone and the capacity type of an offering.
-    fn market_labels(&self, Identity { capacity, zone, .. }: &Identity) -> Labels {
+    fn zone_and_capacity_labels(&self, Identity { capacity, zone, .. }: &Identity) -> Labels {
         let mut labels = Labels::new();
         labels.insert(ZONE.into(), zone.as_str().into());
         // Without Karpenter, nothing sets the capacity type label on a node.
@@ -341,7 +370,7 @@ impl PoolRequirements {
     }
 
     /// Adds to the template what the provider needs for a launch, besides the offering's labels and instance type.
-    fn fill_template(&self, template: &mut Json, identity: &Identity, live: &Prices) {
+    fn fill_template(&self, template: &mut Json, identity: &Identity, provider_data: &Prices) {
         if !template.is_object() {
             *template = json!({});
         }
@@ -366,7 +395,7 @@ impl PoolRequirements {
                 if !zone.is_empty() {
                     // Keep the subnets in that zone, and those whose zone is not known yet.
                     let may_be_in_zone = |subnet: &&String| {
-                        live.subnets.get(*subnet).is_none_or(|subnet_zone| subnet_zone == zone)
+                        provider_data.subnets.get(*subnet).is_none_or(|subnet_zone| subnet_zone == zone)
                     };
                     template["subnets"] = subnets.iter().filter(may_be_in_zone).cloned().collect();
                     if !template["parameters"].is_object() {
@@ -425,8 +454,8 @@ impl Launcher {
     }
 }
 
-/// A copy of an offering with these values of open labels. It costs a millionth more, so that it is chosen only for
-/// pods that select them.
+/// A copy of an offering with these values of open labels. It costs 0.000001 more per hour (the smallest step of a
+/// price), so that it is chosen only for pods that select them.
 pub(super) fn with_open_labels(plain: &OfferingConfig, labels: &Labels) -> OfferingConfig {
     let mut config = plain.clone();
     config.offering.price.0 = plain.offering.price.0.saturating_add(1);

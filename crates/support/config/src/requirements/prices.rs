@@ -1,5 +1,5 @@
 //! The provider settings for instance types and prices: a URL for live prices, the user's own price table, and
-//! discounts. They feed the catalogue from which pools with `requirements` get their offerings.
+//! discounts. They feed the [`Catalogue`] of known instance types, from which the `requirements` of a pool select.
 
 use crate::ostler::ReadFile;
 use crate::providers::custom::Url;

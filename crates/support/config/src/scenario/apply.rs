@@ -1,4 +1,5 @@
-//! The `apply` event of a scenario, which adds Kubernetes manifests to the simulated cluster.
+//! The `apply` event of a scenario (an input file of the simulator), which adds Kubernetes manifests to the simulated
+//! cluster. An *app* is the simulator's name for a set of replicated pods, such as a Deployment.
 
 use super::events::When;
 use crate::configuration::Overrides;

@@ -1,4 +1,5 @@
-//! Overrides settings of a scenario from the command line, so that the results of different settings can be compared.
+//! Overrides settings of a scenario (an input file of the simulator) from the command line, so that the results of
+//! different settings can be compared.
 
 use super::events::ScenarioFile;
 use crate::configuration::Overrides;
@@ -40,6 +41,7 @@ impl Change {
 /// Returns a copy of the scenario's YAML tree with the override applied.
 pub(super) fn apply(root: &Rc<Node>, change: &Change, file: &SourceFile<'_>) -> Rc<Node> {
     let path: Vec<&str> = change.path.split('.').collect();
+    // The default location marks a value that is not from the file, so its problems are reported for the command line.
     let value = Node::from_json(&change.value, Location::default());
     if is_top_level_key(path[0]) {
         return set_path(Some(root), &path, &value);

@@ -1,4 +1,5 @@
-//! The enums that the settings of a scenario file use, and the names of their variants in the file.
+//! The enums that the settings of a scenario (an input file of the simulator) use, and the names of their variants in
+//! the file. The *store* is where Ostler saves its records of machines.
 
 use crate::reader::value::choices;
 use ostler_model::Strategy;
@@ -11,12 +12,12 @@ pub enum Scoring {
     MostAllocated,
 }
 
-/// A manual action in an `operator` event.
+/// A manual action by the person who operates Ostler, in an `operator` event. The event names the pool to act on.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Operation {
-    /// Stops all scaling of the pool's workload.
+    /// Stops all scaling of the pool's cluster.
     Pause,
-    /// Stops only the removal of nodes in the pool's workload.
+    /// Stops only the removal of nodes in the pool's cluster.
     PauseDisruption,
     /// Protects a node from removal.
     Protect,
@@ -47,7 +48,8 @@ pub enum MistakeKind {
     CannotShrink,
     /// The provider lists no machines and launches none.
     WrongAccount,
-    /// `ostler down` runs on the store, but with a kubeconfig for another cluster.
+    /// `ostler down`, which terminates all machines, runs on this cluster's store, but with a kubeconfig for another
+    /// cluster.
     DownElsewhere,
 }
 

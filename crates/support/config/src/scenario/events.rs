@@ -1,5 +1,9 @@
 //! The declarations of a scenario file: its top-level sections, and one struct for each kind of event in its timeline.
 //! The doc comments in these declarations are published in `docs/reference/scenarios.md` and in the JSON schema.
+//!
+//! A scenario is an input file of the simulator. A *workload* is a simulated cluster, an *offering* is one kind of
+//! machine in a pool, and the *store* is where Ostler saves its records of machines. After `=`, a setting has its
+//! default, or in parentheses what applies if it is omitted; `flat` includes the settings of another struct.
 
 use super::apply::Apply;
 use super::choices::{

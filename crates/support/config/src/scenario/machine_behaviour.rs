@@ -1,5 +1,5 @@
-//! How the simulated machines of an offering behave. In a scenario file, that is the `template` of a pool, which has
-//! the same settings as for the `kwok` provider.
+//! How the simulated machines of an offering (one kind of machine in a pool) behave. In a scenario file of the
+//! simulator, that is the `template` of a pool, which has the same settings as for the `kwok` provider.
 
 use crate::configuration::OfferingConfig;
 use crate::reader::quantity::parse_with_unit;
@@ -26,7 +26,8 @@ pub struct MachineBehaviour {
     pub refuse: Option<FailureClass>,
     /// Launches fail once this many machines exist. `None` means no limit.
     pub stock: Option<usize>,
-    /// This many of the next machines are deleted by a third party before any listing shows them.
+    /// This many of the next machines are deleted by a third party before the provider's list of machines ever shows
+    /// them.
     pub vanishing_count: u32,
 }
 

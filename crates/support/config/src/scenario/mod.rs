@@ -1,6 +1,9 @@
 //! Reads the scenario files of the simulator (`ostler sim`). A scenario has workloads as in `ostler.yaml`, simulated
 //! providers, a timeline of events, and expectations for the result. `docs/guides/scenarios.md` explains how to write
 //! one.
+//!
+//! A workload is a cluster to scale. Each of its pools has one or more *offerings*, the kinds of machine that it can
+//! launch.
 
 mod apply;
 mod change;

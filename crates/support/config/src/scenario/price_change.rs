@@ -1,4 +1,5 @@
-//! The `prices` event of a scenario, in which a simulated provider reports new prices.
+//! The `prices` event of a scenario (an input file of the simulator), in which a simulated provider reports new prices.
+//! They affect the pools whose `requirements` select instance types.
 
 use super::events::When;
 use crate::reader::settings::settings;

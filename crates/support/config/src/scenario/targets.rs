@@ -1,5 +1,8 @@
 //! Validates the workloads, pools and providers that the events of a scenario refer to, and finds the workload that
 //! each event applies to.
+//!
+//! A scenario is an input file of the simulator, and a workload is one of its clusters. An *offering* is one kind of
+//! machine in a pool. Its id is `POOL/OFFERING`, or just `POOL` if the pool has only one kind.
 
 use super::choices::{MistakeKind, Operation};
 use super::events::{Bounds, Event, Mistake, Operate};
@@ -74,7 +77,8 @@ impl Targets<'_> {
             return None;
         }
 
-        // A name that a pool only gets later in the scenario does not narrow down the workloads.
+        // If the pool gets this name only later, by a `remove_pool` event, no workload has it yet. So it cannot narrow
+        // down the workloads.
         if let Some(name) = &pool_name
             && !self.renamed_pools.contains(name)
         {

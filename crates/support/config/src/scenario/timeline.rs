@@ -1,4 +1,5 @@
-//! Reads and validates the `timeline` of a scenario, and expands its repeated events into a sorted list.
+//! Reads and validates the `timeline` of a scenario (an input file of the simulator), and expands its repeated events
+//! into a sorted list.
 
 use super::events::{Event, Pods, When};
 use super::targets::Targets;
@@ -108,7 +109,7 @@ impl Timeline {
         self.0.iter().flatten().filter_map(new_name).collect()
     }
 
-    /// The names of all apps that the events create.
+    /// The names of all apps (Deployments and similar sets of pods) that the events create.
     fn app_names(&self) -> Vec<String> {
         let mut apps = Vec::new();
         for event in self.0.iter().flatten() {

@@ -1,4 +1,4 @@
-//! The SQL that appends to the journal table and queries it.
+//! The SQL that appends to the journal, Ostler's log of decisions and events, and queries it.
 
 use crate::contract::{JournalEntry, JournalQuery, JournalRecord, MAX_QUERY_LIMIT, Order, Subject};
 use ostler_model::{Timestamp, WorkloadId};
@@ -32,7 +32,9 @@ pub(super) fn append(
     Ok(())
 }
 
-/// Runs a journal query. The conditions on the subject must agree with `is_about` in `contents.rs`.
+/// Runs a journal query. The conditions on the subject must agree with `is_about` in `contents.rs`: a pool also matches
+/// its offerings (`POOL/OFFERING`) and its machines, a pod may be named without its namespace, and a node matches every
+/// entry whose data names it.
 pub(super) fn select(connection: &Connection, query: &JournalQuery) -> rusqlite::Result<Vec<JournalRecord>> {
     let direction = match query.order {
         Order::NewestFirst => "DESC",

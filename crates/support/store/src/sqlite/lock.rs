@@ -1,5 +1,5 @@
-//! An advisory file lock that allows one writer per store. The operating system releases the lock when the process
-//! exits, even after a crash.
+//! An advisory file lock that allows one writer per store, the SQLite file with Ostler's state. The operating system
+//! releases the lock when the process exits, even after a crash.
 //!
 //! The lock is on a separate file, because closing any descriptor of the database file would drop SQLite's own POSIX
 //! locks on it.

@@ -2,6 +2,10 @@
 //!
 //! The file uses a write-ahead log with `synchronous=FULL`. Readers never wait for the writer, and an acknowledged
 //! commit survives a power failure, at the cost of one `fsync` per commit.
+//!
+//! For each workload (a cluster that Ostler scales), the file has a record per machine in the table `instance`, and the
+//! planner's state in the column `memory`. Only the leader may commit. Its *term* is a fencing token that each new
+//! leader increments.
 
 mod failure;
 mod journal;
@@ -28,6 +32,7 @@ pub struct SqliteStore {
     lock: ProcessLock,
     /// The local hostname. The file lock only shows whether a leader on the same host is alive.
     host: String,
+    /// Tracks the renewals of a leader on another host, to decide by the local clock when its lease expires.
     foreign_lease: ForeignLease,
     /// The number of journal entries to retain.
     journal_entries: u32,
@@ -179,7 +184,7 @@ impl Store for SqliteStore {
 /// The only row of the table `leader`.
 struct Leader {
     term: Term,
-    /// The leader's name. `None` before the first leader, and after a release.
+    /// The leader's name. `None` before the first leader, and after the leader has given up the lease.
     holder: Option<String>,
     /// The leader's hostname.
     host: String,
@@ -205,7 +210,7 @@ impl Leader {
         )
     }
 
-    /// Whether `term` is the current term, and has not been released.
+    /// Whether `term` is the current term, and its leader has not given up the lease.
     fn holds_term(&self, term: Term) -> bool {
         self.holder.is_some() && self.term == term
     }

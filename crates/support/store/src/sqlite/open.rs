@@ -1,4 +1,4 @@
-//! Opens the SQLite file of a store, and migrates it to the current format.
+//! Opens the SQLite file in which Ostler keeps its state (the store), and migrates it to the current format.
 //!
 //! An existing file is modified only after checking that it is an Ostler store, has a supported format, and is intact.
 

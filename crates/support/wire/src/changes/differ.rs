@@ -1,4 +1,5 @@
-//! Computes the frames of a recording, by comparing each observation of a workload with the previous one.
+//! Computes the frames of a recording, which the simulator can replay, by comparing each observation of a cluster with
+//! the previous one. An *offering* is one kind of machine in a pool.
 
 use super::{Conversion, Delta, Frame, Worker};
 use ostler_model::kube::{Cluster, DaemonSetTemplate, DisruptionBudget, Headroom, KubeNode, Pod, PodSpec};
@@ -15,11 +16,14 @@ use std::sync::Arc;
 /// Most fields hold the last recorded value of the [`Frame`] field with the same name.
 #[derive(Debug, Default)]
 pub struct Differ {
-    /// The session and version of the last observation. `None` before the first one.
+    /// The session and version of the last observation: an id of the control plane, which changes when that is
+    /// replaced, and a counter of its changes. `None` before the first observation.
     version: Option<(String, i64)>,
     policy: Option<Policy>,
     pools: BTreeMap<OfferingId, Offering>,
+    /// The offering of each node that Ostler manages.
     members: BTreeMap<NodeId, OfferingId>,
+    /// The settings of the cluster's current autoscaler, converted to an `ostler.yaml`.
     conversion: Option<Conversion>,
     /// The index that each pod spec has in the recording.
     specs: BTreeMap<PodSpec, SpecIx>,
@@ -33,6 +37,7 @@ pub struct Differ {
     used: BTreeMap<NodeId, Resources>,
     busy: BTreeMap<NodeId, bool>,
     demand: Option<Demand>,
+    /// The number of workers that a Polars cluster requests.
     target: Option<u32>,
 }
 
@@ -65,8 +70,8 @@ impl Differ {
         Frame { conversion, ..self.diff_state(at, state) }
     }
 
-    /// Like [`Self::diff_state`], but for a planning pass, so it also records Ostler's policy, its offerings, and the
-    /// offering of each node. Returns `None` if the snapshot has no successful observation.
+    /// Like [`Self::diff_state`], but for the input of a planning pass, so it also records Ostler's policy, its
+    /// offerings, and the offering of each node. Returns `None` if the snapshot has no successful observation.
     pub fn diff_snapshot(&mut self, snapshot: &Snapshot) -> Option<Frame> {
         let state = snapshot.state.as_ref()?.result.as_ref().ok()?;
         let mut frame = self.diff_state(snapshot.now, state);
@@ -177,6 +182,7 @@ impl Differ {
         let busy = live_nodes().map(|node| (node.id.clone(), node.status == NodeStatus::Running));
         frame.busy = Delta::update(&mut self.busy, busy);
 
+        // Drop Ray's description of each placement group (`gang`), which is only for display.
         let mut demand = state.demand.clone();
         for gang in &mut demand.gangs {
             gang.details.clear();

@@ -1,4 +1,6 @@
 //! Reads and writes the file of a recording of changes: gzipped JSON lines, with a header and then one frame per line.
+//! A [`Frame`] holds what has changed in a cluster since the previous observation, and the simulator replays the
+//! frames.
 //!
 //! The file is append-only, so a crash of the writer loses at most the frames since the last flush.
 
@@ -115,7 +117,8 @@ impl<W: Write> Writer<W> {
     /// # Errors
     /// If writing to the file fails.
     pub fn write(&mut self, frame: &Frame) -> io::Result<()> {
-        // Write any pending empty frame first, because it marks where the gap begins.
+        // If recording was interrupted before this frame, first write the deferred frame without changes, if there is
+        // one. Its time marks where the gap begins.
         if frame.after_gap {
             self.flush()?;
         }

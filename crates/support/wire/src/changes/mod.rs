@@ -1,5 +1,5 @@
-//! Recordings of changes, which the simulator replays: the full state of a workload, followed by the differences
-//! between successive observations.
+//! Recordings of changes, which the simulator replays: the full state of a workload (a Kubernetes, Ray or Polars
+//! cluster), followed by the differences between successive observations.
 //!
 //! A [`Differ`] turns observations into [`Frame`]s. A [`Writer`] appends them to a file, and a [`Reader`] reads them.
 
@@ -81,13 +81,13 @@ pub struct Frame {
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub is_whole: bool,
 
-    /// Ostler's policy, if a running Ostler made the recording.
+    /// Ostler's scaling settings, if a running Ostler made the recording.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub policy: Option<Policy>,
-    /// The offerings that Ostler planned with.
+    /// The offerings (the kinds of machine in each pool) that Ostler planned with.
     #[serde(skip_serializing_if = "Delta::is_empty")]
     pub pools: Delta<OfferingId, Offering>,
-    /// The offering of each node that has an instance record.
+    /// The offering of each node that Ostler manages.
     #[serde(skip_serializing_if = "Delta::is_empty")]
     pub members: Delta<NodeId, OfferingId>,
     /// The settings of another autoscaler, if the recorder could read them.

@@ -1,5 +1,6 @@
 //! Builds a whole configuration from a KubeRay RayCluster object, for when Ostler replaces the autoscaler sidecar of
-//! the head. Each worker group becomes a pool with one offering, and the provider is `kuberay`.
+//! the head. Each worker group becomes a pool with one offering (one kind of machine, here a pod). The provider, which
+//! adds and removes the pods, is `kuberay`.
 
 mod group;
 mod manifests;
@@ -114,7 +115,7 @@ pub fn load_kuberay(
     };
     let mut loaded = finish_loading(configuration, file)?;
 
-    // No user sees the output of this load, so show its warnings in `ostler status`.
+    // The sidecar runs unattended, so also show these warnings in `ostler status`.
     loaded.configuration.warnings = loaded
         .warnings
         .iter()
@@ -173,7 +174,7 @@ fn build_configuration(
         .map(|offering| OfferingConfig { offering, template: Json::Null, tags: BTreeMap::new() })
         .collect();
 
-    // Prices from the annotation take precedence over list prices, and those over estimates.
+    // Prices from the annotation `ostler.dev/settings` take precedence over list prices, and those over estimates.
     let mut prices = NodeTypePrices::default();
     for group in groups.iter().filter(|group| group.selects_spot()) {
         prices.spot.insert(group.group_name.as_str().into());
@@ -214,7 +215,7 @@ fn provider_config(
     options: &KubeRayOptions,
     worker_group_count: usize,
 ) -> KubeRayConfig {
-    // Giving up on a pending pod helps only if another worker group can take over.
+    // If a pod stays pending, Ostler can delete it and try another worker group. That helps only if there is one.
     let default_give_up_after = if worker_group_count > 1 { Some(DEFAULT_GIVE_UP_AFTER) } else { None };
     KubeRayConfig {
         cluster: metadata.name.clone(),
@@ -298,6 +299,7 @@ fn worker_offering(id: &WorkloadId, group: &Group, file: &SourceFile<'_>) -> Opt
     })
 }
 
+/// The offering that describes the head pod. Its maximum is zero, so Ostler never launches it.
 fn head_offering(id: &WorkloadId, resources: Resources) -> Offering {
     Offering {
         resources,

@@ -1,5 +1,9 @@
 //! The [`Value`] trait, which converts a YAML node to the Rust type of a setting, and its implementations for numbers,
 //! strings, collections and other general types.
+//!
+//! A *section* is a YAML mapping whose keys are declared with `settings!`. A [`Cursor`] points at the node to read, and
+//! reports problems at its location. In a Ray cluster file (`is_for_ray_up`), whatever `ray up` accepts is valid, so
+//! `clamp_for_ray` moves a number into its range instead of rejecting it.
 
 mod text;
 

@@ -37,6 +37,7 @@ pub(crate) struct Node {
     pub(crate) is_octal: bool,
 }
 
+/// The content of a [`Node`].
 #[derive(Debug)]
 pub(crate) enum Value {
     Null,

@@ -1,5 +1,6 @@
-//! Writes a workload as YAML for a scenario file, such that reading it back gives the same policy and pools.
-//! `ostler sim --from` uses this to turn a recording into a scenario.
+//! Writes a workload (a cluster that Ostler scales) as YAML for a scenario file of the simulator, such that reading it
+//! back gives the same policy and pools. `ostler sim --from` uses this to turn a recording of a real cluster into a
+//! scenario.
 //!
 //! Each struct of the model is destructured without `..`. A new field therefore does not compile until it is written
 //! here, reported as left out, or ignored with a reason.
@@ -29,8 +30,8 @@ pub struct WrittenWorkload {
     pub left_out: LeftOut,
 }
 
-/// Writes a workload, with a separate pool for each offering. The duration beside an offering is its boot time, from
-/// when a machine is running until it joins as a node.
+/// Writes a workload, with a separate pool for each offering (kind of machine). The duration beside an offering is its
+/// boot time, from when a machine is running until it joins as a node.
 pub fn write_workload(name: &str, policy: &Policy, offerings: &[(Offering, Millis)]) -> WrittenWorkload {
     let kind = match policy.workload {
         WorkloadPolicy::Ray(_) => "ray",
@@ -38,8 +39,9 @@ pub fn write_workload(name: &str, policy: &Policy, offerings: &[(Offering, Milli
         WorkloadPolicy::Polars(_) => "polars",
     };
     let mut defaults = default_policy(kind);
-    // Setting `launch_backoff` at all turns `probes_shortages` off. So make sure that it is written, even with its
-    // default.
+    // `probes_shortages`, the frequent retrying of a pool that is out of capacity, has no setting of its own: it is off
+    // whenever the file sets `launch_backoff`. To have that written even with its default value, compare it with a
+    // value that it cannot have.
     if !policy.probes_shortages {
         defaults.launch_backoff = Millis::NEVER;
     }

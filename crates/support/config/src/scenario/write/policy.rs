@@ -1,5 +1,6 @@
-//! Converts a [`Policy`] back to the settings of a workload in a scenario file, except for its pools. What a scenario
-//! cannot express is added to `left_out`.
+//! Converts a [`Policy`], the planner's settings for one cluster, back to the YAML settings of that workload in a
+//! scenario file of the simulator. The pools are written elsewhere. What a scenario cannot express is added to
+//! `left_out`, a list of phrases for the user.
 
 use super::LeftOut;
 use super::values::{
@@ -28,7 +29,7 @@ pub(super) fn settings(policy: &Policy, left_out: &mut LeftOut) -> Json {
         // These are written with each pool.
         schedule: _,
         start_timeouts: _,
-        // This follows from whether `launch_backoff` is written.
+        // Frequent retries of a pool that is out of capacity are on unless `launch_backoff` is written.
         probes_shortages: _,
         // The time of an installation is part of each pool's `boot`.
         install: _,
@@ -130,7 +131,8 @@ fn ray_settings(policy: &RayPolicy, left_out: &mut LeftOut) -> Json {
         left_out.insert("`idle_stop`");
     }
 
-    // Setting `pending_idle_timeout` at all turns `removes_unneeded_on_join` off.
+    // By default, a node that was not needed for most of its boot is removed when it joins. Writing
+    // `pending_idle_timeout` at all turns that off.
     let pending_idle_timeout =
         if *removes_unneeded_on_join { None } else { Some(format_timeout(*pending_idle_timeout)) };
 
@@ -149,6 +151,7 @@ fn ray_settings(policy: &RayPolicy, left_out: &mut LeftOut) -> Json {
 
 fn polars_settings(policy: &PolarsPolicy, left_out: &mut LeftOut) -> Json {
     let PolarsPolicy { untargetable_offerings, shadow } = policy;
+    // These are the offerings whose provider cannot terminate a particular machine.
     if !untargetable_offerings.is_empty() {
         left_out.insert("that a provider chooses by itself which machine it terminates");
     }
@@ -190,10 +193,10 @@ fn kubernetes_settings(policy: &KubePolicy, left_out: &mut LeftOut) -> Json {
         // These are written with each pool.
         headroom: _,
         pools: _,
-        // This is not a setting.
+        // Only Ostler's own benchmarks disable planner rules, so this is not a setting.
         ablated_rules: _,
     } = policy;
-    // The motive is not a setting. It is determined for each drain.
+    // The motive, which is why a node is drained, is not a setting. It is determined for each drain.
     let DrainRules { evict_local_storage, evict_empty_dir, evict_uncontrolled, let_jobs_finish, motive: _ } =
         drain;
     let RepairPolicy { devices, conditions, after, max_broken_percent } = repair;
@@ -213,7 +216,8 @@ fn kubernetes_settings(policy: &KubePolicy, left_out: &mut LeftOut) -> Json {
     };
     let empty = if empty == implied_empty { None } else { Some(format_duration(empty)) };
 
-    // Setting `min_saving` at all turns `takes_small_savings` off.
+    // By default, a smaller saving suffices to replace a node that has been too expensive for long. Writing
+    // `min_saving` at all turns that off.
     let min_saving = if *takes_small_savings { None } else { Some(min_saving_percent) };
 
     json!({

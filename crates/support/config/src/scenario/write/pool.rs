@@ -1,5 +1,6 @@
-//! Converts an [`Offering`] back to the settings of a pool in a scenario file, including the parts of the policy that
-//! apply to it. What a scenario cannot express is added to `left_out`.
+//! Converts an [`Offering`] (one kind of machine) back to the settings of a pool in a scenario file of the simulator,
+//! including the parts of the policy that apply to it. What a scenario cannot express is added to `left_out`, a list of
+//! phrases for the user.
 
 use super::LeftOut;
 use super::values::{
@@ -72,6 +73,8 @@ pub(super) fn settings(policy: &Policy, offering: &Offering, boot: Millis, left_
     }
 
     if !limits.0.is_empty() {
+        // A plain pool has a single offering. The limits of any other pool are shared by offerings that become separate
+        // pools here, so they cannot be expressed.
         if *kind == PoolKind::Plain {
             section["limits"] = json!({ "resources": resources_to_json(limits) });
             // The pseudo-resource `nodes` is not valid in `capacity`. It is added again when the scenario is read.
@@ -88,6 +91,7 @@ pub(super) fn settings(policy: &Policy, offering: &Offering, boot: Millis, left_
         }
     }
 
+    // A reserved Ray pool is launched only for work that requests one of its accelerators or custom resources.
     if policy.ray().is_some_and(|ray| ray.reserved.contains(name)) {
         if resources.iter().any(|(name, amount)| is_reservable(name) && !amount.is_zero()) {
             section["reserved"] = json!(true);
@@ -162,7 +166,7 @@ fn add_rules(section: &mut Json, rules: &PoolRules, left_out: &mut LeftOut) {
     section["rollout_taints"] = json!(rollout_taints);
     section["renewal_room"] = json!(renewal_room);
 
-    // The settings for replacing nodes are not valid in a pool that keeps all its nodes, as a suspended pool does.
+    // `keep` means that scale-down is disabled for the pool. The settings for replacing nodes are then not valid.
     if !keep {
         section["max_age"] = json!(max_age.map(format_duration));
         if *drain_first {

@@ -1,5 +1,5 @@
-//! Formats resources, durations, prices and time windows for a generated scenario file, in the units that a user would
-//! write.
+//! Formats resources, durations, prices and time windows for a generated scenario file of the simulator, in the units
+//! that a user would write.
 
 use ostler_model::calendar::{DAYS, Window};
 use ostler_model::{Millis, Price, Quantity, Resources};
@@ -23,7 +23,8 @@ pub fn format_duration(duration: Millis) -> String {
     "0s".to_owned()
 }
 
-/// Converts the amount of the resource `name` to a number. Bytes get the largest binary unit that divides them evenly.
+/// Converts the amount of the resource `name` to a JSON number. Bytes become a string such as `8Gi`, with the largest
+/// binary unit that divides them evenly, if there is one.
 fn quantity_to_json(name: &str, amount: Quantity) -> Json {
     let is_bytes = name.contains("memory") || name == "ephemeral-storage";
     let bytes = amount.as_ten_thousandths() / 10_000;
@@ -34,6 +35,7 @@ fn quantity_to_json(name: &str, amount: Quantity) -> Json {
             }
         }
     }
+    // A `Quantity` is a fixed-point number. Parsing its decimal text gives `4` rather than `4.0`.
     serde_json::from_str(&amount.to_string()).unwrap_or_default()
 }
 
@@ -45,6 +47,7 @@ pub(super) fn format_timeout(timeout: Option<Millis>) -> String {
     }
 }
 
+/// Converts a price, which counts millionths, to a JSON number in whole currency units, by way of its decimal text.
 pub(super) fn price_to_json(price: Price) -> Json {
     serde_json::from_str(&price.to_string()).unwrap_or_default()
 }
