@@ -1,5 +1,9 @@
 //! Converts the settings of a cluster's current autoscaler for `ostler savings` and `ostler record`, so that their
 //! estimates use the configuration that a migration would install.
+//!
+//! A [`Conversion`] is the text of that configuration. A recording is the file of cluster state that `ostler record`
+//! writes, and may contain a conversion. An offering is one kind of machine of a pool: an instance type, with a zone
+//! and a capacity type.
 
 use crate::cluster_autoscaler::convert as cluster_autoscaler;
 use crate::common::survey::PodSurvey;
@@ -26,7 +30,7 @@ const AWS_TIMEOUT: Duration = Duration::from_secs(30);
 /// Converts the cluster's NodePools, or else Cluster Autoscaler's flags and groups. Returns `None` if the cluster has
 /// neither, or after a failure, which is passed to `warn`.
 ///
-/// The pods are not surveyed, because an estimate includes the pods of every scheduler anyway.
+/// The schedulers of the pods are not looked up, because an estimate includes the pods of every scheduler anyway.
 pub async fn read(connection: &Connection, warn: impl Fn(&str)) -> Option<Conversion> {
     let result = timeout(CONVERSION_TIMEOUT, from_any_autoscaler(connection, &warn)).await;
     match result.unwrap_or_else(|_| Err("the cluster does not answer".to_owned())) {
@@ -104,7 +108,8 @@ fn without_pools(mut workload: Value) -> String {
     text
 }
 
-/// Adds the NodePools of a recording to a configuration with `follow_node_pools`. Any other one is returned unchanged.
+/// Adds the NodePools of a recording to a configuration with `follow_node_pools`, which normally reads its pools from
+/// the live cluster. Any other configuration is returned unchanged.
 pub fn with_node_pools(file: Configuration, recorded: Option<&Conversion>) -> Result<Configuration, String> {
     let Some(following) = &file.following else { return Ok(file) };
     let conversion = recorded
@@ -131,8 +136,8 @@ pub struct Converted {
 }
 
 impl Converted {
-    /// Loads a conversion. Returns `None` if it is from Karpenter, but no node belongs to a NodePool. With
-    /// `has_own_prices`, the offerings' built-in prices are set to zero.
+    /// Loads a conversion. Returns `None` if it is from Karpenter, but no node belongs to a NodePool. `has_own_prices`
+    /// means that the user supplies prices, so the offerings' built-in prices are set to zero.
     ///
     /// The conversion may come from a recording, so it cannot read files or environment variables, and no prices are
     /// fetched.

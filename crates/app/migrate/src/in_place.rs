@@ -1,4 +1,5 @@
-//! The entry point of `ostler handover` for handovers that keep the running nodes.
+//! The entry point of `ostler handover` for handovers that keep the running nodes. A handover transfers a cluster's
+//! nodes from another autoscaler to Ostler, or back.
 //!
 //! The command prepares a handover, shows its preview, and then executes it. This module dispatches each of those steps
 //! to the code for Karpenter or Cluster Autoscaler, in either direction.

@@ -1,4 +1,8 @@
 //! Builds the NodeClaim for a launch, and reads a NodeClaim back as a machine. Nothing here calls the API server.
+//!
+//! A "claim" is a NodeClaim. An offering is one kind of machine of a pool: an instance type, with a zone and a capacity
+//! type. `site` is the provider's setting that identifies this installation of Ostler; it is written on each claim, so
+//! that installations in one cluster ignore each other's claims.
 
 use crate::node_pool::DO_NOT_REPAIR;
 use crate::origin;
@@ -181,7 +185,8 @@ pub(crate) fn is_waiting(claim: &DynamicObject) -> bool {
     !is_launched(claim) && claim.metadata.deletion_timestamp.is_none()
 }
 
-/// The launch that a claim was created for. `None` if the claim belongs to another site or has damaged annotations.
+/// The unfinished launch that a claim was created for. `None` if the claim belongs to another site or has damaged
+/// annotations.
 pub(crate) fn open_launch(site: &str, claim: &DynamicObject) -> Option<OpenLaunch> {
     let tagged = tags::read(site, claim.annotations())?.ok()?;
     let (instance, attempt) = &tagged.launched_for;

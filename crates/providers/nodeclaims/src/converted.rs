@@ -1,7 +1,11 @@
 //! Tracks the pools that were converted from Karpenter NodePools.
 //!
-//! Each listing of the provider reads the NodePools. It suspends the pools that Karpenter still scales, marks drifted
-//! machines as outdated, and warns about NodePools that have two autoscalers or none.
+//! Each time the provider lists its NodeClaims ("claims"), it also reads the NodePools. It suspends the pools that
+//! Karpenter still scales, so that Ostler launches nothing in them. It marks drifted machines as outdated, so that they
+//! are replaced, and warns about NodePools that have two autoscalers or none.
+//!
+//! `ostler handover` transfers a NodePool to Ostler. It "stops" the NodePool by setting its limit and disruption budget
+//! to zero, and with `--in-place` "adopts" its nodes by adding Ostler's labels.
 
 use crate::claim::api_resource;
 use crate::origin::{self, NodePools};
@@ -31,7 +35,7 @@ pub(crate) struct ConvertedPools {
     drifts: Mutex<BTreeMap<PoolKey, Drifts>>,
     /// The NodePools from the last listing that could read them. `None` before that.
     node_pools: Mutex<Option<NodePools>>,
-    /// In shadow mode, Karpenter is expected to keep scaling its NodePools.
+    /// Whether Ostler runs in read-only shadow mode, in which Karpenter is expected to keep scaling its NodePools.
     is_shadow: bool,
 }
 
@@ -97,6 +101,7 @@ impl ConvertedPools {
 
         let node_pools = match node_pools {
             Ok(node_pools) => node_pools,
+            // No configured pool depends on the NodePools, so the error only costs some warnings.
             Err(_) if templates.is_empty() => return Ok(()),
             Err(error) if matches!(status_code(&error), Some(403 | 404)) => {
                 listing.warnings.push(
@@ -122,8 +127,10 @@ impl ConvertedPools {
             }
         }
 
-        // Suspend the pools whose NodePool stays with Karpenter. With a converted file, that begins only with the first
-        // handover. Until then both autoscalers launch, so that pods get nodes whichever of them the user stops.
+        // Suspend the pools whose NodePool stays with Karpenter. If the pools are `followed` (converted again whenever
+        // a NodePool changes), each NodePool always has exactly one autoscaler. If they were converted once into a
+        // file, that begins only with the first handover. Until then both autoscalers launch, so that pods get nodes
+        // whichever of them the user stops.
         let converted: BTreeSet<String> = origins.iter().map(|(_, origin)| origin.name.clone()).collect();
         let is_following = origins.iter().any(|(_, origin)| origin.followed);
         let is_exclusive = !self.is_shadow
@@ -167,8 +174,9 @@ impl ConvertedPools {
         };
         let (workload, pool) = key;
 
-        // Adopted nodes have no launch hash, so only Karpenter's drift shows that they are older than the NodePool. If
-        // the NodePool has changed since it was converted, new nodes would have the same drift.
+        // Ostler normally detects an outdated node by a hash of the settings that it was launched with. Adopted nodes
+        // have no such hash, so only Karpenter's drift shows that they are older than the NodePool. If the NodePool has
+        // changed since it was converted, new nodes would have the same drift, so replacing does not help.
         let replaces_older_nodes =
             template.replace_outdated && node_pools.is_some_and(|pools| pools.is_unchanged(origin));
         let is_fixable = |drift: &Condition| {

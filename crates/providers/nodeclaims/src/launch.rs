@@ -55,7 +55,7 @@ pub(crate) async fn wait_for_launch(
                     None => None,
                 };
 
-                // The launch cannot be retried while the deleted claim still exists.
+                // A retry reuses the claim's name, so wait until the deleted claim has disappeared.
                 while claims.was_created(name).await? && Instant::now() < deadline {
                     tokio::time::sleep(POLL_INTERVAL).await;
                 }
@@ -89,7 +89,8 @@ async fn wait_for_refusal(claims: &Machines, claim: &DynamicObject) -> Result<Op
     }
 }
 
-/// The other offerings that would fail for the same reason, or `None` if that is not known.
+/// The other offerings (instance types, with a zone and a capacity type) that would fail for the same reason, or `None`
+/// if that is not known.
 ///
 /// Only an exceeded quota has a known scope. Karpenter also reports insufficient capacity when a claim does not suit
 /// its node class, so that error says nothing about other offerings.

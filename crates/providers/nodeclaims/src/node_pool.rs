@@ -1,8 +1,8 @@
 //! Reads the settings of a Karpenter NodePool, and builds the patch that stops one.
 //!
-//! A handover stops a NodePool by setting a limit and its disruption budget to zero, so that Karpenter neither launches
-//! nor removes its nodes. The user's original limits and budgets are saved as JSON in annotations. In this module,
-//! `pool` is always a NodePool as JSON.
+//! `ostler handover` transfers a NodePool from Karpenter to Ostler. It "stops" the NodePool by setting a limit and its
+//! disruption budget to zero, so that Karpenter neither launches nor removes its nodes. The user's original limits and
+//! budgets are saved as JSON in annotations. In this module, `pool` is always a NodePool as JSON.
 
 pub mod budgets;
 

@@ -1,8 +1,13 @@
 //! Compares Ostler's pools with the Karpenter NodePools from which they were converted (their origins).
 //!
-//! Ostler's claims carry the NodePool's name in the label `karpenter.sh/nodepool`, so that pods can select it and
-//! Karpenter reports drift. This module decides when a claim must not have that label, and writes the warnings about
-//! NodePools that have changed or are not stopped.
+//! Ostler's NodeClaims ("claims") carry the NodePool's name in the label `karpenter.sh/nodepool`, so that pods can
+//! select it and Karpenter reports drift. This module decides when a claim must not have that label, and writes the
+//! warnings about NodePools that have changed or that Karpenter should no longer scale.
+//!
+//! A pool is "followed" if Ostler converts it again whenever its NodePool changes (`follow_node_pools`). Other pools
+//! were converted once into `ostler.yaml`, and can fall behind their NodePool. A NodePool is "stopped" if its limit and
+//! disruption budget are zero, so that Karpenter neither launches nor removes its nodes. `ostler handover` stops a
+//! NodePool when it transfers ("hands over") the NodePool to Ostler.
 
 use crate::claim::AZURE_GROUP;
 use crate::node_pool::{self, HASH, HASH_VERSION};
@@ -19,14 +24,15 @@ use std::collections::BTreeSet;
 
 /// The reasons of the `Drifted` condition that an edit of the NodePool causes.
 const EDIT_DRIFT_REASONS: [&str; 2] = ["NodePoolDrifted", "RequirementsDrifted"];
-/// A launch that was planned before a NodePool changed has created its claim within this time, allowing for the clock
-/// skew of the API server.
+/// A claim that is created up to this long after Ostler has seen an edit of the NodePool may still have the old spec,
+/// because its launch was planned earlier. This also allows for the clock skew of the API server.
 const LAUNCHED_WITHIN: Millis = Millis::secs(30);
 
 /// Why a claim of a followed pool must be replaced after an edit of its NodePool, or `None` if it need not be.
 ///
-/// Only claims from before the last edit are replaced, so that replacements end even if new nodes drift too.
+/// Only claims from before the last edit are replaced, to avoid an endless replacement loop if new nodes drift too.
 pub(crate) fn why_outdated(origin: &NodePoolOrigin, claim: &DynamicObject) -> Option<String> {
+    // Only a followed pool has `changed_at`: the time at which Ostler last saw the NodePool's template change.
     let changed_at = timestamp(origin.changed_at.as_ref()?.parse().ok()?);
     let reason = drift(claim).filter(|drift| EDIT_DRIFT_REASONS.contains(&&*drift.reason))?.reason;
     (created_at(claim)? < changed_at + LAUNCHED_WITHIN).then(|| format!("Karpenter reports {reason}"))
@@ -68,9 +74,11 @@ impl NodePools {
         self.get(&origin.name).is_some_and(|pool| !has_changed(origin, pool))
     }
 
-    /// The label that [`Self::strip_invalid_label`] will remove from the claims of this template, if any.
+    /// The label that [`Self::strip_invalid_label`] will remove from the claims of this template. `None` if the claims
+    /// keep it, as those of a followed pool always do.
     pub(crate) fn withheld_label(&self, template: &NodeClaimsTemplate) -> Option<Labels> {
         let name = template.node_pool.as_ref().filter(|origin| !origin.followed)?.name.as_str();
+        // Return `None` if nothing prevents the claims from belonging to the NodePool.
         node_pool::membership_blocker(self.get(name), &json!(template.node_class))?;
         Some([(NODE_POOL.into(), name.into())].into())
     }
@@ -95,8 +103,8 @@ impl NodePools {
         }
     }
 
-    /// A warning if the template's NodePool was deleted or changed after the conversion. Followed and static NodePools
-    /// get none.
+    /// A warning if the template's NodePool was deleted or changed after the conversion. A followed pool gets none,
+    /// because it is converted again. Nor does a static NodePool, whose label Ostler's claims never have.
     pub(crate) fn change_warning(&self, template: &NodeClaimsTemplate) -> Option<String> {
         let origin = template.node_pool.as_ref().filter(|origin| !origin.followed)?;
         let name = &origin.name;
@@ -111,12 +119,15 @@ impl NodePools {
                  Pods that select this NodePool get no new node [OSTLER-P628]"
             ));
         }
+        // Karpenter reports only one drift reason. Once the hash differs, it no longer reports that a newer image
+        // exists.
         has_changed(origin, pool?).then(|| {
             format!("NodePool {name} has changed since it was converted, which also hides new images. Convert it again [OSTLER-P628]")
         })
     }
 
-    /// A warning for each NodePool that Karpenter still scales, although Ostler scales it too or has stopped it before.
+    /// A warning for each NodePool that Karpenter still scales, although Ostler scales it too, or although a handover
+    /// has stopped it (GitOps may have reverted that).
     pub(crate) fn not_stopped_warnings(&self, is_scaled_by_ostler: impl Fn(&str) -> bool) -> Vec<String> {
         let mut warnings = Vec::new();
         for pool in &self.0 {

@@ -1,4 +1,6 @@
 //! Implements [`Provider`] by creating, listing and deleting Karpenter NodeClaims. Each claim is one machine.
+//!
+//! `site` is the setting that identifies this installation of Ostler. The provider lists only the claims that carry it.
 
 use crate::claim::{
     api_resource, azure_label_warning, build_claim, is_launched, is_waiting, open_launch, to_machine,
@@ -41,6 +43,7 @@ pub struct NodeClaimsProvider {
     client: kube::Client,
     /// The API for the NodeClaims of this provider's site.
     claims: Machines,
+    /// The state of the pools that were converted from Karpenter NodePools.
     converted_pools: ConvertedPools,
     /// [`LAUNCH_WAIT`], unless overridden.
     launch_wait: Duration,
@@ -195,7 +198,8 @@ impl Provider for NodeClaimsProvider {
         let claims = self.claims.list().await.map_err(|error| failed("list the NodeClaims", &error))?;
         let mut listing = Listing::default();
         for claim in claims.iter().filter(|claim| is_launched(claim) || is_waiting(claim)) {
-            // Karpenter may still reject the claim, and only a launch call can report a rejection.
+            // Report a recent unlaunched claim as an unfinished launch, and not as a machine. Karpenter may still
+            // reject it, and only a launch call can report a rejection.
             if is_waiting(claim) && age(claim) < ABANDONED_AFTER {
                 listing.open_launches.extend(open_launch(&self.config.site, claim));
                 continue;
@@ -229,13 +233,15 @@ impl Provider for NodeClaimsProvider {
         let failed = |error: kube::Error| failed(&what, &error);
         let mut claim = build_claim(&self.config.site, &name, spec, token)?;
 
-        // A followed pool is at most seconds behind its NodePool. Its claims always keep the NodePool label, so that
-        // Karpenter can report their drift.
+        // A `followed` pool is converted again whenever its NodePool changes, so it is at most seconds behind. Its
+        // claims always keep the NodePool label, so that Karpenter can report their drift. A pool that was converted
+        // once may name a NodePool that has since been deleted or has changed its node class.
         if spec.template.get("node_pool").is_some_and(|origin| origin["followed"] != true) {
             self.converted_pools.strip_invalid_label(&mut claim);
         }
 
-        // Cancel the previous attempt, so that one instance record does not get two machines.
+        // Cancel the previous attempt of this launch. Otherwise Karpenter could launch both claims, although Ostler
+        // tracks only one machine.
         if spec.attempt > 1 {
             self.delete_unlaunched(&LaunchToken::from_attempt(&spec.instance, spec.attempt - 1), Millis(0))
                 .await?;

@@ -1,5 +1,5 @@
-//! Decides which NodeClaims must be replaced (renewed): those that have drifted, and adopted ones that will soon
-//! expire.
+//! Decides which NodeClaims must be replaced (renewed): those that have drifted, and those that will soon expire. Only
+//! the claims that Ostler has taken over from Karpenter can expire, since its own have `expireAfter: Never`.
 //!
 //! If new claims drift for the same reason as the old ones, replacing them would never end. [`Drifts`] detects that
 //! loop, and pauses the replacements.
@@ -17,7 +17,8 @@ pub(crate) const NODE_POOL_DRIFTED: &str = "NodePoolDrifted";
 /// The drift reasons that compare a claim with its NodePool. A new claim would drift in the same way, because Ostler
 /// builds it from its own configuration.
 const NODE_POOL_DRIFT_REASONS: [&str; 3] = [NODE_POOL_DRIFTED, "RequirementsDrifted", "InstanceTypeNotFound"];
-/// Karpenter has checked a new claim for drift within this time, since it checks at least every five minutes.
+/// Karpenter has checked a new claim for drift within this time of its creation, since it checks at least every five
+/// minutes.
 const CHECKED_WITHIN: Millis = Millis::secs(600);
 /// How long replacements stay paused at most.
 const RETRY_AFTER: Millis = Millis::secs(24 * 3600);
@@ -130,8 +131,8 @@ impl Drifts {
 
     /// Restarts the replacements if the node class has changed, or if a drifted claim is no longer drifted.
     ///
-    /// After a rollback or another change, young claims drift although they were correct at their launch. That must not
-    /// count as an endless loop.
+    /// After a rollback or another change, recently launched claims drift although they were correct at their launch.
+    /// That must not count as an endless loop.
     fn restart_after_change(
         &mut self,
         undrifted: &[&DynamicObject],

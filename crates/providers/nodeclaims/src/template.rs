@@ -14,7 +14,8 @@ pub(crate) struct Template {
     pub(crate) settings: NodeClaimsTemplate,
     /// Other instance types that the cloud may launch. [`allow_alternatives`] sets them.
     pub(crate) alternatives: Vec<String>,
-    /// Whether the pool's workload has `replace_outdated`. [`enable_replace_outdated`] sets this.
+    /// Whether the pool's workload has `replace_outdated`, which replaces nodes that were launched with older settings.
+    /// [`enable_replace_outdated`] sets this.
     pub(crate) replace_outdated: bool,
 }
 
@@ -39,8 +40,8 @@ impl Template {
     }
 }
 
-/// Allows the cloud to launch one of these offerings instead of the requested one, if that has more capacity. Only the
-/// labels that all of the offerings share stay in the launch.
+/// Allows the cloud to launch the instance type of one of `alternatives` instead of the requested one, if that has more
+/// capacity. The launch keeps only the labels that all alternatives share, since the others would rule some out.
 pub fn allow_alternatives(spec: &mut LaunchSpec, alternatives: &[Offering]) {
     if alternatives.is_empty() {
         return;

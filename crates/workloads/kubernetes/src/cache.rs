@@ -1,6 +1,10 @@
 //! The in-memory copy of the cluster, like an informer cache. The watches in `reflector` fill it, and observations and
 //! the background controllers read it. It also tracks how fresh each kind is, and carries the signals between the
 //! controllers.
+//!
+//! [`Facts`] holds the parsed objects. The controllers are background tasks: the evictor evicts the pods of draining
+//! nodes, the closer taints nodes that should become empty, and the others move Ray workers, start extra replicas
+//! before an eviction (surges), and write `pod-deletion-cost`.
 
 use crate::counts::Counts;
 use crate::freshness::Freshness;
@@ -26,7 +30,7 @@ pub(crate) struct Cache {
     state: Mutex<State>,
     interner: Mutex<Interner>,
     counts: Mutex<Counts>,
-    /// The drains that the daemon allows to evict pods.
+    /// The draining nodes from which the daemon's last plan allows evictions.
     permits: Mutex<PermittedDrains>,
     /// The Ray workers and single-replica pods that a drain wants to move without an eviction.
     move_requests: Mutex<BTreeSet<Key>>,
@@ -69,7 +73,8 @@ struct State {
 }
 
 impl State {
-    /// Whether a kind can become stale. An initial list may take any time, and forbidden PodGroups are ignored.
+    /// Whether staleness is tracked for a kind. It is not during the initial list, which may take any time, nor for
+    /// PodGroups that Ostler may not read.
     fn can_age(&self, kind: &str) -> bool {
         let is_ignored = kind == POD_GROUPS[0].name && self.pod_groups_denial.is_some();
         !self.unsynced.contains(kind) && !is_ignored
@@ -267,6 +272,7 @@ impl Cache {
         self.lock().last_response_at = Instant::now();
     }
 
+    /// Stores the UID of the namespace `kube-system`, which identifies the cluster.
     pub(crate) fn set_session(&self, session: &str) {
         let mut state = self.lock();
         if state.session != session {

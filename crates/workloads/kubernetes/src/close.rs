@@ -1,10 +1,10 @@
 //! The background task that steers new pods away from nodes that should become empty. It "closes" such a node with
 //! `PreferNoSchedule` taints, called closing taints, and "opens" it again by removing them.
 //!
-//! Each plan lists the taints that each of Ostler's machines should have ([`ScaleDownTaints`]). Whenever the plan or
-//! the cluster changes, the task compares that list with the cached nodes, and patches the differing nodes one at a
-//! time. The list also covers machines that have not joined yet, so a new node can be closed as soon as it registers,
-//! before it is ready for pods.
+//! The daemon's main loop periodically computes a plan, which lists the taints that each of Ostler's machines should
+//! have ([`ScaleDownTaints`]). Whenever the plan or the cluster changes, the task compares that list with the cached
+//! nodes, and patches the differing nodes one at a time. The list also covers machines that have not joined yet, so a
+//! new node can be closed as soon as it registers, before it is ready for pods.
 
 use crate::cache::Cache;
 use crate::nodes::NodeWriter;
@@ -118,7 +118,7 @@ impl NodeCloser {
             if facts.node.draining {
                 continue;
             }
-            // The plan knows a node that has just registered only by the id of its machine.
+            // The plan knows a node that has just registered only by the provider's id of its machine (`cloud`).
             let planned = by_node.get(&facts.node.id).or_else(|| by_machine.get(facts.cloud.as_ref()?));
             let Some(planned) = planned else { continue };
 

@@ -25,7 +25,8 @@ pub struct Config {
     pub outage: Duration,
     /// The node conditions that mark a node as broken, as `TYPE=STATUS`.
     pub conditions: BTreeSet<Arc<str>>,
-    /// The value of `scale_down.unneeded`, which paces the writes of `pod-deletion-cost`. `None` disables these writes.
+    /// The value of `scale_down.unneeded`: how long a node must be unneeded before it is removed. It paces the writes
+    /// of the `pod-deletion-cost` annotation. `None` disables these writes.
     pub deletion_costs: Option<Millis>,
     /// Shadow mode: no background task writes to the cluster, and nodes that another Ostler drains are left to it.
     pub shadow: bool,

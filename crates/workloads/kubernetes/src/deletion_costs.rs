@@ -36,11 +36,13 @@ const FIELD_MANAGER: &str = "ostler-deletion-cost";
 /// A pod and its new deletion cost. A cost of 0 removes the annotation.
 type CostUpdate = (Arc<PodFacts>, i32);
 
-/// Keeps the deletion costs of ReplicaSet pods in line with the last plan.
+/// Keeps the deletion costs of ReplicaSet pods in line with the last plan, in which the daemon's main loop has ranked
+/// the nodes that it wants to empty.
 pub(crate) struct DeletionCostWriter {
     client: Client,
     cache: Arc<Cache>,
-    /// The setting `scale_down.unneeded`. `None` disables deletion costs, and removes those of an earlier run.
+    /// The setting `scale_down.unneeded` (how long a node must be unneeded before its removal), which paces the writes.
+    /// `None` disables deletion costs, and removes those of an earlier run.
     unneeded: Option<Millis>,
     /// The order in which the plan wants nodes to be emptied. `None` before the first plan and after shutdown.
     order: Mutex<Option<Arc<NodeOrder>>>,
@@ -92,7 +94,7 @@ impl DeletionCostWriter {
         let mut budget = WriteBudget::default();
         let mut failures = 0_u32;
 
-        // The write budget needs a monotonic clock.
+        // The write budget, which limits how often costs are rewritten, needs a monotonic clock.
         let started_at = now();
         let started = tokio::time::Instant::now();
         let now = || started_at + Millis::secs(started.elapsed().as_secs());

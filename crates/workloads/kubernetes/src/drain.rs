@@ -54,6 +54,7 @@ impl Drainer {
 
         let node_before_taint = self
             .nodes
+            // `soft_taints` are `PreferNoSchedule` taints that are set along with the drain's own `NoSchedule` taint.
             .add_drain_taint(node, request, self.settings.soft_taints())
             .await
             .map_err(write_error)?;
@@ -137,7 +138,8 @@ impl Drainer {
                 Err(error) => return Ok(Some(format!("pod {namespace}/{name} cannot be read: {error}"))),
             };
 
-            // If the pod requests a surge and its Deployment has not been read yet, assume that it cannot surge.
+            // A surge moves a pod by starting its replacement first. If the pod has opted in to that and its Deployment
+            // has not been read yet, assume that a surge is impossible.
             let surge = self.cache.read(|facts| facts.surge_state(&pod, Surge::Impossible)).flatten();
             let pod = pod.to_drain_pod(surge);
             if let Some(reason) =

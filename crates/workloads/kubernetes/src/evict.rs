@@ -38,7 +38,8 @@ pub(crate) async fn run(client: Client, cache: Arc<Cache>, events: EventRecorder
         let steps = next_steps(&mut evictor, &cache, &config, &mut permits);
         let is_draining = steps.is_some();
 
-        // Pods that move without an eviction are passed to the `surge` and `workers` controllers through the cache.
+        // Some pods move without an eviction: a single replica whose replacement is started first (`surge`), and a Ray
+        // worker that drains itself (`workers`). Pass them to those controllers through the cache.
         let mut pods_to_move = BTreeSet::new();
         for step in steps.unwrap_or_default() {
             match step {
@@ -71,7 +72,8 @@ pub(crate) async fn run(client: Client, cache: Arc<Cache>, events: EventRecorder
 
 /// Runs the evictor once on the cached state. Returns `None` if no node is draining or the cache has not synced yet.
 ///
-/// Unless [`Config::needs_permits`] is set, every draining node is added to `permits`.
+/// The evictor only acts on the nodes in `permits`: the drains that the daemon's last plan allows to continue. Unless
+/// [`Config::needs_permits`] is set, every draining node is added to them.
 fn next_steps(
     evictor: &mut Evictor,
     cache: &Cache,

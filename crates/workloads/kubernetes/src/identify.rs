@@ -122,18 +122,20 @@ async fn is_renewed(
     loop {
         let is_last_poll = read_at.elapsed() >= lease_duration(lease).min(RENEWAL_WAIT_MAX);
         let Some(current) = leases.get_opt(&lease.name_any()).await? else { return Ok(false) };
+        // Any change counts as a renewal, unless the holder has released the Lease.
         if current.resource_version() != lease.resource_version() {
             return Ok(!holder(&current).is_empty());
         }
         if is_last_poll {
+            // An unchanged Lease has expired, unless it lasts too long to wait for. Then its `renewTime` decides.
             return Ok(lease_duration(lease) > RENEWAL_WAIT_MAX && !has_expired(lease, Duration::ZERO));
         }
         tokio::time::sleep(LEASE_POLL_INTERVAL).await;
     }
 }
 
-/// Whether an Ostler holds the Lease. Earlier releases annotate a Lease only if their store is in the cluster, but all
-/// use a holder identity of the form `HOST-PID-8_HEX_DIGITS`.
+/// Whether an Ostler holds the Lease. Older versions of Ostler annotate a Lease only if they keep their state in the
+/// cluster, but all versions use a holder identity of the form `HOST-PID-8_HEX_DIGITS`.
 fn is_held_by_ostler(lease: &Lease) -> bool {
     let mut parts = holder(lease).rsplit('-');
     let has_ostler_identity =

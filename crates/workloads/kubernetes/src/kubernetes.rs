@@ -33,10 +33,12 @@ pub struct KubernetesWorkload {
     cache: Arc<Cache>,
     observer: Observer,
     drainer: Drainer,
-    /// `None` in shadow mode.
+    /// Taints the nodes that should become empty with `PreferNoSchedule`. `None` in read-only shadow mode.
     closer: Option<Arc<NodeCloser>>,
+    /// Annotates the pods of Ray workers, to tell them about drains and scale-ups.
     workers: Arc<WorkerNotifier>,
     deletion_costs: Arc<DeletionCostWriter>,
+    /// Warnings about single-replica pods that cannot be moved by starting their replacement first (a surge).
     surge_warnings: surge::Warnings,
     publisher: Publisher,
     /// The backoff of ProvisioningRequests whose status could not be written, by UID.

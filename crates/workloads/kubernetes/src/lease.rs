@@ -1,8 +1,8 @@
 //! Leader election with a Kubernetes Lease.
 //!
-//! The Lease's `leaseTransitions` rises with each takeover, and serves as the leader's term. A store that uses the term
-//! as a fencing token rejects all earlier leaders, even one that was suspended and has not noticed its loss. Writes
-//! that cannot be fenced are guarded by the leader's own clock instead: see [`LeaseValidity`].
+//! The Lease's `leaseTransitions` rises with each takeover, and serves as the leader's term. Ostler's state store uses
+//! the term as a fencing token, and so rejects all earlier leaders, even one that was suspended and has not noticed its
+//! loss. Writes that cannot be fenced are guarded by the leader's own clock instead: see [`LeaseValidity`].
 //!
 //! Clocks of different hosts are never compared. Another holder's Lease has expired once it has stayed unchanged for
 //! its whole duration, as measured locally.
@@ -49,8 +49,8 @@ pub struct Lease {
     pub holder: String,
     /// How long the Lease is valid without a renewal, in whole seconds.
     pub duration: Duration,
-    /// The Helm release of which the holder is a replica, if known. A Lease never passes to another release, which
-    /// would have other instance records and other pools.
+    /// The Helm release of which the holder is a replica, if known. A Lease never passes to another Helm release, which
+    /// would have other pools and would not know the machines that this one has launched.
     pub release: Option<String>,
     /// Where the other replicas reach the holder's API.
     pub api: Option<SocketAddr>,

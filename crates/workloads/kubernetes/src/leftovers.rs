@@ -19,6 +19,7 @@ pub async fn remove_leftovers(
     client: &Client,
     is_released: impl Fn(&str) -> bool,
 ) -> Result<(), kube::Error> {
+    // Ostler sets the drain taint, and "closing" taints that steer new pods away from a node that should become empty.
     let is_ostler_taint = |taint: &Taint| {
         taint.key == DRAIN_TAINT || is_closing_taint(&taint.key, taint.effect == "PreferNoSchedule")
     };

@@ -71,8 +71,8 @@ impl NodeWriter {
         }
     }
 
-    /// Adds the drain taint and `soft_taints`, unless the node already has the drain taint. Returns the node as it was
-    /// before, or `None` if it does not exist.
+    /// Adds the `NoSchedule` drain taint, and `PreferNoSchedule` taints with the keys `soft_taints`, unless the node
+    /// already has the drain taint. Returns the node as it was before, or `None` if it does not exist.
     pub(crate) async fn add_drain_taint(
         &self,
         node: &NodeId,
@@ -80,6 +80,8 @@ impl NodeWriter {
         soft_taints: &[&str],
     ) -> Result<Option<Object>, kube::Error> {
         let cause = request.cause.taint_value();
+        // Record whether the drain is a consolidation (`saving`), or replaces an expired or outdated node (`renewal`),
+        // so that it continues by the same rules after a restart.
         let saving = if request.cause.motive() == DrainMotive::Saving { Some("true") } else { None };
         let renewal = match request.cause {
             DrainCause::Renewal { drain_first: true } => Some(DRAIN_FIRST),
@@ -141,8 +143,8 @@ impl NodeWriter {
         self.update(node, make_patch).await.map(drop)
     }
 
-    /// Replaces the `PreferNoSchedule` taints with which Ostler steers pods away from a node. Skips a node that has the
-    /// drain taint, because a drain sets its own.
+    /// Replaces the node's closing taints: the `PreferNoSchedule` taints with which Ostler steers new pods away from a
+    /// node that should become empty. Skips a node that has the drain taint, because a drain sets its own.
     pub(crate) async fn set_closing_taints(&self, node: &NodeId, keys: &[&str]) -> Result<(), kube::Error> {
         let make_patch = |object: &Object| {
             let desired = replace_closing_taints(object, keys);
@@ -152,7 +154,8 @@ impl NodeWriter {
         self.update(node, make_patch).await.map(drop)
     }
 
-    /// Writes the response to a request from `ostler handover`, unless that request has been withdrawn or replaced.
+    /// Writes the daemon's response to a request that the command `ostler handover` has left in an annotation of the
+    /// node, unless that request has been withdrawn or replaced.
     pub(crate) async fn write_handover_response(
         &self,
         node: &NodeId,

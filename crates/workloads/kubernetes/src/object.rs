@@ -36,16 +36,19 @@ pub(crate) const VOLUMES: Kind = core("PersistentVolume", "persistentvolumes");
 pub(crate) const POD_TEMPLATES: Kind = core("PodTemplate", "podtemplates");
 pub(crate) const STORAGE_CLASSES: Kind = grouped("storage.k8s.io", "StorageClass", "storageclasses");
 pub(crate) const CSI_NODES: Kind = grouped("storage.k8s.io", "CSINode", "csinodes");
-pub(crate) const ATTACHMENTS: Kind = grouped("storage.k8s.io", "VolumeAttachment", "volumeattachments");
+pub(crate) const VOLUME_ATTACHMENTS: Kind =
+    grouped("storage.k8s.io", "VolumeAttachment", "volumeattachments");
 pub(crate) const DAEMON_SETS: Kind = grouped("apps", "DaemonSet", "daemonsets");
 pub(crate) const DEPLOYMENTS: Kind = grouped("apps", "Deployment", "deployments");
-pub(crate) const BUDGETS: Kind = grouped("policy", "PodDisruptionBudget", "poddisruptionbudgets");
+pub(crate) const POD_DISRUPTION_BUDGETS: Kind =
+    grouped("policy", "PodDisruptionBudget", "poddisruptionbudgets");
 pub(crate) const CSI_DRIVERS: Kind = grouped("storage.k8s.io", "CSIDriver", "csidrivers");
-pub(crate) const CAPACITIES: Kind = grouped("storage.k8s.io", "CSIStorageCapacity", "csistoragecapacities");
+pub(crate) const CSI_STORAGE_CAPACITIES: Kind =
+    grouped("storage.k8s.io", "CSIStorageCapacity", "csistoragecapacities");
 pub(crate) const DEVICE_CLASSES: Kind = grouped("resource.k8s.io", "DeviceClass", "deviceclasses");
 pub(crate) const RESOURCE_SLICES: Kind = grouped("resource.k8s.io", "ResourceSlice", "resourceslices");
 pub(crate) const RESOURCE_CLAIMS: Kind = grouped("resource.k8s.io", "ResourceClaim", "resourceclaims");
-pub(crate) const CLAIM_TEMPLATES: Kind =
+pub(crate) const RESOURCE_CLAIM_TEMPLATES: Kind =
     grouped("resource.k8s.io", "ResourceClaimTemplate", "resourceclaimtemplates");
 pub(crate) const PROVISIONING_REQUESTS: Kind =
     grouped("autoscaling.x-k8s.io", "ProvisioningRequest", "provisioningrequests");
@@ -102,8 +105,8 @@ pub(crate) struct Object {
 impl Object {
     /// The namespace, which is empty for a cluster-scoped object, and the name.
     pub(crate) fn key(&self) -> crate::map::Key {
-        let text = |text: &Option<String>| Arc::from(text.as_deref().unwrap_or_default());
-        (text(&self.meta.namespace), text(&self.meta.name))
+        let or_empty = |field: &Option<String>| Arc::from(field.as_deref().unwrap_or_default());
+        (or_empty(&self.meta.namespace), or_empty(&self.meta.name))
     }
 
     /// The string at a JSON pointer, such as `/spec/nodeName`.

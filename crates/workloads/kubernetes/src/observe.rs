@@ -77,6 +77,7 @@ impl ObserverState {
         self.update_idle_since(&state, now);
 
         let version = snapshot.version + self.timed_changes;
+        // `session` identifies the cluster: it is the UID of the namespace `kube-system`.
         let state = WorkloadState { version, session: snapshot.session.clone(), ..state };
         self.cache_version = snapshot.version;
         self.built_at = now;

@@ -1,7 +1,8 @@
 //! Reports Ostler's decisions to the cluster's users, as Events on pods and nodes and as a status ConfigMap.
 //!
-//! Every plan repeats all notices that still apply, so the [`Publisher`] remembers what it has written and skips
-//! duplicates.
+//! The daemon sends a [`StatusUpdate`] after each planning pass. A notice in it is a message about a pod or a node,
+//! such as "triggered a scale-up". Every update repeats all notices that still apply, so the [`Publisher`] remembers
+//! what it has written and skips duplicates.
 
 use crate::config::Config;
 use crate::error::request_error;
@@ -204,7 +205,7 @@ impl Publisher {
         self.events.clone()
     }
 
-    /// Updates the status ConfigMap, and writes the Events that are due.
+    /// Updates the status ConfigMap, and writes the Events that have not been written yet.
     pub(crate) async fn publish(&self, status: &StatusUpdate) -> Result<(), WorkloadError> {
         if status.generation < self.generation.fetch_max(status.generation, Ordering::Relaxed) {
             return Ok(());

@@ -37,18 +37,18 @@ pub(crate) const KINDS: &[Kind] = &[
     object::VOLUMES,
     object::STORAGE_CLASSES,
     object::CSI_NODES,
-    object::ATTACHMENTS,
+    object::VOLUME_ATTACHMENTS,
     object::DAEMON_SETS,
-    object::BUDGETS,
+    object::POD_DISRUPTION_BUDGETS,
     object::CAPACITY_BUFFERS[0],
     object::POD_TEMPLATES,
     object::PROVISIONING_REQUESTS,
     object::CSI_DRIVERS,
-    object::CAPACITIES,
+    object::CSI_STORAGE_CAPACITIES,
     object::DEVICE_CLASSES,
     object::RESOURCE_SLICES,
     object::RESOURCE_CLAIMS,
-    object::CLAIM_TEMPLATES,
+    object::RESOURCE_CLAIM_TEMPLATES,
 ];
 
 /// The names of the kinds that must have synced before the cluster can be observed.
@@ -75,7 +75,7 @@ pub(crate) fn start(client: &Client, cache: &Arc<Cache>, config: &Config) -> Tas
     };
     spawner.watch(object::NODES, read_node, |facts| &mut facts.nodes);
 
-    // The UID of `kube-system` identifies the cluster.
+    // The UID of `kube-system` identifies the cluster. The cache calls it the session.
     let namespace_cache = cache.clone();
     let read_namespace = move |object: Value, _| {
         let text = |pointer| object.pointer(pointer).and_then(Value::as_str);
@@ -107,20 +107,24 @@ pub(crate) fn start(client: &Client, cache: &Arc<Cache>, config: &Config) -> Tas
         |facts| &mut facts.csi_nodes,
     );
     spawner.watch(
-        object::ATTACHMENTS,
+        object::VOLUME_ATTACHMENTS,
         |object, _| map::parse_attachment(object).map(Some),
         |facts| &mut facts.attachments,
     );
     spawner.watch(object::DAEMON_SETS, map::parse_daemon_set, |facts| &mut facts.daemon_sets);
     spawner.watch(
-        object::BUDGETS,
+        object::POD_DISRUPTION_BUDGETS,
         |object, _| map::parse_budget(object).map(Some),
         |facts| &mut facts.budgets,
     );
     let read_template = |object, release| map::parse_pod_template(object, release).map(Some);
     spawner.watch(object::POD_TEMPLATES, read_template, |facts| &mut facts.templates);
     spawner.watch(object::CSI_DRIVERS, |object, _| map::parse_csi_driver(object), |facts| &mut facts.drivers);
-    spawner.watch(object::CAPACITIES, |object, _| map::parse_capacity(object), |facts| &mut facts.capacities);
+    spawner.watch(
+        object::CSI_STORAGE_CAPACITIES,
+        |object, _| map::parse_capacity(object),
+        |facts| &mut facts.capacities,
+    );
 
     // These kinds need a CRD, a feature gate or a recent release.
     spawner.watch_optional(&object::CAPACITY_BUFFERS, map::parse_buffer, |facts| &mut facts.buffers);
@@ -137,7 +141,7 @@ pub(crate) fn start(client: &Client, cache: &Arc<Cache>, config: &Config) -> Tas
     spawner.watch_optional(&[object::RESOURCE_CLAIMS], map::parse_resource_claim, |facts| {
         &mut facts.devices.claims
     });
-    spawner.watch_optional(&[object::CLAIM_TEMPLATES], map::parse_claim_template, |facts| {
+    spawner.watch_optional(&[object::RESOURCE_CLAIM_TEMPLATES], map::parse_claim_template, |facts| {
         &mut facts.devices.templates
     });
 

@@ -39,7 +39,8 @@ struct PodUpdate {
     annotations: Value,
 }
 
-/// Keeps the annotations of Ray worker pods up to date with drains and plans.
+/// Keeps the annotations of Ray worker pods up to date with the node drains, and with the last plan: the daemon's
+/// latest scaling decisions.
 pub(crate) struct WorkerNotifier {
     client: Client,
     cache: Arc<Cache>,

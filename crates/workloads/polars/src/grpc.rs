@@ -1,4 +1,5 @@
-//! The gRPC API of the scaling service, `compute_scaling.client.v1.ScalingService`.
+//! The gRPC API of the scaling service, `compute_scaling.client.v1.ScalingService`, through which a Polars scheduler
+//! requests workers.
 
 use crate::body::BodyReader;
 use crate::problem;
@@ -90,7 +91,8 @@ impl ScalingService for Service {
     type ScaleConfigStream =
         std::pin::Pin<Box<dyn Stream<Item = Result<ScaleConfigResponse, Status>> + Send>>;
 
-    /// Streams the current scale immediately, and again after each change. A slow reader skips to the latest value.
+    /// Streams the current worker counts immediately, and again after each change. A slow reader skips to the latest
+    /// value.
     async fn scale_config(
         &self,
         _request: Request<ScaleConfigRequest>,

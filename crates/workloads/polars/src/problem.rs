@@ -8,7 +8,7 @@ use parking_lot::Mutex;
 use std::fmt::Display;
 use std::time::{Duration, Instant};
 
-/// Converts the main loop's reply to a scale request into success or an error response.
+/// Converts the reply of the daemon's main loop to a scale request into success or an error response.
 pub(crate) fn check_outcome(outcome: Outcome) -> Result<(), Problem> {
     Err(match outcome {
         Outcome::Accepted => return Ok(()),

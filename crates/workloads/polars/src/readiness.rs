@@ -1,5 +1,5 @@
-//! Tracks which Polars workers are ready. The providers' listings say which machines exist, and a background task for
-//! each machine runs its readiness probe. The ready machines are the workload's nodes.
+//! Tracks which Polars workers are ready. The daemon passes on each provider's list of machines (a listing), and a
+//! background task for each machine runs its readiness probe. The ready machines are the workload's nodes.
 
 use crate::config::Probe;
 use crate::probe::is_ready;
@@ -28,6 +28,7 @@ pub(crate) struct ReadinessProber {
     tasks: Mutex<BTreeMap<MachineKey, JoinHandle<()>>>,
 }
 
+/// A provider, and its id for a machine.
 type MachineKey = (ProviderId, CloudId);
 
 /// The data that the probe tasks share with the prober.
@@ -209,7 +210,8 @@ async fn probe_loop(shared: Arc<Shared>, key: MachineKey) {
     }
 }
 
-/// The name under which a worker registers with the scheduler: the id of its instance record, or else its cloud id.
+/// The name under which a worker registers with the scheduler: the id that Ostler gave the machine at its launch, or
+/// else the provider's id.
 fn worker_name(machine: &CloudInstance) -> &str {
     machine.launched_for.as_ref().map_or(machine.id.as_str(), |(instance, _)| instance.as_str())
 }

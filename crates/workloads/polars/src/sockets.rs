@@ -1,4 +1,5 @@
-//! The listening sockets of the scaling services.
+//! The listening sockets of the scaling services: the REST and gRPC APIs through which Polars schedulers request
+//! workers.
 //!
 //! A socket can outlive a service: on a configuration reload, the new service is added to the socket before the old one
 //! is removed, so no request is refused. Several services can also share a socket under different base paths.

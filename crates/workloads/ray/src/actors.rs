@@ -2,7 +2,7 @@
 //! cluster state does not distinguish actors from tasks, so this needs separate `GetAllActorInfo` calls.
 
 use crate::config::MESSAGE_BYTES_MAX;
-use crate::connection::Caller;
+use crate::connection::GcsClient;
 use crate::map::encode_hex;
 use crate::proto::gcs::actor_info_gcs_service_client::ActorInfoGcsServiceClient;
 use crate::proto::gcs::{ActorFilters, ActorTableData, GetAllActorInfoRequest};
@@ -19,7 +19,7 @@ const LIVE_ACTOR_STATES: [i32; 3] = [1, 3, 2];
 const LIST_TIMEOUT: Duration = Duration::from_secs(2);
 /// A listing is cached for this multiple of its duration, so a GCS with many actors is queried less often.
 const CACHE_TIME_FACTOR: u32 = 20;
-/// How many actors are named in a node's activity text.
+/// How many actors are named in a node's activity: the text that tells users what keeps the node busy.
 const NAMED_MAX: usize = 3;
 /// Longer actor names are truncated to this many characters.
 const NAME_LENGTH_MAX: usize = 100;
@@ -37,14 +37,14 @@ pub(crate) struct ActorCache {
 
 impl ActorCache {
     /// Marks the workers that host actors as stateful. Does nothing unless some unmarked worker is busy.
-    pub(crate) async fn mark_stateful_nodes(&mut self, caller: &Caller, nodes: &mut [Node]) {
+    pub(crate) async fn mark_stateful_nodes(&mut self, gcs_client: &GcsClient, nodes: &mut [Node]) {
         if !nodes.iter().any(|node| is_unmarked_worker(node) && node.status == NodeStatus::Running) {
             return;
         }
 
         let started_at = Instant::now();
         if self.expires_at.is_none_or(|until| until <= started_at) {
-            self.actors_by_node = list_actors_with_timeout(caller).await;
+            self.actors_by_node = list_actors_with_timeout(gcs_client).await;
             self.expires_at = Some(started_at + started_at.elapsed() * CACHE_TIME_FACTOR);
         }
         apply_listing(self.actors_by_node.as_ref(), nodes);
@@ -53,8 +53,8 @@ impl ActorCache {
 
 /// Marks the workers that host actors as stateful, from a new listing. The listing is made even if all workers seem
 /// idle, because the GCS reports a node as idle for up to a second after an actor has arrived.
-pub(crate) async fn mark_stateful_nodes_uncached(caller: &Caller, nodes: &mut [Node]) {
-    apply_listing(list_actors_with_timeout(caller).await.as_ref(), nodes);
+pub(crate) async fn mark_stateful_nodes_uncached(gcs_client: &GcsClient, nodes: &mut [Node]) {
+    apply_listing(list_actors_with_timeout(gcs_client).await.as_ref(), nodes);
 }
 
 /// Applies a listing of actors to the nodes. If the listing failed, every busy worker is assumed to be stateful.
@@ -76,19 +76,19 @@ fn is_unmarked_worker(node: &Node) -> bool {
     node.status.is_up() && !node.head && !node.is_stateful
 }
 
-async fn list_actors_with_timeout(caller: &Caller) -> Option<ActorsByNode> {
-    timeout(LIST_TIMEOUT, list_actors(caller)).await.ok().flatten()
+async fn list_actors_with_timeout(gcs_client: &GcsClient) -> Option<ActorsByNode> {
+    timeout(LIST_TIMEOUT, list_actors(gcs_client)).await.ok().flatten()
 }
 
 /// Lists the live actors by node. Returns `None` if any call fails.
-async fn list_actors(caller: &Caller) -> Option<ActorsByNode> {
-    let mut client =
-        ActorInfoGcsServiceClient::new(caller.channel.clone()).max_decoding_message_size(MESSAGE_BYTES_MAX);
+async fn list_actors(gcs_client: &GcsClient) -> Option<ActorsByNode> {
+    let mut client = ActorInfoGcsServiceClient::new(gcs_client.channel.clone())
+        .max_decoding_message_size(MESSAGE_BYTES_MAX);
     let mut actors_by_node = ActorsByNode::new();
 
     for state in LIVE_ACTOR_STATES {
         let request = GetAllActorInfoRequest { filters: Some(ActorFilters { state: Some(state) }) };
-        let reply = match client.get_all_actor_info(caller.request(request)).await {
+        let reply = match client.get_all_actor_info(gcs_client.request(request)).await {
             Ok(reply) => reply.into_inner(),
             Err(status) => {
                 tracing::debug!(%status, "cannot list Ray's actors");

@@ -26,10 +26,10 @@ pub struct Config {
     pub metrics_address: Option<String>,
     /// Whether Ray drivers print scaling events.
     pub events_to_drivers: bool,
-    /// Whether scaling events are written to Ray's event log. This needs the session's directory to be on this host.
+    /// Whether scaling events are written to Ray's event log. This needs Ray's session directory to be on this host.
     pub events_to_log: bool,
-    /// The identity of this Ostler, such as `HOST (STORE)`, under which it holds a lease in the GCS. `None` disables
-    /// both the lease and the detection of other autoscalers.
+    /// The identity of this Ostler, such as its host name and the location of its state store, under which it holds a
+    /// lease in the GCS. `None` disables both the lease and the detection of other autoscalers.
     pub owner: Option<String>,
     /// Where Ray's own autoscaler serves its metrics on the head.
     pub monitor_port: u16,

@@ -1,5 +1,7 @@
 //! Manages the gRPC connection to Ray's GCS. It connects lazily, reconnects with a backoff after a failure, and repeats
 //! the handshake when the GCS has been restarted or replaced.
+//!
+//! A [`Session`] here is one established connection, and is unrelated to Ray's session name.
 
 use crate::auth::Credentials;
 use crate::config::Config;
@@ -25,7 +27,7 @@ const BACKOFF: Backoff = Backoff { initial: Millis(250), max: Millis::secs(5) };
 
 /// A gRPC channel, together with the headers that every request carries.
 #[derive(Debug, Clone)]
-pub(crate) struct Caller {
+pub(crate) struct GcsClient {
     pub(crate) channel: Transport,
     /// The `authorization` header. `None` if authentication is disabled.
     pub(crate) token: Option<MetadataValue<Ascii>>,
@@ -33,7 +35,7 @@ pub(crate) struct Caller {
     pub(crate) cluster_id: Option<MetadataValue<Ascii>>,
 }
 
-impl Caller {
+impl GcsClient {
     /// Wraps a message in a request with the headers. As in Ray's own client, the cluster id makes a GCS reject the
     /// request if it now belongs to a different cluster.
     pub(crate) fn request<T>(&self, message: T) -> Request<T> {
@@ -51,7 +53,7 @@ impl Caller {
 /// An established connection to the GCS, after the handshake.
 #[derive(Debug)]
 pub(crate) struct Session {
-    pub(crate) caller: Caller,
+    pub(crate) gcs_client: GcsClient,
     pub(crate) gcs: GcsInfo,
     /// The authentication variables for new workers, read when this session's token was accepted.
     pub(crate) credentials: Credentials,
@@ -169,12 +171,13 @@ impl GcsConnection {
         let limit = self.config.call_timeout;
         let token = self.config.token.find()?.map(|token| token.header()).transpose()?;
         let channel = Transport::new(channel(&self.config)?, self.config.access);
-        let caller = Caller { channel, token, cluster_id: None };
+        let gcs_client = GcsClient { channel, token, cluster_id: None };
 
-        let result = timeout(limit, handshake::run(&self.config, caller)).await;
-        let (caller, gcs) = result.map_err(|_| timed_out(&self.config.address, "GetClusterId", limit))??;
+        let result = timeout(limit, handshake::run(&self.config, gcs_client)).await;
+        let (gcs_client, gcs) =
+            result.map_err(|_| timed_out(&self.config.address, "GetClusterId", limit))??;
         let credentials = Credentials(self.config.token.variables());
-        Ok(Session { caller, gcs, credentials, reported_config: Mutex::default() })
+        Ok(Session { gcs_client, gcs, credentials, reported_config: Mutex::default() })
     }
 
     /// Drops the session `old`, unless a concurrent call has already replaced it.

@@ -7,7 +7,7 @@
 //! that only the dashboard reads, so that no event is printed twice. If the pub/sub format of the Ray version is
 //! unknown, Ostler uses Ray's file name instead, and leaves the publishing to the log monitor.
 
-use crate::connection::Caller;
+use crate::connection::GcsClient;
 use crate::proto::gcs::internal_pub_sub_gcs_service_client::InternalPubSubGcsServiceClient as InternalPubSub;
 use crate::proto::gcs::observability_pub_sub_service_client::ObservabilityPubSubServiceClient as ObservabilityPubSub;
 use crate::proto::gcs::{GcsPublishReply, GcsPublishRequest, LogBatch, PubMessage};
@@ -24,19 +24,19 @@ const LOG_BYTES_MAX: u64 = 16 << 20;
 
 /// The gRPC service, channel number and protobuf field by which a Ray version publishes log lines to drivers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum LogLayout {
-    /// Up to 2.49.
+pub(crate) enum LogPubSubFormat {
+    /// Ray 2.48 and 2.49.
     V2_48,
     /// 2.50 to 2.55.
     V2_50,
     /// 2.56.
     V2_56,
-    /// From 2.57.
+    /// Ray 2.57 to 2.61.
     V2_57,
 }
 
-impl LogLayout {
-    /// The layout of a version such as `2.60.0`. Returns `None` for versions whose protocol has not been checked.
+impl LogPubSubFormat {
+    /// The format of a version such as `2.60.0`. Returns `None` for versions whose protocol has not been checked.
     pub(crate) fn for_version(ray_version: &str) -> Option<Self> {
         match crate::handshake::parse_version(ray_version)? {
             (2, 48..=49) => Some(Self::V2_48),
@@ -49,6 +49,7 @@ impl LogLayout {
 
     /// Wraps log lines in a pub/sub message for Ray's log channel, whose number and field depend on the version.
     fn message(self, batch: LogBatch) -> PubMessage {
+        // The number of `RAY_LOG_CHANNEL` in Ray's enum `ChannelType`.
         let channel_type = if self == Self::V2_57 { 7 } else { 8 };
         let empty = PubMessage { channel_type, ..PubMessage::default() };
         match self {
@@ -61,18 +62,18 @@ impl LogLayout {
     /// Publishes log lines through the GCS, so that every driver prints their messages.
     pub(crate) async fn publish(
         self,
-        caller: &Caller,
+        gcs_client: &GcsClient,
         head_address: String,
         lines: Vec<String>,
     ) -> Result<Response<GcsPublishReply>, Status> {
         let batch = LogBatch { ip: head_address, pid: "autoscaler".into(), lines, ..LogBatch::default() };
-        let request = caller.request(GcsPublishRequest { pub_messages: vec![self.message(batch)] });
+        let request = gcs_client.request(GcsPublishRequest { pub_messages: vec![self.message(batch)] });
         match self {
             Self::V2_48 | Self::V2_50 => {
-                InternalPubSub::new(caller.channel.clone()).gcs_publish(request).await
+                InternalPubSub::new(gcs_client.channel.clone()).gcs_publish(request).await
             }
             Self::V2_56 | Self::V2_57 => {
-                ObservabilityPubSub::new(caller.channel.clone()).gcs_publish(request).await
+                ObservabilityPubSub::new(gcs_client.channel.clone()).gcs_publish(request).await
             }
         }
     }
@@ -184,7 +185,7 @@ mod tests {
             "",
             "x.y",
         ]
-        .map(|version| format!("{version}: {:?}", LogLayout::for_version(version)));
+        .map(|version| format!("{version}: {:?}", LogPubSubFormat::for_version(version)));
         expect_test::expect![[r#"
             2.48.0: Some(V2_48)
             2.50.1: Some(V2_50)
@@ -214,7 +215,7 @@ mod tests {
     }
 
     #[test]
-    fn a_flood_keeps_its_end() {
+    fn only_the_newest_events_are_kept() {
         let event = |n| Event { at: Timestamp(n), severity: Severity::Info, text: format!("event {n}") };
         let lines = to_log_lines(&(0..EVENTS_MAX as u64 + 5).map(event).collect::<Vec<_>>());
         assert_eq!(lines.len(), EVENTS_MAX + 1);

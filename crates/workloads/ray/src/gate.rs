@@ -1,5 +1,5 @@
 //! Rechecks a node for actors and placement group bundles just before a voluntary drain. Ray would accept the drain
-//! even if they have arrived since the plan was made, and a Ray drain cannot be cancelled.
+//! even if they have arrived since Ostler decided to remove the node, and a Ray drain cannot be cancelled.
 
 use ostler_model::{DrainMotive, Node, NodeId, NodeStatus};
 use ostler_workload::WorkloadError;
@@ -7,8 +7,8 @@ use std::collections::BTreeSet;
 use tokio::sync::Mutex;
 use tokio::time::Instant;
 
-/// Rejects the drains of stateful nodes. Concurrent drains share one listing of the nodes, so that replacing many nodes
-/// at once does not flood the GCS.
+/// Rejects the drains of stateful nodes: those with actors or bundles. Concurrent drains share one listing of the
+/// nodes, so that replacing many nodes at once does not flood the GCS.
 #[derive(Debug, Default)]
 pub(crate) struct DrainGate {
     latest: Mutex<Option<StatefulNodes>>,
@@ -44,6 +44,7 @@ impl DrainGate {
 /// Selects the nodes that must not be drained voluntarily. Nodes that are already draining are left out: Ostler repeats
 /// a drain after a restart, and a rejection would make it count the draining node as usable.
 fn stateful_node_ids(nodes: Vec<Node>) -> BTreeSet<NodeId> {
+    // `Renewal` is the motive for replacing an expired or outdated node. It may interrupt tasks, but no stateful node.
     nodes
         .into_iter()
         .filter(|node| !DrainMotive::Renewal.may_drain(node) && node.status != NodeStatus::Draining)

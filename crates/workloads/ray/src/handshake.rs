@@ -2,9 +2,9 @@
 //! cluster's id and version, and register Ostler as its autoscaler.
 
 use crate::config::{Config, MESSAGE_BYTES_MAX};
-use crate::connection::{Caller, missing_field_error, status_converter};
+use crate::connection::{GcsClient, missing_field_error, status_converter};
 use crate::error::transient;
-use crate::events::{EventLog, LogLayout};
+use crate::events::{EventLog, LogPubSubFormat};
 use crate::head::head_location;
 use crate::map::encode_hex;
 use crate::proto::autoscaler::GetClusterStatusRequest;
@@ -53,7 +53,7 @@ pub(crate) struct GcsInfo {
     /// The version of the last autoscaling state that the GCS had received. It drops reports with a lower version.
     pub(crate) min_report_version: i64,
     /// How to publish log lines to drivers. `None` if that is unknown for this Ray version.
-    pub(crate) log_layout: Option<LogLayout>,
+    pub(crate) log_format: Option<LogPubSubFormat>,
     /// The head's address, given as the source of published log lines. Drivers on the head then print no source.
     pub(crate) head_address: String,
     /// The head's location. `None` if it had not registered yet.
@@ -63,31 +63,34 @@ pub(crate) struct GcsInfo {
 }
 
 /// Reads the cluster's id and version and, with write access, registers Ostler as its autoscaler. The returned
-/// [`Caller`] sends the cluster id with every request.
-pub(crate) async fn run(config: &Config, mut caller: Caller) -> Result<(Caller, GcsInfo), WorkloadError> {
-    caller.cluster_id = Some(fetch_cluster_id(config, &caller).await?);
-    let ray_version = fetch_ray_version(config, &caller).await?;
-    let log_layout = LogLayout::for_version(&ray_version);
-    let head_node = fetch_head_node(config, &caller).await?;
+/// [`GcsClient`] sends the cluster id with every request.
+pub(crate) async fn run(
+    config: &Config,
+    mut gcs_client: GcsClient,
+) -> Result<(GcsClient, GcsInfo), WorkloadError> {
+    gcs_client.cluster_id = Some(fetch_cluster_id(config, &gcs_client).await?);
+    let ray_version = fetch_ray_version(config, &gcs_client).await?;
+    let log_format = LogPubSubFormat::for_version(&ray_version);
+    let head_node = fetch_head_node(config, &gcs_client).await?;
 
     if config.access.may_write() {
-        enable_v2(config, &caller).await?;
+        enable_v2(config, &gcs_client).await?;
         if let Some(address) = &config.metrics_address {
             let address = resolve_metrics_address(address, config, &head_node);
-            kv_put(config, &caller, METRICS_KEY, b"", address.as_bytes()).await?;
+            kv_put(config, &gcs_client, METRICS_KEY, b"", address.as_bytes()).await?;
         }
     }
 
-    let event_log = match fetch_session_dir(config, &caller, &head_node).await? {
-        Some(dir) if config.events_to_log => EventLog::in_session_dir(&dir, log_layout.is_some()),
+    let event_log = match fetch_session_dir(config, &gcs_client, &head_node).await? {
+        Some(dir) if config.events_to_log => EventLog::in_session_dir(&dir, log_format.is_some()),
         _ => None,
     };
-    let min_report_version = fetch_last_report_version(config, &caller).await?;
+    let min_report_version = fetch_last_report_version(config, &gcs_client).await?;
     tracing::info!(address = config.address, ray_version, "connected to Ray's GCS");
 
     let head = head_location(&head_node);
     let head_address = head_node.node_manager_address;
-    Ok((caller, GcsInfo { ray_version, min_report_version, log_layout, head_address, head, event_log }))
+    Ok((gcs_client, GcsInfo { ray_version, min_report_version, log_format, head_address, head, event_log }))
 }
 
 /// Completes an address of the form `:PORT` with the head's IP address, or else with the host of the GCS.
@@ -106,10 +109,10 @@ fn resolve_metrics_address(address: &str, config: &Config, head: &GcsNodeInfo) -
 /// Fetches the cluster's id, as the value for the `ray_cluster_id` header.
 async fn fetch_cluster_id(
     config: &Config,
-    caller: &Caller,
+    gcs_client: &GcsClient,
 ) -> Result<tonic::metadata::MetadataValue<tonic::metadata::Ascii>, WorkloadError> {
-    let response = NodeInfoClient::new(caller.channel.clone())
-        .get_cluster_id(caller.request(GetClusterIdRequest {}))
+    let response = NodeInfoClient::new(gcs_client.channel.clone())
+        .get_cluster_id(gcs_client.request(GetClusterIdRequest {}))
         .await;
     let id = response.map_err(status_converter(config, "GetClusterId"))?.into_inner().cluster_id;
     if id.is_empty() {
@@ -119,9 +122,10 @@ async fn fetch_cluster_id(
 }
 
 /// Fetches Ray's version, and fails if the GCS is a passive standby.
-async fn fetch_ray_version(config: &Config, caller: &Caller) -> Result<String, WorkloadError> {
-    let response =
-        NodeInfoClient::new(caller.channel.clone()).check_alive(caller.request(CheckAliveRequest {})).await;
+async fn fetch_ray_version(config: &Config, gcs_client: &GcsClient) -> Result<String, WorkloadError> {
+    let response = NodeInfoClient::new(gcs_client.channel.clone())
+        .check_alive(gcs_client.request(CheckAliveRequest {}))
+        .await;
     let reply = response.map_err(status_converter(config, "CheckAlive"))?.into_inner();
 
     // A passive GCS lists no workers, so all of them would appear to be lost.
@@ -136,32 +140,36 @@ async fn fetch_ray_version(config: &Config, caller: &Caller) -> Result<String, W
 
 /// Fetches the version of the last reported autoscaling state. The GCS silently drops reports with a lower version,
 /// and the last one may have come from Ray's own autoscaler or from an Ostler with a different clock.
-async fn fetch_last_report_version(config: &Config, caller: &Caller) -> Result<i64, WorkloadError> {
+async fn fetch_last_report_version(config: &Config, gcs_client: &GcsClient) -> Result<i64, WorkloadError> {
     let mut client =
-        AutoscalerClient::new(caller.channel.clone()).max_decoding_message_size(MESSAGE_BYTES_MAX);
-    let response = client.get_cluster_status(caller.request(GetClusterStatusRequest {})).await;
+        AutoscalerClient::new(gcs_client.channel.clone()).max_decoding_message_size(MESSAGE_BYTES_MAX);
+    let response = client.get_cluster_status(gcs_client.request(GetClusterStatusRequest {})).await;
     let status = response.map_err(status_converter(config, "GetClusterStatus"))?.into_inner();
     Ok(status.autoscaling_state.map_or(0, |state| state.autoscaler_state_version))
 }
 
 /// Sets the flag for autoscaler v2 unless it is set. Without it, `ray status` does not show Ostler's reports, and
 /// `request_resources` does not reach Ostler.
-async fn enable_v2(config: &Config, caller: &Caller) -> Result<(), WorkloadError> {
-    if kv_get(config, caller, V2_KEY, V2_NAMESPACE).await? == b"1" {
+async fn enable_v2(config: &Config, gcs_client: &GcsClient) -> Result<(), WorkloadError> {
+    if kv_get(config, gcs_client, V2_KEY, V2_NAMESPACE).await? == b"1" {
         return Ok(());
     }
     tracing::warn!(
         address = config.address,
         "the head was started without RAY_enable_autoscaler_v2=1. Turning autoscaler v2 on; programs that are already running may need a restart"
     );
-    kv_put(config, caller, V2_KEY, V2_NAMESPACE, b"1").await
+    kv_put(config, gcs_client, V2_KEY, V2_NAMESPACE, b"1").await
 }
 
 /// Fetches the live head node. Returns an empty message if no head has registered yet.
-pub(crate) async fn fetch_head_node(config: &Config, caller: &Caller) -> Result<GcsNodeInfo, WorkloadError> {
+pub(crate) async fn fetch_head_node(
+    config: &Config,
+    gcs_client: &GcsClient,
+) -> Result<GcsNodeInfo, WorkloadError> {
     let request = GetAllNodeInfoRequest { node_selectors: vec![NodeSelector { is_head_node: true }] };
-    let mut client = NodeInfoClient::new(caller.channel.clone()).max_decoding_message_size(MESSAGE_BYTES_MAX);
-    let response = client.get_all_node_info(caller.request(request)).await;
+    let mut client =
+        NodeInfoClient::new(gcs_client.channel.clone()).max_decoding_message_size(MESSAGE_BYTES_MAX);
+    let response = client.get_all_node_info(gcs_client.request(request)).await;
     let nodes = response.map_err(status_converter(config, "GetAllNodeInfo"))?.into_inner().node_info_list;
     Ok(nodes.into_iter().find(|node| node.is_head_node && node.state == NODE_ALIVE).unwrap_or_default())
 }
@@ -170,11 +178,11 @@ pub(crate) async fn fetch_head_node(config: &Config, caller: &Caller) -> Result<
 /// the path is absolute.
 async fn fetch_session_dir(
     config: &Config,
-    caller: &Caller,
+    gcs_client: &GcsClient,
     head: &GcsNodeInfo,
 ) -> Result<Option<PathBuf>, WorkloadError> {
     let dir = match head.session_dir.as_str() {
-        "" => String::from_utf8(kv_get(config, caller, b"session_dir", SESSION_NAMESPACE).await?)
+        "" => String::from_utf8(kv_get(config, gcs_client, b"session_dir", SESSION_NAMESPACE).await?)
             .unwrap_or_default(),
         dir => dir.to_owned(),
     };
@@ -184,19 +192,20 @@ async fn fetch_session_dir(
 /// Reads a value from the internal key-value store of the GCS. A missing key yields an empty value.
 pub(crate) async fn kv_get(
     config: &Config,
-    caller: &Caller,
+    gcs_client: &GcsClient,
     key: &[u8],
     namespace: &[u8],
 ) -> Result<Vec<u8>, WorkloadError> {
     let request = InternalKvGetRequest { key: key.to_vec(), namespace: namespace.to_vec() };
-    let response = KvClient::new(caller.channel.clone()).internal_kv_get(caller.request(request)).await;
+    let response =
+        KvClient::new(gcs_client.channel.clone()).internal_kv_get(gcs_client.request(request)).await;
     Ok(response.map_err(status_converter(config, "InternalKVGet"))?.into_inner().value)
 }
 
 /// Writes a value to the internal key-value store of the GCS, overwriting any existing one.
 pub(crate) async fn kv_put(
     config: &Config,
-    caller: &Caller,
+    gcs_client: &GcsClient,
     key: &[u8],
     namespace: &[u8],
     value: &[u8],
@@ -207,6 +216,7 @@ pub(crate) async fn kv_put(
         value: value.to_vec(),
         overwrite: true,
     };
-    let response = KvClient::new(caller.channel.clone()).internal_kv_put(caller.request(request)).await;
+    let response =
+        KvClient::new(gcs_client.channel.clone()).internal_kv_put(gcs_client.request(request)).await;
     response.map(drop).map_err(status_converter(config, "InternalKVPut"))
 }

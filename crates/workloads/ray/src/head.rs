@@ -1,7 +1,8 @@
-//! Locates the Ray head, and probes whether a previous head is still running.
+//! Locates the Ray head, and probes with a TCP connection whether a previous head is still running.
 //!
 //! When Ray's session name changes, either the cluster was restarted or the GCS address now leads to another cluster.
-//! The planner needs the probe to tell the two apart.
+//! The planner needs the probe to tell the two apart: if the previous head's raylet still accepts connections, the old
+//! cluster is still running.
 
 use crate::proto::gcs::GcsNodeInfo;
 use ostler_model::location::{FormerHead, Head, PortState};

@@ -1,6 +1,10 @@
 //! Converts the cluster state from Ray's protobuf messages to Ostler's model, without any IO.
 //!
 //! An invalid record is left out and described in `WorkloadState::skipped`, so that it does not affect the others.
+//!
+//! In the model, a `Shape` is the resources and label selectors of one request, a `Task` is a number of pending tasks
+//! or actors of one shape, a `Gang` is a placement group, and a `Floor` is a minimum capacity from `request_resources`.
+//! A node's `cloud` is the provider's id of its machine, and its `offering` is its Ray node type.
 
 use crate::proto::autoscaler as ray;
 use ostler_model::{
@@ -212,7 +216,8 @@ fn merge_equal_shapes(tasks: Vec<Task>) -> Vec<Task> {
     unique
 }
 
-/// Converts a call of `request_resources`, without Ray Data's requests for the node group that stands for the cluster.
+/// Converts a call of `request_resources`. Ostler reports the whole cluster to Ray Data as one node group, and Ray
+/// Data's requests for another node of that group are left out.
 fn convert_floor(mut constraint: ray::ClusterResourceConstraint, skipped: &mut Vec<String>) -> Floor {
     constraint.resource_requests.retain(|request| !crate::cluster_config::is_whole_cluster_request(request));
     let convert = |request| convert_task(request).map_err(|reason| format!("request_resources: {reason}"));

@@ -44,7 +44,8 @@ struct LocalProcesses {
 }
 
 impl MonitorDetector {
-    /// Returns whether the monitor of Ray's `session` launches nodes, or `None` if no monitor is detected.
+    /// Returns whether the monitor of the Ray session named `session` launches nodes, or `None` if no monitor is
+    /// detected. `gcs` is the connection to the GCS.
     pub(crate) async fn detect(&mut self, config: &Config, gcs: &Session, session: &str) -> Option<bool> {
         if self.searched_session.as_deref() != Some(session) {
             let name = session.to_owned();
@@ -63,7 +64,7 @@ impl MonitorDetector {
             return None;
         }
 
-        let status = kv_get(config, &gcs.caller, STATUS_KEY, b"").await.ok()?;
+        let status = kv_get(config, &gcs.gcs_client, STATUS_KEY, b"").await.ok()?;
         self.detect_from_status(&serde_json::from_slice(&status).ok()?, Instant::now())
     }
 

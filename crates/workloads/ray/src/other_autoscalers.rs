@@ -18,7 +18,7 @@ use tokio::time::{Instant, timeout};
 
 const LEASE_NAMESPACE: &[u8] = b"ostler";
 const LEASE_KEY: &[u8] = b"autoscaler";
-/// How often the lease is renewed or checked, and how often a monitor's closed metrics port is tried again.
+/// How often the lease is renewed or checked, and how soon the monitor's metrics are scraped again after an error.
 const POLL_INTERVAL: Duration = Duration::from_secs(5);
 /// A lease that has not changed for this long has expired.
 const LEASE_DURATION: Duration = Duration::from_secs(15);
@@ -52,8 +52,9 @@ struct ForeignLease {
 }
 
 impl AutoscalerDetector {
-    /// Runs the checks that are due, and returns another Ostler or else Ray's monitor, if either was found. An
-    /// autoscaler that cannot be reached counts as absent. `owner` identifies this Ostler.
+    /// Runs the checks whose interval has passed, and returns another Ostler or else Ray's monitor, if either was
+    /// found. An autoscaler that cannot be reached counts as absent. `owner` identifies this Ostler. `session` is the
+    /// connection to the GCS, whereas `state.session` is Ray's session name.
     pub(crate) async fn detect(
         &mut self,
         config: &Config,
@@ -91,7 +92,8 @@ impl AutoscalerDetector {
         let host = head.map_or("", |head| &head.address);
         let metrics = timeout(SCRAPE_TIMEOUT, scrape_metrics(host, config.monitor_port)).await;
 
-        // A refused connection is cheap, so only that case is retried soon.
+        // An error such as a refused connection (`Ok(None)`) returns quickly, so it is retried soon. A timeout or a
+        // full response delays the observation, and is repeated less often.
         let interval = if metrics == Ok(None) { POLL_INTERVAL } else { SLOW_SCRAPE_INTERVAL };
         self.next_monitor_check = Some(now + interval);
 
@@ -105,22 +107,26 @@ impl AutoscalerDetector {
 
     /// Acquires or renews the lease, unless another Ostler holds it.
     async fn renew_lease(&mut self, config: &Config, owner: &str, session: &Session, now: Instant) {
-        let Ok(stored) = kv_get(config, &session.caller, LEASE_KEY, LEASE_NAMESPACE).await else { return };
-        if !self.may_take_lease(owner, &String::from_utf8_lossy(&stored), now) {
+        let Ok(stored) = kv_get(config, &session.gcs_client, LEASE_KEY, LEASE_NAMESPACE).await else {
+            return;
+        };
+        if !self.observe_lease(owner, &String::from_utf8_lossy(&stored), now) {
             return;
         }
 
         let time = std::time::SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().as_millis();
         let lease = format!("{owner}\n{time}\n{}\n{}", pid_namespace_id(), std::process::id());
         if let Err(error) =
-            kv_put(config, &session.caller, LEASE_KEY, LEASE_NAMESPACE, lease.as_bytes()).await
+            kv_put(config, &session.gcs_client, LEASE_KEY, LEASE_NAMESPACE, lease.as_bytes()).await
         {
+            // The lease could not be written. The next poll tries again.
             tracing::debug!(%error, "could not sign in the GCS");
         }
     }
 
-    /// Whether `owner` may overwrite the lease `stored` in the GCS. If not, the lease is recorded as a foreign one.
-    fn may_take_lease(&mut self, owner: &str, stored: &str, now: Instant) -> bool {
+    /// Records the lease that is `stored` in the GCS, if another Ostler holds it. Returns whether `owner` may overwrite
+    /// it: it is empty, is already `owner`'s, has expired, or its holder has exited.
+    fn observe_lease(&mut self, owner: &str, stored: &str, now: Instant) -> bool {
         let is_free_or_own = stored.is_empty() || stored.split('\n').next() == Some(owner);
         let unchanged_since = match self.foreign_lease.take() {
             Some(previous) if previous.value == stored => previous.unchanged_since,
@@ -186,6 +192,7 @@ fn monitor_from_metrics(metrics: &str, host: &str, state: &WorkloadState) -> Opt
 
     // A monitor without a cluster file cannot launch nodes. Such a monitor reports generated node types, or reports
     // Ray's default head type, either as the only type or although the real head has another one.
+    // A node's `offering` is its Ray node type.
     let head_type = state.nodes.iter().find(|node| node.head).and_then(|node| node.offering.as_ref());
     let has_default_config = node_types.contains(DEFAULT_HEAD_TYPE)
         && (node_types.len() == 1 || head_type.is_some_and(|name| name.as_str() != DEFAULT_HEAD_TYPE));
@@ -217,9 +224,13 @@ mod tests {
     }
 
     #[test]
-    fn an_ostler_that_has_ended_on_this_host_is_gone_at_once() {
-        let may_take_lease = |table: &str, id: u32| {
-            AutoscalerDetector::default().may_take_lease("b", &format!("a\n1\n{table}\n{id}"), Instant::now())
+    fn lease_of_an_exited_process_expires_at_once() {
+        let may_take_lease = |pid_namespace: &str, id: u32| {
+            AutoscalerDetector::default().observe_lease(
+                "b",
+                &format!("a\n1\n{pid_namespace}\n{id}"),
+                Instant::now(),
+            )
         };
         let unused = 1 << 30;
         assert!(may_take_lease(&pid_namespace_id(), unused));
@@ -231,11 +242,11 @@ mod tests {
     fn the_first_ostler_holds_the_lease() {
         let (mut second, start) = (AutoscalerDetector::default(), Instant::now());
         let after = |seconds| start + Duration::from_secs(seconds);
-        assert!(second.may_take_lease("b", "", after(0)));
-        assert!(!second.may_take_lease("b", "a\n1", after(0)), "another one is there");
-        assert!(!second.may_take_lease("b", "a\n2", after(14)), "and signs again");
-        assert!(!second.may_take_lease("b", "a\n2", after(28)));
-        assert!(second.may_take_lease("b", "a\n2", after(29)), "but no longer");
-        assert!(second.may_take_lease("b", "b\n3", after(30)));
+        assert!(second.observe_lease("b", "", after(0)));
+        assert!(!second.observe_lease("b", "a\n1", after(0)), "another one is there");
+        assert!(!second.observe_lease("b", "a\n2", after(14)), "and signs again");
+        assert!(!second.observe_lease("b", "a\n2", after(28)));
+        assert!(second.observe_lease("b", "a\n2", after(29)), "but no longer");
+        assert!(second.observe_lease("b", "b\n3", after(30)));
     }
 }

@@ -44,7 +44,8 @@ pub struct RayWorkload {
     head_address: Mutex<Option<String>>,
     /// The name of Ray's session in the last observation.
     session_name: Mutex<Option<String>>,
-    /// The raylet address of a previous head, for as long as the planner wants it probed.
+    /// The raylet address of a previous head. After Ray's session name has changed, the planner has each observation
+    /// test whether that port is still open, to tell a restarted cluster from a different one.
     former_head: Mutex<Option<String>>,
     /// The authentication variables for new workers, as of the last observation.
     credentials: Mutex<Credentials>,
@@ -52,8 +53,9 @@ pub struct RayWorkload {
     version_warning: Mutex<Option<String>>,
     other_autoscalers: tokio::sync::Mutex<AutoscalerDetector>,
     actors: tokio::sync::Mutex<ActorCache>,
+    /// Rechecks a node for actors and placement group bundles just before a voluntary drain.
     gate: DrainGate,
-    /// `None` unless consolidation is enabled.
+    /// Finds the nodes that run nothing but tasks. `None` unless consolidation is enabled.
     task_scanner: Mutex<Option<TaskScanner>>,
 }
 
@@ -82,7 +84,7 @@ impl RayWorkload {
 
     async fn cluster_state(&self) -> Result<WorkloadState, WorkloadError> {
         let fetch = |session: Arc<Session>| {
-            let request = session.caller.request(GetClusterResourceStateRequest {});
+            let request = session.gcs_client.request(GetClusterResourceStateRequest {});
             async move { client(&session).get_cluster_resource_state(request).await }
         };
         let reply = self.connection.call("GetClusterResourceState", fetch).await?;
@@ -95,7 +97,7 @@ impl RayWorkload {
     /// Fetches the nodes and their actors, bypassing the cache of actors.
     async fn current_nodes(&self) -> Result<Vec<Node>, WorkloadError> {
         let mut nodes = self.cluster_state().await?.nodes.to_vec();
-        actors::mark_stateful_nodes_uncached(&self.connection.session().await?.caller, &mut nodes).await;
+        actors::mark_stateful_nodes_uncached(&self.connection.session().await?.gcs_client, &mut nodes).await;
         Ok(nodes)
     }
 
@@ -114,13 +116,13 @@ impl RayWorkload {
             return Ok(Some("it has actors or bundles of a placement group"));
         }
 
-        // Consolidation must not lose objects or drivers either, and only the raylet knows about those.
+        // Consolidation (`Saving`) must not lose objects or drivers either, and only the raylet knows about those.
         if cause != DrainCause::Saving {
             return Ok(None);
         }
 
         let session = self.connection.session().await?;
-        Ok(raylets::reason_not_to_drain(self.connection.config(), &session.caller, node).await)
+        Ok(raylets::reason_not_to_drain(self.connection.config(), &session.gcs_client, node).await)
     }
 
     /// Returns the head's location from the handshake, or queries the GCS if no head had registered by then.
@@ -129,7 +131,7 @@ impl RayWorkload {
         match &session.gcs.head {
             Some(head) => Ok(Some(head.clone())),
             None => Ok(head_location(
-                &handshake::fetch_head_node(self.connection.config(), &session.caller).await?,
+                &handshake::fetch_head_node(self.connection.config(), &session.gcs_client).await?,
             )),
         }
     }
@@ -140,7 +142,7 @@ impl RayWorkload {
         let send = |session: Arc<Session>| {
             let state = autoscaling_state(status, generation.max(session.gcs.min_report_version));
             let request =
-                session.caller.request(ReportAutoscalingStateRequest { autoscaling_state: Some(state) });
+                session.gcs_client.request(ReportAutoscalingStateRequest { autoscaling_state: Some(state) });
             async move { client(&session).report_autoscaling_state(request).await }
         };
         self.connection.call("ReportAutoscalingState", send).await.map(drop)
@@ -155,7 +157,7 @@ impl RayWorkload {
             let mut reported = session.reported_config.lock().await;
             if reported.take().as_ref() != Some(config) {
                 let request = ReportClusterConfigRequest { cluster_config: Some(config.clone()) };
-                client(&session).report_cluster_config(session.caller.request(request)).await?;
+                client(&session).report_cluster_config(session.gcs_client.request(request)).await?;
             }
             *reported = Some(config.clone());
             Ok(tonic::Response::new(()))
@@ -199,12 +201,12 @@ impl RayWorkload {
             log.append(&lines).await;
         }
 
-        if let Some(layout) = session.gcs.log_layout
+        if let Some(format) = session.gcs.log_format
             && self.connection.config().events_to_drivers
         {
             let send = |session: Arc<Session>| {
                 let lines = lines.clone();
-                async move { layout.publish(&session.caller, session.gcs.head_address.clone(), lines).await }
+                async move { format.publish(&session.gcs_client, session.gcs.head_address.clone(), lines).await }
             };
             self.connection.call("GcsPublish", send).await?;
         }
@@ -213,7 +215,7 @@ impl RayWorkload {
 }
 
 fn client(session: &Session) -> AutoscalerClient<Transport> {
-    AutoscalerClient::new(session.caller.channel.clone()).max_decoding_message_size(MESSAGE_BYTES_MAX)
+    AutoscalerClient::new(session.gcs_client.channel.clone()).max_decoding_message_size(MESSAGE_BYTES_MAX)
 }
 
 #[async_trait]
@@ -231,7 +233,7 @@ impl Workload for RayWorkload {
 
         // The cluster state does not show what would be lost with a node, so add that from other sources.
         let nodes = Arc::make_mut(&mut state.nodes).as_mut_slice();
-        self.actors.lock().await.mark_stateful_nodes(&session.caller, nodes).await;
+        self.actors.lock().await.mark_stateful_nodes(&session.gcs_client, nodes).await;
         if let Some(scanner) = self.task_scanner.lock().as_mut() {
             scanner.annotate_nodes(self.connection.config(), &session, nodes);
         }
@@ -268,7 +270,7 @@ impl Workload for RayWorkload {
         }
 
         let send = |session: Arc<Session>| {
-            let request = session.caller.request(message.clone());
+            let request = session.gcs_client.request(message.clone());
             async move { client(&session).drain_node(request).await }
         };
         let DrainNodeReply { is_accepted, rejection_reason_message } =
@@ -300,6 +302,7 @@ impl Workload for RayWorkload {
     }
 
     async fn publish(&self, status: &StatusUpdate) -> Result<(), WorkloadError> {
+        // The update also configures what later observations must look for.
         self.former_head.lock().clone_from(&status.former_head);
         self.set_task_scanner_enabled(status.consolidates_tasks);
         if status.generation < self.last_generation.fetch_max(status.generation, Ordering::Relaxed) {

@@ -4,7 +4,7 @@
 //! owners, so only the raylets can answer this.
 
 use crate::config::{Config, MESSAGE_BYTES_MAX};
-use crate::connection::{Caller, channel};
+use crate::connection::{GcsClient, channel};
 use crate::handshake::{NEWEST_TESTED_VERSION, parse_version};
 use crate::map::encode_hex;
 use crate::proto::gcs::node_info_gcs_service_client::NodeInfoGcsServiceClient;
@@ -32,10 +32,10 @@ pub(crate) fn is_supported_version(ray_version: &str) -> bool {
 }
 
 /// Fetches the raylet addresses of all live worker nodes. The result is empty if the call to the GCS fails.
-pub(crate) async fn fetch_addresses(caller: &Caller) -> BTreeMap<NodeId, String> {
-    let mut client =
-        NodeInfoGcsServiceClient::new(caller.channel.clone()).max_decoding_message_size(MESSAGE_BYTES_MAX);
-    let call = client.get_all_node_info(caller.request(GetAllNodeInfoRequest::default()));
+pub(crate) async fn fetch_addresses(gcs_client: &GcsClient) -> BTreeMap<NodeId, String> {
+    let mut client = NodeInfoGcsServiceClient::new(gcs_client.channel.clone())
+        .max_decoding_message_size(MESSAGE_BYTES_MAX);
+    let call = client.get_all_node_info(gcs_client.request(GetAllNodeInfoRequest::default()));
     let Ok(Ok(reply)) = timeout(CALL_TIMEOUT, call).await else { return BTreeMap::new() };
 
     let nodes = reply.into_inner().node_info_list;
@@ -50,13 +50,14 @@ fn address(GcsNodeInfo { node_manager_address: host, node_manager_port: port, ..
 /// Fetches the statistics of a raylet's worker processes. Returns `None` unless the raylet and all its workers respond.
 pub(crate) async fn fetch_worker_stats(
     config: &Config,
-    caller: &Caller,
+    gcs_client: &GcsClient,
     address: String,
 ) -> Option<Vec<CoreWorkerStats>> {
     let transport = Transport::new(channel(&Config { address, ..config.clone() }).ok()?, config.access);
     let mut client = NodeManagerServiceClient::new(transport).max_decoding_message_size(MESSAGE_BYTES_MAX);
-    let reply =
-        timeout(CALL_TIMEOUT, client.get_node_stats(caller.request(GetNodeStatsRequest {}))).await.ok()?;
+    let reply = timeout(CALL_TIMEOUT, client.get_node_stats(gcs_client.request(GetNodeStatsRequest {})))
+        .await
+        .ok()?;
 
     let reply = reply.inspect_err(|status| tracing::debug!(%status, "cannot ask a raylet about its workers"));
     let workers = reply.ok()?.into_inner().core_workers_stats;
@@ -87,11 +88,13 @@ pub(crate) fn describe_state(workers: &[CoreWorkerStats]) -> Option<&'static str
 /// Queries a node's raylet, and returns the reason why the node must not be consolidated now, if there is one.
 pub(crate) async fn reason_not_to_drain(
     config: &Config,
-    caller: &Caller,
+    gcs_client: &GcsClient,
     node: &NodeId,
 ) -> Option<&'static str> {
-    let Some(address) = fetch_addresses(caller).await.remove(node) else { return Some(NO_RESPONSE_REASON) };
-    let Some(workers) = fetch_worker_stats(config, caller, address).await else {
+    let Some(address) = fetch_addresses(gcs_client).await.remove(node) else {
+        return Some(NO_RESPONSE_REASON);
+    };
+    let Some(workers) = fetch_worker_stats(config, gcs_client, address).await else {
         return Some(NO_RESPONSE_REASON);
     };
     describe_state(&workers)

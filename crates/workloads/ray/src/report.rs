@@ -1,4 +1,7 @@
 //! Converts Ostler's status to Ray's `AutoscalingState`, which `ray status` and the dashboard show.
+//!
+//! In Ostler's model, a `Shape` is the resources and label selectors of one request, a `Gang` is a placement group, and
+//! an offering (a kind of machine of a pool) is reported as a Ray node type.
 
 use crate::proto::autoscaler as ray;
 use ostler_model::{Bundle, Demand, Floor, Gang, Operator, Selector, Shape, Strategy, Task, Timestamp};

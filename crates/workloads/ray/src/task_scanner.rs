@@ -2,7 +2,7 @@
 //! to consolidate nodes. The raylets are scanned in the background, so that observations and launches do not wait.
 
 use crate::config::Config;
-use crate::connection::{Caller, Session};
+use crate::connection::{GcsClient, Session};
 use crate::proto::gcs::{CoreWorkerStats, ResourceAllocations};
 use crate::raylets;
 use ostler_model::{Millis, Node, NodeId, Quantity, Resources, RunningTasks};
@@ -45,14 +45,14 @@ struct NodeSample {
 }
 
 impl TaskScanner {
-    /// Sets `only_tasks` on the workers that run nothing but tasks, and adds the reason to the activity of the others.
-    /// Also starts the next scan if the previous one has finished.
+    /// Sets `only_tasks` on the workers that run nothing but tasks. For the others, it adds the reason to `activity`,
+    /// which users see. Also starts the next scan if the previous one has finished.
     pub(crate) fn annotate_nodes(&mut self, config: &Config, session: &Session, nodes: &mut [Node]) {
         let is_supported = raylets::is_supported_version(&session.gcs.ray_version);
         if is_supported && self.scan.as_ref().is_none_or(JoinHandle::is_finished) {
             self.scan = Some(tokio::spawn(scan_raylets(
                 config.clone(),
-                session.caller.clone(),
+                session.gcs_client.clone(),
                 self.samples.clone(),
             )));
         }
@@ -75,10 +75,10 @@ impl TaskScanner {
 }
 
 /// Samples every worker node once, and removes expired samples.
-async fn scan_raylets(config: Config, caller: Caller, samples: Samples) {
+async fn scan_raylets(config: Config, gcs_client: GcsClient, samples: Samples) {
     let mut calls = JoinSet::new();
-    for (node, address) in raylets::fetch_addresses(&caller).await {
-        calls.spawn(sample_node(config.clone(), caller.clone(), node, address, samples.clone()));
+    for (node, address) in raylets::fetch_addresses(&gcs_client).await {
+        calls.spawn(sample_node(config.clone(), gcs_client.clone(), node, address, samples.clone()));
         sleep(DELAY_BETWEEN_RAYLETS).await;
     }
     calls.join_all().await;
@@ -96,8 +96,8 @@ fn expire_samples(samples: &mut BTreeMap<NodeId, NodeSample>) {
 }
 
 /// Queries one raylet and stores the sample. If the query fails, the previous sample stays.
-async fn sample_node(config: Config, caller: Caller, node: NodeId, address: String, samples: Samples) {
-    let Some(workers) = raylets::fetch_worker_stats(&config, &caller, address).await else { return };
+async fn sample_node(config: Config, gcs_client: GcsClient, node: NodeId, address: String, samples: Samples) {
+    let Some(workers) = raylets::fetch_worker_stats(&config, &gcs_client, address).await else { return };
 
     let mut samples = samples.lock();
     let sample = NodeSample::new(&workers, samples.get(&node), Instant::now());

@@ -61,6 +61,7 @@ async fn observations_are_stable(fixture: &dyn WorkloadFixture) {
     let first = observe(fixture).await;
     let second = observe(fixture).await;
     assert!(first.version <= second.version, "versions do not go down");
+    // The session identifies the cluster, and must not change while the backend keeps running.
     assert_eq!(first.session, second.session, "one life, one session");
     let ids = |state: &WorkloadState| state.nodes.iter().map(|node| node.id.clone()).collect::<Vec<_>>();
     assert_eq!(ids(&first), ids(&second), "the same nodes in the same order");

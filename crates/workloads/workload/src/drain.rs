@@ -40,12 +40,13 @@ pub enum DrainCause {
     },
     /// The drain is mandatory, for example because an operator has requested it or the node is broken.
     Preemption,
-    /// The node is removed to save money. The last ready replica of an app is evicted only once another is ready, and
-    /// the drain's timeout restarts whenever a pod has been moved.
+    /// The node is removed to save money (consolidation). The last ready replica of an app is evicted only once another
+    /// is ready, and the drain's timeout restarts whenever a pod has been moved.
     Saving,
     /// The node is expired, outdated or above a maximum. Replicas and the timeout are handled as for [`Self::Saving`].
     Renewal {
-        /// The pool has `drain_first` set, so the last ready replica does not wait for unschedulable replacements.
+        /// The pool has the setting `drain_first`: at its limit, it drains a node before it launches the replacement.
+        /// So the last ready replica does not wait for unschedulable replacements.
         drain_first: bool,
     },
     /// The provider is going to take the machine away regardless of its work. Everything that can be moved is moved.
@@ -53,7 +54,8 @@ pub enum DrainCause {
 }
 
 impl DrainCause {
-    /// Chooses how to drain a machine of `offering` that is removed for `cause`. `unused` is its node's idle time.
+    /// Chooses how to drain a machine that is removed for `cause`. `offering` is its kind of machine, which selects the
+    /// pool's settings in `policy`. `unused` is its node's idle time.
     pub fn from_removal_cause(
         cause: RemovalCause,
         policy: &Policy,

@@ -1,5 +1,7 @@
 //! The status that Ostler reports to a workload through [`Workload::publish`](crate::Workload::publish). Each workload
 //! shows the parts that apply to it, for example in `ray status` or as Kubernetes Events.
+//!
+//! An offering is one kind of machine of a pool: an instance type, possibly with a zone and a capacity type.
 
 use ostler_model::kube::ProvisioningStatus;
 use ostler_model::{CloudId, Demand, InstanceId, NodeId, OfferingId, Timestamp};
@@ -114,7 +116,7 @@ pub struct PendingLaunch {
 /// A machine that exists and whose node is not up yet.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PendingInstance {
-    /// The id of the machine's instance record.
+    /// Ostler's own id for the machine.
     pub instance: InstanceId,
     /// The offering that the machine was launched from.
     pub offering: OfferingId,

@@ -1,8 +1,8 @@
 //! The channel between a Polars workload's scaling service and the daemon's main loop.
 //!
-//! The service submits the scheduler's requests for a number of workers, and the main loop replies once it has
-//! committed their effect. In the other direction, the main loop publishes the current [`Scale`], which the service can
-//! read without waiting.
+//! The service submits the scheduler's requests for a number of workers, and the main loop replies once it has stored
+//! their effect. In the other direction, the main loop publishes the current [`Scale`] (the desired, available, minimum
+//! and maximum number of workers), which the service can read without waiting.
 
 use ostler_model::{Scale, ScaleRequest};
 use parking_lot::Mutex;
@@ -20,7 +20,7 @@ const REPLY_TIMEOUT: Duration = Duration::from_secs(4);
 /// The result of a scale request.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Outcome {
-    /// The request is committed, and applies until the next one.
+    /// The request is stored durably, and applies until the next one.
     Accepted,
     /// The request was rejected for the given reason, and nothing has changed.
     Refused(String),
@@ -92,7 +92,7 @@ impl ScaleRequests {
     }
 
     /// Subscribes to the current scale, which counts as a read by the scheduler. The value is `None` until the main
-    /// loop has loaded its records.
+    /// loop has loaded its stored state.
     pub fn subscribe(&self) -> watch::Receiver<Option<Scale>> {
         *self.read_at.lock() = Instant::now();
         self.current_scale.subscribe()

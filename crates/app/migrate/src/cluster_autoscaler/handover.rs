@@ -1,6 +1,7 @@
-//! Hands a cluster over from Cluster Autoscaler to Ostler by scaling its Deployment to zero, and back. The nodes keep
-//! running, because both autoscalers use the same Auto Scaling groups. A takeover also turns on the groups' scale-in
-//! protection, so that AWS does not choose which instances to terminate.
+//! Hands a cluster over from Cluster Autoscaler to Ostler by scaling its Deployment to zero (a takeover), and back. The
+//! nodes keep running, because both autoscalers use the same Auto Scaling groups; Ostler "adopts" their instances,
+//! which means that it starts to manage them. A takeover also turns on the groups' scale-in protection, so that AWS
+//! does not choose which instances to terminate.
 //!
 //! The first write of a takeover saves the old state in an annotation of the Deployment, and the last write of the
 //! reverse handover removes it. So either direction can continue wherever the other was interrupted.
@@ -31,7 +32,8 @@ const TO_BE_DELETED: &str = "ToBeDeletedByClusterAutoscaler";
 /// The taints that Cluster Autoscaler puts on nodes that it is removing, or may remove.
 const TAINTS: [&str; 2] = [TO_BE_DELETED, "DeletionCandidateOfClusterAutoscaler"];
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
-/// Ostler adopts an instance at the first listing after the instance has become ten minutes old.
+/// The age by which Ostler has adopted an instance: it does so at its first poll of AWS after the instance has become
+/// ten minutes old.
 const ADOPTED_WITHIN: Millis = Millis::secs(660);
 const REFRESH_WARNING: &str = "Warning: by default, an instance refresh waits an hour for protected instances, and then fails. \
     Start it with the preference ScaleInProtectedInstances=Refresh.";
@@ -58,6 +60,7 @@ struct Protection {
 /// A handover that has passed its checks, and has not changed anything yet.
 #[expect(missing_debug_implementations, reason = "a client has none")]
 pub struct Handover {
+    /// The client for the running Ostler daemon.
     ostler: OstlerClient,
     installation: Installation,
     /// The state that an earlier takeover has saved, if any.
@@ -73,6 +76,7 @@ impl Handover {
     /// A permission is missing, no Ostler would take over, or a server failed.
     pub async fn prepare_takeover(ostler: OstlerClient) -> Result<Self, HandoverError> {
         let mut handover = Self::read(ostler).await?;
+        // Ask the running Ostler which groups it has a pool for, and what it would do with each node.
         let forecast = handover.ostler.forecast(BTreeSet::new()).await?;
         let nodes = &forecast.nodes;
 
@@ -152,6 +156,8 @@ impl Handover {
             replicas: self.old_replicas(),
             groups: groups.iter().map(|group| (group.name.clone(), current_protection(group))).collect(),
         };
+        // Ostler's field manager keeps owning `replicas`, so that applying the old manifest conflicts instead of
+        // restarting Cluster Autoscaler.
         self.scale(0, Some(self.saved.as_ref().unwrap_or(&current)), Disown::Metadata).await?;
 
         // Cluster Autoscaler could taint nodes again while it runs, so clear its taints only after its pods are gone.
@@ -349,6 +355,7 @@ impl Handover {
         };
         let Some(before) = before else { return Vec::new() };
 
+        // An instance had the group's setting, unless it is listed as an exception.
         let was_protected = |id: &String| before.protects_new_instances != before.exceptions.contains(id);
         group
             .instances

@@ -39,8 +39,9 @@ impl PodSurvey {
         if listed.await.is_ok() { survey } else { Self::default() }
     }
 
-    /// Sets `schedulers` of a converted workload, with a note, if pods use a scheduler that Ostler ignores by default.
-    /// Karpenter and Cluster Autoscaler launch nodes for the pods of any scheduler.
+    /// Sets `schedulers` in the converted `workload` section of `ostler.yaml`, with a note for the user, if pods use a
+    /// scheduler that Ostler ignores by default. Karpenter and Cluster Autoscaler launch nodes for the pods of any
+    /// scheduler.
     pub fn add_schedulers(&self, workload: &mut Value, notes: &mut Vec<String>) {
         let default_policy = KubePolicy::default();
         let others: Vec<&str> = self

@@ -1,7 +1,8 @@
 //! Interprets the disruption budgets of a NodePool, and recovers the user's original budgets while it is stopped.
 //!
-//! A handover stops a NodePool with a budget of zero nodes. The API server adds defaults to that budget, which change
-//! with Karpenter's CRD. So a stopped NodePool is recognized by what its budgets allow, and not by their exact JSON.
+//! `ostler handover` transfers a NodePool from Karpenter to Ostler, and "stops" it with a limit and a budget of zero.
+//! The API server adds defaults to that budget, which change with Karpenter's CRD. So a stopped NodePool is recognized
+//! by what its budgets allow, and not by their exact JSON. In this module, `pool` is a NodePool as JSON.
 
 use super::{has_annotation, is_handed_over, last_applied, not_saved_error, parse_annotation};
 use ostler_kube_client::fields::text;

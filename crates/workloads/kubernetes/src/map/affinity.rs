@@ -145,8 +145,9 @@ pub(super) fn set_affinity(
     let required = anti_affinity.required_during_scheduling_ignored_during_execution;
     spec.anti_affinity = collect_supported(required.into_iter().flatten().map(convert), unsupported);
 
-    // Some schedulers widen namespace selectors, but only those of the pod that is being scheduled. So a widened
-    // anti-affinity applies in one direction only.
+    // Kubernetes 1.34 to 1.36 has a bug by which a namespace selector with only `NotIn` or `DoesNotExist` matches every
+    // namespace. It affects only the terms of the pod that is being scheduled, so such a widened anti-affinity does not
+    // keep later pods away: it applies in one direction only.
     if release.widens_namespace_selectors() {
         spec.one_way_anti_affinity = spec.anti_affinity.iter().filter_map(widen_to_all_namespaces).collect();
         for term in &mut spec.affinity {

@@ -100,8 +100,9 @@ impl Capacities {
             }
         }
         for node in &capacity.nodes {
-            // An unused node that is younger than the claim is as good as a new one. If it were excluded, a volume that
-            // is too large for the pool, or a driver that starts slowly, would cause one launch after another.
+            // Do not exclude a node that was created after this claim and has no claim of its class, since it was
+            // probably launched for it. Otherwise a volume that is too large for the pool, or a driver that starts
+            // slowly, would cause one launch after another.
             let is_like_new = node.unused_since.is_some_and(|created_at| created_at >= claim.created_at);
             if node.max_volume_size < claim.size && !is_like_new {
                 let values = vec![node.name.clone()];

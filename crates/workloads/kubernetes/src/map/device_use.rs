@@ -16,7 +16,7 @@ use ostler_model::{NodeId, Quantity, Resources};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-/// The number of pending pods that share each ResourceClaim.
+/// The number of pending pods that share each ResourceClaim, by naming it directly instead of through a template.
 pub(super) type SharerCounts = BTreeMap<Key, usize>;
 
 pub(super) fn count_sharers(facts: &Facts) -> SharerCounts {
@@ -44,8 +44,8 @@ pub(super) struct DeviceInventory {
     sharers: SharerCounts,
     /// The devices of each node, under the names of their classes and as extended resources. Excludes `withheld`.
     offered: BTreeMap<String, Resources>,
-    /// The devices of each node that are in use without any pod's requests showing that, such as those of a shared
-    /// claim.
+    /// The devices of each node that are hidden from the planner, because they are in use although no pod's requests
+    /// show that, such as those of a shared claim.
     withheld: BTreeMap<String, Resources>,
     /// The node of each allocated device, by its pool and name.
     node_by_device: BTreeMap<(DevicePool, String), String>,

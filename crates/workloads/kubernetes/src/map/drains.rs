@@ -24,6 +24,7 @@ impl Facts {
                 node: facts.node.id.clone(),
                 annotations,
                 is_unreachable: facts.is_unreachable,
+                // `held` is the reason why the node must not be removed, such as a `do-not-disrupt` annotation.
                 is_held: facts.node.held.is_some(),
                 pods: Vec::new(),
                 unreadable_pod: unreadable.remove(&facts.node.id),
@@ -36,8 +37,9 @@ impl Facts {
 
         for pod in pods {
             if let Some(drain) = pod.node.as_ref().and_then(|node| drains.get_mut(node)) {
-                // After a restart, a surge may already have begun. Assuming that one is possible keeps the pod from
-                // being evicted until its Deployment has been read.
+                // A surge moves a pod by starting its replacement first. After a restart of Ostler, one may already
+                // have begun. Assuming that one is possible keeps the pod from being evicted until its Deployment has
+                // been read.
                 drain.pods.push(pod.to_drain_pod(self.surge_state(pod, Surge::Possible)));
             }
         }

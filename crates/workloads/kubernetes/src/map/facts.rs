@@ -126,7 +126,8 @@ pub struct Facts {
     pub devices: DeviceFacts,
     /// The workloads that CapacityBuffers name in their `scalableRef`.
     pub scalables: BTreeMap<ScalableRef, Arc<ScalableFacts>>,
-    /// Whether each pod that requests a surge can have one, by pod UID. `None` if its Deployment has other replicas.
+    /// For each pod that has opted in to surges, by UID: whether it can be moved by starting its replacement first. The
+    /// value is `None` if its Deployment has other replicas, so that the pod is evicted normally.
     pub surges: Arc<BTreeMap<Arc<str>, Option<Surge>>>,
 }
 

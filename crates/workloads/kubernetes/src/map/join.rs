@@ -2,6 +2,9 @@
 //!
 //! In a large cluster, very little changes between two observations. So [`StateBuilder`] keeps its earlier results, and
 //! reuses each one whose inputs are still the same allocations in the cache.
+//!
+//! The inputs are the [`Facts`]: each Kubernetes object, reduced to the fields that Ostler needs. A "spec" is a pod's
+//! requests and scheduling constraints. Equal specs are stored once in the [`SpecTable`], and pods refer to them by id.
 
 use super::attachment::has_detaching_volumes;
 use super::facts::{Facts, Key, display_key, truncate_skipped};
@@ -64,7 +67,7 @@ struct RetainedResult {
     cluster: Arc<Cluster>,
     /// One for each pod of `cluster`, in the same order.
     sources: Vec<PodSource>,
-    /// The epoch of the [`SpecTable`] in which the spec ids of `sources` are valid.
+    /// The epoch of the [`SpecTable`] in which the spec ids of `sources` are valid. It rises when ids are reassigned.
     epoch: u64,
 }
 
@@ -108,7 +111,7 @@ impl StateBuilder {
     }
 
     /// Builds the current state. `idle_since` says since when nodes have been idle, as far as that is known. The caller
-    /// must set the state's version and session.
+    /// must set the state's `version`, and its `session`, which identifies the cluster.
     pub fn build(
         &mut self,
         facts: &Facts,
@@ -122,6 +125,7 @@ impl StateBuilder {
         // Build the pods, and then set the fields that depend on other objects.
         let (mut sources, mut pods) = self.build_pods(facts, now);
         self.apply_provisioning_requests(facts, &mut pods, &sources, now);
+        // Record which single-replica pods can be moved by starting their replacement first (a surge).
         if !facts.surges.is_empty() {
             for (pod, source) in pods.iter_mut().zip(&sources) {
                 pod.eviction.surge = facts.surge_state(&source.facts, Surge::Impossible);
@@ -223,7 +227,8 @@ impl StateBuilder {
             while old.next_if(|(source, _)| is_outdated(source)).is_some() {}
 
             match old.next_if(|(source, _)| is_unchanged(source)) {
-                // An ignored pod is always rebuilt, because the reason for ignoring it may have ended.
+                // An ignored pod (a pending one that must not trigger a scale-up) is always rebuilt, because the reason
+                // for ignoring it may have ended.
                 Some((mut source, pod)) if pod.ignored.is_none() => {
                     if oldest.epoch != self.specs.epoch() {
                         source.spec_id = self.specs.id_for_pod(&source.facts);
@@ -248,7 +253,8 @@ impl StateBuilder {
         (sources, pods)
     }
 
-    /// Marks the pending pods of unprovisioned ProvisioningRequests as ignored, and records when bookings expire.
+    /// Keeps the pending pods of unprovisioned ProvisioningRequests from triggering a scale-up by themselves. Also
+    /// schedules a rebuild for when the capacity that is booked for a provisioned request expires.
     fn apply_provisioning_requests(
         &mut self,
         facts: &Facts,
@@ -427,7 +433,8 @@ fn sort_key(pod: &PodFacts) -> (&str, &str) {
     (&pod.spec.namespace, &pod.name)
 }
 
-/// Converts a pod to the model. The caller must set its spec index. A requested surge is assumed to be impossible.
+/// Converts a pod to the model. The caller must set its spec index. If the pod has opted in to being moved by starting
+/// its replacement first (a surge), that is assumed to be impossible.
 pub(super) fn build_pod(pod: &PodFacts, now: Timestamp) -> Pod {
     let surge = if pod.surge.is_some() && pod.is_ready { Some(Surge::Impossible) } else { None };
     Pod {

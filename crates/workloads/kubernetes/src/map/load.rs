@@ -1,4 +1,5 @@
-//! Computes each node's free resources and status from its pods, and converts the node to the model's two node types.
+//! Computes each node's free resources and status from its pods. It converts the node to both of Ostler's node types:
+//! [`KubeNode`] for the scheduling simulation, and [`Node`], which Ray and Polars clusters use too.
 
 use super::facts::{Facts, display_key, qualified_name};
 use super::node::NodeFacts;
@@ -72,7 +73,8 @@ impl Load {
     }
 }
 
-/// The node as the scheduler sees it. A pod that could not be parsed blocks the node's removal.
+/// The node as the scheduler sees it. A pod that could not be parsed sets `held`: the reason why the node must not be
+/// removed.
 pub(super) fn kube_node(facts: &Facts, node: &NodeFacts, unreadable_pod: Option<&String>) -> KubeNode {
     let limits = facts.csi_nodes.get("", node.node.id.as_str());
     let unreadable_reason = unreadable_pod.map(|name| Arc::from(format!("pod {name} on it cannot be read")));
@@ -99,6 +101,7 @@ pub(super) fn workload_node(
     };
     Node {
         id: id.clone(),
+        // `cloud` is the provider's id of the machine, and `offering` the kind of machine that was launched.
         cloud: facts.cloud.clone(),
         offering: facts.offering.clone(),
         head: facts.is_control_plane,

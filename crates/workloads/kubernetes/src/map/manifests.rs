@@ -34,7 +34,7 @@ pub struct Workload {
     /// The kind of its pods' owner. `None` for a bare pod.
     pub owner: Option<&'static str>,
     pub replicas: usize,
-    /// The first replica, which stands for all replicas except in its spec.
+    /// The first replica. The others are the same, except for their entry in `specs`.
     pub pod: PodFacts,
     /// One spec for all replicas, or one for each replica if they have their own volume claims.
     pub specs: Vec<Arc<PodSpec>>,

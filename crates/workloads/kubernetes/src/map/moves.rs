@@ -30,8 +30,9 @@ pub(super) fn ray_worker(meta: &ObjectMeta) -> Option<RayWorker> {
     Some(RayWorker { is_busy, is_draining: annotation(meta, &[LEAVE]).is_some(), is_stateful })
 }
 
-/// Like [`annotation`], but ignores the annotations that a Ray worker's autoscaler has added. That autoscaler removes
-/// them when the worker is requested to leave, so they do not block a drain.
+/// Like [`annotation`], but ignores the protections, such as `do-not-disrupt`, that the autoscaler of a Ray cluster has
+/// added to its worker's pod. That autoscaler removes them when the worker is requested to leave, so they do not block
+/// a drain.
 pub(super) fn user_annotation<'a>(meta: &'a ObjectMeta, names: &[&str]) -> Option<&'a str> {
     let managed_keys =
         annotation(meta, &[WORKER]).and(annotation(meta, &[MANAGED_ANNOTATIONS])).unwrap_or_default();

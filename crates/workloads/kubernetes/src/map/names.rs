@@ -6,18 +6,19 @@
 
 pub use ostler_model::kube::DRAIN_TAINT;
 
-/// Node annotation: the pods that a drain evicts, as a [roster](ostler_drain::Roster).
+/// Node annotation: the pods that a drain evicts, in the text form of [`ostler_drain::Roster`].
 pub const DRAIN_PODS: &str = "ostler.dev/drain-pods";
 /// Node annotation: the drain's deadline (RFC 3339). Evictions begin only once it is set. A node that has the drain
 /// taint without it is still being checked.
 pub const EVICT_UNTIL: &str = "ostler.dev/evict-until";
-/// Node annotation: the drain only saves money. It keeps a ready replica of each app, and its deadline is extended for
-/// as long as it makes progress.
+/// Node annotation: the drain is a consolidation, whose only purpose is to save money. It keeps a ready replica of each
+/// app, and its deadline is extended for as long as it makes progress.
 pub const DRAIN_SAVING: &str = "ostler.dev/drain-saving";
 /// Node annotation: the node is drained because it is expired, outdated or above a maximum. The rules are those of
 /// [`DRAIN_SAVING`]. The value is `true` or [`DRAIN_FIRST`].
 pub const DRAIN_RENEWAL: &str = "ostler.dev/drain-renewal";
-/// The value of [`DRAIN_RENEWAL`] if the node's pool has the setting `drain_first`.
+/// The value of [`DRAIN_RENEWAL`] if the node's pool has the setting `drain_first`, with which a pool at its limit
+/// drains a node before it launches the replacement.
 pub const DRAIN_FIRST: &str = "first";
 /// Node annotation: when Ostler excluded the node from load balancers (RFC 3339).
 pub const EXCLUDED_AT: &str = "ostler.dev/excluded-at";
@@ -30,7 +31,7 @@ pub const NO_LOAD_BALANCERS: &str = "node.kubernetes.io/exclude-from-external-lo
 pub const SET_BY_OSTLER: &str = "ostler";
 /// Node annotation: a human-readable reason for the drain.
 pub const DRAIN_REASON: &str = "ostler.dev/drain-reason";
-/// Node label: the offering from which the node's machine was launched.
+/// Node label: the offering (pool and kind of machine) from which the node's machine was launched.
 pub const POOL_LABEL: &str = "ostler.dev/pool";
 
 /// Annotation in a Deployment's pod template: the UID of the last pod for which Ostler has started a replacement.

@@ -33,7 +33,7 @@ pub struct NodeFacts {
     pub node: KubeNode,
     /// The provider's id of the node's machine: the value of `ostler.dev/machine`, or else `spec.providerID`.
     pub cloud: Option<CloudId>,
-    /// The offering that the label `ostler.dev/pool` names.
+    /// The offering (pool and kind of machine) that the label `ostler.dev/pool` names.
     pub offering: Option<OfferingId>,
     /// Whether the node has a control-plane role label.
     pub is_control_plane: bool,
@@ -49,13 +49,15 @@ pub struct NodeFacts {
     pub drain_reason: Option<Arc<str>>,
     /// The node's conditions, as `TYPE=STATUS`. The watch keeps only those that mark a node as broken.
     pub conditions: Vec<Arc<str>>,
-    /// The keys of the node's closing taints: the `PreferNoSchedule` taints with which Ostler steers pods away.
+    /// The keys of the node's closing taints: the `PreferNoSchedule` taints with which Ostler steers new pods away from
+    /// a node that should become empty.
     pub closing_taints: Vec<&'static str>,
-    /// A request from `ostler handover` that has no response yet.
+    /// A request that the command `ostler handover` has left for the daemon in an annotation, if it has no response
+    /// yet.
     pub handover_request: Option<HandoverRequest>,
 }
 
-/// Parses a Node. The planner later matches it with an instance record by its machine's id.
+/// Parses a Node. The planner later matches it with one of Ostler's machines by [`NodeFacts::cloud`].
 pub fn parse_node(object: Value) -> Result<NodeFacts, String> {
     let core::Node { metadata, spec, status } = deserialize(object)?;
     let spec = spec.unwrap_or_default();
@@ -65,7 +67,8 @@ pub fn parse_node(object: Value) -> Result<NodeFacts, String> {
     let offering =
         labels.get(POOL_LABEL).filter(|name| !name.is_empty()).map(|name| OfferingId::new(name.clone()));
 
-    // A machine that is itself a Kubernetes object is named by an annotation, or in earlier releases by a label.
+    // If the machine is itself a Kubernetes object, such as a NodeClaim, an annotation has that object's name. Older
+    // versions of Ostler used a label.
     let machine = labels
         .get(MACHINE_ANNOTATION)
         .map(|name| &**name)
@@ -138,8 +141,8 @@ pub(crate) fn is_closing_taint(key: &str, is_prefer_no_schedule: bool) -> bool {
 /// label that excludes it from load balancers.
 fn drain_annotations(meta: &ObjectMeta, drain_taint: &Taint, is_excluded: bool) -> Option<DrainAnnotations> {
     let time = |name| annotation(meta, &[name]).and_then(parse_time);
-    // The label has no time of its own if an earlier release set it at the start of the drain, or if it was there
-    // before.
+    // `EXCLUDED_AT` is missing if the label was there before the drain, or if an older Ostler set it when the drain
+    // began. Use the start of the drain then.
     let excluded_at = if is_excluded { time(EXCLUDED_AT).or(time(DRAIN_BEGAN)) } else { None };
     Some(DrainAnnotations {
         motive: drain_motive(meta, drain_taint),
@@ -151,6 +154,8 @@ fn drain_annotations(meta: &ObjectMeta, drain_taint: &Taint, is_excluded: bool) 
     })
 }
 
+/// Why the node is drained: a spot interruption, consolidation (`Saving`), replacement of an expired or outdated node
+/// (`Renewal`), or any other mandatory removal.
 fn drain_motive(meta: &ObjectMeta, drain_taint: &Taint) -> DrainMotive {
     if &*drain_taint.value == DrainCause::Reclaimed.taint_value() {
         DrainMotive::Interruption
@@ -190,7 +195,7 @@ fn is_startup_taint(taint: &Taint) -> bool {
         || STARTUP_PREFIXES.iter().any(|prefix| taint.key.starts_with(prefix))
 }
 
-/// Describes the annotation or taint that forbids removing the node, if there is one.
+/// Describes the annotation or taint that forbids removing the node, if there is one. This becomes `KubeNode::held`.
 fn removal_blocker(meta: &ObjectMeta, taints: &[Taint], is_from_karpenter: bool) -> Option<Arc<str>> {
     for &name in SCALE_DOWN_DISABLED.iter().chain(DO_NOT_DISRUPT) {
         // On a node that Ostler has launched through Karpenter, Karpenter's annotation only keeps Karpenter away.

@@ -57,15 +57,18 @@ pub struct PodFacts {
     pub scale_up_delay_end: Option<Timestamp>,
     /// The pod's controller. For a mirror pod, this is its node.
     pub owner: Option<Arc<Owner>>,
-    /// The rules for evicting the pod. Their `surge` and `is_exempt_from_budget` are filled in later.
+    /// The rules for evicting the pod. Their fields `surge` and `is_exempt_from_budget` depend on other objects, and
+    /// are filled in later.
     pub eviction: Eviction,
     /// Whether this is a DaemonSet pod that requests to be evicted before its machine is terminated.
     pub wants_daemon_eviction: bool,
-    /// Set if the pod has opted in to being moved by starting its replacement first.
+    /// Set if the pod has opted in to surges: being moved by starting its replacement first.
     pub surge: Option<Arc<SurgeFacts>>,
-    /// Whether this Ray worker has already been annotated with the time at which its machine will be reclaimed.
+    /// Whether the pod is a Ray worker that Ostler has already annotated with the time at which its machine will be
+    /// reclaimed.
     pub has_leave_deadline: bool,
-    /// The scale-up outcome that Ostler has written on this Ray worker while it was pending.
+    /// If the pod is a Ray worker: the annotation with which Ostler has told it whether a node is being launched for
+    /// it.
     pub scale_up_notice: Option<PodNoticeReason>,
     /// The `pod-deletion-cost` that Ostler has set, or 0 if there is none. `None` if somebody else manages the cost.
     pub deletion_cost: Option<i32>,

@@ -29,7 +29,8 @@ pub struct RequestFacts {
     pub(crate) uid: Arc<str>,
     resource_version: Option<String>,
     created_at: Timestamp,
-    /// The stage of the request until it is provisioned, which depends on its class.
+    /// What the planner does for the request until it is provisioned: only check capacity, or scale up. This depends on
+    /// its class.
     initial_stage: RequestStage,
     /// When the booking expires. `None` until the request is provisioned.
     pub(super) booked_until: Option<Timestamp>,
@@ -182,7 +183,8 @@ pub(super) fn hold_reason(facts: &Facts, pod: &PodFacts) -> Option<Arc<str>> {
     request.booked_until.is_none().then(|| format!("it waits for ProvisioningRequest {name}").into())
 }
 
-/// A [`ProvisioningRequest`] whose specs do not have their final indices yet.
+/// A [`ProvisioningRequest`] whose pod specs are still named by their [`SpecId`], and not yet by their index in the
+/// cluster's list of specs.
 pub(super) struct OpenRequest {
     uid: Arc<str>,
     stage: RequestStage,

@@ -3,6 +3,9 @@
 //! A pod's spec is completed with the constraints of its volumes and devices, and stripped of the labels that no
 //! selector reads. Equal results get the same [`SpecId`]. Replicas share their spec in memory, so the id is cached by
 //! address, from one observation to the next.
+//!
+//! An observation is one build of the cluster state for the planner. Here, a spec is only a pod's labels, requests and
+//! scheduling constraints.
 
 use super::capacity::Capacities;
 use super::device_use::{DeviceInventory, count_sharers};

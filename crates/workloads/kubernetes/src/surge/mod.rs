@@ -45,7 +45,7 @@ const PERMISSIONS_SOURCE: &str = "deploy/surge.yaml, or install the chart with `
 /// Warnings for `ostler status` about pods that request a surge, but cannot have one and so block their node's removal.
 pub(crate) type Warnings = Arc<Mutex<Vec<String>>>;
 
-/// All candidates, by pod UID.
+/// The pods that have opted in to surges, by pod UID.
 type Candidates = BTreeMap<Arc<str>, Candidate>;
 
 /// A scheduled pod that has opted in to surges and is not terminating.

@@ -1,4 +1,5 @@
-//! The REST API of the scaling service: `GET /scale_config`, `POST /scale_to` and `GET /openapi.json`.
+//! The REST API of the scaling service, through which a Polars scheduler requests workers: `GET /scale_config`, `POST
+//! /scale_to` and `GET /openapi.json`.
 
 mod openapi;
 mod scale_to;
@@ -20,7 +21,7 @@ use ostler_workload::ScaleRequests;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// How long a request waits for the daemon to load its records after a start. Loading normally takes milliseconds.
+/// How long a request waits for the daemon to load its stored state after a start. That normally takes milliseconds.
 const STARTUP_TIMEOUT: Duration = Duration::from_secs(4);
 
 #[derive(Debug)]
@@ -39,7 +40,8 @@ pub(crate) fn router(requests: Arc<ScaleRequests>, max_body_bytes: usize) -> Rou
         .with_state(Arc::new(Service { requests, body_reader: BodyReader::new(max_body_bytes) }))
 }
 
-/// Returns the current scale from memory, without waiting for a provider, a plan or the disk.
+/// Returns the desired, available, minimum and maximum number of workers from memory, without waiting for a provider,
+/// the planner or the disk.
 async fn scale_config(State(service): State<Arc<Service>>) -> Result<Response, Problem> {
     let mut receiver = service.requests.subscribe();
     let scale = match tokio::time::timeout(STARTUP_TIMEOUT, receiver.wait_for(Option::is_some)).await {
@@ -53,7 +55,7 @@ async fn scale_config(State(service): State<Arc<Service>>) -> Result<Response, P
     Ok(json_response(text))
 }
 
-/// Submits a scale request, and responds once it is committed.
+/// Submits the Polars scheduler's request for a number of workers, and responds once the daemon has stored it.
 async fn scale_to(
     State(service): State<Arc<Service>>,
     request: Request<Body>,

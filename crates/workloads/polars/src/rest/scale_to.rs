@@ -1,4 +1,5 @@
-//! Parses and validates the JSON body of `POST /scale_to`.
+//! Parses and validates the JSON body of `POST /scale_to`, which the Polars scheduler sends to request a number of
+//! workers.
 
 use crate::problem;
 use ostler_http::Problem;
@@ -43,6 +44,7 @@ pub(super) fn parse(body: &[u8]) -> Result<ScaleRequest, Problem> {
     let mut json = serde_json::Deserializer::from_slice(body);
     let request: ScaleTo = serde_path_to_error::deserialize(&mut json).map_err(|error| {
         let field = error.path().to_string();
+        // The path `.` is the whole body, so an error there is not about a field.
         match error.inner().classify() {
             Category::Data if field != "." => problem::invalid_field(&field, error.inner()),
             _ => problem::malformed(error.inner()),
@@ -76,14 +78,14 @@ mod tests {
     use super::*;
     use expect_test::{Expect, expect};
 
-    fn check(body_reader: &[&str], expected: &Expect) {
+    fn check(bodies: &[&str], expected: &Expect) {
         let parsed = |body: &&str| match parse(body.as_bytes()) {
             Ok(request) => {
                 format!("{body} => {} keep {:?} delete {:?}\n", request.amount, request.keep, request.delete)
             }
             Err(problem) => format!("{body} => {} {}\n", problem.status.as_u16(), problem.detail),
         };
-        expected.assert_eq(&body_reader.iter().map(parsed).collect::<String>());
+        expected.assert_eq(&bodies.iter().map(parsed).collect::<String>());
     }
 
     #[test]
@@ -157,7 +159,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_an_object() {
+    fn malformed_bodies_yield_400() {
         check(
             &["", "{", "[1]", "null", r#"{"amount": 1} x"#, r#"{"amount": 1, "amount": 2}"#],
             &expect![[r#"

@@ -2,6 +2,11 @@
 //!
 //! The daemon may run anywhere, so the two communicate through a Node object. The command writes its request into an
 //! annotation, and polls the node until the daemon has written a response with the same id into another annotation.
+//!
+//! A takeover is a handover from another autoscaler to Ostler. A response has a verdict on the pods of the nodes that
+//! the request names: `Placed` (Ostler can provide nodes for them), `Unplaced` (it cannot), or `Held` (Ostler launches
+//! no nodes at the moment). It also has Ostler's [`Coverage`]: the NodePools and Auto Scaling groups for which it can
+//! launch nodes. A "shadow" is an Ostler in shadow mode, which plans but writes nothing.
 
 use super::{Coverage, HandoverError, Response, failed, ignore_not_found, response_timeout};
 use k8s_openapi::api::core::v1::Node;
@@ -132,6 +137,7 @@ impl OstlerClient {
 
         while matches!(reply.verdict(), HandoverVerdict::Held(_)) && Instant::now() < deadline {
             match self.send_once(node, request, deadline).await? {
+                // Keep the earlier reply, whose reason is more helpful than a timeout.
                 Reply::TimedOut(_) => {}
                 newer => reply = newer,
             }
@@ -179,7 +185,7 @@ impl OstlerClient {
     /// No Ostler would take over, or the API server failed.
     pub async fn forecast(&self, node_pools: BTreeSet<String>) -> Result<Forecast, HandoverError> {
         let mut forecast = Forecast::default();
-        // The response is paginated by node name. Only its first page has the stranded pods.
+        // The response is paginated by node name. Only its first page lists the pods that could get no new node.
         loop {
             let after = forecast.nodes.keys().next_back().cloned();
             let takeover = Some(Takeover { node_pools: node_pools.clone(), after });

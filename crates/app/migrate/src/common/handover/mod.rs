@@ -1,5 +1,6 @@
 //! Code that the handovers from Karpenter and from Cluster Autoscaler share: the client for the running Ostler, the
-//! result and error types, and the formatting of previews.
+//! result and error types, and the formatting of previews. A handover (`ostler handover`) transfers a cluster's nodes
+//! from one autoscaler to another, after it has shown the user a preview of the changes.
 
 mod client;
 mod ownership;

@@ -1,7 +1,8 @@
 //! Patches an object without becoming the field manager of the patched fields.
 //!
 //! Kubernetes records in `managedFields` who last changed each field, and rejects a server-side apply that would
-//! overwrite another manager's change. A handover edits the user's own objects, so it gives up that ownership again.
+//! overwrite another manager's change. `ostler handover`, which stops the previous autoscaler or starts it again, edits
+//! the user's own NodePools and Deployments. So it gives up the ownership of those fields afterwards.
 
 use kube::api::{Api, Patch, PatchParams};
 use kube::{Resource, ResourceExt};
@@ -11,8 +12,8 @@ use serde_json::{Value, json};
 use std::fmt::Debug;
 
 const FIELD_MANAGER: &str = "ostler-handover";
-/// How often the update of `managedFields` is tried. It can conflict with a controller that writes the object's status
-/// right after the patch.
+/// How many times the update of `managedFields` is tried. It can conflict with a controller that writes the object's
+/// status right after the patch.
 const ATTEMPTS: usize = 5;
 
 /// Which of the patched fields the handover gives up.
@@ -24,7 +25,7 @@ pub enum Disown {
     Everything,
 }
 
-/// Applies a merge patch, and then removes the handover from the object's `managedFields`.
+/// Applies a merge patch, and then gives up the ownership of the fields that `disown` names.
 ///
 /// # Errors
 /// The patch has failed. A failure to give up ownership is ignored, since it only requires `--force-conflicts` later.
@@ -43,6 +44,7 @@ pub async fn write_and_disown<K: Resource + Clone + DeserializeOwned + Debug>(
             json!({"metadata": {"resourceVersion": object.resource_version(), "managedFields": managers}});
 
         let written = objects.patch(name, &params, &Patch::Merge(patch)).await;
+        // Retry only after a conflict (409). Success and any other error end the loop.
         if !written.is_err_and(|error| status_code(&error) == Some(409)) {
             break;
         }

@@ -1,5 +1,5 @@
-//! Warns if, after a takeover, Ostler's own pods would run only on nodes that Ostler manages. If those nodes failed
-//! together, no autoscaler would be left to replace them.
+//! Warns if Ostler's own pods would run only on nodes that Ostler manages, once it has taken over from another
+//! autoscaler. If those nodes failed together, no autoscaler would be left to replace them.
 
 use super::Forecast;
 use k8s_openapi::api::core::v1::{Node, Pod};
@@ -17,6 +17,7 @@ pub fn is_ostler(pod: &Pod) -> bool {
 }
 
 /// A warning if Ostler would run only on nodes that it manages. `None` if it would not, or the nodes cannot be listed.
+/// `forecast` is the running Ostler's prediction of which nodes it would manage.
 pub async fn placement_warning(client: &Client, forecast: &Forecast) -> Option<String> {
     let nodes = list_all(&Api::<Node>::all(client.clone()), ListParams::default()).await.ok()?;
     let has_unmanaged_nodes = nodes.iter().any(|node| !forecast.manages(&node.name_any()));

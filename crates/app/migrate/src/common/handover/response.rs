@@ -5,7 +5,7 @@ use ostler_model::kube::HandoverResponse;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 
-/// Ostler's response: its verdict on the nodes in the request, and what its pools cover.
+/// Ostler's response: whether it can place the pods of the nodes in the request, and what its pools cover.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Response {
     #[serde(flatten)]
@@ -15,18 +15,19 @@ pub struct Response {
     pub coverage: Option<Coverage>,
 }
 
-/// The NodePools and Auto Scaling groups for which Ostler can launch nodes. A pool counts only if its provider's last
-/// listing succeeded.
+/// The NodePools and Auto Scaling groups for which Ostler can launch nodes. A pool counts only if the last call that
+/// listed its provider's machines succeeded.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Coverage {
     /// The NodePools for which Ostler has a pool.
     pub node_pools: BTreeSet<String>,
-    /// The NodePools that Ostler currently leaves to Karpenter.
+    /// The NodePools for which Ostler currently launches nothing, because Karpenter still scales them.
     pub suspended: BTreeSet<String>,
     /// The Auto Scaling groups for which Ostler has a pool.
     pub groups: BTreeSet<String>,
-    /// Only filled in the first page of the response to a takeover request.
+    /// The pods that would get no node after Ostler has taken over. Only filled in the first page of the response to a
+    /// request for that forecast.
     pub stranded: Vec<StrandedPods>,
 }
 

@@ -18,12 +18,14 @@ const REASONS: [(&str, &str); 4] =
 const STARTS_MAX: usize = 24;
 const BUDGETS_POINTER: &str = "/spec/disruption/budgets";
 
-/// Converts the budgets of one NodePool. Permanent zero budgets are left out, because they become settings of the pool.
+/// Converts the budgets of one NodePool. Zero budgets without a schedule are left out, because `pool.rs` converts them
+/// to settings of the pool, such as `scale_down.enabled: false`.
 pub(super) fn convert(source: &mut Source<'_>) -> Result<Vec<Value>, InvalidObject> {
     // Called only to check that the field is a list.
     source.list(BUDGETS_POINTER)?;
     let budgets = match node_pool::budgets(source.object) {
         Ok(budgets) => budgets,
+        // A handover has replaced the user's budgets with a zero budget, and the originals cannot be recovered.
         Err(why) => {
             source.note(&format!("its nodes are never removed, because {why}, and convert it again"));
             return Ok(Vec::new());

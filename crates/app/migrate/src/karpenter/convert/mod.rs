@@ -176,8 +176,9 @@ pub(crate) struct ConvertedNodePool {
     pub(crate) budgets: Vec<Value>,
 }
 
-/// Converts one NodePool for `follow_node_pools`. `objects` are its node class and the nodes with GPU time slicing, and
-/// `table` is the provider's table of instance types.
+/// Converts one NodePool for `follow_node_pools`, with which the daemon converts a NodePool again whenever it changes.
+/// `objects` are its node class and the nodes with GPU time slicing, and `table` is the provider's table of instance
+/// types.
 pub(crate) fn convert_followed(
     node_pool: &Value,
     objects: &[Value],
@@ -204,7 +205,8 @@ struct Source<'a> {
     /// The index of the object in the converter's input.
     index: usize,
     object: &'a Value,
-    /// Whether Ostler follows the NodePool. The result then replaces earlier settings while the pool has nodes.
+    /// Whether the daemon converts the NodePool again on each change (`follow_node_pools`), instead of once for a file.
+    /// The result then replaces earlier settings while the pool has nodes.
     is_followed: bool,
     notes: &'a mut Vec<String>,
 }

@@ -1,4 +1,7 @@
 //! Finds the instance types that a NodePool's requirements allow, and adds notes about what is not known of them.
+//!
+//! An offering is one instance type, with a zone and a capacity type. The catalogue is Ostler's list of instance types
+//! and prices. Those of EC2 are built in, and the user can pass others in a table (`--instance-types`).
 
 use super::Source;
 use super::types::InstanceTypes;
@@ -85,7 +88,8 @@ pub(super) fn find_offerings(
     };
     *requirements = query.requirements;
 
-    // Restrict the pool to the types in the user's table, unless its requirements already do that, or it is on Azure.
+    // Restrict the pool to the types in the user's table. This is skipped if the requirements already allow no other
+    // type, and on Azure.
     let names: BTreeSet<&str> = candidates.iter().map(|offering| &*offering.machine.name).collect();
     let is_restricted = listed_values(requirements, INSTANCE_TYPE)
         .is_some_and(|allowed| allowed.iter().all(|name| names.contains(name)));

@@ -1,5 +1,9 @@
 //! Converts one Karpenter NodePool to a pool of `ostler.yaml`: its launch template, offerings, size limits, taints,
 //! scale-down settings and labels.
+//!
+//! An offering is one instance type that the NodePool allows, with a zone and a capacity type. A NodePool is "followed"
+//! if the daemon converts it again whenever it changes (`follow_node_pools`), instead of once for a file. A "note"
+//! tells the user about a setting that is not converted exactly.
 
 use super::offerings::{AUTO_MODE_GROUP, find_offerings};
 use super::types::InstanceTypes;
@@ -118,7 +122,8 @@ struct Limit {
     amount: f64,
 }
 
-/// Parses the limits that the user has set. Adds a note if a stopped NodePool has lost some of them.
+/// Parses the limits that the user has set. A handover to Ostler overwrites one of them with zero; this adds a note if
+/// the original cannot be recovered.
 fn read_limits(source: &mut Source<'_>) -> Result<Vec<Limit>, InvalidObject> {
     if !matches!(source.at("/spec/limits"), Value::Null | Value::Object(_)) {
         return Err(source.invalid("/spec/limits", "must be resources and their quantities"));
@@ -190,7 +195,8 @@ fn set_limits(
     Ok(bounds)
 }
 
-/// Sets `limits` and `max`, and for a static NodePool also `min` and `renewal_room`.
+/// Sets `limits` and `max`. For a static NodePool, it also sets `min`, and `renewal_room`: how many nodes of `max` are
+/// reserved for replacing nodes.
 fn set_size(
     source: &mut Source<'_>,
     offerings: &mut Vec<PricedType>,
@@ -246,7 +252,7 @@ fn template(source: &mut Source<'_>) -> Result<Value, InvalidObject> {
         source.note("it belongs to EKS Auto Mode, where NodeClaims without a NodePool are untested");
     }
 
-    // With the NodePool's name and hash on Ostler's claims, Karpenter keeps reporting their drift.
+    // With the NodePool's name and hash on Ostler's NodeClaims, Karpenter keeps reporting their drift.
     template["node_pool"]["name"] = name(source.object).into();
     for (setting, annotation) in [("hash", node_pool::HASH), ("hash_version", node_pool::HASH_VERSION)] {
         if let Some(value) = source.at("/metadata/annotations").get(annotation) {
@@ -284,6 +290,7 @@ fn set_scale_down(source: &mut Source<'_>, pool: &mut Value) -> Result<(), Inval
     const POLICY: &str = "/spec/disruption/consolidationPolicy";
     let consolidate_after = seconds_or_never(source, "/spec/disruption/consolidateAfter", 0)?;
     let expire_after = seconds_or_never(source, "/spec/template/spec/expireAfter", 30 * DAY)?;
+    // `set_size` sets `min` only for a static NodePool.
     let is_static = !pool["min"].is_null();
     let empty_only = match source.at(POLICY).as_str() {
         Some("WhenEmpty") => true,

@@ -28,6 +28,7 @@ impl InstanceTypes {
     /// There are no prices, or a line of the table is invalid.
     pub fn read(origin: &str, text: &str) -> Result<Self, String> {
         let prices = Prices::parse(text)?;
+        // Copy only a small table from a local file. `is_complete` marks Karpenter's metrics, which list every type.
         let is_copied = !origin.contains("://") && !prices.is_complete && text.len() <= COPIED_BYTES_MAX;
         let copy = if is_copied { Some(text.to_owned()) } else { None };
         Ok(Self { prices: prices.into(), origin: origin.to_owned(), copy })

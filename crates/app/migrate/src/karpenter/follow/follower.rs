@@ -1,7 +1,12 @@
 //! Turns observations of the NodePools into Ostler's configuration, without doing IO.
 //!
-//! A NodePool is converted whenever its inputs change. If the conversion fails, its pool keeps the last valid settings.
-//! The pool of a deleted NodePool launches nothing, and is removed only after its last machine.
+//! The follower implements `follow_node_pools`: it converts a NodePool to a pool of Ostler whenever its inputs change.
+//! If the conversion fails, the pool keeps the last valid settings. The pool of a deleted NodePool launches nothing,
+//! and is removed only after its last machine.
+//!
+//! A [`Fleet`] summarizes Ostler's machines of one NodePool. A handover (`ostler handover`) transfers a NodePool from
+//! Karpenter to Ostler. It overwrites the NodePool's limit and budgets with zero, and saves the user's values in
+//! annotations, from which the conversion reads them.
 
 use super::reader::{ClassLookup, Fleet, Observation, class_reference};
 use super::saved_settings::{SavedSettings, State, ValidSettings};
@@ -144,9 +149,10 @@ impl Follower {
             return Err(format!("Ostler follows at most {POOLS_MAX} NodePools"));
         }
 
-        // The conversion fails if the user's limits or budgets are not known, with one exception. A saved zero budget
-        // may be the user's own, and the last valid budgets could then remove nodes against their will. That NodePool
-        // is converted without budgets, which keeps all of its nodes.
+        // The conversion fails if the user's limits or budgets are not known, so that the last valid settings stay. The
+        // exception is a saved budget of zero, which may be either the handover's or the user's own. The last valid
+        // budgets could then remove nodes that the user wants to keep. That NodePool is converted with scale-down
+        // disabled.
         node_pool::limits(node_pool)?;
         if !node_pool::budgets_may_be_overwritten(node_pool) {
             node_pool::budgets(node_pool)?;
@@ -273,6 +279,7 @@ impl Follower {
             self.saved_settings.0.iter().filter(|(_, settings)| settings.state == State::WithKarpenter);
         NodePoolSettings {
             scaled_by_karpenter: with_karpenter.map(|(name, _)| name.clone()).collect(),
+            // The pools that launch nothing: those of deleted NodePools, and the placeholders.
             closed_pools: pools
                 .keys()
                 .filter(|name| self.is_deleted(name) || !self.saved_settings.0.contains_key(*name))
@@ -335,7 +342,8 @@ impl Follower {
     }
 }
 
-/// Which autoscaler scales a listed NodePool. One that is being deleted counts as deleted.
+/// Which autoscaler scales a listed NodePool: Ostler after a handover, and Karpenter otherwise. A NodePool that is
+/// being deleted counts as deleted.
 fn state(node_pool: &Value) -> State {
     if !node_pool["metadata"]["deletionTimestamp"].is_null() {
         return State::Deleted;

@@ -1,4 +1,7 @@
-//! The last valid settings of each followed NodePool, and the JSON format in which they are stored across restarts.
+//! The last valid settings of each NodePool, and the JSON format in which they are stored across restarts.
+//!
+//! With `follow_node_pools`, Ostler "follows" Karpenter's NodePools: it converts each to a pool whenever it changes. If
+//! a conversion fails, or the NodePool is deleted, the pool keeps the settings that are saved here.
 
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -34,6 +37,7 @@ pub(super) struct ValidSettings {
 #[serde(rename_all = "snake_case")]
 pub(super) enum State {
     WithKarpenter,
+    /// `ostler handover` has transferred the NodePool to Ostler.
     HandedOver,
     Deleted,
 }

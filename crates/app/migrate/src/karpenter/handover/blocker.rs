@@ -1,4 +1,5 @@
-//! Finds the reasons why a handover must not drain a node, whichever autoscaler takes over.
+//! Finds the reasons why a handover must not drain a node. A handover (`ostler handover`) moves pods from Karpenter's
+//! nodes to Ostler's, or back.
 //!
 //! Each pod must pass [the eviction rules](ostler_model::kube::Pod::eviction_blocker) of any voluntary drain, and also
 //! the stricter conditions of a handover.
@@ -25,8 +26,8 @@ const ANNOTATION_PREFIXES: [&str; 3] = ["ostler.dev", "karpenter.sh", "cluster-a
 /// The annotation that protects a pod or a node from Ostler's drains.
 pub(super) const OSTLER_DO_NOT_DISRUPT: &str = "ostler.dev/do-not-disrupt";
 
-/// A handover is voluntary, and cannot ask a Ray worker to move. So it may disrupt no more than a drain that saves
-/// money.
+/// A handover is voluntary, and cannot ask a Ray worker to move. So it uses the eviction rules of a consolidation
+/// drain, which only saves money.
 pub(super) const MOTIVE: DrainMotive = DrainMotive::Saving;
 
 /// Ostler's default drain settings, except that pods with local storage are evicted. Karpenter evicts those pods, and
@@ -103,7 +104,8 @@ fn node_pool_blocker(options: &Handover, claim: &DynamicObject, pools: &[Value])
     })
 }
 
-/// Converts the pods for the evictor, if all of them may be evicted. The error explains the first pod that must stay.
+/// Converts the pods to the input of `ostler_drain`, if all of them may be evicted. The error explains the first pod
+/// that must stay.
 pub(super) async fn evictable(
     client: &Client,
     options: &Handover,
@@ -132,7 +134,8 @@ async fn evictable_pod(
     let facts = pods::facts(&pod).map_err(|why| format!("pod {name} cannot be read: {why}"))?;
     let Some(facts) = facts else { return Ok(None) };
 
-    // A handover cannot start a surge replica, so a pod that requires one is evicted only if it has other replicas.
+    // A surge starts an extra replica before a pod is evicted. Only the daemon can do that, so a pod that requires a
+    // surge is evicted only if it has other replicas.
     let mut surge = None;
     if facts.surge.is_some() && facts.is_ready {
         let has_other_replicas =

@@ -1,5 +1,6 @@
-//! Drains a batch of nodes for a handover. It runs the same [`Evictor`] as the daemon, and waits until the evicted pods
-//! have been replaced.
+//! Drains a batch of nodes for `ostler handover`, which moves pods from Karpenter's nodes to Ostler's, or back. It runs
+//! the same [`Evictor`] (the state machine that decides which pod to evict next) as the daemon, and waits until the
+//! evicted pods have been replaced.
 //!
 //! The nodes are only cordoned. They do not get the daemon's drain annotations, because a running daemon would mistake
 //! them for its own drains.
@@ -109,7 +110,7 @@ impl<'a> Drainer<'a> {
         }
     }
 
-    /// Reads the pods and evicts those that are due. Returns `None` while the drain continues.
+    /// Reads the pods, and evicts those that the evictor selects next. Returns `None` while the drain continues.
     async fn run_round(&mut self) -> Result<Option<DrainOutcome>, KubeError> {
         let Some(observation) = self.observe().await? else { return Ok(None) };
         let now = now();
@@ -203,6 +204,8 @@ impl<'a> Drainer<'a> {
         facts: &Facts,
         now: Timestamp,
     ) -> Result<Option<String>, KubeError> {
+        // The evictor acts only on permitted drains. Permit all nodes of the batch, as removals that the user
+        // requested.
         let permitted: PermittedDrains =
             self.annotations.keys().map(|node| (node.clone(), RemovalCause::Asked)).collect();
         // The pods have just been read from the API server.

@@ -25,8 +25,9 @@ use ostler_workload_kubernetes::map::{self, PodFacts};
 use serde_json::Value;
 use std::time::Duration;
 
-/// Whether some NodePool could launch a node for each pod of the old node. It first waits up to `timeout` for Karpenter
-/// to reconcile the selected NodePools, and returns `Held` if that does not happen.
+/// Checks the pods of a node of Ostler that is to be drained. Returns `Placed` if some NodePool could launch a node for
+/// each pod, and `Unplaced` otherwise. It first waits up to `timeout` for Karpenter to reconcile the selected
+/// NodePools, and returns `Held`, which ends the handover to Karpenter, if that does not happen.
 pub(super) async fn check_placement(
     client: &Client,
     selected: &NodePoolNames,

@@ -1,10 +1,13 @@
 //! Hands a cluster over from Karpenter's NodePools to Ostler, or back. [`in_place`] keeps the running nodes. This file
 //! implements the handover that replaces them.
 //!
-//! It first stops or restores the NodePools, and then drains the old autoscaler's nodes in batches. A pod is evicted
-//! only if its controller will recreate it (`blocker`), and the new autoscaler will have a node for it (`ostler_check`,
-//! `karpenter_check`). A NodeClaim is deleted only when its pods run elsewhere (`drain`). Until then its node is only
-//! cordoned, so every failure can be undone.
+//! It first "stops" the NodePools by setting their limit and disruption budget to zero, or restores them, and then
+//! drains the old autoscaler's nodes in batches. A pod is evicted only if its controller will recreate it (`blocker`),
+//! and the new autoscaler will have a node for it (`ostler_check`, `karpenter_check`). A NodeClaim is deleted only when
+//! its pods run elsewhere (`drain`). Until then its node is only cordoned, so every failure can be undone.
+//!
+//! The checks return a [`HandoverVerdict`]: `Placed` if a node's pods can move, `Unplaced` if they cannot, and `Held`
+//! if the new autoscaler launches no nodes at all, which ends the handover.
 
 mod blocker;
 mod drain;
@@ -224,9 +227,9 @@ impl Run<'_> {
             );
         }
 
-        // Without names, hand over only the NodePools for which Ostler has a pool. If there are none, the pools were
-        // written by hand. Then all NodePools stay selected, and only the check of each node shows what the pools
-        // cover.
+        // Without names, hand over only the NodePools for which Ostler has a converted pool. If there are none, the
+        // user has written Ostler's pools without the converter. Then all NodePools stay selected, and only the check
+        // of each node shows whether its pods fit those pools.
         let served =
             reply.coverage().map(|coverage| &coverage.node_pools & &self.selected).unwrap_or_default();
         if names.is_empty() && !served.is_empty() {

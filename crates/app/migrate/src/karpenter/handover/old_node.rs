@@ -1,4 +1,4 @@
-//! Reads and cordons the nodes that a handover drains: those of the autoscaler that is being replaced.
+//! Reads and cordons the nodes that `ostler handover` drains: those of the autoscaler that is being replaced.
 
 use super::{failed, ignore_not_found, pods};
 use k8s_openapi::api::core::v1::{Node, Pod};

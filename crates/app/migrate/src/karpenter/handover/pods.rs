@@ -1,4 +1,6 @@
-//! Helpers with which a handover lists pods, reads their controllers, and converts them to the daemon's model.
+//! Helpers with which `ostler handover`, which drains the nodes of the previous autoscaler, lists pods and reads their
+//! controllers. They also convert pods to the daemon's parsed form (`PodFacts`, `Facts`), so that the daemon's eviction
+//! logic (the evictor) can be reused.
 
 use super::failed;
 pub(super) use crate::common::handover::is_ostler;

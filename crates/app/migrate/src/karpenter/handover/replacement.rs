@@ -1,4 +1,4 @@
-//! Launches replacement nodes for a handover from Ostler to Karpenter.
+//! Launches replacement nodes for `ostler handover --to-karpenter`, which drains Ostler's nodes onto Karpenter's.
 //!
 //! Karpenter launches nodes only for pending pods. To have a node ready before the pods are evicted, the handover
 //! creates a NodeClaim in the NodePool that resembles the old claim.
@@ -33,6 +33,7 @@ pub(super) async fn launch(
     for claim in old_claims.iter().filter_map(|old_claim| build_replacement(old_claim, &pools)) {
         // A conflict (409) means that an earlier run has created the claim.
         match claims.create(&PostParams::default(), &claim).await {
+            // Any other error skips this replacement. Karpenter then launches a node once the pods are pending.
             Err(error) if status_code(&error) != Some(409) => {}
             _ => created.push(claim.name_any()),
         }

@@ -1,6 +1,7 @@
 //! Writes the patches that stop a single NodePool and restore it.
 //!
-//! A stopped NodePool has a limit and a disruption budget of zero, and keeps its original settings in annotations.
+//! `ostler handover` stops a NodePool to transfer it from Karpenter to Ostler. A stopped NodePool has a limit and a
+//! disruption budget of zero, and keeps its original settings in annotations.
 
 use crate::common::handover::{Disown, failed, write_and_disown};
 use ostler_kube_client::KubeError;

@@ -1,5 +1,9 @@
 //! Switches a set of NodePools between Karpenter and Ostler by stopping or restoring them, and verifies that each has
 //! exactly one autoscaler afterwards.
+//!
+//! Stopping a NodePool sets its limit and disruption budget to zero, which hands it over to Ostler; restoring undoes
+//! that. The running Ostler reports its [`Coverage`]: the NodePools for which it has a pool, and which of those are
+//! `suspended`, meaning that it launches nothing for them because Karpenter still scales them.
 
 use super::POLL_INTERVAL;
 use crate::common::handover::{Coverage, HandoverError, OstlerClient, Reply, failed, section};
@@ -132,6 +136,7 @@ fn why_not_with_ostler(pool: &Value, reply: &Reply) -> Option<String> {
     if !node_pool::is_stopped(pool) {
         return Some("something has started it again, so Karpenter scales it too".to_owned());
     }
+    // `Held` means that Ostler has not responded, or launches no nodes at the moment.
     if let HandoverVerdict::Held(why) = reply.verdict() {
         return Some(why);
     }

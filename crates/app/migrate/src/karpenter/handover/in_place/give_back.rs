@@ -1,7 +1,8 @@
-//! The in-place handover from Ostler back to Karpenter.
+//! The in-place handover from Ostler back to Karpenter, which transfers the running nodes without evicting pods.
 //!
-//! It restores the NodePools, removes Ostler's metadata from the nodes and their NodeClaims, and makes each NodePool
-//! the owner of its claims. Ostler may keep running if it still scales other NodePools.
+//! The earlier handover to Ostler "stopped" each NodePool by setting its limit and disruption budget to zero. This one
+//! restores the NodePools, removes Ostler's metadata from the nodes and their NodeClaims, and makes each NodePool the
+//! owner of its claims. Ostler may keep running if it still scales other NodePools.
 
 use super::{Machine, Write, check_permissions, list_machines, metadata, summary, write_all};
 use crate::common::handover::{HandoverError, OstlerClient, Outcome, removals_section, section};
@@ -103,7 +104,7 @@ impl GiveBack {
         let selected = self.selected.clone();
         let restored = switch::restore(&client, &selected).await?;
 
-        // If Ostler keeps other NodePools, wait until it has suspended its pools for the restored ones.
+        // If Ostler keeps other NodePools, wait until it has stopped launching nodes for the restored ones.
         let ostler_state = if self.requires_stopped_ostler() {
             OstlerState::default()
         } else {
@@ -111,7 +112,8 @@ impl GiveBack {
         };
         self.pools = switch::read(&client).await?;
         if ostler_state.is_running {
-            // A running Ostler keeps the nodes of the NodePools that it still scales.
+            // A running Ostler keeps the nodes of the NodePools that it still scales: those that it has not let go of
+            // (`contested`), and those that could not be restored.
             self.selected =
                 &(&selected - &ostler_state.contested) - &self.pools.names(node_pool::is_handed_over);
         }

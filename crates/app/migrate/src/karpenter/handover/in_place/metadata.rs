@@ -1,4 +1,5 @@
-//! Builds the patches that add Ostler's labels and annotations to a NodeClaim or Node, and that remove them again.
+//! Builds the patches that add Ostler's labels and annotations to a NodeClaim or Node (to "adopt" it from Karpenter),
+//! and that remove them again (to "release" it).
 //!
 //! Karpenter copies a claim's metadata to its node only at registration, so a handover must patch both objects.
 
@@ -42,6 +43,8 @@ pub(super) fn user_protections(object: &impl ResourceExt, pool: &Value) -> Vec<&
 }
 
 /// The patch with which Ostler adopts a claim or its node. `claim` is the name of the claim, and `pool` its NodePool.
+/// The [`Adoption`] names the installation of Ostler (`site`), and the workload and kind of machine (`offering`) under
+/// which it will manage the node.
 pub(super) fn adopt_patch(
     object: &impl ResourceExt,
     claim: &str,

@@ -1,8 +1,8 @@
 //! Hands running nodes over between Karpenter and Ostler by patching their metadata. No pod is evicted.
 //!
-//! The labels of the NodeClaim decide which autoscaler owns a node. A takeover patches the claim after the node, and
-//! giving a node back patches it first. So an interrupted handover leaves at worst a node of Karpenter that is
-//! protected from disruption, and either direction can continue from there.
+//! The labels of the NodeClaim decide which autoscaler owns a node. A handover to Ostler patches the claim after the
+//! node, and a handover back to Karpenter patches the claim first. So an interrupted handover leaves at worst a node of
+//! Karpenter that still has Ostler's `do-not-disrupt` annotation, and either direction can continue from there.
 
 mod give_back;
 mod metadata;

@@ -1,5 +1,6 @@
-//! The part of a takeover's preview that is about pods: those for which both Ostler and Karpenter would launch a node,
-//! and those for which neither would (stranded pods).
+//! The part about pods in the preview that `ostler handover` shows before Ostler takes NodePools over from Karpenter.
+//! It lists the pods for which both autoscalers would launch a node (contested), and those for which neither would
+//! (stranded).
 
 use crate::common::handover::{StrandedPods, short_section, stranded_pods_section};
 use crate::karpenter::handover::karpenter_check::{mismatch, volume_affinities};

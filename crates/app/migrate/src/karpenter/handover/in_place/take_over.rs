@@ -1,7 +1,9 @@
-//! The in-place handover from Karpenter to Ostler.
+//! The in-place handover from Karpenter to Ostler (a takeover), which transfers the running nodes without evicting
+//! pods.
 //!
-//! It asks the running Ostler which offering each node matches, stops the NodePools, and adds Ostler's metadata to the
-//! nodes and their NodeClaims. Nodes that are still starting are retried until the timeout.
+//! It asks the running Ostler for a [`Forecast`]: which offering (kind of machine of a pool) each node matches. It then
+//! "stops" the NodePools by setting their limit and disruption budget to zero, and "adopts" the nodes by adding
+//! Ostler's metadata to them and their NodeClaims. Nodes that are still starting are retried until the timeout.
 
 use super::{Machine, Write, check_permissions, list_machines, metadata, pod_preview, summary, write_all};
 use crate::common::handover::{
@@ -80,6 +82,8 @@ impl TakeOver {
         // Ostler must have a pool for every named NodePool, and for at least one NodePool in any case. Wait for that,
         // because an Ostler that follows the NodePools needs a moment to see a new one.
         let missing = |coverage: &Coverage| {
+            // `coverage.node_pools` are the NodePools that Ostler has a pool for. With no `names`, one of them is
+            // enough.
             let required = if wanted.is_disjoint(&coverage.node_pools) { &wanted } else { names };
             required.difference(&coverage.node_pools).next().cloned()
         };
