@@ -2,6 +2,9 @@
 //!
 //! Each command fetches the status of the running Ostler, resolves the names on the command line in it, and submits
 //! one [`Action`] for each target through the admin API.
+//!
+//! A *workload* is a cluster that Ostler scales. Actions on nodes address the machine's *instance record*, Ostler's
+//! stored state of that machine.
 
 use crate::api::Api;
 use crate::args::{Format, FormatArgs, TargetArgs};
@@ -257,7 +260,8 @@ impl PoolArgs {
         let status = leader_status(&api)?;
         let mut workloads = workloads_to_search(&status, self.workload.as_deref())?;
         workloads.retain(|workload| {
-            // The name may be that of an offering. An unused offering has no row in the report, but its pool has one.
+            // The name may be that of an offering, which is one kind of machine of a pool. An unused offering has no
+            // row in the plan's report, but its pool has one.
             let name = OfferingId::from(self.pool.as_str());
             let Some(report) = &workload.report else { return false };
             report

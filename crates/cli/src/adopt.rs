@@ -1,5 +1,9 @@
 //! `ostler adopt`: makes Ostler manage machines that it leaves alone because it has no proof that they belong to this
 //! cluster, for example after the store was lost.
+//!
+//! The *store* is the database with Ostler's records of its machines. Two kinds of machines can be adopted: *unowned*
+//! ones, which have the workload's tags but no record, and *held* ones, which have a record but may be working in
+//! another cluster.
 
 use crate::api::{Api, StatusResponse};
 use crate::args::{ApiArgs, Format};
@@ -42,7 +46,9 @@ pub(crate) struct AdoptArgs {
 /// A machine that Ostler leaves alone until an operator adopts it.
 struct AdoptableMachine {
     workload: WorkloadId,
+    /// The provider's id of the machine.
     id: CloudId,
+    /// The machine's pool, and its kind within that pool.
     offering: OfferingId,
 }
 
@@ -52,6 +58,7 @@ pub(crate) fn adopt(args: &AdoptArgs, out: &mut Output) -> Result<Exit, CliError
     let overrides = Overrides { listen: args.listen, ..Overrides::default() };
     let configuration =
         FileLoader::new(args.configuration.clone(), overrides).read().map_err(CliError::Configuration)?;
+    // Refuse a store that belongs to another configuration file.
     let claimant = Claimant::new(&args.configuration, &configuration);
     claimant.check(&configuration.store)?;
 
@@ -68,7 +75,8 @@ pub(crate) fn adopt(args: &AdoptArgs, out: &mut Output) -> Result<Exit, CliError
     }
 }
 
-/// Lists the providers' machines, and writes a record for each adopted one. The caller holds the store under `term`.
+/// Lists the providers' machines, and commits each adoption to the store. The caller is the store's only writer, with
+/// the fencing token `term`.
 async fn adopt_in_store(
     args: &AdoptArgs,
     configuration: &Configuration,

@@ -68,7 +68,8 @@ pub(crate) struct StatusResponse {
     pub(crate) forwarded_to: Option<String>,
 }
 
-/// Whether a query of the journal also returns older entries from the archive of disruptions.
+/// Whether a query of the journal (the log of Ostler's decisions) also returns older drains and evictions, which Ostler
+/// keeps in a separate archive.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Archive {
     Include,
@@ -105,7 +106,8 @@ impl Api {
         Self::new(&args.api)
     }
 
-    /// A client for an Ostler in shadow mode: at the given address, or else on this host, or else in the cluster.
+    /// A client for an Ostler in shadow mode, which only reports what it would do. It is looked for at the given
+    /// address, or else on this host, or else in the cluster.
     pub(crate) fn for_shadow(args: &TargetArgs) -> Result<Self, CliError> {
         if args.api.api == ApiArgs::DEFAULT_URL && direct::nothing_listens_by_default() {
             return Self::in_cluster(args, cluster::Purpose::Read);
@@ -113,7 +115,8 @@ impl Api {
         Self::new(&args.api)
     }
 
-    /// A client for an action. An action must never reach a cluster only because its context is the current one.
+    /// A client for an operator action, such as a pause or a drain. An action must never reach a cluster only because
+    /// its kubeconfig context is the current one.
     pub(crate) fn for_actions(args: &TargetArgs) -> Result<Self, CliError> {
         if args.cluster.has_context_or_namespace() {
             return Self::in_cluster(args, cluster::Purpose::Act);
@@ -179,7 +182,8 @@ impl Api {
         self.get("/api/v1/entries", &query)
     }
 
-    /// Fetches the past disruptions that match a name. `None` for an older Ostler, which does not record them.
+    /// Fetches the past drains and evictions that match the name of a pod or node. `None` for an older Ostler, which
+    /// does not record them.
     pub(crate) fn past_disruptions(
         &self,
         name: &str,
@@ -191,7 +195,8 @@ impl Api {
         }
     }
 
-    /// Fetches a shadow's latest response to `ostler handover`. A body that is not JSON becomes `null`.
+    /// Fetches the latest response to `ostler handover` from an Ostler in shadow mode. A body that is not JSON becomes
+    /// `null`.
     pub(crate) fn handover_response(&self) -> Result<serde_json::Value, CliError> {
         Ok(serde_json::from_slice(self.fetch("/api/v1/handover")?.body()).unwrap_or_default())
     }

@@ -1,5 +1,8 @@
 //! `ostler check`: reports all errors of a configuration at once. With `--live`, it also connects to every provider and
 //! workload to check that they can be used.
+//!
+//! A *provider* launches machines, a *workload* is a cluster that Ostler scales, and the *store* is the database with
+//! Ostler's state.
 
 mod kuberay;
 
@@ -160,7 +163,7 @@ fn check_live(configuration: &Configuration, launch: bool) -> Result<LiveReport,
         };
         let store = store.as_ref().map(|store| store as &dyn Store);
 
-        // A configuration that follows Karpenter's NodePools gets its pools from the cluster.
+        // A configuration with `following` reads its pools from Karpenter's NodePools in the cluster.
         let with_node_pools = ostler_daemon::with_node_pools(configuration.clone()).await;
         let configuration = with_node_pools.as_ref().unwrap_or(configuration);
 
@@ -220,7 +223,7 @@ fn check_for_orphaned_machines(store: &dyn Store, configuration: &Configuration)
     })
 }
 
-/// A temporary directory for the trial launches, which is removed on drop.
+/// A temporary directory for the test launches of `--launch`, which is removed on drop.
 struct ScratchDir(PathBuf);
 
 impl ScratchDir {

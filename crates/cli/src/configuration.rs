@@ -1,6 +1,7 @@
 //! Selects and loads the configuration: an `ostler.yaml`, or a Ray cluster file.
 //!
-//! `ostler run`, `start`, `stop`, `down` and `adopt` share [`ConfigurationArgs`], so that they find the same store.
+//! `ostler run`, `start`, `stop`, `down` and `adopt` share [`ConfigurationArgs`], so that they find the same store,
+//! which is the database with Ostler's state.
 
 use crate::exit::CliError;
 use clap::{ArgGroup, Args};

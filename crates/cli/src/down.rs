@@ -3,6 +3,10 @@
 //! After its safety checks and the user's confirmation, the command runs the same main loop as `ostler run`, with a
 //! policy that launches nothing, until the last machine is gone. Since it uses the same records, drains and checks, it
 //! can be killed and repeated, and continues where it stopped.
+//!
+//! The *store* is the database with Ostler's state. It has a *record* for each machine, in which `cloud` is the
+//! provider's id of the machine. Machines that have Ostler's tags but may belong to another cluster are *unowned*, and
+//! are left running.
 
 mod watch;
 
@@ -88,7 +92,7 @@ pub(crate) fn down(args: &DownArgs, out: &mut Output) -> Result<Exit, CliError> 
         Err(_) if args.cluster_gone => {}
         Err(error) => return Err(CliError::daemon(error)),
     }
-    // A workload in shadow mode has launched nothing.
+    // A workload in shadow mode only reports what Ostler would do, and has launched nothing.
     configuration.workloads.retain(|workload| !workload.policy.is_shadow());
     let mut args = args.clone();
 
@@ -172,7 +176,7 @@ async fn terminate_machines(
     }
 
     // Switch to the policy that launches nothing and removes every machine. A launch that was in progress when Ostler
-    // stopped may still produce a machine, so the watch then waits for that.
+    // stopped may still produce a machine, so the `ShutdownWatch` then waits for that.
     let drain = !args.now;
     connections.shut_down(drain);
     let is_launching = inventory.records().any(|(_, record)| record.attempt() > 0 && is_open_launch(record));
@@ -300,7 +304,8 @@ impl ExpectedMachines {
         for workload in &configuration.workloads {
             let records = store.load(&workload.id)?.instances;
             for record in records.iter().filter_map(|(_, text)| record_from_text(text).ok()) {
-                // An adopted machine has no launch cause. If Ostler launched it, it has the name of an earlier record.
+                // A record that was created for an existing machine has no launch cause. If Ostler launched that
+                // machine earlier, the record's `name` is the id of the earlier record.
                 let is_launched = record.launch_cause().is_some() || record.name() != record.id();
                 if is_launched && let Some(cloud) = record.state().cloud() {
                     owned

@@ -57,6 +57,7 @@ pub(crate) enum CliError {
     NotStarted { what: &'static str, reason: String },
     #[error("cannot stop {what}: {reason} [OSTLER-U041]")]
     NotStopped { what: String, reason: String },
+    /// The store, the database with Ostler's state, was last used with a configuration file other than the given one.
     #[error(
         "nothing was changed: the store {} belongs to {owner}, not to {given}. If you meant the first file, repeat the \
          command with it. If the second is for another cluster, give it a store of its own with `store.path` or \
@@ -66,6 +67,7 @@ pub(crate) enum CliError {
         shell_quote(&store.to_string_lossy())
     )]
     OtherOwner { store: PathBuf, owner: String, given: String },
+    /// The Ostler at the API's address runs with a configuration file other than the given one.
     #[error(
         "nothing was changed: the Ostler that answers runs with {running}, not with {given}. If you meant the first \
          file, repeat the command with it. Otherwise give the second an `api.listen` of its own, and check that \

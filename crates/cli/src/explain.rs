@@ -1,7 +1,8 @@
 //! `ostler explain`: shows why a node, pod, pool or request is pending, kept, removed or refused.
 //!
-//! The name is looked up in the running Ostler's status and in its past disruptions. If nothing current matches,
-//! [`terminated`] searches the journal for nodes that no longer exist.
+//! The name is looked up in the running Ostler's status, and in its past *disruptions*, which are the drains of
+//! Kubernetes nodes with their evictions. If nothing current matches, [`terminated`] searches the *journal*, the log of
+//! decisions in Ostler's state store, for nodes that no longer exist.
 
 mod terminated;
 

@@ -1,4 +1,7 @@
 //! Reads the input files of commands, with limits on their size and on the number of directory entries.
+//!
+//! A *plan snapshot*, whose type is [`Recording`], is a JSON file with the input of one run of the planner, and
+//! possibly the resulting plan.
 
 use crate::exit::CliError;
 use ostler_wire::Recording;

@@ -2,6 +2,9 @@
 //!
 //! The running nodes are either handed over in place, or drained and replaced. This file has the options and the
 //! output, and `ostler-migrate` does the work.
+//!
+//! A *shadow* is an Ostler that runs beside the current autoscaler, and only reports what it would do. To keep
+//! Karpenter from scaling a NodePool, the handover edits the NodePool, which the messages call *stopping* it.
 
 use crate::api::Api;
 use crate::args::{ApiArgs, ClusterArgs, TargetArgs};
@@ -139,6 +142,7 @@ fn hand_over_in_place(args: &HandoverArgs, out: &mut Output) -> Result<Exit, Cli
         out.flush()?;
 
         if let Some(released) = released {
+            // Remove Ostler's taints and pod deletion costs from the nodes that it has given back.
             remove_leftovers(&args.connection(), &released, &print_stderr).await;
         }
         Ok(if outcome.problems.is_empty() { Exit::Success } else { Exit::Negative })
@@ -165,7 +169,8 @@ fn problem_lines(title: &str, problems: &BTreeMap<String, String>) -> Vec<String
     section(title, problems.iter().map(|(object, reason)| format!("{object}: {reason}")))
 }
 
-/// Reports why the handover stopped, followed by `advice`. A refusal is a negative result, and a failure an error.
+/// Reports why the handover stopped, followed by `advice`. If a precondition is not met, the exit code is 1. Any other
+/// failure is an error.
 fn report_failure(error: HandoverError, advice: &str, out: &mut Output) -> Result<Exit, CliError> {
     match error {
         HandoverError::Refused(reason) => {
@@ -187,7 +192,7 @@ fn replace_nodes(args: &HandoverArgs, out: &mut Output) -> Result<Exit, CliError
             handover.run(&connection, &args.node_pool_names(), &print_stderr, shutdown_signal()?).await;
         let outcome = outcome.map_err(|error| CliError::daemon(format!("{error} [OSTLER-P622]")))?;
 
-        // Ostler's leftovers can be removed only once all NodePools are back with Karpenter.
+        // Ostler's taints and pod deletion costs can be removed only once all NodePools are back with Karpenter.
         if to_karpenter && !keep_nodes && !outcome.is_partial && outcome.abort_reason.is_none() {
             remove_leftovers(&connection, &ReleasedNodes::All, &print_stderr).await;
         }

@@ -1,8 +1,9 @@
 //! Reads recordings into one [`History`] for each workload, for `ostler savings --from`, `sim --from` and
 //! `replay --with`.
 //!
-//! A directory may hold two kinds of files: change files, with a frame for each change of the cluster, and the plan
-//! snapshots (`*.json`) of `ostler run --record`.
+//! A directory may hold two kinds of files. *Change files* have a *frame* for each change of the cluster; a period
+//! without frames because nothing could be observed is a *gap*. *Plan snapshots* (`*.json`), from `ostler run
+//! --record`, each hold the complete input of one run of the planner.
 
 use crate::exit::{CliError, print_stderr, report_error};
 use crate::{files, progress};

@@ -45,7 +45,8 @@ impl ConnectionArgs {
         }
     }
 
-    /// Overrides the connection of the provider whose NodePools are followed, since they are in the workload's cluster.
+    /// If the configuration reads its pools from Karpenter's NodePools (`following`), overrides the connection of that
+    /// provider, since the NodePools are in the workload's cluster.
     pub(crate) fn apply_to_node_pools(&self, file: &mut ostler_config::Configuration) {
         let provider =
             file.following.as_ref().and_then(|following| file.providers.get_mut(&following.provider));
@@ -184,7 +185,7 @@ impl Manifests {
 /// Converts the MachineDeployments and MachineSets that have Cluster Autoscaler's size annotations.
 fn from_cluster_api(args: InitArgs, manifests: &Manifests) -> Result<Converted, CliError> {
     let config = ClusterApiConfig {
-        site: String::new(), // Only needed for launches, and a conversion launches nothing.
+        site: String::new(), // The tag of launched machines. A conversion launches nothing.
         connection: KubeConnection {
             kubeconfig: args.connection.kubeconfig,
             context: args.connection.context,
@@ -205,7 +206,8 @@ fn from_cluster_api(args: InitArgs, manifests: &Manifests) -> Result<Converted, 
     converted.ok_or_else(|| CliError::daemon(format!("{message} [OSTLER-P641]")))
 }
 
-/// Converts Cluster Autoscaler's flags and its Auto Scaling groups. The cluster's pods are surveyed only without `-f`.
+/// Converts Cluster Autoscaler's flags and its Auto Scaling groups. Without `-f`, the conversion also takes the
+/// cluster's pods into account.
 fn from_cluster_autoscaler(args: InitArgs, manifests: &Manifests) -> Result<Converted, CliError> {
     build_runtime()?.block_on(async {
         let connection = Connection::from(args.connection);
@@ -223,7 +225,7 @@ fn from_cluster_autoscaler(args: InitArgs, manifests: &Manifests) -> Result<Conv
     })
 }
 
-/// Converts Karpenter's NodePools. The cluster's pods are surveyed only without `-f`.
+/// Converts Karpenter's NodePools. Without `-f`, the conversion also takes the cluster's pods into account.
 fn from_karpenter(args: InitArgs, manifests: &Manifests) -> Result<Converted, CliError> {
     let types = args.instance_types.as_deref().map(read_instance_types).transpose()?;
     let (objects, pods) = match manifests.objects() {

@@ -1,4 +1,7 @@
 //! `ostler journal`: prints past decisions and their reasons, from a store or through a running Ostler's API.
+//!
+//! The *store* is the database with Ostler's state, and the *journal* is the log of decisions in it. The *subject* of
+//! an entry is the object that it is about, such as a pool or a node.
 
 mod source;
 

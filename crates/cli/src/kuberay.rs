@@ -145,7 +145,7 @@ async fn prepare(args: KubeRayArgs) -> Result<DaemonInputs, CliError> {
         address: args.address,
         store_path: Some(args.store),
         listen: Some(args.listen),
-        // Ray's own autoscaler runs beside a shadow, and needs the metrics port itself.
+        // With `--shadow`, Ostler only reports, and Ray's own autoscaler keeps running and needs the metrics port.
         metrics_port: if args.metrics_port == 0 || args.shadow { None } else { Some(args.metrics_port) },
         shadow: args.shadow,
         scoring: args.policy.map(Into::into),

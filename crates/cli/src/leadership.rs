@@ -1,4 +1,8 @@
 //! Acquires the Leases and the store in place of a stopped Ostler, for `ostler down` and `ostler adopt`.
+//!
+//! The Kubernetes Leases elect the leader among Ostler's replicas. The *store*, the database with Ostler's state,
+//! admits one writer at a time. It also belongs to one configuration file, and a [`Claimant`] is the file with which a
+//! command wants to use it.
 
 use crate::exit::CliError;
 use crate::owner::Claimant;

@@ -1,4 +1,5 @@
-//! Finds a running Ostler's API and store from its configuration file, and warns if they belong to another file.
+//! Finds a running Ostler's API and its store (the database with its state) from its configuration file. Warns if
+//! either was started with another file, as can happen when two files have the same API address or store path.
 //!
 //! Without `-f`, the commands that only read use `./ostler.yaml`.
 

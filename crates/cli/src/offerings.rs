@@ -59,7 +59,7 @@ struct JsonOffering<'c> {
     priced_at: Option<Timestamp>,
 }
 
-/// An offering, with the catalogue entry from which it was expanded.
+/// An offering, with the entry of the catalogue of instance types and prices from which it was made.
 #[derive(Clone, Copy)]
 struct PricedOffering<'c> {
     offering: &'c Offering,
@@ -92,8 +92,8 @@ pub(crate) fn offerings(args: &OfferingsArgs, out: &mut Output) -> Result<Exit, 
     Ok(if offerings.is_empty() { Exit::Negative } else { Exit::Success })
 }
 
-/// Loads the configuration with the NodePools that it follows and, with `--live`, the providers' current prices. Prints
-/// all warnings.
+/// Loads the configuration, with the pools that it reads from Karpenter's NodePools and, with `--live`, the providers'
+/// current prices. Prints all warnings.
 fn load_configuration(args: &OfferingsArgs) -> Result<Configuration, CliError> {
     let text = files::read_config(&args.file)?;
     let env = |name: &str| std::env::var(name).ok();
@@ -129,7 +129,8 @@ fn print_table(offerings: &[PricedOffering<'_>], out: &mut Output) -> std::io::R
     let headers =
         ["POOL", "TYPE", "CAPACITY", "ZONE", "CPU", "GiB", "GPU", "PODS", "PER HOUR", "SOURCE", "AGE"];
 
-    // The variants of an offering differ in nothing that the table shows, so they share one row.
+    // An offering can have variants, such as for different labels that pods select. They differ in nothing that the
+    // table shows, so they share one row.
     let mut distinct = offerings.to_vec();
     distinct.dedup_by_key(|&mut PricedOffering { offering, priced_type }| {
         (&offering.pool.workload, offering.pool.name.as_str(), &priced_type.identity)

@@ -1,4 +1,5 @@
-//! Ties each store to one configuration file, its owner, and refuses commands that use it with another file.
+//! Ties each store (the database with Ostler's state) to one configuration file, its *owner*, and refuses commands that
+//! use it with another file. The owner is saved in an [`OwnerRecord`] beside the store.
 //!
 //! The default store is named after the file, so `prod/ostler.yaml` and `staging/ostler.yaml` lead to the same one.
 //! They may also have the same API address. Without these checks, `ostler down` for staging could terminate the
@@ -48,7 +49,7 @@ impl ConfigurationFile {
         let Command::Run(run) = Cli::try_parse_from(process.arguments()).ok()?.command else { return None };
         let current_dir = std::fs::read_link(process.path("cwd")).ok()?;
 
-        // The store of a Ray cluster file is `CLUSTER.db` or `CLUSTER.shadow.db`.
+        // The store of a Ray cluster file is `CLUSTER.db`, or `CLUSTER.shadow.db` with `--shadow`.
         let mut ray_cluster = None;
         if run.configuration.ray().is_some() {
             let stem = store.file_stem()?.to_string_lossy();

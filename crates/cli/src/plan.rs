@@ -1,5 +1,8 @@
 //! `ostler plan`: runs the planner on a saved snapshot, and prints the plan or how it differs from the recorded one.
 //! It contacts no cluster or provider.
+//!
+//! A *snapshot* is the complete input of the planner for one workload. The file of `ostler run --record` also holds the
+//! plan that was made from it.
 
 use crate::args::{FileArg, Format, FormatArgs, PolicyName};
 use crate::exit::{CliError, Exit};
@@ -90,6 +93,7 @@ fn print_plan(snapshot: &Snapshot, plan: &Plan, out: &mut Output) -> io::Result<
     if plan.is_empty() {
         out.line("No changes.")?;
     }
+    // `quote` is the cost of the latest scale-up. Show it only if this plan has made that scale-up.
     if let Some(last) = plan.report.last_launch.filter(|last| last.at == snapshot.now) {
         out.line(&format!("Cost: {} for {}", vocabulary.nodes(last.quote.machines), last.quote))?;
     }

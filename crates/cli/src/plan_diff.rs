@@ -1,5 +1,8 @@
 //! Renders a plan as tables of text, and compares two plans by the rows of those tables. Used by `ostler plan` and
 //! `ostler replay`.
+//!
+//! A plan's *steps* are the state changes of its instances (the machines that Ostler manages), and its *notes* are its
+//! other findings, such as warnings. A [`Vocabulary`] selects the terms of Ray, Kubernetes or Polars.
 
 use ostler_planner::{Plan, Reason, Severity, Subject, Vocabulary};
 use serde::Serialize;
@@ -122,7 +125,7 @@ fn unplaced_demand_rows(plan: &Plan, vocabulary: Vocabulary) -> Vec<Vec<String>>
 fn instance_rows(plan: &Plan, vocabulary: Vocabulary) -> Vec<Vec<String>> {
     let mut rows = Vec::new();
     for record in &plan.report.instances {
-        // An instance without a reason of its own shows why it is kept.
+        // A Ray or Polars worker that is not removed has the reason in `kept` instead of `reason`.
         let kept = record.kept.map(|why| Reason::Kept { why });
         let reason = record.reason.as_ref().or(kept.as_ref());
         let reason = reason.map(|reason| format_reason(reason, plan, vocabulary)).unwrap_or_default();

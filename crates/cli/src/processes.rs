@@ -1,5 +1,5 @@
-//! Inspects and stops processes on this host through `/proc`, to find the Ostler that uses a store, or Ray's
-//! autoscaler.
+//! Inspects and stops processes on this host through `/proc`, to find Ray's autoscaler, or the Ostler that uses a given
+//! store (its SQLite database).
 
 use crate::exit::CliError;
 use rustix::process::{Pid, Signal, kill_process};

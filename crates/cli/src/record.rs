@@ -106,7 +106,8 @@ pub(crate) fn record(args: &RecordArgs, out: &mut Output) -> Result<Exit, CliErr
     Ok(Exit::Success)
 }
 
-/// Periodically reads the settings of Karpenter or Cluster Autoscaler, and sends them to the recorder.
+/// Periodically reads the settings of Karpenter or Cluster Autoscaler, converts them to an `ostler.yaml`, and sends
+/// that to the recorder.
 async fn poll_autoscaler_settings(connection: Connection, sender: watch::Sender<Option<Conversion>>) {
     loop {
         if let Some(conversion) = estimate::read(&connection, |text| tracing::warn!("{text}")).await {
@@ -116,7 +117,7 @@ async fn poll_autoscaler_settings(connection: Connection, sender: watch::Sender<
     }
 }
 
-/// Writes the change files to stdout as a tar archive. `kubectl cp` cannot be used, because Ostler's image has no
+/// Writes the recording's files to stdout as a tar archive. `kubectl cp` cannot be used, because Ostler's image has no
 /// `tar`.
 fn export(dir: &Path, out: &mut Output) -> Result<Exit, CliError> {
     let paths = files::with_extension(dir, EXTENSION)?;

@@ -1,5 +1,8 @@
 //! `ostler replay`: runs the planner again on the snapshots of `ostler run --record`, and compares each new plan with
 //! the recorded one. With `--with`, it simulates the recording under another configuration instead.
+//!
+//! A *snapshot* is the complete input of one run of the planner. Each new plan is also *audited*: checked against the
+//! invariants that every plan must keep.
 
 use crate::args::{FileArg, Format, FormatArgs, PolicyName};
 use crate::exit::{CliError, Exit, report_error};
@@ -159,6 +162,7 @@ fn print_replayed(replayed: &Replayed, format: Format, out: &mut Output) -> std:
     }
 }
 
+/// Counts the launches of a plan. Each has one step with the reason `Wanted`, which creates the machine's record.
 fn count_launches(plan: &Plan) -> usize {
     plan.steps.iter().filter(|step| matches!(step.reason, Reason::Wanted { .. })).count()
 }

@@ -2,6 +2,9 @@
 //!
 //! [`run_daemon`] has the startup sequence, which `ostler kuberay-autoscaler` shares. The main loop itself is in the
 //! crate `ostler-daemon`.
+//!
+//! The *store* is the database with Ostler's state, which admits one writer. A *shadow* is an Ostler that only reports
+//! what it would do. It has a store of its own, and can run beside a live one.
 
 use crate::args::RunArgs;
 use crate::configuration::FileLoader;
@@ -73,7 +76,8 @@ pub(crate) fn run(args: RunArgs) -> Result<Exit, CliError> {
 /// The inputs of [`run_daemon`].
 pub(crate) struct DaemonInputs {
     pub(crate) configuration: Configuration,
-    /// The configuration file that claims the store. `None` if the configuration does not come from a file.
+    /// The configuration file, which must be the one that the store belongs to, and then becomes the store's owner.
+    /// `None` if the configuration does not come from a file.
     pub(crate) claimant: Option<Claimant>,
     /// Receives the configuration whenever it changes.
     pub(crate) reloads: Reloads,
@@ -81,7 +85,7 @@ pub(crate) struct DaemonInputs {
     pub(crate) record_dir: Option<PathBuf>,
     /// The `ostler down` command that terminates all machines, which is suggested in the last log line.
     pub(crate) down_command: Option<String>,
-    /// The options with which `ostler adopt` finds this Ostler.
+    /// The options with which `ostler adopt` finds this Ostler, for the notices that suggest that command.
     pub(crate) adopt_options: String,
     /// Whether to take over the workers that Ray's own autoscaler launched.
     pub(crate) take_over: bool,
@@ -181,6 +185,7 @@ pub(crate) async fn run_daemon(inputs: DaemonInputs) -> Result<Exit, CliError> {
     let connections = Arc::new(
         Connections::new(Arc::new(ClientFactory::default()), configuration).map_err(CliError::daemon)?,
     );
+    // Tag the existing Ray workers that Ostler is to manage, before the first plan.
     let takeover = ostler_daemon::Takeover::begin(connections.clone(), &*store, take_over)
         .await
         .map_err(CliError::daemon)?;
@@ -198,6 +203,7 @@ pub(crate) async fn run_daemon(inputs: DaemonInputs) -> Result<Exit, CliError> {
         leases: HeldLeases::new(&leases),
         heartbeat,
         record_dir,
+        // The input of a plan that fails is saved here, for a bug report.
         rescue_dir: store_path.with_extension("rescue"),
         reloads,
     };
@@ -272,6 +278,7 @@ fn notify_ready() {
 fn log_remaining_machines(status: Option<&StatusStore>, down_command: Option<&str>) {
     let workloads = status.map(ReadModel::status).into_iter().flat_map(|status| status.workloads);
     let records = workloads.filter_map(|workload| workload.report).flat_map(|report| report.instances);
+    // `cloud` is the provider's id of a machine, so a record without one has no machine.
     match records.filter(|record| record.cloud.is_some()).count() {
         0 => tracing::info!("stopped"),
         count => tracing::info!(

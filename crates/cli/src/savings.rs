@@ -2,6 +2,10 @@
 //!
 //! This file observes the cluster once and prints the estimate of `ostler-savings`. With `--from`, [`recording`]
 //! simulates a recorded period instead.
+//!
+//! An *offering* is one kind of machine that a pool can launch. The estimate's first figure, the *headline*, changes
+//! only the autoscaler. Its *additions* are further savings, such as from spot machines, and its *omissions* say which
+//! nodes were left out.
 
 mod comparison;
 mod html_report;
@@ -200,6 +204,7 @@ fn select_workload(args: &SavingsArgs, user_prices: Option<&Prices>) -> Result<W
     let path = args.file.as_deref();
     let mut file =
         configuration::load(path.map_or(Source::BuiltIn(DEFAULTS), Source::File), &Overrides::default())?;
+    // A file can read its pools from Karpenter's NodePools. Use the cluster that the flags select for those too.
     args.connection.apply_to_node_pools(&mut file);
     let mut config =
         build_runtime()?.block_on(ostler_daemon::with_node_pools(file)).map_err(CliError::daemon)?;

@@ -63,7 +63,7 @@ struct ScenarioResult {
     problems: Vec<String>,
     /// Cost, waiting times and utilization. `None` if the file is invalid.
     score: Option<Score>,
-    /// The number of machines of each offering at the end.
+    /// The number of machines of each offering (a pool's kind of machine) at the end.
     machines: BTreeMap<OfferingId, u32>,
     #[serde(skip)]
     timeline: Vec<LogEntry>,

@@ -1,4 +1,6 @@
 //! `ostler snapshot`: observes a Ray cluster once, without changing it, and prints a plan snapshot for `ostler plan`.
+//!
+//! A plan snapshot is a JSON file with the complete input of the planner, from which it can plan without the cluster.
 
 use crate::configuration::read_file;
 use crate::exit::{CliError, Exit, print_stderr};

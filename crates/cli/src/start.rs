@@ -2,6 +2,10 @@
 //!
 //! On a Ray head, `ostler start` first stops Ray's own autoscaler, the monitor, and saves its command line.
 //! `ostler stop` uses that to start the monitor again.
+//!
+//! A *shadow* is an Ostler that only reports what it would do, and can run beside a live one. Each Ostler has a
+//! *store*, the database with its state, through whose lock its process is found. A store belongs to one configuration
+//! file, and a [`Claimant`] checks that the command's file is that one.
 
 mod monitor;
 mod notices;
@@ -167,8 +171,8 @@ fn restart_saved_monitor(
         && Monitor::running().all(|other| other.gcs_address() != monitor.gcs_address())
         && monitor.cluster_file().is_some()
     {
-        // Ray finds the machines of its own node providers by their tags, but cannot see which hosts Ostler has
-        // claimed.
+        // Ray finds the machines of its own node providers by their tags, but cannot see on which hosts of a fixed list
+        // Ostler has started workers.
         let is_tagged = |provider: &ProviderConfig| matches!(provider, ProviderConfig::Ray(_));
         if !monitor.keeps_workers() || !configuration.providers.values().all(is_tagged) {
             out.line(&format!(

@@ -1,6 +1,9 @@
 //! `ostler status`: prints the problems, pools, nodes and pending demand of a running Ostler.
 //!
 //! The JSON output is the API's status document. The text is rendered from the same [`View`] as the web console.
+//!
+//! A *workload* is a cluster that Ostler scales, and its *demand* is the pending work. A *pool* is a configured group
+//! of machines, and an *offering* is one kind of machine that the pool can launch.
 
 mod daily_costs;
 
@@ -25,8 +28,8 @@ use std::time::Duration;
 const WATCH_INTERVAL: Duration = Duration::from_secs(1);
 /// How many rows of each list are shown without `--verbose`, so that a cluster of any size fits on a screen.
 const ROWS_MAX: usize = 10;
-/// The reason code of shadow mode. The status reports that mode as a `hold`, a reason why the workload is not scaled.
-/// Unlike the other holds, it is a setting and not a problem.
+/// The reason code of shadow mode, in which Ostler only reports what it would do. The status reports that mode as a
+/// `hold`, a reason why the workload is not scaled. Unlike the other holds, it is a setting and not a problem.
 const SHADOW_CODE: &str = "shadow";
 
 /// Arguments of `ostler status`.
@@ -204,6 +207,8 @@ fn print_workload(workload: &WorkloadView, verbose: bool, limit: usize, out: &mu
     }
     out.lines(workload.shadow_actions.iter().take(limit).map(indented))?;
     out.lines(omitted_note(workload.shadow_actions.len(), limit))?;
+    // A Polars scheduler's request, the cost of the last scale-up and of spare capacity, and the nodes that are pinned
+    // by pods that cannot be evicted.
     out.lines(workload.target.iter().chain(&workload.last_launch).chain(&workload.headroom).map(indented))?;
     out.lines(workload.pinned.iter().map(indented))?;
 

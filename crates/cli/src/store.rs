@@ -1,4 +1,7 @@
 //! Finds a store and opens it for reading, for `ostler journal` and `ostler explain`.
+//!
+//! A *store* is the database with an Ostler's state and its log of decisions. A *shadow*, an Ostler that only reports
+//! what it would do, has a separate one called `NAME.shadow.db`.
 
 use crate::args::StoreArgs;
 use crate::exit::CliError;

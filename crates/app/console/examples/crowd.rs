@@ -58,6 +58,7 @@ const fn is_booting(n: u64) -> bool {
     n % 50 == 7
 }
 
+/// What a plan reports about machine `n`.
 fn instance(n: u64) -> InstanceReport {
     InstanceReport {
         instance: format!("i-0000002a-{n}").as_str().into(),

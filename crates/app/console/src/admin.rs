@@ -24,7 +24,7 @@ pub const WARNING_HEADER: &str = "ostler-warning";
 /// The operations that the leader offers to operators.
 #[async_trait]
 pub trait Admin: Sync {
-    /// Executes an action, and returns once it has been committed to the store and the journal.
+    /// Executes an action, such as a pause or a drain, and returns once Ostler has saved it in its state store.
     async fn execute(&self, workload: WorkloadId, action: Action) -> Result<(), ActionError>;
 
     /// A warning about an action that is nevertheless accepted. It must be ASCII, because it is sent in a header.

@@ -29,7 +29,8 @@ pub struct PoolDay {
     pub evictions: u64,
 }
 
-/// The total hourly price of the machines of a pool or offering. Launches that have no machine yet cost nothing.
+/// The total hourly price of the machines in one row of a plan's report, which is a pool or one of its kinds of
+/// machine. Launches that have no machine yet cost nothing.
 pub fn hourly_price(pool: &PoolReport) -> Price {
     let billed_states =
         pool.states.iter().filter(|(state, _)| !matches!(state, StateName::Queued | StateName::Requested));

@@ -1,4 +1,5 @@
-//! Lists a workload's demand for display, together with whether the latest plan found capacity for each entry.
+//! Lists a workload's demand (its pending tasks, placement groups, `request_resources` calls or pods) for display,
+//! together with whether the latest plan found capacity for each entry.
 //!
 //! `ostler status`, `ostler explain`, the web console and the metrics all use this list.
 
@@ -17,17 +18,18 @@ const HAS_CAPACITY: [&str; 2] = ["has capacity", "置き場所がある"];
 pub struct DemandView {
     /// `task` (Ray's tasks and actors), `gang` (a placement group), `floor` (`request_resources`) or `pod`.
     pub kind: &'static str,
-    /// The entry's index in the workload's list for `kind`.
+    /// The entry's index in the workload's list for `kind`. For pods, it is not unique: unplaced pods have the index of
+    /// their spec, an ignored pod has its position among the ignored ones, and the entry for all placed pods has 0.
     pub index: usize,
     /// The number of identical requests.
     pub count: u64,
-    /// How many of the requests no pool can satisfy.
+    /// How many of the requests the plan did not place, because no pool can satisfy them or because it ignores the pod.
     pub unplaced: u64,
     /// A description of the request, such as its resources.
     pub what: String,
     /// The planner's verdict, such as `has capacity` or `waiting for capacity`.
     pub state: String,
-    /// For unplaced requests, why each pool cannot satisfy them.
+    /// For unplaced requests, why each pool cannot satisfy them, or why the pod is ignored.
     pub why: Vec<String>,
 }
 
@@ -38,14 +40,16 @@ pub fn demand_views(workload: &WorkloadStatus) -> Vec<DemandView> {
 
 /// Like [`demand_views`], in the given language.
 pub(crate) fn demand_views_in(workload: &WorkloadStatus, language: Language) -> Vec<DemandView> {
+    // The workload's own words for resources and demand.
     let vocabulary = Vocabulary::from_kind(&workload.kind);
     let Some(report) = &workload.report else {
         let state = language.pick(["not planned yet", "まだ判定していない"]);
         return observed_demand(&workload.demand, vocabulary, state);
     };
 
-    // Start with all demand as placed, then substitute the entries that the plan could not place. The plan may be
-    // older than the demand, so an index counts as a match only if the description is the same too.
+    // Start with all demand as placed, then substitute the entries that the plan could not place. The plan may be older
+    // than the demand, so an index counts as a match only if the two descriptions, `demand` in the report and `what` in
+    // the view, are the same too.
     let mut views = observed_demand(&workload.demand, vocabulary, language.pick(HAS_CAPACITY));
     let mut unplaced: BTreeMap<(&str, usize), &DemandReport> =
         report.unplaced.iter().map(|demand| ((kind_name(demand.kind), demand.index), demand)).collect();
@@ -114,7 +118,7 @@ fn unplaced_view(
         } else {
             verdict
         },
-        why: language.unfits(&demand.why, vocabulary),
+        why: language.rejection_reasons(&demand.why, vocabulary),
     }
 }
 

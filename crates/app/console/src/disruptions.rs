@@ -1,6 +1,8 @@
 //! The journal entries for the drains and evictions of Kubernetes nodes.
 //!
-//! The archive of disruptions reaches further back than the journal, so this module can also rebuild entries from it.
+//! The *journal* is the log of Ostler's decisions. A *disruption* is the drain of one or more nodes, with their evicted
+//! pods and their replacements. Disruptions are also kept in an *archive* that reaches further back than the journal,
+//! so this module can rebuild entries from it.
 
 use crate::language::{Language, tr};
 use crate::read_model::{JournalLine, ReadModel};
@@ -21,6 +23,7 @@ pub enum DisruptionEvent {
     /// The drain of a node has begun.
     Drain {
         node: NodeId,
+        /// The node's kind of machine, as `POOL` or `POOL/OFFERING`.
         offering: OfferingId,
         cause: RemovalCause,
         /// The machines that were launched for the pods, each as `NAME (OFFERING)`.

@@ -1,6 +1,7 @@
 //! Records samples of the dashboard, for the web console's charts and for viewing a past state of the cluster.
 //!
-//! A live cluster is sampled once a minute, and a demo at every step.
+//! A [`Dashboard`] is everything that the web console shows at one time. A live cluster is sampled once a minute, and
+//! the simulated cluster of `ostler demo` at every step.
 
 use crate::dashboard::Dashboard;
 use crate::read_model::ReadModel;

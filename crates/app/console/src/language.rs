@@ -2,6 +2,10 @@
 //!
 //! Each sentence is built in each language from the same values. Finished text is never translated, so names that users
 //! have chosen stay unchanged.
+//!
+//! A [`Vocabulary`] selects the terms of Ray, Kubernetes or Polars, such as "node type" or "node pool". An *offering*
+//! is one kind of machine that a pool can launch, and an [`Unfit`] is the reason why an offering cannot run some
+//! demand.
 
 use crate::humanize::{ReasonText, format_ago, format_duration};
 use crate::japanese;
@@ -115,8 +119,15 @@ impl Language {
     }
 
     /// Describes why some demand fits no offering, with one line for each distinct reason.
-    pub(crate) fn unfits(self, reasons: &[(OfferingId, Unfit)], vocabulary: Vocabulary) -> Vec<String> {
-        self.localize(|| japanese::unfits(reasons, vocabulary), || vocabulary.describe_unfits(reasons))
+    pub(crate) fn rejection_reasons(
+        self,
+        reasons: &[(OfferingId, Unfit)],
+        vocabulary: Vocabulary,
+    ) -> Vec<String> {
+        self.localize(
+            || japanese::rejection_reasons(reasons, vocabulary),
+            || vocabulary.describe_unfits(reasons),
+        )
     }
 
     /// Summarizes whether demand that fits no offering is only waiting for capacity, or can never run.

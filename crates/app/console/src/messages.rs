@@ -1,6 +1,7 @@
 //! Turns the steps and notes of a plan into messages for the journal, the log and the web console.
 //!
-//! A step is a state change of one instance. A note is any other finding of the planner, such as a warning.
+//! A *step* is a state change of one instance, which is a machine that Ostler manages. A *note* is any other finding of
+//! the planner, such as a warning. The *journal* is the log of decisions that Ostler stores.
 
 use crate::language::{BilingualText, CodedText, Language};
 use crate::read_model::JournalLine;
@@ -34,7 +35,7 @@ pub struct PlanMessage {
 }
 
 impl PlanFormatter {
-    /// The English message for a step, prefixed with the instance's offering.
+    /// The English message for a step, prefixed with the instance's offering (its pool and kind of machine).
     pub fn step_message(&self, step: &Step, plan: &Plan) -> String {
         format!("{}: {}", step.offering, self.step_text(step, plan, Language::English))
     }
@@ -119,6 +120,7 @@ fn subject_kind_and_id(subject: &Subject) -> (&'static str, String) {
         Subject::Instance(id) => ("instance", id.to_string()),
         Subject::Node(id) => ("node", id.to_string()),
         Subject::Demand(description) => ("demand", description.clone()),
+        // Something inconsistent in the planner's input.
         Subject::Record(description) => ("record", description.clone()),
     }
 }

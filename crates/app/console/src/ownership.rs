@@ -1,5 +1,10 @@
 //! The notices of `ostler status` and `ostler down` about machines that Ostler does not touch, because it cannot tell
 //! which cluster they belong to or whether they are in use.
+//!
+//! There are two groups. *Unowned* machines have the workload's tags, but nothing proves that they are this cluster's.
+//! *Held* machines are managed by Ostler, which would terminate them or set them up again if it could tell that nothing
+//! runs on them. With `ostler adopt`, an operator confirms that a machine belongs to this cluster. A machine's `cloud`
+//! is its id at the provider, and a provider's `site` is the name with which it tags its machines.
 
 use ostler_model::{CloudId, Price, WorkloadId, pluralize};
 use ostler_planner::{HeldMachine, Report};
@@ -19,6 +24,7 @@ pub fn ownership_notices(
 ) -> Vec<String> {
     let mut notices = Vec::from_iter(unowned_notice(workload, report, options, stop_first));
 
+    // Adoption does not help with an `occupied` machine, on which an unidentified node of this cluster may be running.
     let (adoptable, occupied): (Vec<_>, Vec<_>) =
         report.held.iter().partition(|machine| machine.is_adoptable());
     if let Some(machines) = MachineSummary::from_held(&adoptable) {

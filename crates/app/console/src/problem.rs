@@ -58,7 +58,7 @@ pub(crate) fn bad_request(reason: String) -> Problem {
     )
 }
 
-/// The history or the journal cannot be read.
+/// The samples for the charts, or the journal of Ostler's decisions, cannot be read.
 pub(crate) fn history_unavailable(reason: String) -> Problem {
     Problem::new(
         StatusCode::SERVICE_UNAVAILABLE,

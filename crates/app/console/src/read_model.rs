@@ -1,5 +1,8 @@
 //! [`ReadModel`], the interface through which the HTTP API reads Ostler's state, and the types that it returns.
 //! The daemon and the demo each implement it.
+//!
+//! The *store* is the database with Ostler's state, and the *journal* is the log of decisions in it. In *shadow mode*,
+//! Ostler only reports what it would do.
 
 use crate::admin::Admin;
 use crate::demo::DemoControl;
@@ -54,7 +57,7 @@ pub trait ReadModel: Send + Sync + Debug {
         self.store_path().map(journal_in_file)
     }
 
-    /// The archive of past disruptions, if there is one, together with the current time.
+    /// The archive of past drains and evictions, if there is one, together with the current time.
     fn archive(&self) -> Option<(Archive, Timestamp)> {
         None
     }
@@ -123,7 +126,7 @@ pub struct JournalLine {
     pub code: String,
     /// The message in English.
     pub message: String,
-    /// The message in Japanese, for the web console. Unlike `message`, it never has the offering as a prefix.
+    /// The message in Japanese, for the web console. Unlike `message`, it never begins with the machine's pool.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub ja: String,
 }
@@ -131,9 +134,9 @@ pub struct JournalLine {
 /// The daemon's counters since the process started, and a few gauges, for the Prometheus metrics.
 #[derive(Debug, Clone, PartialEq, Default)]
 pub struct Counters {
-    /// Planning passes.
+    /// Runs of the planner.
     pub passes: u64,
-    /// Planning passes that failed, or whose plan the audit rejected. Each one indicates a bug in Ostler.
+    /// Runs of the planner that panicked, or whose plan failed the safety checks. Each one indicates a bug in Ostler.
     pub passes_failed: u64,
     /// Plans with changes that were committed to the store.
     pub commits: u64,

@@ -1,4 +1,8 @@
 //! The router of the HTTP API, and most of its handlers. `docs/reference/api.md` documents the endpoints.
+//!
+//! The *dashboard* is everything that the web console shows at one time, and the *history* holds samples of it. The
+//! *journal* is the log of Ostler's decisions. The *archive* keeps disruptions (drains of Kubernetes nodes) for longer
+//! than the journal does.
 
 use crate::assets;
 use crate::auth::authorize;
@@ -240,7 +244,8 @@ async fn post_demo_action(State(state): SharedState, body: Bytes) -> Result<Stat
     Ok(StatusCode::NO_CONTENT)
 }
 
-/// The latest response to `ostler handover` from an Ostler in shadow mode, or `null`.
+/// The latest response to `ostler handover`, or `null`. An Ostler in shadow mode serves it here, because that mode may
+/// not write it to a node's annotation.
 async fn get_handover(State(state): SharedState) -> Response {
     Json(state.model.handover_response()).into_response()
 }

@@ -1,4 +1,7 @@
 //! Full-text search in the journal for the web console, and the URL form of journal queries for the command line.
+//!
+//! The *journal* is the log of decisions in Ostler's state store. Past drains and evictions are also kept in an
+//! *archive*, which reaches further back.
 
 use crate::disruptions::{DisruptionEvent, query_with_archive};
 use crate::language::Language;
@@ -67,7 +70,7 @@ impl From<EntryQuery> for JournalQuery {
 }
 
 /// One page of the stored entries that contain `text`, newest first, starting below the sequence number `before_seq`.
-/// `vocabulary_of` maps the name of a workload to its vocabulary.
+/// `vocabulary_of` maps the name of a workload to its terms for nodes and pools: those of Ray, Kubernetes or Polars.
 pub(crate) fn search_stored(
     model: &dyn ReadModel,
     text: &str,

@@ -1,6 +1,7 @@
 //! Streams the dashboard to the web console as server-sent events.
 //!
-//! A client first receives the whole dashboard, and then only what has changed. All clients share one cached dashboard.
+//! A [`Dashboard`] is everything that the web console shows at one time. A client first receives the whole dashboard,
+//! and then only what has changed. All clients share one cached dashboard.
 
 use crate::dashboard::{Dashboard, Machine, Overview};
 use crate::read_model::{JournalLine, ReadModel};

@@ -1,6 +1,9 @@
 //! Formats the status document for people: relative times, reasons as sentences, and each workload's own terms.
 //!
 //! `ostler status` prints a [`View`], and `/api/v1/view` serves it as JSON. This module does no IO.
+//!
+//! A *pool* is a configured group of machines, and an *offering* is one kind of machine that it can launch. An
+//! *instance record* is Ostler's stored state of one machine. The *journal* is the log of Ostler's decisions.
 
 use crate::demand::{DemandView, demand_views_in};
 use crate::humanize::{ReasonText, format_ago, format_duration};
@@ -41,7 +44,7 @@ pub struct WorkloadView {
     pub pool_term: &'static str,
     /// The workload's term for a node: `node` or `worker`.
     pub node_term: &'static str,
-    /// Identifies one incarnation of the workload. For Ray, this is the session name.
+    /// Identifies the workload's control plane: Ray's session name, or the id of a Kubernetes cluster.
     pub session: String,
     /// The time of the last observation, such as `3 s ago`.
     #[serde(rename = "seen")]
@@ -72,7 +75,7 @@ pub struct WorkloadView {
     pub demand: Vec<DemandView>,
     /// Inconsistent records that the planner ignored or corrected.
     pub faults: Vec<String>,
-    /// The actions that Ostler would take if it were not in shadow mode.
+    /// In shadow mode, in which Ostler changes nothing, the actions that it would otherwise take.
     #[serde(rename = "would")]
     pub shadow_actions: Vec<String>,
 }
@@ -254,6 +257,8 @@ fn pool_view(
 
 /// Describes the last request of a Polars scheduler, and the progress towards it.
 pub(crate) fn target_text(report: &TargetReport, now: Timestamp, language: Language) -> String {
+    // `short` counts the requested workers that cannot be launched now, and `held` the surplus ones that cannot be
+    // removed.
     let TargetReport { scale: Scale { desired, available, min, max }, short, held, .. } = report;
     let requested = match &report.target {
         Some(target) => {
@@ -335,7 +340,7 @@ fn machine_view(
         .as_ref()
         .or(kept.as_ref())
         .map(|reason| language.reason_with_code(reason, vocabulary, now));
-    // If the node is closed, meaning that new pods should prefer other nodes, append the reason for that.
+    // If Ostler has tainted the node so that new pods prefer other nodes (`closed`), append the reason for that.
     if let Some(why) = &mut why
         && let Some(closed) = &instance.closed
     {

@@ -2,10 +2,10 @@
 
 use ostler_store::{LeaderError, StoreError};
 
-/// A fatal error of the daemon or of a command. The failure itself launches no machine and loses none.
+/// A fatal error of the daemon or of a command. Running machines are not affected, and the next start finds them again.
 #[derive(Debug, thiserror::Error)]
 pub enum DaemonError {
-    /// The store cannot be opened or read.
+    /// The store, the database with Ostler's state, cannot be opened or read.
     #[error(transparent)]
     Store(#[from] StoreError),
     /// Another Ostler process is the store's leader, or has taken the leadership over.

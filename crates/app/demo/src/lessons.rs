@@ -1,11 +1,11 @@
 //! The lessons of the demo. Each has a cluster configuration, initial pods, and possibly a slider and a script that
-//! changes the cluster at every step. The web console calls a lesson a scenario, or `world` in its JSON.
+//! changes the cluster at every step. The web console's API calls a lesson a `world`.
 
 /// One selectable setup of the demo.
 #[derive(Debug)]
 pub(crate) struct Lesson {
     pub(crate) name: &'static str,
-    /// The YAML of a scenario file, with the pools and their scaling settings.
+    /// The YAML of a simulator scenario file, with the pools and their scaling settings.
     pub(crate) settings: &'static str,
     /// The `utilization_threshold` in `settings`, in percent, which the console displays.
     pub(crate) threshold: u8,
@@ -40,19 +40,20 @@ pub(crate) struct PodSize {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Script {
     /// Only the user changes the cluster.
-    Nothing,
+    Manual,
     /// The slider sets the requests per second, and a HorizontalPodAutoscaler scales an app to serve them.
     Load,
-    /// An app alternates between few and many replicas, and the slider sets the number of placeholder pods.
+    /// An app alternates between few and many replicas. The slider sets the number of placeholder pods, whose low
+    /// priority lets them reserve room for the app.
     Bursts,
     /// The slider sets how many machines the provider has available for the `spot` pool.
-    Stock,
+    SpotCapacity,
 }
 
 const SMALL: PodSize = PodSize { name: "small", cpu: 500, memory: 512 };
 const LARGE: PodSize = PodSize { name: "large", cpu: 1500, memory: 1536 };
 const HUGE: PodSize = PodSize { name: "huge", cpu: 4000, memory: 4096 };
-/// Only one pod of this size fits on a node, and the rest of the node is too small for a second one.
+/// Requests just over half a node, so each pod needs its own node.
 const MEDIUM: PodSize = PodSize { name: "medium", cpu: 1100, memory: 1100 };
 
 /// All lessons. The demo begins with the first.
@@ -63,7 +64,7 @@ pub(crate) const LESSONS: &[Lesson] = &[
         threshold: 40,
         initial_pods: &[],
         pod_sizes: &[SMALL, LARGE, HUGE],
-        script: Script::Nothing,
+        script: Script::Manual,
         slider: None,
     },
     Lesson {
@@ -90,7 +91,7 @@ pub(crate) const LESSONS: &[Lesson] = &[
         threshold: 60,
         initial_pods: &[MEDIUM, MEDIUM, MEDIUM],
         pod_sizes: &[SMALL, MEDIUM],
-        script: Script::Nothing,
+        script: Script::Manual,
         slider: None,
     },
     Lesson {
@@ -99,7 +100,7 @@ pub(crate) const LESSONS: &[Lesson] = &[
         threshold: 40,
         initial_pods: &[SMALL],
         pod_sizes: &[SMALL, LARGE],
-        script: Script::Stock,
+        script: Script::SpotCapacity,
         slider: Some(Slider { name: "stock", initial: 1, max: 4 }),
     },
 ];

@@ -1,5 +1,9 @@
 //! A running lesson of the demo: drives the simulator, applies the user's actions, and builds the status that the web
 //! console displays.
+//!
+//! A *lesson* is one selectable setup: a cluster, a script that changes it at every step, and possibly a slider. A
+//! *trial* measures waiting times and cost while the slider keeps one value. The *journal* is the log of Ostler's
+//! decisions.
 
 use crate::hpa::HorizontalPodAutoscaler;
 use crate::lessons::{LESSONS, Lesson, PodSize, Script};
@@ -63,6 +67,7 @@ impl Session {
     pub(crate) fn new(lesson: &'static Lesson) -> Self {
         let scenario = load_scenario(lesson.settings, Path::new(lesson.name));
         let mut simulation = Simulation::new(scenario.expect("a test reads all lessons"));
+        // Make the simulator collect each plan, from which the journal is built.
         simulation.published = Some(Vec::new());
         let started_at = simulation.env.now;
         let mut session = Self {
@@ -157,7 +162,7 @@ impl Session {
     fn run_script(&mut self) {
         let slider = self.slider;
         match self.lesson.script {
-            Script::Nothing => {}
+            Script::Manual => {}
             Script::Load => {
                 let running = self.kube().scheduled_count(APP);
                 let desired = self.desired_replicas(APP);
@@ -170,7 +175,7 @@ impl Session {
                 self.scale_app(APP, phase.replicas, 0);
                 self.scale_app(PLACEHOLDER_APP, slider as usize, PLACEHOLDER_PRIORITY);
             }
-            Script::Stock => {
+            Script::SpotCapacity => {
                 if let Some(behaviour) = self.workload_env_mut().behaviours.get_mut(&OfferingId::from("spot"))
                 {
                     behaviour.stock = Some(slider as usize);
@@ -326,8 +331,8 @@ impl Session {
         }
     }
 
-    /// Launch statistics for each offering. The boot time is reported as one completed join, from which the console
-    /// estimates when a starting node will be ready.
+    /// Launch statistics for each kind of machine. The boot time is reported as one completed join, from which the
+    /// console estimates when a starting node will be ready.
     pub(crate) fn counters(&self) -> Counters {
         let mut counters = Counters::default();
         for (offering, behaviour) in &self.workload_env().behaviours {

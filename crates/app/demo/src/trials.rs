@@ -1,5 +1,5 @@
-//! Measures the trade-off of the demo's placeholder lesson: for each number of placeholder pods that the user tries,
-//! how long the app's pods wait for a node, and what the cluster costs.
+//! Measures the trade-off of overprovisioning in `ostler demo`: for each number of low-priority placeholder pods that
+//! the user sets with a slider, how long the app's pods wait for a node, and what the cluster costs.
 
 use ostler_console::SliderResult;
 use ostler_model::{Millis, Timestamp};
@@ -7,7 +7,7 @@ use ostler_sim::Environment;
 use ostler_sim::kube::SimKube;
 use std::collections::BTreeMap;
 
-/// The name of the app that the lessons' scripts scale, and whose waiting times are measured.
+/// The name of the app that the demo scales, and whose waiting times are measured.
 pub(crate) const APP: &str = "web";
 
 /// The results of all trials. A trial is the period in which the slider keeps one value.

@@ -2,6 +2,9 @@
 //!
 //! The kubeconfig's credentials only authenticate the user to the API server. Ostler itself needs one of its own
 //! tokens, which is read from its Secret, so the user must have permission to read that Secret.
+//!
+//! A *release* is one installation of Ostler, such as a Helm release. One of its replicas is the leader, and the others
+//! are standbys.
 
 use super::discovery::{self, Release, Replica};
 use super::{ApiCall, ApiResponse, POLL_INTERVAL, READ_TIMEOUT};
@@ -229,6 +232,7 @@ impl ClusterClient {
             let mut has_standby = false;
             while let Some(Ok((replica, response))) = self.cluster.runtime.block_on(probes.join_next()) {
                 let Replica { pod, port, .. } = &replica;
+                // `/healthz` reports a `problem` if the replica holds the Lease, but has been starting for too long.
                 if let Ok(response) = &response
                     && let Some(problem) = json_body(response)["problem"].as_str()
                 {

@@ -39,7 +39,8 @@ pub(super) fn report(args: &CheckArgs, clusters: &[Loaded], out: &mut Output) ->
     Ok(Exit::Success)
 }
 
-/// The groups of a RayCluster other than the head. Each group is one offering.
+/// The groups of a RayCluster other than the head. Ostler represents each group as one [`Offering`], a kind of machine
+/// that it can launch.
 fn worker_groups(cluster: &WorkloadConfig) -> impl Iterator<Item = &Offering> {
     cluster
         .offerings

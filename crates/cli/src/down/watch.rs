@@ -1,5 +1,5 @@
-//! Watches the progress of `ostler down`, and decides when it has finished: when both the records and the providers'
-//! listings show that no machine is left.
+//! Watches the progress of `ostler down`, and decides when it has finished: when neither Ostler's stored records of its
+//! machines nor the providers' own lists have a machine left.
 
 use crate::exit::print_stderr;
 use ostler_console::{MachineView, ReadModel, view};
@@ -41,11 +41,13 @@ pub(super) struct ShutdownOutcome {
     pub(super) is_complete: bool,
     /// The number of machines that the main loop has terminated.
     pub(super) terminated: usize,
-    /// Machines that keep running because Ostler did not launch them, or launched them for another cluster.
+    /// The provider ids of the machines that keep running because Ostler did not launch them, or launched them for
+    /// another cluster.
     pub(super) kept: Vec<Option<CloudId>>,
     /// Machines that are yet to be terminated.
     pub(super) remaining: Vec<MachineView>,
-    /// The latest report of each workload that has machines without proof of ownership.
+    /// The latest plan's report of each workload with machines that have its tags, but may belong to another cluster.
+    /// Those machines are left running.
     pub(super) unowned: Vec<(WorkloadId, Report)>,
     /// One message for each listed machine whose tags are damaged.
     pub(super) unreadable: Vec<String>,
@@ -126,7 +128,7 @@ impl ShutdownWatch {
     /// Lists every provider once more, because a machine that has just appeared has no record yet. Fails if a provider
     /// cannot be listed, or still has a machine to terminate.
     async fn confirm_none_listed(&self, outcome: &mut ShutdownOutcome) -> Result<(), String> {
-        // Cancel open launches first, so that no machine can appear after the listing.
+        // First cancel the launches that have no machine yet, so that none can appear after the listing.
         self.connections.cancel_open_launches().await.map_err(|error| error.to_string())?;
         let listings = self.connections.list_all().await.map_err(|error| error.to_string())?;
         outcome.unreadable = listings.values().flat_map(|listing| listing.skipped.clone()).collect();
@@ -176,6 +178,7 @@ fn describe_progress(status: &Status, remaining: &[MachineView], grace_left: Dur
         for warning in &workload.warnings {
             text += &format!("\n{name}: {}", warning.text);
         }
+        // `hold` is the reason why the planner does not scale the workload at present.
         if let Some(hold) = workload.hold {
             text += &format!("\n{name}: cannot drain: {}. `--now` terminates without draining", hold.text);
         }

@@ -1,4 +1,7 @@
 //! The fallback of `ostler explain` for nodes and machines that no longer exist: explains them from the journal.
+//!
+//! The *journal* is the log of Ostler's decisions. It lists a machine's entries under its *instance* id, the name that
+//! Ostler gives the machine before it is launched.
 
 use crate::exit::CliError;
 use crate::journal::JournalSource;

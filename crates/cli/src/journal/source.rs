@@ -1,4 +1,5 @@
-//! Reads the journal either from a store or through the API of a running Ostler, behind one interface.
+//! Reads the journal, the log of Ostler's decisions, either directly from the state store or through the API of a
+//! running Ostler, behind one interface.
 
 use crate::api::{Api, Archive};
 use crate::exit::CliError;
@@ -12,7 +13,7 @@ pub(crate) enum JournalSource<'a> {
 }
 
 impl JournalSource<'_> {
-    /// Queries the journal. A running Ostler adds older entries from its archive of disruptions.
+    /// Queries the journal. A running Ostler adds older drains and evictions, which it keeps in a separate archive.
     pub(crate) fn read(&self, query: &JournalQuery) -> Result<Vec<JournalRecord>, CliError> {
         match self {
             Self::Store(store) => Ok(store.journal(query)?),

@@ -1,4 +1,5 @@
-//! Path handling for the owner of a store: how configuration files are compared, and how their paths are saved as text.
+//! Compares the paths of configuration files, and saves them as text. Ostler remembers which file each state store was
+//! last used with, and refuses commands that name another one.
 
 use std::ffi::OsString;
 use std::fs;

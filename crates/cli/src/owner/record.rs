@@ -1,4 +1,5 @@
-//! The file `NAME.db-owner`, which names the configuration that last ran with the store `NAME.db`.
+//! The file `NAME.db-owner`, which names the configuration file that last ran with the store `NAME.db`, Ostler's SQLite
+//! database. Commands refuse to use the store with another configuration file.
 //!
 //! It is beside the database and not in it, so that earlier releases still open the store.
 

@@ -23,7 +23,7 @@ pub(super) struct Comparison {
     /// Whether the pools and settings come from a file or from the recording, and are not the defaults.
     #[serde(skip)]
     pub(super) has_settings: bool,
-    /// The autoscaler whose converted settings the headline uses.
+    /// The autoscaler whose settings were converted to Ostler's for the headline. `None` if none were converted.
     pub(super) converted_from: Option<Autoscaler>,
     /// Whether some spot nodes are counted at the on-demand price, because their own is unknown.
     pub(super) guesses_spot_prices: bool,
@@ -44,7 +44,8 @@ pub(super) struct Comparison {
     /// The headline with one restriction lifted after the other. Only steps that change the cost noticeably are listed.
     #[serde(rename = "additions")]
     pub(super) relaxations: Vec<Relaxation>,
-    /// The breakdown of the headline's saving. `None` for Polars, or if the headline has a caveat.
+    /// Where the headline's saving comes from. `None` for Polars, or if its cost cannot be compared with the actual
+    /// one.
     pub(super) sources: Option<SavingsSources>,
     /// One sentence for each thing that the figures omit or assume.
     pub(super) left_out: Vec<String>,
@@ -119,8 +120,9 @@ impl Comparison {
         let restrictions = case.restrictions();
         let mut outcomes = self.run_simulations(name, case, &restrictions);
 
-        // Other things may keep the same nodes as the pools' minimums. So attribute no more cost to the minimums than
-        // the simulation without them saves.
+        // Outcome `n` has the first `n` restrictions lifted. The headline attributes some cost to the pools' minimum
+        // sizes, but other things may keep the same nodes running. So limit that cost to what the simulation without
+        // the minimums really saves.
         let minimums = restrictions.iter().position(|&restriction| restriction == Restriction::Minimums);
         if let Some(without_minimums) = minimums.and_then(|index| outcomes.get(index + 1)) {
             let saved = outcomes[0].amount() - without_minimums.amount();
@@ -167,8 +169,8 @@ impl Comparison {
         case: &ReplayCase<'_>,
         restrictions: &[Restriction],
     ) -> Vec<Outcome> {
-        // Configurations after the first show only their two rows, so they need no simulations beyond the last
-        // restriction on machine classes.
+        // The configurations of `--compare` show only their two rows, so they need no simulations beyond the last
+        // restriction on machine classes (spot, Arm and burstable).
         let is_shown = |restriction: &Restriction| {
             self.rows.is_empty() || Restriction::MACHINE_CLASS.contains(restriction)
         };

@@ -1,5 +1,8 @@
 //! Renders the result of `ostler savings --from` as one HTML file, for `--report`. The file has no scripts and loads
 //! nothing, so it can be sent by email.
+//!
+//! The report compares *outcomes*: what a recorded cluster really cost, and what it cost in each simulation under
+//! Ostler. *Gaps* are periods in which nothing was recorded.
 
 use super::comparison::Comparison;
 use super::messages::{Table, format_amount, format_date};

@@ -1,4 +1,9 @@
 //! The sentences and the table that describe a [`Comparison`]. The terminal output and the HTML report share them.
+//!
+//! A comparison has several *outcomes*: what a recorded cluster really cost, and a row for each simulation of it under
+//! Ostler. The first row keeps all *restrictions* of the recorded cluster, such as not using spot machines, and each
+//! *relaxation* lifts one more. A row has a *caveat* if its cost cannot be compared with the actual one, for example
+//! because it left work without a node.
 
 use super::comparison::{Comparison, Relaxation, Row};
 use crate::output::Output;

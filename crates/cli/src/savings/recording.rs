@@ -1,6 +1,9 @@
 //! `ostler savings --from`: computes what a recorded period cost, and simulates what it would have cost under Ostler.
 //!
 //! This file selects the workload, settings and prices. [`Comparison`] runs the simulations and holds their results.
+//!
+//! An *offering* is one kind of machine that a pool can launch. A *restriction* is something that the first simulation
+//! keeps as it was recorded, such as not using spot machines.
 
 use super::comparison::Comparison;
 use super::{SavingsArgs, html_report, priced_workloads};
@@ -62,6 +65,8 @@ pub(super) fn savings(
 
     let mut case = headline
         .with_prices(|prices| ReplayCase::new(history, &headline.policy, &headline.offerings, prices));
+    // The user has not chosen converted settings for Ostler, so their scale-down rules and minimum sizes become
+    // restrictions that later simulations lift.
     if headline.converted_from.is_some() {
         case.fleet.mark_converted();
     }

@@ -1,4 +1,7 @@
 //! Runs the simulations of `ostler savings --from` on a few threads, and shows their combined progress.
+//!
+//! Each *case* replays the same recording of a cluster under Ostler, with a different set of restrictions, such as not
+//! using spot machines.
 
 use crate::exit::print_stderr;
 use crate::{progress, terminal};
@@ -21,7 +24,8 @@ pub(super) fn run(cases: &[ReplayCase<'_>], node_hours: f64) -> Vec<ReplayResult
         prints_lines: node_hours >= LONG_NODE_HOURS && !terminal::is_interactive(&io::stderr()),
     };
 
-    // Later cases have fewer restrictions, and so more offerings and a longer simulation. Start those first.
+    // Later cases have fewer restrictions, and so more machine types to choose from, which takes longer. Start those
+    // first.
     let queue = Mutex::new(cases.iter().enumerate());
     let results = Mutex::new(BTreeMap::new());
     let worker = || {

@@ -1,5 +1,8 @@
 //! Simulates the same demand under different settings, and prints cost, waiting times and churn side by side. Used by
 //! `ostler sim --compare` for scenarios, and by `ostler replay --with` for recordings.
+//!
+//! A *scenario* is a simulator file that describes a cluster and its demand over time, and a *recording* holds what a
+//! real cluster did. A *variant* is one set of settings, and an *offering* is one kind of machine of a pool.
 
 use super::chart;
 use super::variant::{Settings, Variant, Variants};

@@ -1,4 +1,6 @@
 //! Parses the argument of `ostler sim --compare` into the variants of settings that are compared.
+//!
+//! Each variant changes the settings of a *scenario*, the simulator file that describes a cluster and its demand.
 
 use ostler_sim::Change;
 use std::path::PathBuf;

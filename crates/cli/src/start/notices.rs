@@ -1,5 +1,6 @@
-//! Fetches the first notices of a newly started Ostler, such as about machines without proof of ownership.
-//! `ostler start` prints them, because the user is unlikely to read the log at that moment.
+//! Fetches the first notices (general warnings in the status) of a newly started Ostler, such as about machines that
+//! may belong to another cluster. `ostler start` prints them, because the user is unlikely to read the log at that
+//! moment.
 
 use crate::api::Api;
 use crate::args::ApiArgs;

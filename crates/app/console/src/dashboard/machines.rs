@@ -1,6 +1,7 @@
 //! The machines that the web console displays, each with its phase, its utilization and its pods.
 //!
-//! Instance records are joined with the nodes that the workload reports. Nodes without a record are displayed too.
+//! An *instance record* is Ostler's stored state of a machine that it manages, and a *node* is what the workload
+//! reports once the machine has joined. This module joins the two. Nodes without a record are displayed too.
 
 use crate::language::CodedText;
 use crate::read_model::Counters;
@@ -27,6 +28,7 @@ pub(crate) struct Machine {
     /// The display name: the node's name or address, or the instance id while there is no node.
     name: String,
     workload: String,
+    /// The machine's offering: its pool, or `POOL/OFFERING` if the pool has several kinds of machine.
     pool: String,
     pub(crate) phase: Phase,
     /// When the instance entered its current state.
@@ -110,7 +112,7 @@ impl<'s> MachineBuilder<'s> {
         let mut nodes = NodeIndex::new(workload);
         let mut machines = Vec::new();
         for record in workload.report.iter().flat_map(|report| &report.instances) {
-            let line = nodes.claim(record);
+            let line = nodes.match_node(record);
             let mut machine = self.managed_machine(record, line, workload);
             if let Some(line) = line {
                 self.add_usage(&mut machine, &line.node, workload, &nodes);
@@ -119,7 +121,7 @@ impl<'s> MachineBuilder<'s> {
         }
 
         for line in &workload.nodes {
-            if nodes.unclaimed.contains_key(&line.node.id) && line.node.status != NodeStatus::Dead {
+            if nodes.unmatched.contains_key(&line.node.id) && line.node.status != NodeStatus::Dead {
                 let mut machine = unmanaged_node(line, workload);
                 self.add_usage(&mut machine, &line.node, workload, &nodes);
                 machines.push(machine);
@@ -137,8 +139,11 @@ impl<'s> MachineBuilder<'s> {
     ) -> Machine {
         let report = workload.report.as_ref();
         let phase = managed_phase(record.state, line);
+        // Show one reason: why the node is tainted to keep new pods away (`closed`), or else the reason for the
+        // record's state, or else why a Ray or Polars worker is not removed (`kept`).
         let kept = record.kept.map(|why| Reason::Kept { why });
         let reason = record.closed.as_ref().or(record.reason.as_ref()).or(kept.as_ref());
+        // The latest request of a Polars scheduler, which names the workers to keep.
         let target = report.and_then(|report| report.target.as_ref()?.target.as_ref());
         Machine {
             id: format!("instance:{}", record.instance),
@@ -221,7 +226,7 @@ fn unmanaged_node(line: &NodeStatusLine, workload: &WorkloadStatus) -> Machine {
 /// Lookup tables for the nodes and pods of one workload.
 struct NodeIndex<'s> {
     /// The nodes that have not been matched to an instance record yet.
-    unclaimed: HashMap<&'s NodeId, &'s NodeStatusLine>,
+    unmatched: HashMap<&'s NodeId, &'s NodeStatusLine>,
     /// All nodes, by the provider's id of their machine. A record does not name its node while the node is booting.
     by_cloud_id: HashMap<&'s CloudId, &'s NodeStatusLine>,
     /// The pods that are bound to each node.
@@ -237,7 +242,7 @@ impl<'s> NodeIndex<'s> {
             }
         }
         Self {
-            unclaimed: workload.nodes.iter().map(|line| (&line.node.id, line)).collect(),
+            unmatched: workload.nodes.iter().map(|line| (&line.node.id, line)).collect(),
             by_cloud_id: workload
                 .nodes
                 .iter()
@@ -248,12 +253,12 @@ impl<'s> NodeIndex<'s> {
     }
 
     /// Finds the node of `record`, by node id or else by machine id, and marks it as matched.
-    fn claim(&mut self, record: &InstanceReport) -> Option<&'s NodeStatusLine> {
-        let line = match record.node.as_ref().and_then(|id| self.unclaimed.get(id)) {
+    fn match_node(&mut self, record: &InstanceReport) -> Option<&'s NodeStatusLine> {
+        let line = match record.node.as_ref().and_then(|id| self.unmatched.get(id)) {
             Some(&line) => line,
             None => *self.by_cloud_id.get(record.cloud.as_ref()?)?,
         };
-        self.unclaimed.remove(&line.node.id);
+        self.unmatched.remove(&line.node.id);
         Some(line)
     }
 }

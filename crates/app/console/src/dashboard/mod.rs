@@ -2,6 +2,9 @@
 //!
 //! A [`Dashboard`] is built from the status document, and every list in it has a size limit. The API calls it
 //! `picture`. The scripts in `page/` read its JSON, and the history stores it, so serialized names must not change.
+//!
+//! A *pool* is a configured group of machines, and an *offering* is one kind of machine that it can launch. The
+//! *journal* is the log of Ostler's decisions. A *demo* is the simulated cluster of `ostler demo`.
 
 mod machines;
 mod notes;
@@ -107,7 +110,7 @@ struct Problem {
 struct Workload {
     name: String,
     kind: String,
-    /// Whether an operator has set a pause of either scope: all scaling, or disruptions only.
+    /// Whether an operator has paused all scaling, or only the disruption of running nodes.
     paused: bool,
     /// The workload's term for a node, such as `worker`.
     node_term: &'static str,
@@ -197,7 +200,7 @@ impl Dashboard {
         self.overview.demo.as_ref().is_some_and(|demo| demo.step == 0)
     }
 
-    /// The vocabulary of the workload called `name`.
+    /// The terms for nodes and pools that the workload called `name` uses: those of Ray, Kubernetes or Polars.
     pub(crate) fn vocabulary(&self, name: &str) -> Vocabulary {
         let workload = self.overview.workloads.iter().find(|workload| workload.name == name);
         Vocabulary::from_kind(workload.map_or("", |workload| &workload.kind))

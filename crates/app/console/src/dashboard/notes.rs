@@ -1,4 +1,7 @@
 //! The warnings and informational lines at the top of the web console, in English and Japanese.
+//!
+//! They come from the report of each workload's latest plan. *Headroom* is spare capacity that is kept free for new
+//! work. In *shadow mode*, Ostler only reports what it would do.
 
 use super::{LISTED_MAX, Problem};
 use crate::language::{BilingualText, CodedText};
@@ -20,6 +23,7 @@ pub(super) fn problems(status: &Status) -> Vec<Problem> {
         let Some(failure) = &provider.failure else { continue };
         let reason =
             Reason::ProviderHeld { provider: provider.provider.to_string(), failure: failure.clone() };
+        // This reason reads the same for every kind of workload, so any vocabulary will do.
         let text = BilingualText::new(|language| {
             format!("{}: {}", provider.provider, language.reason(&reason, Vocabulary::Ray, status.at))
         });
@@ -40,7 +44,8 @@ fn workload_problems(workload: &WorkloadStatus, now: Timestamp) -> Vec<CodedText
     let vocabulary = Vocabulary::from_kind(&workload.kind);
     let mut problems = Vec::new();
 
-    // A failed observation suspends scaling too, even if no plan has reported that yet.
+    // `hold` is the reason why scaling is suspended. A failed observation suspends it too, even if no plan has reported
+    // that yet.
     let mut hold = workload.report.as_ref().and_then(|report| report.hold.clone());
     if hold.is_none()
         && let Some(failure) = &workload.failure
@@ -108,7 +113,8 @@ fn headroom_in_japanese(headroom: &HeadroomReport) -> String {
     format!("余裕: {places}。予備のノードは {machines} 台{cost}")
 }
 
-/// Describes the cost of the last scale-up, and its gap to `bound`, the proven lower bound. A zero bound is unknown.
+/// Describes the cost of the last scale-up, and its gap to `bound`, below which no choice of machines for the same
+/// demand can cost. A zero bound is unknown.
 fn quote_in_japanese(Quote { machines, cost, bound, caveat }: Quote) -> String {
     let gap = if bound.is_zero() {
         "最安との差は不明".to_owned()

@@ -1,6 +1,9 @@
 //! The pending demand that the web console displays: Kubernetes pods, Ray's resource requests and Polars workers.
 //!
 //! Requests are grouped if they need the same resources and the latest plan has the same verdict for them.
+//!
+//! An *offering* is one kind of machine that a pool can launch. A plan's report lists the demand for which it found no
+//! capacity as `unplaced`, with the reason why each offering rejects it.
 
 use super::machines::{capacity_resources, thousandths};
 use crate::demand::demand_views;
@@ -121,7 +124,7 @@ fn pending_ray_requests(workload: &WorkloadStatus) -> Vec<PendingGroup> {
 
     let mut groups = Vec::new();
     for view in demand_views(workload) {
-        // A `request_resources` call stays in the demand after it is satisfied, but is no longer pending.
+        // A `request_resources` call (a "floor") stays in the demand after it is satisfied, but is no longer pending.
         let is_placed = view.unplaced == 0;
         if view.kind == "floor" && is_placed {
             continue;
@@ -137,7 +140,7 @@ fn pending_ray_requests(workload: &WorkloadStatus) -> Vec<PendingGroup> {
         } else {
             Verdict::NoRoom
         };
-        let reasons = report.map_or_else(Vec::new, |demand| unfit_reasons(demand, Vocabulary::Ray));
+        let reasons = report.map_or_else(Vec::new, |demand| rejection_reasons(demand, Vocabulary::Ray));
         groups.push(PendingGroup { reasons, ..PendingGroup::new(workload, view.what, view.count, verdict) });
     }
     groups.sort_by_key(|group| group.verdict);
@@ -145,11 +148,13 @@ fn pending_ray_requests(workload: &WorkloadStatus) -> Vec<PendingGroup> {
 }
 
 /// Why no pool can satisfy `demand`. All lines go into one text, because the languages shorten long lists differently.
-fn unfit_reasons(demand: &DemandReport, vocabulary: Vocabulary) -> Vec<BilingualText> {
+fn rejection_reasons(demand: &DemandReport, vocabulary: Vocabulary) -> Vec<BilingualText> {
     if demand.why.is_empty() {
         return Vec::new();
     }
-    vec![BilingualText::new(|language: Language| language.unfits(&demand.why, vocabulary).join("\n"))]
+    vec![BilingualText::new(|language: Language| {
+        language.rejection_reasons(&demand.why, vocabulary).join("\n")
+    })]
 }
 
 /// What the pods of one group have in common. Groups are sorted by these fields.
@@ -268,7 +273,7 @@ impl<'s> PlanIndex<'s> {
             return vec![BilingualText::new(|_| reason.to_owned())];
         }
         match self.unplaced.get(&pod.spec.index()) {
-            Some(demand) => unfit_reasons(demand, Vocabulary::Kubernetes),
+            Some(demand) => rejection_reasons(demand, Vocabulary::Kubernetes),
             None => Vec::new(),
         }
     }

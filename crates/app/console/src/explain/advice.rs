@@ -1,6 +1,7 @@
 //! The specific advice of `ostler explain`: how to get a node removed, or how to get unplaced demand to run.
 //!
-//! Each reason code has general advice. This module replaces it where the reason's details allow something better.
+//! Each of the planner's reasons has a code with general advice. This module replaces that advice where the reason's
+//! details allow something better. *Headroom* is spare capacity that the configuration keeps free for new work.
 
 use super::{ExplainedReason, remedy};
 use crate::language::Language;
@@ -13,7 +14,8 @@ use ostler_scaling::ray::types::KeepReason;
 type Advice = [&'static str; 2];
 
 impl ExplainedReason {
-    /// Replaces the advice with what would allow the node of `record` to be removed, if that is known.
+    /// Replaces the advice with what would allow a machine's node to be removed, if that is known. `record` is the
+    /// plan's report on the machine: Kubernetes explains a kept node in its `reason`, and Ray and Polars in its `kept`.
     pub(super) fn with_node_advice(mut self, record: &InstanceReport, language: Language) -> Self {
         let advice = match &record.reason {
             Some(Reason::NodeKept { why }) => kubernetes_node_advice(why),
@@ -45,8 +47,9 @@ impl ExplainedReason {
             return self;
         }
 
+        // `why` has the reason why each kind of machine rejects the demand. Advise on the one that is easiest to fix.
         let is_group = demand.kind == LaunchCause::Gang;
-        let easiest = demand.why.iter().filter_map(|(_, unfit)| unfit_advice(unfit, is_group)).min();
+        let easiest = demand.why.iter().filter_map(|(_, unfit)| rejection_advice(unfit, is_group)).min();
         if let Some((_, advice)) = easiest {
             self.advice = language.pick(advice).to_owned();
         }
@@ -97,6 +100,7 @@ const fn kubernetes_node_advice(why: &KubeKeepReason) -> Option<Advice> {
             "Ostler looks for other nodes for its pods if you set `scale_down.consolidate: true`.",
             "`scale_down.consolidate: true` にすれば、Pod の移動先を探す。",
         ],
+        // `Due`: the node has to be removed, for example because it has expired, but one of its pods fits nowhere else.
         KubeKeepReason::PodFitsNowhere { .. } | KubeKeepReason::Due { .. } => [
             "It can be removed once each of its pods has ended or has a place on another node.",
             "すべての Pod が終わるか、他のノードに移せるようになれば削除できる。",
@@ -116,6 +120,7 @@ const fn kubernetes_node_advice(why: &KubeKeepReason) -> Option<Advice> {
         KubeKeepReason::DrainBudget => {
             ["It is removed sooner with a larger disruption budget.", "バジェットを増やせば早く削除される。"]
         }
+        // The node is protected by an operator, an annotation, another autoscaler's taint, or an unparsable pod.
         KubeKeepReason::Held => [
             "If an annotation keeps it, it can be removed once you remove that.",
             "アノテーションが原因なら、それを外せば削除できる。",
@@ -130,9 +135,9 @@ const fn kubernetes_node_advice(why: &KubeKeepReason) -> Option<Advice> {
     })
 }
 
-/// The advice for demand that does not fit one pool, preceded by a rank: the lower the rank, the easier the change.
-/// `is_group` says whether the demand is a placement group.
-const fn unfit_advice(unfit: &Unfit, is_group: bool) -> Option<(u8, Advice)> {
+/// The advice for demand that one pool rejects for the reason `unfit`, preceded by a rank: the lower the rank, the
+/// easier the change. `is_group` says whether the demand is a placement group.
+const fn rejection_advice(unfit: &Unfit, is_group: bool) -> Option<(u8, Advice)> {
     Some(match unfit {
         Unfit::BackingOff => (
             0,

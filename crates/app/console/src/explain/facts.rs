@@ -1,5 +1,9 @@
 //! Builds the output of `ostler explain` for a workload, pool, machine, entry of demand or provider.
 //! Pods have their own module, `pod`.
+//!
+//! An explanation has a summary, the planner's reasons, and *facts*, which are further details as names and values. An
+//! *instance record* is Ostler's stored state of one machine, and an *offering* is one kind of machine of a pool. A
+//! workload's `hold` is the reason why it is not being scaled.
 
 use super::find::SearchResult;
 use super::{ExplainedReason, Explanation, Fact};
@@ -202,6 +206,8 @@ fn add_target_facts(status: &WorkloadStatus, facts: &mut FactList) {
         facts.add(["refused request", "拒否した要求"], &text);
     }
 
+    // `short` counts the requested workers that cannot be launched now, and `held` the surplus ones that cannot be
+    // removed.
     let desired = workers(desired);
     let short = workers(target.short);
     let held = workers(target.held);
@@ -341,6 +347,7 @@ fn add_instance_facts(
             value: removal_time_text(at, status, language),
         });
     }
+    // `cloud` is the provider's id of the machine.
     facts.add(["machine", "マシン"], machine.cloud.as_deref().unwrap_or_default());
 }
 
@@ -368,7 +375,7 @@ fn waste_text(waste: Waste, status: &WorkloadStatus, language: Language) -> Stri
     )
 }
 
-/// Compares the excess cost that a node has accumulated with the cost of moving its pods elsewhere.
+/// Compares what a node has cost so far beyond the cheapest way to run its pods with the cost of moving those pods.
 fn overspend_text(overspend: Overspend, status: &WorkloadStatus, language: Language) -> String {
     let now = status.report.as_ref().map_or(overspend.at, |report| report.at);
     // The amounts are in millionths of the currency unit.

@@ -1,5 +1,9 @@
 //! Resolves the argument of `ostler explain` to objects in the status: workloads, pools, machines, pods, demand and
 //! providers. Exact matches take precedence over prefix matches.
+//!
+//! A machine can be found under three ids: that of its *instance record*, which is Ostler's stored state of the
+//! machine; that of its provider (`cloud`); and that of its *node*, once it has joined the workload. *Demand* is
+//! pending work, and an *offering* is one kind of machine of a pool.
 
 use crate::demand::{DemandView, demand_views};
 use ostler_model::NodeStatus;
@@ -26,7 +30,8 @@ pub enum SearchResult<'s> {
     Workload(&'s WorkloadStatus),
     /// A pool, or one of its offerings.
     Pool(&'s WorkloadStatus, &'s PoolReport),
-    /// An instance record, a node, or both.
+    /// Ostler's record of a machine, the machine's node, or both. A starting machine has no node yet, and a node that
+    /// Ostler does not manage has no record.
     Machine(&'s WorkloadStatus, Option<&'s InstanceReport>, Option<&'s NodeStatusLine>),
     /// One entry of the workload's demand.
     Demand(&'s WorkloadStatus, DemandView),
@@ -38,22 +43,22 @@ pub enum SearchResult<'s> {
 const KINDS: [&str; 7] = ["pool", "instance", "node", "pod", "demand", "provider", "workload"];
 
 /// Splits `KIND:NAME`, or kubectl's `pod/NAME` or `node/NAME`. Returns `None` for a name without a kind.
-pub fn kind_and_name(what: &str) -> Option<(&str, &str)> {
-    match what.split_once('/') {
+pub fn kind_and_name(argument: &str) -> Option<(&str, &str)> {
+    match argument.split_once('/') {
         Some(("pod" | "pods" | "po", name)) => Some(("pod", name)),
         Some(("node" | "nodes" | "no", name)) => Some(("node", name)),
-        _ => what.split_once(':').filter(|(kind, _)| KINDS.contains(kind)),
+        _ => argument.split_once(':').filter(|(kind, _)| KINDS.contains(kind)),
     }
 }
 
 impl<'a> ExplainQuery<'a> {
     /// Parses [a name with a kind](kind_and_name), or a bare name. `workload` restricts the search to one workload.
-    pub fn new(what: &'a str, workload: Option<&'a str>) -> Self {
-        let Some((kind, name)) = kind_and_name(what) else {
-            return Self { kind: None, name: what, literal: None, workload };
+    pub fn new(argument: &'a str, workload: Option<&'a str>) -> Self {
+        let Some((kind, name)) = kind_and_name(argument) else {
+            return Self { kind: None, name: argument, literal: None, workload };
         };
-        let has_kubectl_form = what.strip_suffix(name).is_some_and(|prefix| prefix.ends_with('/'));
-        let literal = if has_kubectl_form { Some(what) } else { None };
+        let has_kubectl_form = argument.strip_suffix(name).is_some_and(|prefix| prefix.ends_with('/'));
+        let literal = if has_kubectl_form { Some(argument) } else { None };
         Self { kind: Some(kind), name, literal, workload }
     }
 
@@ -137,7 +142,7 @@ pub fn most_similar_name(status: &Status, query: &ExplainQuery<'_>) -> Option<St
     for workload in &status.workloads {
         names.push(workload.workload.as_str());
         names.extend(workload.pods.iter().map(|pod| &*pod.name));
-        names.extend(workload.nodes.iter().map(|line| line.node.id.as_str()));
+        names.extend(workload.nodes.iter().map(|node_status| node_status.node.id.as_str()));
         if let Some(report) = &workload.report {
             names.extend(report.pools.iter().map(|pool| pool.pool.as_str()));
             names.extend(report.instances.iter().map(|record| record.instance.as_str()));
@@ -211,38 +216,40 @@ fn find_machines<'s>(
             && (name_matches(record.instance.as_str())
                 || record.cloud.as_ref().is_some_and(|id| name_matches(id.as_str())))
     };
-    let node_matches = |line: &NodeStatusLine| {
-        let node = &line.node;
+    let node_matches = |node_status: &NodeStatusLine| {
+        let node = &node_status.node;
         query.includes_kind("node")
             && (name_matches(node.id.as_str())
                 || name_matches(&node.address)
                 || node.cloud.as_ref().is_some_and(|id| name_matches(id.as_str())))
     };
 
-    let nodes_by_id: HashMap<_, _> = workload.nodes.iter().map(|line| (&line.node.id, line)).collect();
-    let live_nodes = workload.nodes.iter().filter(|line| line.node.status != NodeStatus::Dead);
+    let nodes_by_id: HashMap<_, _> =
+        workload.nodes.iter().map(|node_status| (&node_status.node.id, node_status)).collect();
+    let live_nodes = workload.nodes.iter().filter(|node_status| node_status.node.status != NodeStatus::Dead);
     let nodes_by_cloud_id: HashMap<_, _> =
-        live_nodes.filter_map(|line| Some((line.node.cloud.as_ref()?, line))).collect();
+        live_nodes.filter_map(|node_status| Some((node_status.node.cloud.as_ref()?, node_status))).collect();
 
     let mut nodes_with_record = HashSet::new();
     for record in workload.report.iter().flat_map(|report| &report.instances) {
-        // A record names its node only once the node is ready. Until then, find the node by its machine.
+        // A record names its node only once the node is ready. Until then, find the node by the provider's id of the
+        // machine, unless the record is in a terminal state.
         let node = match (&record.node, &record.cloud) {
             (Some(id), _) => nodes_by_id.get(id).copied(),
             (None, Some(cloud_id)) if !record.state.is_final() => nodes_by_cloud_id.get(cloud_id).copied(),
             (None, _) => None,
         };
-        if let Some(line) = node {
-            nodes_with_record.insert(&line.node.id);
+        if let Some(node_status) = node {
+            nodes_with_record.insert(&node_status.node.id);
         }
         if record_matches(record) || node.is_some_and(node_matches) {
             found.push(SearchResult::Machine(workload, Some(record), node));
         }
     }
 
-    for line in &workload.nodes {
-        if !nodes_with_record.contains(&line.node.id) && node_matches(line) {
-            found.push(SearchResult::Machine(workload, None, Some(line)));
+    for node_status in &workload.nodes {
+        if !nodes_with_record.contains(&node_status.node.id) && node_matches(node_status) {
+            found.push(SearchResult::Machine(workload, None, Some(node_status)));
         }
     }
 }
@@ -260,7 +267,9 @@ impl<'s> SearchResult<'s> {
         }
     }
 
-    /// The subjects under which the journal records the object, as pairs of kind and id.
+    /// The keys (kind, id) under which the journal, the log of Ostler's decisions, lists entries about this object. A
+    /// workload's id is empty, because each entry names its workload anyway. A pod has no key: its only entries are
+    /// evictions, which the archive of disruptions explains.
     pub fn subjects(&self) -> Vec<(&'static str, String)> {
         match self {
             Self::Workload(_) => vec![("workload", String::new())],
@@ -268,7 +277,7 @@ impl<'s> SearchResult<'s> {
             Self::Machine(_, instance, node) => instance
                 .map(|record| ("instance", record.instance.to_string()))
                 .into_iter()
-                .chain(node.map(|line| ("node", line.node.id.to_string())))
+                .chain(node.map(|node_status| ("node", node_status.node.id.to_string())))
                 .collect(),
             Self::Pod(..) => Vec::new(),
             Self::Demand(_, view) => vec![("demand", view.what.clone())],

@@ -1,7 +1,9 @@
 //! The logic of `ostler explain` and of the web console's details panel.
 //!
-//! A name is first resolved to pools, machines, pods and other objects (`find`, and `past` for archived disruptions).
-//! Each match then gets an [`Explanation`] of its state, the planner's reasons, and advice on how to change it.
+//! A name is first resolved to pools, machines, pods and other objects: by `find` in the current status, and by `past`
+//! in the archive of *disruptions*, which are past drains of Kubernetes nodes. Each match then gets an [`Explanation`]
+//! of its state, the planner's reasons, advice on how to change it, and its entries in the *journal*, the log of
+//! Ostler's decisions.
 
 mod advice;
 mod facts;
@@ -34,7 +36,7 @@ const LOG_BYTES: u64 = 8 * 1024;
 /// The state of one object, and the reasons for it.
 #[derive(Debug, Serialize)]
 pub struct Explanation {
-    /// The kind of object, such as `pool`, `instance`, `node` or `pod`.
+    /// The kind of object, such as `pool`, `instance` (a machine that Ostler manages), `node` or `pod`.
     pub kind: &'static str,
     /// The workload's term for `kind`, such as `node type` for a pool of Ray.
     #[serde(skip)]

@@ -1,4 +1,7 @@
 //! Lets `ostler explain` find pods and nodes that no longer exist, by searching the archive of disruptions.
+//!
+//! A *disruption* is the drain of one or more Kubernetes nodes, with the evicted pods and the replacement nodes. The
+//! *archive* keeps each disruption for [`RETENTION`].
 
 use super::find::{ExplainQuery, SearchResult, find, find_exactly, pod_name_matches};
 use super::{ExplainedReason, Explanation, Fact, SHOWN_MAX};

@@ -9,6 +9,7 @@ use ostler_model::{NodeId, Timestamp};
 use ostler_planner::{KubeKeepReason, Reason, Vocabulary};
 use ostler_wire::{PodStatusLine, WorkloadStatus};
 
+/// Messages use the terms of Kubernetes, such as "pod" and "node pool".
 const VOCABULARY: Vocabulary = Vocabulary::Kubernetes;
 
 /// Explains a pod, whether it is bound to a node or pending. Its facts are added to `facts`.
@@ -20,6 +21,7 @@ pub(super) fn explain_pod(
     mut facts: FactList,
 ) -> Explanation {
     facts.add(["created", "作成"], &facts.language.ago(now, Some(pod.created_at)));
+    // If the whole workload is not being scaled, that reason comes first.
     let mut reasons = hold_reasons(workload, facts.language);
     let summary = match &pod.node {
         Some(node) => describe_bound_pod(pod, node, status, workload, &mut facts),
@@ -67,7 +69,8 @@ fn describe_bound_pod(
     let cause = machine.launched_for.map(|cause| language.launch_cause(cause, VOCABULARY));
     facts.add(["node launched", "ノードを起動した理由"], &cause.unwrap_or_default());
 
-    // Say whether this pod is the reason why scale-down keeps the node.
+    // Say whether this pod is the reason why scale-down keeps the node. `instances` has the plan's result for each
+    // machine that Ostler manages.
     let mut records = status.report.iter().flat_map(|report| &report.instances);
     let record = records.find(|record| record.node.as_ref() == Some(node));
     let why = machine.why.as_ref().map_or("", |why| &why.text);
@@ -89,6 +92,7 @@ fn is_kept_by(why: &KubeKeepReason, pod: &str) -> bool {
     match why {
         KubeKeepReason::PodFitsNowhere { pod: by, .. }
         | KubeKeepReason::Spread { pod: by }
+        // The node has to be removed, for example because it has expired, but the pod fits nowhere else.
         | KubeKeepReason::Due { pod: by, .. }
         | KubeKeepReason::Blocked { pod: by, .. } => {
             **by == *pod || pod.split_once('/').is_some_and(|(_, name)| **by == *name)
@@ -118,6 +122,7 @@ fn describe_pending_pod(
         reasons.push(explain_reason(Reason::PodIgnored { why: why.clone() }));
         return tr!(language, "pending, and Ostler launches no node for it", "Pending。ノードは起動しない");
     }
+    // Pods with the same scheduling constraints share a spec, and the report lists unplaced pods by its index.
     if let Some(demand) = report.unplaced.iter().find(|demand| demand.index == pod.spec.index()) {
         reasons.push(explain_reason(Reason::Infeasible { why: demand.why.clone() }).with_demand_advice(
             Some(demand),

@@ -1,5 +1,7 @@
 //! Turns the planner's [`Remedy`] for an unschedulable pod into advice for `ostler explain`: the changes to the pod or
 //! the configuration after which Ostler can launch a node for it.
+//!
+//! A remedy names one offering (a kind of machine of a pool), and each obstacle ([`Unfit`]) that keeps the pod off it.
 
 use crate::language::{Language, tr};
 use ostler_model::Quantity;
@@ -49,6 +51,7 @@ fn fix_for(obstacle: &Unfit, language: Language) -> Option<String> {
                 "ラベル {label} のセレクタを直すか外す"
             )
         }
+        // `free` is how much of the resource a new node would have left for the pod.
         Unfit::NoRoom { resource, free, .. } if *free <= Quantity::ZERO => {
             tr!(language, "request no {resource}", "{resource} の要求をやめる")
         }

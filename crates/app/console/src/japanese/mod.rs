@@ -3,6 +3,9 @@
 //! A reason is serialized to JSON, and its fields are substituted into the template for its code. `reasons.txt` holds
 //! the templates, and describes their syntax. A function returns `None` if a template or field is missing, and the
 //! caller then falls back to English.
+//!
+//! A [`Vocabulary`] selects the terms of Ray, Kubernetes or Polars. An *offering* is one kind of machine that a pool
+//! can launch, and an [`Unfit`] is the reason why an offering cannot run some pending demand.
 
 #[cfg(test)]
 mod tests;
@@ -86,7 +89,7 @@ pub(crate) fn failure(failure: &Failure) -> Option<String> {
 }
 
 /// The offerings that some demand does not fit for the same reason.
-struct UnfitGroup<'a> {
+struct RejectionGroup<'a> {
     reason: String,
     is_permanent: bool,
     offerings: Vec<&'a str>,
@@ -94,13 +97,16 @@ struct UnfitGroup<'a> {
 
 /// Describes why some demand fits no offering, with one line for each distinct reason.
 /// Temporary reasons, such as a limit or a backoff, come first.
-pub(crate) fn unfits(reasons: &[(OfferingId, Unfit)], vocabulary: Vocabulary) -> Option<Vec<String>> {
-    let mut groups: Vec<UnfitGroup<'_>> = Vec::new();
+pub(crate) fn rejection_reasons(
+    reasons: &[(OfferingId, Unfit)],
+    vocabulary: Vocabulary,
+) -> Option<Vec<String>> {
+    let mut groups: Vec<RejectionGroup<'_>> = Vec::new();
     for entry @ (offering, unfit) in reasons {
         let reason = variant("unfit", unfit, vocabulary)?;
         match groups.iter_mut().find(|group| group.reason == reason) {
             Some(group) => group.offerings.push(offering.as_str()),
-            None => groups.push(UnfitGroup {
+            None => groups.push(RejectionGroup {
                 reason,
                 is_permanent: !is_temporary(entry, vocabulary),
                 offerings: vec![offering.as_str()],
@@ -110,7 +116,7 @@ pub(crate) fn unfits(reasons: &[(OfferingId, Unfit)], vocabulary: Vocabulary) ->
     groups.sort_by_key(|group| group.is_permanent);
 
     let mut lines = Vec::new();
-    for UnfitGroup { reason, offerings, .. } in groups.iter().take(LISTED_MAX) {
+    for RejectionGroup { reason, offerings, .. } in groups.iter().take(LISTED_MAX) {
         let mut names: Vec<String> =
             offerings.iter().take(LISTED_MAX).map(|name| (*name).to_owned()).collect();
         names.extend(omitted_note(offerings.len()));
@@ -203,7 +209,7 @@ impl Renderer {
             "unfits" => {
                 let reasons = Vec::<(OfferingId, Unfit)>::deserialize(value).ok()?;
                 let mut sentences = vec![verdict(&reasons, self.vocabulary)?];
-                sentences.extend(unfits(&reasons, self.vocabulary)?);
+                sentences.extend(rejection_reasons(&reasons, self.vocabulary)?);
                 Some(sentences.join("。"))
             }
             group => self.render_variant(group, value),

@@ -235,6 +235,8 @@ metrics! {
 }
 
 /// For each reason why machines are left alone, adds the sum of `value` over the hourly prices of those machines.
+/// `held` machines are Ostler's, but may be running work that it cannot see. `unowned` ones have the workload's tags,
+/// but may belong to another cluster.
 fn add_held_machines(data: &ScrapeData, samples: &mut Samples, value: fn(Price) -> f64) {
     let unowned_code = Reason::owner_unknown(&[]).code();
     for workload in &data.status.workloads {
@@ -253,7 +255,8 @@ fn add_held_machines(data: &ScrapeData, samples: &mut Samples, value: fn(Price) 
     }
 }
 
-/// Counts the nodes that are due for removal but are kept for their work, by the cause of the removal.
+/// Counts the nodes that should be removed, for example because they have expired, but are kept because their work
+/// would not survive that. The counts are by the cause of the removal.
 fn add_overdue_nodes(data: &ScrapeData, samples: &mut Samples) {
     for workload in &data.status.workloads {
         let mut counts: BTreeMap<&str, u32> = BTreeMap::new();
@@ -338,7 +341,8 @@ fn add_last_launch(data: &ScrapeData, samples: &mut Samples, price: fn(LastLaunc
     }
 }
 
-/// Calls `visit` for each pool and offering, with the values of the labels `workload` and `pool`.
+/// Calls `visit` for each pool and offering (one kind of machine of a pool), with the values of the labels `workload`
+/// and `pool`.
 fn for_each_pool(data: &ScrapeData, mut visit: impl FnMut([&str; 2], &PoolReport)) {
     for workload in &data.status.workloads {
         for pool in workload.report.iter().flat_map(|report| &report.pools) {

@@ -16,7 +16,7 @@ const PENDING: &[StateName] =
     &[StateName::Queued, StateName::Requested, StateName::Allocated, StateName::Installing];
 /// The states that Ray counts as active.
 const ACTIVE: &[StateName] = &[StateName::Running, StateName::DrainRequested, StateName::Draining];
-/// The states that Ray 2.60.0 counts as recently failed.
+/// The states that Ray 2.60.0 counts as recently failed. Ray's metric really counts the machines being terminated.
 const FAILED: &[StateName] = &[StateName::Terminating];
 
 pub(super) const METRICS: &[Metric] = &[
@@ -134,6 +134,7 @@ fn ray_clusters(data: &ScrapeData) -> Vec<&WorkloadStatus> {
     selected
 }
 
+/// The latest plan's report on each of the cluster's node types.
 fn pools(workload: &WorkloadStatus) -> impl Iterator<Item = &PoolReport> {
     workload.report.iter().flat_map(|report| &report.pools)
 }

@@ -1,5 +1,8 @@
 //! Creates the real clients of workloads and providers from the configuration. This is the one place that decides which
 //! clients may write; all others are wrapped so that they cannot.
+//!
+//! A workload is a cluster that Ostler scales, and a provider is a service that launches its machines. In shadow mode,
+//! Ostler runs beside another autoscaler and only reports what it would do.
 
 use crate::clients::connections::{Connect, ConnectedWorkload, Providers};
 use crate::clients::{kubernetes, providers};
@@ -37,7 +40,8 @@ pub(crate) enum Purpose {
     Scale,
     /// `ostler check --live`. All clients are read-only.
     Check,
-    /// The trial launches of `ostler check`. Providers may write, and workloads are read-only.
+    /// `ostler check --live --launch`, which launches and terminates a test machine. Providers may write, and workloads
+    /// are read-only.
     TryLaunches,
 }
 
@@ -189,7 +193,7 @@ fn connect_ray(
     environment.insert("RAY_ADDRESS".to_owned(), ray.address.clone());
 
     // The owner identifies this Ostler to the cluster. It stays the same after a restart, and is unique because two
-    // Ostlers never share a store.
+    // Ostlers never share a store (the database with Ostler's state).
     let owner = format!("{} (store {})", host_name(), config.store.path.display());
     Ok(ConnectedWorkload {
         workload: Arc::new(RayWorkload::new(RayClientConfig { owner: Some(owner), ..client_config })),

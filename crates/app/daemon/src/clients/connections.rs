@@ -3,6 +3,10 @@
 //!
 //! The configuration exists in two forms. The *written* one is what the user's files say. The *effective* one adds what
 //! Ostler learns while it runs, such as live prices and the offerings that result from them (see [`EffectiveConfig`]).
+//!
+//! An *offering* is one kind of machine that a pool can launch. An *offer* is the size and price that a provider
+//! reports for an offering whose configuration omits them. An *instance record* is Ostler's stored state of one
+//! machine.
 
 mod launch;
 mod setups;
@@ -71,8 +75,8 @@ pub struct ConnectedWorkload {
 #[derive(Debug)]
 pub struct Connections {
     factory: Arc<dyn Connect>,
-    /// Whether the process started in shadow mode. It then has the store of shadow mode open, in which no machine may
-    /// be recorded, so it cannot leave shadow mode without a restart.
+    /// Whether the process started in shadow mode, in which it only reports what it would do. That mode has a separate
+    /// store, in which no launch may be recorded, so the process cannot leave the mode without a restart.
     started_in_shadow_mode: bool,
     inner: Mutex<Inner>,
     /// Wakes the task that refreshes offers after a reload.
@@ -102,8 +106,8 @@ struct Inner {
     poll_requests: BTreeMap<Source, Arc<Notify>>,
     /// Set once `ostler down` has asked to remove all machines.
     shutdown: Option<Shutdown>,
-    /// The open launches that still have to be cancelled. They are remembered here, because a launch may disappear from
-    /// the provider's listing before its cancellation is complete.
+    /// The open launches (requests that have no machine yet, but may still get one) that have to be cancelled. They are
+    /// remembered here, because a launch may disappear from the provider's listing before its cancellation is complete.
     launches_to_cancel: BTreeSet<(ProviderId, OpenLaunch)>,
 }
 
@@ -219,8 +223,8 @@ impl Connections {
         has_responses && inner.rebuild_config()
     }
 
-    /// Makes sure that the offerings of these records and machines stay configured. Returns whether the offerings have
-    /// changed.
+    /// Keeps the offerings of these records and machines in the effective configuration, even if current prices or
+    /// availability would drop them. Returns whether the offerings have changed.
     pub(crate) fn keep_offerings<'a>(
         &self,
         workload: &WorkloadId,
@@ -413,6 +417,7 @@ impl Connections {
     fn machine_details(&self, workload: &WorkloadId, plan: &Plan, step: &Step) -> Option<String> {
         let record = plan.changed.iter().find(|record| *record.id() == step.instance)?;
         let machine = match record.state() {
+            // `cloud` is the provider's id of the machine. `State::cloud` does not return it once the machine is gone.
             State::Terminated { cloud, .. } => cloud.as_ref(),
             state => state.cloud(),
         }?;
@@ -522,7 +527,8 @@ fn configure_providers(config: &Configuration, providers: &Providers) -> Result<
     Ok(())
 }
 
-/// The offerings of all workloads that use a provider, each with its launch template.
+/// The offerings of all workloads that use a provider, each with its launch template. Despite its name, a
+/// [`ServedPool`] is one offering.
 pub(crate) fn served_pools(config: &Configuration, provider: &ProviderId) -> Vec<ServedPool> {
     let is_karpenter = matches!(config.providers.get(provider), Some(ProviderConfig::NodeClaims(_)));
     let mut served = Vec::new();

@@ -56,6 +56,7 @@ pub(crate) fn client_config(config: &WorkloadConfig, kind: &KubernetesConfig) ->
         connection: read_only_connection(&kind.connection),
         namespace: kind.namespace.clone(),
         drain: Settings::from_policy(&config.policy, kind.drain.settle, termination_delays),
+        // Evict pods only from the nodes that the main loop currently lists in `permit_drains`.
         needs_permits: true,
         batch_idle: duration(kind.batch.idle),
         batch_max: duration(kind.batch.max),
@@ -76,13 +77,13 @@ pub(crate) async fn check_workload_permissions(config: &WorkloadConfig) -> Resul
         .map_err(|error| error.to_string())
 }
 
-/// Asks the API server whether Ostler has all the permissions that a store in Kubernetes needs. Returns `None` if it
-/// has them, or if the store is a file.
+/// Asks the API server whether Ostler has all the permissions to keep its state store in ConfigMaps. Returns `None` if
+/// it has them, or if the store is a file.
 pub(crate) async fn check_store_permissions(config: &Configuration) -> Option<LiveProblem> {
     let ClusterStore { connection: settings, namespace, name, .. } = config.store.kubernetes.as_ref()?;
 
-    // Some providers keep state of their own in a document beside the store: those of type `externalgrpc`, and the one
-    // whose NodePools define the pools. Each document is named after its provider.
+    // Some providers keep state of their own in a separate ConfigMap, a "document" that is named after the provider:
+    // those of type `externalgrpc`, and the one from whose Karpenter NodePools Ostler reads its pools (`following`).
     let mut documents: Vec<&str> = Vec::new();
     for (id, provider) in &config.providers {
         if matches!(provider, ProviderConfig::ExternalGrpc(_)) {
@@ -156,7 +157,8 @@ struct RequiredLease<'a> {
     settings: &'a LeaseConfig,
 }
 
-/// The Leases that a configuration requires. A workload in shadow mode needs none, because it runs beside the leader.
+/// The Leases that a configuration requires. A workload in shadow mode needs none, because it only reports what it
+/// would do, and may run beside the leader.
 fn required_leases(config: &Configuration) -> impl Iterator<Item = RequiredLease<'_>> {
     config.workloads.iter().filter(|workload| !workload.policy.is_shadow()).filter_map(|workload| {
         let WorkloadKind::Kubernetes(kind) = &workload.kind else { return None };
@@ -174,8 +176,8 @@ pub(crate) fn leases_differ(old: &Configuration, new: &Configuration) -> bool {
 
 /// Tells whether this process still holds its Leases, by its own clock and without a call to the API server.
 ///
-/// Each replica may have a store of its own, and the store's fencing token then cannot stop a former leader. So no
-/// commit and no effect begins once a Lease may have expired.
+/// Each replica may have a store of its own, and the store's fencing token then cannot stop a former leader. So once a
+/// Lease may have expired, the daemon begins no commit to the store, and no launch, drain or termination.
 #[derive(Debug, Clone, Default)]
 pub struct HeldLeases(Vec<LeaseValidity>);
 

@@ -2,7 +2,11 @@
 //! startup that the configuration still finds the machines in the store.
 //!
 //! Both depend on each provider's *location*: the settings that decide which machines it lists, such as its `site`,
-//! which is the name that it tags its machines with. The planner stores the location of each pool with its own state.
+//! which is the name that it tags its machines with. The planner stores the location of each pool with its own state,
+//! in [`Memory::sites`].
+//!
+//! An instance record is Ostler's stored state of one machine, an offering is one kind of machine of a pool, and a
+//! [`ClusterMark`] is a short hash that identifies a cluster, host or file.
 
 use crate::error::DaemonError;
 use crate::process::host_name;
@@ -33,6 +37,8 @@ pub(crate) fn for_workload(config: &Configuration, workload: &WorkloadConfig) ->
         }
     }
 
+    // `shared` providers may list another cluster's machines under the same tags. `reachable` ones can also be called
+    // by an Ostler on another host, so a copied configuration would list this cluster's machines.
     let shared = config.providers.keys().filter(|id| may_list_other_clusters(config, id));
     let reachable = config
         .providers
@@ -65,7 +71,7 @@ pub fn check_provider_locations(store: &dyn Store, config: &Configuration) -> Re
         let (records, memory) = decode_records(&workload.id, &store.load(&workload.id)?);
         for (pool, location) in &memory.sites {
             let count = count_machines(&records, &memory, pool);
-            if count > 0 && !reaches_location(config, workload, pool, location) {
+            if count > 0 && !provider_has_location(config, workload, pool, location) {
                 let lost = pluralize(count, "machine");
                 return Err(DaemonError::Unusable(format!(
                     "this configuration would lose the {lost} that pool {pool} of workload {} has at the provider \
@@ -98,7 +104,7 @@ fn count_machines(records: &[Instance], memory: &Memory, pool: &PoolRef) -> usiz
 }
 
 /// Whether the provider that would now be asked for the machines of `pool` has the stored `location`.
-fn reaches_location(
+fn provider_has_location(
     config: &Configuration,
     workload: &WorkloadConfig,
     pool: &PoolRef,
@@ -124,7 +130,8 @@ fn may_list_other_clusters(config: &Configuration, id: &ProviderId) -> bool {
     config.providers[id].machine_traits().may_be_shared && !config.providers_with_custom_site.contains(id)
 }
 
-/// Describes from which host, and with which store, this process observes the cluster at `endpoint`.
+/// Describes from which host, and with which store, this process observes the cluster at `endpoint`. From a change of
+/// these, the planner can tell that a store was copied, or is used for another cluster.
 fn observer(config: &Configuration, endpoint: String) -> ObserverLocation {
     ObserverLocation {
         host: ClusterMark::from_identity(&host_identity()),

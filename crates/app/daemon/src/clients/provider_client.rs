@@ -2,6 +2,9 @@
 //!
 //! The rate limit adapts: when the provider throttles a call, the interval between calls doubles, and it shrinks again
 //! with each call that is not throttled. Each provider has its own limits, so a slow one does not delay the others.
+//!
+//! A provider is a service that launches and terminates machines. Its *listing* is the result of [`Provider::list`]:
+//! the machines that exist, and the *open* launches, which have no machine yet but may still get one.
 
 use crate::clock::duration;
 use crate::timeouts::with_timeout;
@@ -29,6 +32,7 @@ const THROTTLED_INTERVAL_MAX: Duration = Duration::from_secs(2);
 pub(crate) struct ProviderClient {
     provider: Arc<dyn Provider>,
     limits: CallLimits,
+    /// The general timeout for each kind of call.
     deadlines: Deadlines,
     /// Enforces `max_concurrent_calls`.
     permits: Semaphore,
@@ -78,12 +82,12 @@ impl ProviderClient {
         self.provider.capabilities()
     }
 
-    /// See [`Provider::details`].
+    /// The provider's hint on where to learn more about the machine with this id, such as its log file.
     pub(crate) fn details(&self, id: &CloudId) -> Option<String> {
         self.provider.details(id)
     }
 
-    /// See [`Provider::launch_details`].
+    /// The provider's details on a launch that has no machine yet.
     pub(crate) fn launch_details(&self, instance: &InstanceId) -> Option<String> {
         self.provider.launch_details(instance)
     }
@@ -117,7 +121,7 @@ impl ProviderClient {
         self.latest.lock().warnings.clone()
     }
 
-    /// The restrictions in the latest successful listing.
+    /// The limits that the latest successful listing puts on pools, such as the minimum size of an Auto Scaling group.
     pub(crate) fn restrictions(&self) -> Restrictions {
         self.latest.lock().listing.restrictions().clone()
     }
@@ -127,12 +131,12 @@ impl ProviderClient {
         self.call(self.deadlines.launch, self.provider.launch(spec, token)).await
     }
 
-    /// See [`LatestListing::may_be_open`].
+    /// Whether a launch may still produce a machine. While the provider cannot be listed, that cannot be ruled out.
     pub(crate) fn may_be_open(&self, launch: &OpenLaunch) -> bool {
         self.latest.lock().listing.may_be_open(launch)
     }
 
-    /// See [`LatestListing::lists_as_open`].
+    /// Whether the latest successful listing has this launch as open. Only then can the provider cancel it.
     pub(crate) fn lists_as_open(&self, launch: &OpenLaunch) -> bool {
         self.latest.lock().listing.lists_as_open(launch)
     }

@@ -1,4 +1,5 @@
-//! Creates a provider of any type from its settings. A new type of provider is added to [`open`].
+//! Creates a provider, the client of a service that launches and terminates machines, from its settings. A new type of
+//! provider is added to [`open`].
 
 mod external_grpc;
 
@@ -47,8 +48,9 @@ pub(super) fn open(
         ProviderConfig::Pods(config) => Arc::new(PodsProvider::open(config, access)?),
         ProviderConfig::Process(config) => open_process(config, running, access)?,
         ProviderConfig::Ray(config) => {
-            // With a `site` that the user chose, machines need no proof of ownership. The workers of Ray's own
-            // autoscaler must then not be listed, or Ostler would treat them as its own.
+            // The `site` is the name with which a provider tags its machines. If the user has chosen one, Ostler
+            // manages every listed machine without further proof of ownership. The workers of Ray's own autoscaler must
+            // then not be listed, or Ostler would treat them as its own.
             let lists_rays_workers = !configuration.providers_with_custom_site.contains(id);
             Arc::new(RayNodesProvider::open(config, lists_rays_workers, access)?)
         }

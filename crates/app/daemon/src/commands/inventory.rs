@@ -1,5 +1,9 @@
 //! Reads the store and lists the providers once, without running the main loop. `ostler down` and `ostler adopt` use
 //! the resulting [`Inventory`] to find out which machines exist, and which of them belong to Ostler.
+//!
+//! The store has an *instance record* for each machine that Ostler manages. Tags alone do not prove that a listed
+//! machine is this cluster's, because another cluster may use the same ones. Ostler leaves a machine without such proof
+//! alone until an operator *adopts* it with `ostler adopt`.
 
 use crate::clients::connections::Connections;
 use crate::clock::now;
@@ -45,8 +49,8 @@ impl Inventory {
         let at = now();
         let mut listings = Listings::new();
         for (id, mut listing) in connections.list_all().await? {
-            // A machine that is not where the configuration expects it counts only if a record shows that Ostler
-            // launched it.
+            // Strays have the right tags, but are in an unexpected place, such as another Auto Scaling group. One
+            // counts only if a record shows that Ostler launched it.
             let records = workloads.iter().flat_map(|stored| &stored.records);
             ostler_engine::add_own_strays(&mut listing.instances, listing.strays, records);
             listings.insert(id, Observed { at, result: Ok(listing.instances) });
@@ -83,8 +87,9 @@ impl Inventory {
         unowned
     }
 
-    /// The machines that Ostler was leaving alone until an operator decides about them, and that have not been adopted
-    /// since. Each comes with its workload and its offering.
+    /// The machines that have a record, but that the last plan would not terminate or set up again because they may be
+    /// working in another cluster. Those that have been adopted since are left out. Each comes with its workload and
+    /// its offering (its kind of machine).
     pub fn held_machines(&self) -> Vec<(WorkloadId, CloudId, OfferingId)> {
         let mut held = Vec::new();
         for stored in &self.workloads {
@@ -97,7 +102,8 @@ impl Inventory {
         held
     }
 
-    /// Commits to the store that an operator has adopted a machine. The caller must be the store's leader under `term`.
+    /// Commits to the store that an operator has adopted a machine. The caller must be the store's leader, with the
+    /// fencing token `term`.
     ///
     /// # Errors
     /// The workload has no such machine, or the store cannot be written.
@@ -129,8 +135,8 @@ impl Inventory {
         Ok(())
     }
 
-    /// The planner's snapshot for a workload whose cluster was observed as `state`. `None` if the workload is not
-    /// configured.
+    /// The complete input of the planner for a workload whose cluster was observed as `state`. `None` if the workload
+    /// is not configured.
     pub(crate) fn snapshot(&self, workload: &WorkloadId, state: WorkloadState) -> Option<Snapshot> {
         let stored = self.workload(workload)?;
         let mut listings = self.listings.clone();

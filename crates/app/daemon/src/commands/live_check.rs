@@ -1,8 +1,9 @@
 //! Implements `ostler check --live`, which tests whether everything that the configuration names can really be used.
 //!
 //! [`check_live`] uses only read-only clients. It checks the permissions for the store, each provider and its
-//! offerings, each workload's cluster, and the API's token files. [`try_launches`] goes further for some providers,
-//! and launches a machine.
+//! offerings (the kinds of machine that it launches), each workload's cluster, and the API's token files.
+//! [`try_launches`] goes further for some providers, and makes a *trial launch*: it launches and terminates a real
+//! machine.
 
 use crate::clients::connect::{ClientFactory, Purpose};
 use crate::clients::connections::{Connect, ConnectedWorkload, LaunchContext, served_pools};
@@ -105,6 +106,7 @@ pub async fn check_live(config: &Configuration, store: Option<&dyn Store>) -> Li
     }
 
     for workload in &config.workloads {
+        // Report the pools whose `requirements` match no instance type.
         for problem in &workload.expansion.problems {
             report.problems.push(LiveProblem::for_workload(workload, format!("{problem} [OSTLER-C043]")));
         }
@@ -131,8 +133,8 @@ pub async fn check_live(config: &Configuration, store: Option<&dyn Store>) -> Li
     report.problems.extend(check_token_file("token_file", config.api.token_file.as_deref()));
     report.problems.extend(check_token_file("admin_token_file", config.api.admin_token_file.as_deref()));
 
-    // If the API's address is taken, an Ostler is already running. It also holds the addresses of the scaling services,
-    // so it is no error that this check could not listen on them.
+    // If the API's address is taken, an Ostler is already running. It also holds the addresses on which Polars
+    // schedulers request workers, so it is no error that this check could not listen on them.
     let is_running = TcpListener::bind(config.api.listen).await.is_err();
     if is_running {
         report.problems.retain(|problem| !problem.message.ends_with(ADDRESS_IN_USE_CODE));
@@ -366,7 +368,8 @@ async fn observe_workload(
         Err(timed_out) => return Err(timed_out.message),
     }
 
-    // A Polars scaling service can be observed only once it has a listing of each provider, so give it empty ones.
+    // Polars has no API that lists its workers, so its client derives them from the providers' machines, and cannot be
+    // observed before it has a list from each provider. Give it empty ones.
     for configured in &workload.offerings {
         client.workload.update_machines(&configured.offering.pool.provider, Some(&[]));
     }

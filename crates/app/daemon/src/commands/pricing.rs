@@ -1,5 +1,9 @@
 //! Prices a cluster's existing nodes for the savings estimates of `ostler savings` and of shadow mode, from each node's
 //! labels for instance type, capacity type and zone.
+//!
+//! Shadow mode runs Ostler beside another autoscaler, only to report what it would do. An offering is one kind of
+//! machine of a pool. A pool lists its offerings explicitly, or has `requirements` that select them from a
+//! [`Catalogue`] of instance types and prices.
 
 use ostler_catalogue::{CapacityType, Catalogue, Prices, Source, SourcedPrice};
 use ostler_config::WorkloadConfig;
@@ -26,6 +30,7 @@ impl Pricing {
     /// The prices for a configured workload. `given` is the price list of `--prices`, if there is one. If the workload
     /// has pools with `requirements`, their catalogue is used instead.
     pub fn for_workload(given: Option<Prices>, workload: &WorkloadConfig) -> Self {
+        // `expansion` holds what the `requirements` of the workload's pools were expanded to.
         let from_catalogue = &workload.expansion.offerings;
         let explicit_offerings = workload
             .offerings

@@ -1,5 +1,6 @@
-//! Estimates what a Kubernetes cluster would cost under Ostler. `ostler savings` does that once. In shadow mode, a
-//! background task repeats the estimate, and `ostler status` and the metrics show the results.
+//! Estimates what a Kubernetes cluster would cost under Ostler. `ostler savings` does that once. In shadow mode, where
+//! Ostler only observes a cluster that another autoscaler scales, a background task repeats the estimate, and `ostler
+//! status` and the metrics show the results.
 
 use crate::clock::now;
 use crate::commands::pricing::Pricing;
@@ -40,7 +41,8 @@ pub async fn observe_cluster(config: &WorkloadConfig) -> Result<SavingsInput, Da
     Ok(estimate_input(config, state.cluster.unwrap_or_default()))
 }
 
-/// The input for an estimate of `cluster` under a workload's configuration. No node is assigned to an offering yet.
+/// The input for an estimate of `cluster` under a workload's configuration. `members`, which maps nodes to offerings
+/// (the configured kinds of machine), is left empty, so the estimate matches nodes by their labels and size.
 pub(crate) fn estimate_input(
     config: &WorkloadConfig,
     cluster: Arc<ostler_model::kube::Cluster>,
@@ -128,6 +130,7 @@ impl SavingsHistory {
             self.total_cost.with_ostler += previous.prices.with_ostler * hours;
         }
         let actual = savings.now;
+        // The headline is the result if only the autoscaler changes, and no pod moves to spot or Arm machines.
         let with_ostler = savings.headline();
         self.latest = match (actual.price, with_ostler.price) {
             (Some(actual), Some(with_ostler)) => {

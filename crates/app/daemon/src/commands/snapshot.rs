@@ -1,6 +1,6 @@
-//! Implements `ostler snapshot`: observes a Ray cluster that another autoscaler scales, and builds a snapshot from
-//! which Ostler can plan as a dry run. The connection is read-only, so nothing in the cluster changes, not even its
-//! status.
+//! Implements `ostler snapshot`: observes a Ray cluster that another autoscaler scales, and builds a snapshot (the
+//! complete input of the planner) from which Ostler can plan as a dry run. The connection is read-only, so nothing in
+//! the cluster changes, not even its status.
 
 use crate::clients::connect::ray_connection;
 use crate::clock::now;
@@ -22,7 +22,8 @@ pub async fn take_snapshot(configuration: &Configuration) -> Result<Snapshot, Da
     let at = now();
     let state = observe_ray(configuration, workload).await?;
 
-    // No provider is called. Each one gets an empty listing, so that the planner considers it reachable.
+    // No provider is called. Each one gets an empty list of machines, so that the planner considers it reachable. An
+    // offering is one node type.
     let offerings: Vec<Offering> =
         workload.offerings.iter().map(|configured| configured.offering.clone()).collect();
     let empty_listing =
@@ -32,12 +33,16 @@ pub async fn take_snapshot(configuration: &Configuration) -> Result<Snapshot, Da
         workload: workload.id.clone(),
         policy: workload.policy.clone(),
         offerings: workload.policy.offerings_at(&offerings, at),
+        // The planner's stored state names the current Ray session, so that the cluster does not look restarted.
         memory: Memory { session: state.session.clone(), ..Memory::default() },
         state: Some(Observed { at, result: Ok(state) }),
         listings: offerings.iter().map(empty_listing).collect(),
         reports: Vec::new(),
         instances: Vec::new(),
     };
+
+    // Like the daemon, drop the catalogue's offerings that are no better than a cheaper one. Then invent a machine for
+    // each worker.
     Ok(snapshot.shortlisted().into_owned().with_assumed_workers())
 }
 

@@ -1,8 +1,9 @@
 //! Takes over the workers that a Ray cluster already has, without disturbing what runs on them.
 //!
-//! Each worker's machine gets the tags of a launch, with a name that ends in the cluster's mark (a hash of its
-//! session). That is proof of ownership, so the next plan creates an instance record for it, as for any machine that
-//! Ostler finds again.
+//! Each worker's machine gets the tags that Ostler gives the machines that it launches, with a name that ends in the
+//! cluster's *mark*, a hash of the Ray session name. The mark is *proof of ownership*: it shows that the machine
+//! belongs to this cluster, and not to another one with the same tags. The next plan therefore creates a record for the
+//! machine in Ostler's store, and manages it from then on.
 //!
 //! Workers on the hosts of an `ssh` provider are always taken over, because the configuration assigns those hosts to
 //! Ostler. Machines in a cloud are taken over only on request, during the *switch* from Ray's own autoscaler to Ostler.
@@ -49,6 +50,7 @@ pub struct Takeover {
 /// The latest observation of a Ray cluster.
 struct ObservedCluster<'a> {
     workload: &'a WorkloadConfig,
+    /// Ray's session name.
     session: &'a str,
     nodes: &'a [Node],
     /// Whether the workload's providers may list machines without proof of ownership.
@@ -237,8 +239,8 @@ fn uses_ssh_provider(config: &Configuration, workload: &WorkloadConfig) -> bool 
         .any(|provider| matches!(provider, ProviderConfig::Ssh(_)))
 }
 
-/// What the `ssh` provider `id` needs to know of a Ray cluster: the offerings that it serves there, their maximums, and
-/// the cluster's nodes.
+/// What the `ssh` provider `id` needs to know of a Ray cluster: the offerings (node types) that it serves there, their
+/// maximums, and the cluster's nodes.
 fn describe_for_ssh(
     config: &Configuration,
     workload: &WorkloadConfig,

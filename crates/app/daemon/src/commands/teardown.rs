@@ -4,6 +4,9 @@
 //! cluster. So it first identifies the clusters that the configuration points at, and compares them with the store, the
 //! Leases and the machines. A cluster that no longer exists passes, so that its machines can still be terminated.
 //! Nothing in this module changes a cluster.
+//!
+//! A cluster is identified by its *session*: Ray's session name, or the id of a Kubernetes cluster. The store, the
+//! database with Ostler's records of its machines, has the session that Ostler last saw.
 
 use crate::clients::connections::Connections;
 use crate::clients::kubernetes;
@@ -119,7 +122,7 @@ impl TeardownTargets {
             let Ok(stored) = store.load(&target.workload) else { continue };
             let (records, memory) = decode_records(&target.workload, &stored);
 
-            // The planner stores the id of a Kubernetes cluster as its session.
+            // `cloud` is the provider's id of a record's machine, and `memory` is the planner's stored state.
             let has_machines = records.iter().any(|record| record.state().cloud().is_some());
             let is_other_cluster = !memory.session.is_empty() && memory.session != *id;
             if has_machines && is_other_cluster {
@@ -300,6 +303,7 @@ impl TargetCluster {
             state.former_head = Some(probe_former_head(&head.raylet).await);
         }
 
+        // `hold` is the reason why the planner would not scale the workload, if it has one.
         match plan(&snapshot).report.hold? {
             HoldReason::OtherCluster { former, .. } => Some(self.other_cluster_objection(&former)),
             why @ HoldReason::NodesElsewhere { .. } => {

@@ -1,10 +1,10 @@
 //! Tests a provider that runs code of the user, such as a command or a webhook, for `ostler check`. It launches and
 //! terminates one real machine.
 //!
-//! The trial checks three properties that Ostler relies on:
+//! This test, the *trial*, checks three properties that Ostler relies on:
 //!
-//! 1. A launched machine appears in the listing, with the tags that the launch was given.
-//! 2. Repeating the launch with the same token, even after a restart, creates no second machine.
+//! 1. A launched machine appears in the provider's listing of its machines, with the tags that the launch was given.
+//! 2. Repeating the launch with the same idempotency token, even after a restart, creates no second machine.
 //! 3. A terminated machine disappears from the listing.
 
 use crate::clients::connections::LaunchContext;
@@ -25,8 +25,8 @@ const LEFTOVERS_MAX: usize = 100;
 /// The number of the next trial in this process, which makes the names of its machines unique.
 static NEXT_TRIAL: AtomicU32 = AtomicU32::new(1);
 
-/// Launches, lists and terminates one machine. `restarted` is for the same offering as `context`, but its provider
-/// behaves as it would after a restart of Ostler.
+/// Launches, lists and terminates one machine. `restarted` is for the same kind of machine as `context`, but its
+/// provider behaves as it would after a restart of Ostler.
 ///
 /// # Errors
 /// A message that says which call has failed or which property was violated, and what to do.

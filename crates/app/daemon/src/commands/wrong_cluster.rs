@@ -1,6 +1,9 @@
 //! Detects, for `ostler check --live`, that a workload points at another cluster than the one that its machines have
 //! joined, for example because of a wrong kubeconfig context. The planner already has that logic, so this module runs
 //! the planner once, and discards the plan.
+//!
+//! A cluster is recognized by its *session*: Ray's session name, or the id of a Kubernetes cluster. The planner keeps
+//! the last session that it saw in the store, as part of its state (`memory`).
 
 use crate::clients::ownership;
 use crate::clock::now;
@@ -40,7 +43,7 @@ pub(crate) async fn detect(
         state.former_head = Some(probe_former_head(&head.raylet).await);
     }
 
-    // The session of a Kubernetes cluster is its id.
+    // Only a Kubernetes workload has `cluster`. Its session changes only if the cluster is another one.
     let mut warning = None;
     if session_has_changed && state.cluster.is_some() && !memory.session.is_empty() {
         warning = Some(format!(
@@ -69,6 +72,7 @@ pub(crate) async fn detect(
         memory,
     };
 
+    // Like the daemon, first drop the catalogue's machine types that are no better than a cheaper one.
     let report = plan(&snapshot.shortlisted()).report;
     if let Some(text) = why_machines_are_held(&report, Vocabulary::from_policy(&snapshot.policy)) {
         return Some(Mismatch::Error(format!("{text} [OSTLER-D019]")));
@@ -86,10 +90,12 @@ fn with_assumed_age(machine: &CloudInstance) -> CloudInstance {
     machine
 }
 
-/// Explains why a plan leaves machines alone until an operator adopts them. `None` if there are no such machines, or if
-/// the cause is only that the cluster has no head node.
+/// Explains why a plan *holds* machines: it neither terminates them nor sets them up again, because they may be working
+/// in another cluster, until an operator runs `ostler adopt`. `None` if there are no such machines, or if the cause is
+/// only that the cluster has no head node.
 fn why_machines_are_held(report: &Report, vocabulary: Vocabulary) -> Option<String> {
     let machine = report.held.iter().find(|machine| machine.is_adoptable())?;
+    // `hold` is the reason why the whole workload is not being scaled, if there is one.
     match report.hold.as_ref() {
         Some(HoldReason::NoHead) => None,
         Some(

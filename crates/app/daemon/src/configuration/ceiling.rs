@@ -3,6 +3,8 @@
 //!
 //! Ray Train fails a run that asks for more than the ceiling, so the result may be too high but must never be too low.
 //! If no safe bound is known, none is reported.
+//!
+//! An *offering* is one of the cluster's node types, with its declared resources and its minimum and maximum count.
 
 use ostler_lifecycle::{Instance, StateName};
 use ostler_model::{Node, NodeId, Offering, OfferingId, Quantity, Resources};
@@ -17,7 +19,8 @@ pub(crate) struct Machine<'a> {
 }
 
 impl<'a> Machine<'a> {
-    /// The machine of an instance record. `None` if the machine has failed, or is being removed.
+    /// The machine of an instance record, which is Ostler's stored state of that machine. `None` if the machine has
+    /// failed, or is being removed.
     pub(crate) fn from_record(record: &'a Instance) -> Option<Self> {
         use StateName::{Allocated, Installing, Queued, Requested, Running};
         let is_active =

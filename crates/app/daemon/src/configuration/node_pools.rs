@@ -1,4 +1,5 @@
-//! Derives Ostler's pools from Karpenter's NodePools, if the configuration file asks for that.
+//! Derives Ostler's pools from Karpenter's NodePools, if the configuration file asks for that. Ostler then *follows*
+//! the NodePools: each edit of a NodePool changes the pool, without a change to the file.
 //!
 //! This module sits between the watcher of the configuration file and the main loop. It polls the NodePools, lets a
 //! [`Follower`] merge them with the latest file, and sends a reload whenever either side changes. Without that setting,
@@ -53,7 +54,7 @@ pub async fn with_node_pools(file: Configuration) -> Result<Configuration, Daemo
 /// Adds the pools of the NodePools to the configuration from a file, and keeps doing so in the background. Returns the
 /// first configuration, and a channel with the later ones. `file_reloads` delivers the later versions of the file.
 ///
-/// Only the store's leader may call this function, because it writes beside the store.
+/// Only the leader may call this function, because it saves the NodePools' last valid settings beside Ostler's store.
 ///
 /// # Errors
 /// No connection to the cluster can be set up, or the NodePools contradict the file.
@@ -103,6 +104,7 @@ fn error_message(why: &str) -> String {
 #[derive(Clone, PartialEq, Eq)]
 struct NodePoolLocation {
     connection: Connection,
+    /// The name with which the provider tags its NodeClaims.
     site: String,
     workload: WorkloadId,
 }
@@ -255,6 +257,7 @@ impl NodePoolWatcher {
 
     /// Reads the NodePools again. Returns the new configuration, or `None` if their settings have not changed.
     async fn poll(&mut self) -> Option<Reload> {
+        // The NodeClaims are listed only while some of them may have lost their NodePool.
         let observation = match self.reader.observe(self.follower.needs_fleets()).await {
             Ok(observation) => observation,
             // The NodeClaims cannot be listed, which the provider already reports. Go on with the NodePools alone.

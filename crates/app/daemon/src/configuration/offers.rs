@@ -1,5 +1,6 @@
-//! Asks the providers for *offers*: the size and the price of an offering's machines, for the offerings whose
-//! configuration leaves either out. The results become part of the effective configuration.
+//! Asks the providers for *offers*. An offer is the size and the price of an offering, which is one kind of machine
+//! that a pool can launch. Only offerings whose configuration leaves either out need one. The results are merged into
+//! the configuration that the planner uses.
 
 use crate::clients::connections::Connections;
 use crate::clock::duration;
@@ -27,7 +28,8 @@ pub(crate) async fn fetch(connections: &Connections) -> OfferResults {
     let mut calls = JoinSet::new();
     for workload in written.iter().flat_map(|config| &config.workloads) {
         for offering in workload.offerings.iter().map(|configured| &configured.offering) {
-            // The offerings of a pool with `requirements` get their sizes and prices from the catalogue.
+            // The offerings of a pool with `requirements` get their sizes and prices from the catalogue of instance
+            // types.
             let is_from_catalogue = workload.expansion.may_offer(&offering.id);
             let is_complete = offering.price != Price::ZERO && !offering.resources.0.is_empty();
             if is_from_catalogue || is_complete {

@@ -2,6 +2,10 @@
 //! a provider's `prices_url`, and Karpenter's node classes, which say which images and zones are available.
 //!
 //! A background task refreshes both for each provider, every `prices_every`, and sooner after a failure or a reload.
+//!
+//! An *offering* is one kind of machine that a pool can launch: an instance type with a capacity type and a zone. A
+//! pool with `requirements` does not list its offerings, but gets all that match; its workload's `expansion` holds
+//! them.
 
 use crate::clients::connections::Connections;
 use crate::clients::kubernetes::read_only_connection;

@@ -62,7 +62,7 @@ pub fn watch_configuration(loader: std::sync::Arc<dyn ConfigLoader>) -> Reloads 
 }
 
 /// Checks that a running daemon can switch from the configuration `old` to `new`. `count_machines` returns how many
-/// machines of an offering are on record.
+/// machines Ostler has of an offering, which is one kind of machine of a pool.
 ///
 /// # Errors
 /// [`DaemonError::Unusable`] if a setting has changed that is read only at startup, or if Ostler would lose track of
@@ -79,7 +79,7 @@ pub(crate) fn check_change(
         return Err(needs_restart("store"));
     }
 
-    // A workload in shadow mode has launched no machines, so it cannot lose any.
+    // A workload in shadow mode only reports what it would do. It has launched no machines, so it cannot lose any.
     for workload in old.workloads.iter().filter(|workload| !workload.policy.is_shadow()) {
         for offering in workload.offerings.iter().map(|config| &config.offering) {
             let count = count_machines(&workload.id, &offering.id);

@@ -1,7 +1,8 @@
 //! Keeps Ostler from removing the nodes of Auto Scaling groups while Cluster Autoscaler still manages them.
 //!
-//! A workload can name Cluster Autoscaler's Deployment. With each listing of a provider, that Deployment is read, and
-//! as long as it has replicas, the groups' machines are marked as not removable before the engine sees them.
+//! A workload's configuration can name Cluster Autoscaler's Deployment. Each time a provider lists its machines, that
+//! Deployment is read. As long as it has replicas, the groups' machines are marked as not removable before the planner
+//! sees them.
 
 use crate::clients::kubernetes::read_only_connection;
 use crate::timeouts::with_timeout;
@@ -47,7 +48,7 @@ impl ClusterAutoscalers {
             let Some(name) = &kind.cluster_autoscaler else { continue };
             workloads_with_autoscaler.insert(&workload.id);
 
-            // Only the offerings that are backed by an Auto Scaling group are at stake.
+            // Only the offerings (kinds of machine) that are backed by an Auto Scaling group are at stake.
             let group_offerings: BTreeSet<&OfferingId> = workload
                 .offerings
                 .iter()

@@ -1,6 +1,10 @@
 //! Tells `ostler handover` whether Ostler's configuration covers what the old autoscaler does: for which NodePools and
 //! Auto Scaling groups Ostler has a pool, and which pods would be *stranded*, because none of its pools could give them
 //! a new node.
+//!
+//! A [`Takeover`] names the NodePools that Ostler would take over. An *offering* is one kind of machine that a pool can
+//! launch. A pool is *suspended* while Karpenter still runs its NodePool, and Ostler launches nothing for it. A
+//! [`Snapshot`] is the planner's complete input, and pods with the same scheduling constraints share a *spec* in it.
 
 use super::{VOCABULARY, cluster_autoscaler, cluster_mut, why_ignored};
 use ostler_config::Configuration;
@@ -11,8 +15,8 @@ use ostler_planner::{Reason, Report, Snapshot};
 use ostler_scaling::decision::Unfit;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The most kinds of stranded pods in a response, which must fit into the annotations of one node together with the
-/// preview.
+/// The most kinds of stranded pods in a response. The response is written to a node's annotations, which must also have
+/// room for the preview of the takeover.
 const STRANDED_MAX: usize = 100;
 /// The most characters of the reason why a pod is stranded.
 const REASON_CHARS_MAX: usize = 300;
@@ -140,6 +144,7 @@ fn nodes_after_takeover(snapshot: &Snapshot, takeover: &Takeover) -> BTreeSet<No
     let mut nodes = BTreeSet::new();
     if let Some((state, _)) = snapshot.observed_state() {
         for node in state.nodes.iter() {
+            // `cloud` is the provider's id of the node's machine.
             if node.cloud.as_ref().is_some_and(|id| own_machines.contains(id)) {
                 nodes.insert(node.id.clone());
             }

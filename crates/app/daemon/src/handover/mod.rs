@@ -4,6 +4,9 @@
 //! Before the command drains some nodes, it asks whether their pods would get new nodes from Ostler. It writes that
 //! request into an annotation of a node, and the daemon writes the response into another. To find the response, the
 //! daemon plans for a copy of the cluster in which those pods are pending. That plan is never carried out.
+//!
+//! A [`Snapshot`] is the planner's complete input, and a [`Report`] describes the resulting plan. In shadow mode,
+//! Ostler only reports what it would do, and may not write to the cluster.
 
 mod cluster_autoscaler;
 mod coverage;
@@ -46,7 +49,8 @@ pub(crate) struct HandoverResponder {
     answered_in_shadow_mode: BTreeSet<String>,
 }
 
-/// The launches that must finish before a request with `launches_first` gets its response.
+/// The launches that must finish before a request with `launches_first` gets its response. That flag asks Ostler to
+/// launch the nodes that the pods need, and to respond once those are ready.
 #[derive(Debug, Default)]
 struct AwaitedLaunches {
     request_id: String,
@@ -126,7 +130,7 @@ impl HandoverResponder {
     }
 }
 
-/// The ids of the instance records in a report that are in one of these states.
+/// The ids of the instance records (Ostler's state of each machine) in a report that are in one of these states.
 fn instances_in_states(report: &Report, states: &[StateName]) -> BTreeSet<InstanceId> {
     report
         .instances
@@ -168,7 +172,7 @@ fn build_response(
 
 /// Decides whether all pods on the request's nodes would get a node if they were evicted now.
 fn simulate_drain(snapshot: &Snapshot, request: &HandoverRequest) -> HandoverVerdict {
-    // First rule out the situations in which Ostler would launch nothing at all.
+    // First rule out the situations in which Ostler would launch nothing at all, for which the verdict is `Held`.
     if snapshot.policy.shutdown.is_some() {
         return HandoverVerdict::Held("it is removing all of its machines".to_owned());
     }
@@ -235,6 +239,7 @@ fn suspended_node_pool<'s>(snapshot: &'s Snapshot, request: &HandoverRequest) ->
 struct EvictedPod {
     /// `NAMESPACE/NAME`.
     name: String,
+    /// The index of the pod's spec, which all pods with the same scheduling constraints share.
     spec: SpecIx,
 }
 

@@ -1,8 +1,10 @@
 //! Predicts the result of `ostler handover --in-place`, in which Ostler adopts Karpenter's nodes instead of replacing
 //! them.
 //!
-//! Each node of the NodePools is matched with an offering, and added to a copy of the snapshot as one of Ostler's
-//! machines. Planning for that copy then shows which nodes Ostler would keep, and which it would remove or replace.
+//! A [`Takeover`] names the NodePools concerned. Each of their nodes is matched with an *offering*, one of the kinds of
+//! machine that Ostler's pools can launch, and is added to a copy of the planner's input (the snapshot) as one of
+//! Ostler's machines. Planning for that copy then shows which nodes Ostler would keep, and which it would remove or
+//! replace.
 
 use super::VOCABULARY;
 use ostler_catalogue::LiveSource;
@@ -92,7 +94,7 @@ pub(super) fn simulate_takeover(
         );
     }
 
-    // Every node that has an instance record after planning would be managed by Ostler.
+    // The planner creates an instance record for each machine that it manages, so those nodes would be Ostler's.
     let report = plan_twice(simulated);
     for record in &report.instances {
         let Some(node) = &record.node else { continue };
@@ -163,8 +165,8 @@ fn first_match<'o>(
     ids.iter().find_map(|id| offerings.get(id).copied())
 }
 
-/// The `site` with which an offering's provider tags its NodeClaims. `None` if the provider is of another type, and so
-/// cannot adopt a node of Karpenter.
+/// The `site`, the name with which an offering's provider tags its NodeClaims. `None` if the provider is of another
+/// type, and so cannot adopt a node of Karpenter.
 fn node_claims_site(config: &Configuration, offering: &Offering) -> Option<String> {
     let ProviderConfig::NodeClaims(provider) = config.providers.get(&offering.pool.provider)? else {
         return None;
@@ -213,7 +215,7 @@ fn add_machine(snapshot: &mut Snapshot, node: &KubeNode, offering: &Offering) {
         snapshot.offerings.push(offering.clone());
     }
 
-    // Link the observed node to the new machine.
+    // Link the observed node to the new machine. `cloud` is the provider's id of a node's machine.
     if let Some(Observed { result: Ok(state), .. }) = &mut snapshot.state
         && let Some(observed) =
             Arc::make_mut(&mut state.nodes).iter_mut().find(|observed| observed.id == node.id)
@@ -236,6 +238,7 @@ fn add_machine(snapshot: &mut Snapshot, node: &KubeNode, offering: &Offering) {
         address: String::new(),
         notice: None,
         slice: None,
+        // This counts as proof that the machine belongs to this cluster.
         in_named_group: true,
         joined_as: Some(node.id.to_string()),
         termination_blocker: None,
@@ -246,7 +249,8 @@ fn add_machine(snapshot: &mut Snapshot, node: &KubeNode, offering: &Offering) {
 /// Returns the report of the second of two consecutive plans. The first plan only creates instance records for the new
 /// machines; the second can decide whether their nodes are needed.
 fn plan_twice(mut snapshot: Snapshot) -> Report {
-    // Apply the first plan as a commit would. A changed record replaces the one with the same serial number.
+    // Apply the first plan as a commit would. A changed record replaces the one with the same key, its `serial`.
+    // `memory` is the state that the planner keeps between plans.
     let first_plan = ostler_planner::plan(&snapshot);
     let mut records = BTreeMap::new();
     for record in snapshot.instances.drain(..).chain(first_plan.changed) {

@@ -77,7 +77,8 @@ impl Recorder {
         }
     }
 
-    /// Takes the cluster's id from the observation that is recorded next.
+    /// Takes the cluster's id from the observation that is recorded next. That id is the `session`: Ray's session name,
+    /// or the id of a Kubernetes cluster.
     pub(crate) fn set_cluster_id(&mut self, state: &WorkloadState) {
         self.cluster.id.clone_from(&state.session);
     }
@@ -237,8 +238,8 @@ fn prune(dir: &Path, workload: &WorkloadId, bytes_max: u64) -> io::Result<()> {
 }
 
 /// Implements `ostler record`: observes a workload every `interval` over a read-only connection, and records its
-/// changes in `dir` until `stop` completes. The latest value of `conversion` is recorded with each frame after the
-/// first.
+/// changes in `dir` until `stop` completes. `conversion` holds the settings of the cluster's current autoscaler,
+/// converted to an `ostler.yaml`. Its latest value is recorded with each frame after the first.
 ///
 /// # Errors
 /// [`DaemonError::Unusable`] if the first observation cannot be made or written. Later failures only leave gaps.

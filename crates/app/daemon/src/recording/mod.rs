@@ -1,5 +1,6 @@
-//! Writes the recordings of `ostler run --record` and `ostler record`. There are two kinds: [`passes`] saves the
-//! snapshot and plan of single planning passes, and [`changes`] saves how a workload changes over time.
+//! Writes two kinds of recordings. [`changes`] saves how a workload changes over time, for both `ostler record` and
+//! `ostler run --record`. [`passes`] saves the input and the result of single runs of the planner, for `ostler run
+//! --record` and after planning has failed.
 
 pub(crate) mod changes;
 pub(crate) mod passes;

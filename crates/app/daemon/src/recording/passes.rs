@@ -1,4 +1,5 @@
-//! Saves planning passes, each with its snapshot and its plan, as JSON files that can be replayed later.
+//! Saves planning passes as JSON files that `ostler replay` can plan again. A pass is one run of the planner, and its
+//! *recording* holds the input (the snapshot) and the resulting plan.
 //!
 //! The oldest recordings are deleted when the directory exceeds its limits. Other programs' files in it are never
 //! touched.

@@ -2,6 +2,9 @@
 //!
 //! Each effect runs in a task of its own, which calls the provider or the workload. Whether the call succeeds or fails,
 //! the task sends the outcome to the engine as [`Input::EffectEnded`].
+//!
+//! An effect concerns one *instance record*, Ostler's stored state of a machine. The record's *offering* is the kind of
+//! machine, which determines the provider.
 
 mod launch;
 
@@ -84,7 +87,8 @@ impl Executor {
             let outcome = executor.execute(&workload, &effect, idle, &alternatives).await;
             tracing::debug!(%workload, instance = %effect.instance, act = ?effect.kind, ?outcome, "effect ended");
 
-            // Sending fails if the daemon is stopping. The effect then runs again after the next start.
+            // The epoch lets the engine ignore the outcome if the record has changed state since. Sending fails if the
+            // daemon is stopping, and the effect then runs again after the next start.
             let report = EffectReport { instance: effect.instance, epoch: effect.epoch, at: now(), outcome };
             let _ = executor.inputs.send(Input::EffectEnded { workload, report }).await;
         });
@@ -201,7 +205,7 @@ impl Executor {
         };
         let timeout = self.timeouts(workload).map_or(Millis(0), |timeouts| timeouts.install);
 
-        // Tell the setup which session of the cluster the machine is to join.
+        // Tell the setup which run of the cluster the machine is to join, as a hash of Ray's session name.
         let mut spec = context.launch_spec(effect.instance.clone(), attempt);
         if let Some(session) =
             self.connections.workload(workload).and_then(|client| client.workload.session())

@@ -15,7 +15,8 @@ use std::process::Stdio;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-/// The wait between two attempts to run a hook. Each attempt needs a new plan, so none is made once work has arrived.
+/// The wait between two attempts to run a hook. An attempt begins only if the latest plan still reports the cluster as
+/// idle, so there is no retry once work has arrived.
 const BACKOFF: Backoff = Backoff { initial: Millis::secs(60), max: Millis::secs(15 * 60) };
 /// The most bytes that are read of a webhook's response. Only its status code matters.
 const RESPONSE_BYTES_MAX: u64 = 1 << 20;

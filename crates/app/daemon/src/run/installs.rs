@@ -21,7 +21,8 @@ const CONCURRENT_INSTALLS_MAX: usize = 50;
 pub(crate) struct Installs {
     /// Enforces [`CONCURRENT_INSTALLS_MAX`].
     permits: Arc<Semaphore>,
-    /// The task of each instance record whose installation is running or waiting for a permit.
+    /// The task of each machine whose installation is running or waiting for a permit. The key has the id of the
+    /// machine's instance record, its entry in Ostler's store.
     tasks: Arc<Mutex<BTreeMap<(WorkloadId, InstanceId), AbortHandle>>>,
 }
 

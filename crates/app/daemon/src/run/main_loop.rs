@@ -9,6 +9,10 @@
 //! 3. The [`StoreWriter`] confirms the commit. Only now does the engine ask for the launches ([`Output::Run`]), and for
 //!    a report to the workload and its users ([`Output::Publish`]).
 //! 4. The [`Executor`] calls the provider, and reports the outcome. The next poll finds the new machines.
+//!
+//! An *instance record* is Ostler's stored state of one machine, and an *offering* is one kind of machine that a pool
+//! can launch. The *audit* checks a plan against safety rules. In *shadow mode*, plans are reported but not carried
+//! out.
 
 use crate::clients::connections::Connections;
 use crate::clients::kubernetes::HeldLeases;
@@ -95,7 +99,8 @@ async fn run_with_planner(
 ) -> Result<(), DaemonError> {
     tokio::pin!(shutdown);
 
-    // The first plan should already know the sizes and prices of the machines, so fetch those first.
+    // The first plan should already know the sizes and prices of the machines, so fetch those first. "Offers" are the
+    // sizes and prices that providers report for offerings whose configuration omits them.
     let mut price_updates = prices::spawn_refresh_task(options.connections.clone());
     let first_prices = prices::wait_for_first_refresh(&mut price_updates);
     let first_offers = tokio::select! {
@@ -214,7 +219,7 @@ struct MainLoop {
     /// The snapshot of each workload's newest plan. The engine begins no plan before it has published the previous one,
     /// so a plan that is being published always belongs to this snapshot.
     snapshots: BTreeMap<WorkloadId, Arc<Snapshot>>,
-    /// The providers' restrictions on their pools, as they were last passed to the engine.
+    /// The limits that providers put on their pools, such as minimum sizes, as they were last passed to the engine.
     restrictions: Restrictions,
     /// Tracks the requests of Polars schedulers and of operators until the engine replies.
     request_broker: RequestBroker,
@@ -256,8 +261,9 @@ impl MainLoop {
         match &result {
             Ok(()) => {
                 tracing::info!("configuration reloaded");
-                // A client that was replaced lives on until its last call has ended, and would not learn that a drain
-                // was cancelled. So revoke all permits; the clients still in use get theirs back in `run_engine`.
+                // A client evicts pods only from the nodes for which it has a permit. One that was replaced lives on
+                // until its last call has ended, and would not learn that a drain was cancelled. So revoke all permits;
+                // the clients still in use get theirs back in `run_engine`.
                 for (_, client) in previous_clients {
                     client.workload.permit_drains(BTreeMap::new());
                 }
@@ -321,7 +327,7 @@ impl MainLoop {
             tracing::debug!(micros = elapsed_micros(start), "took a snapshot");
         }
 
-        // Pass on the listings that the engine has validated.
+        // Pass on each provider's new list of machines, once the engine has checked it against the records.
         for (provider, listing) in self.engine.take_validated_listings() {
             self.status.record_listing(provider, listing);
             self.request_broker.report_machines(&self.connections, provider, listing);
@@ -332,8 +338,8 @@ impl MainLoop {
             client.workload.permit_drains(self.engine.permitted_drains(&id));
         }
 
-        // Publish the targets before the replies go out. A scheduler that has been told that its target is accepted
-        // must not read the previous one afterwards.
+        // Publish each Polars workload's target number of workers before the replies go out. A scheduler that has been
+        // told that its target is accepted must not read the previous one afterwards.
         self.request_broker.publish_scales(now(), &self.engine);
         for output in outputs {
             self.dispatch(output);
@@ -453,6 +459,8 @@ impl MainLoop {
         let Some((state, _)) = snapshot.observed_state() else { return };
 
         if let Some(cluster) = &state.cluster {
+            // `memory` is the planner's state, which a plan includes only if it has changed. `changes` are the removals
+            // and replacements of nodes that are in progress.
             let changes = &plan.memory.as_ref().unwrap_or(&snapshot.memory).kube.changes;
             let view = ClusterView { workload, cluster, records: &records, changes, report: &plan.report };
             for line in self.status.archive.update_disruptions(&view) {
@@ -467,7 +475,7 @@ impl MainLoop {
             build_status_update(state, &plan.report, &snapshot.offerings, records.values().copied(), events);
         update.consolidates_tasks = snapshot.policy.consolidates_tasks();
 
-        // Ray is also told the most that the cluster can have of each resource, unless scaling is paused.
+        // Ray is also told the most that the cluster can have of each resource, unless scaling is on hold.
         if let Some(config) = workload_config
             && config.policy.ray().is_some()
             && plan.report.hold.is_none()

@@ -1,7 +1,8 @@
 //! Runs the planner on a blocking thread, so that a slow plan does not hold up the main loop.
 //!
-//! The planner works on an immutable snapshot, so a panic costs only one planning pass of one workload. The panic is
-//! caught, the snapshot is saved for a bug report, and the engine gets [`Input::PlanFailed`] instead of a plan.
+//! The planner works on an immutable snapshot of one workload, so a panic costs only one planning pass (one run of the
+//! planner). The panic is caught, the snapshot is saved for a bug report, and the engine gets [`Input::PlanFailed`]
+//! instead of a plan.
 
 use crate::clock::elapsed_micros;
 use crate::recording::changes::Recorder;
@@ -92,7 +93,7 @@ impl PlanRunner {
         recorder.record(snapshot.now, |differ| differ.diff_snapshot(snapshot));
     }
 
-    /// Saves a snapshot for which the planner panicked, or made a plan that the audit rejected.
+    /// Saves a snapshot for which the planner panicked, or made a plan that failed the engine's safety checks.
     pub(crate) fn save_failed_snapshot(&self, snapshot: &Snapshot) {
         record_pass(&self.rescue_dir, snapshot, None);
     }

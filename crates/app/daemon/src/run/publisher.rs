@@ -3,6 +3,9 @@
 //!
 //! Each workload has a background task and a mailbox for one update, so a slow workload never blocks the main loop. A
 //! newer update replaces one that is still waiting, but takes over its events, so that each event is delivered once.
+//!
+//! An update is built from the plan's report and from the *instance records*, Ostler's stored state of each machine. An
+//! *offering* is one kind of machine, which Ray calls a node type.
 
 use crate::clients::connections::Connections;
 use crate::clock::now;
@@ -170,6 +173,7 @@ pub(crate) fn build_status_update<'i>(
         emptying_order: report.node_order(),
         provisioning_requests: report.pods.iter().flat_map(|pods| pods.requests.clone()).collect(),
         status_text: kubernetes_status::config_map_text(report),
+        // If the cluster may be a different one, ask the workload to check whether the previous Ray head still runs.
         former_head: match &report.hold {
             Some(HoldReason::OtherCluster { former_head, .. }) => former_head.clone(),
             _ => None,
@@ -281,6 +285,7 @@ const fn startup_phase(state: StateName) -> &'static str {
 fn infeasible_demand(demand: &Demand, report: &Report) -> Demand {
     let mut infeasible = Demand::default();
     for unplaced in report.unplaced.iter().filter(|unplaced| unplaced.impossible) {
+        // A gang is a placement group, and a floor is a `request_resources` call.
         match unplaced.kind {
             LaunchCause::Gang => infeasible.gangs.extend(demand.gangs.get(unplaced.index).cloned()),
             LaunchCause::Floor => infeasible.floors.extend(demand.floors.get(unplaced.index).cloned()),

@@ -1,5 +1,5 @@
-//! Passes the scale requests of Polars schedulers and the actions of operators to the engine, and the engine's replies
-//! back to the callers.
+//! Passes the requests of Polars schedulers for a number of workers, and the actions of operators (such as pausing a
+//! workload), to the engine, and the engine's replies back to the callers.
 //!
 //! Each request gets an id, under which its reply channel is kept. The engine replies with that id once it has
 //! committed the request's effect, or has declined the request.

@@ -246,6 +246,8 @@ async fn poll_provider(id: &ProviderId, connections: &Connections) -> Option<Pol
         .get(id)
         .is_some_and(|provider| provider.machine_traits().may_be_omitted);
 
+    // The engine uses these caveats to correct the listing from its records: some providers can omit a machine that
+    // exists, and strays have the right tags but are in an unexpected place, such as another Auto Scaling group.
     let mut caveats = ListingCaveats { may_omit_machines, strays: Vec::new() };
     let mut result = match provider.list().await {
         Ok(listing) => {

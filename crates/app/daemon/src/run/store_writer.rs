@@ -3,6 +3,10 @@
 //! The thread takes jobs from a queue (load a workload's records, commit a plan, read the journal), and sends the
 //! results of loads and commits to the main loop. Between jobs it renews the store's lease. A failing store, such as a
 //! full disk, is retried indefinitely; the thread gives up only when another process has become the leader.
+//!
+//! The store is the database with Ostler's state. For each workload it holds an *instance record* for each machine, the
+//! planner's state between plans ([`Memory`]), and the *journal*, a log of decisions for operators. The store has a
+//! lease of its own, which is separate from the Kubernetes Leases of leader election.
 
 use crate::clients::kubernetes::{HeldLeases, read_only_connection};
 use crate::clock::now;

@@ -5,6 +5,9 @@
 //! long a plan has been due, running or failing. It reports a delay after a minute at most, and counts a workload as
 //! stuck after ten minutes of a hung plan or of failures. The watchdog reads no clock: the caller passes the monotonic
 //! time.
+//!
+//! A plan is *due* from the first observation of a workload after its last plan. It *takes effect* once it has passed
+//! the engine's safety checks (the audit), and its changes, if any, are committed to the store.
 
 use ostler_engine::{Alarm, Input, Output};
 use ostler_model::{Timestamp, WorkloadId};

@@ -1,6 +1,6 @@
-//! Implements the parts of the HTTP API that require the admin token: operators' actions, such as adopting a machine or
-//! capping a pool, and reading the log of a machine. An action is queued for the main loop, and succeeds once the
-//! engine has committed it.
+//! Implements the parts of the HTTP API that require the admin token: operators' actions, such as draining a node or
+//! capping a pool (lowering its maximum), and reading the log of a machine. An action is queued for the main loop, and
+//! succeeds once the engine has committed it to the store.
 
 use crate::clock::now;
 use crate::status::status_store::StatusStore;
@@ -71,6 +71,7 @@ impl Admin for StatusStore {
     fn log(&self, workload: &WorkloadId, instance: &InstanceId) -> Option<LogTail> {
         let record = self.instance_report(workload, instance)?;
         let context = self.connections.launch_context(workload, &record.offering)?;
+        // `cloud` is the provider's id of the machine, which a launch in progress does not have yet.
         let log = LogTail::read(context.provider.log_file(&record.cloud?)?)?;
         let lines = log.lines.into_iter().map(|line| redact_secrets(line, &context.environment));
         Some(LogTail { lines: lines.collect(), path: log.path })

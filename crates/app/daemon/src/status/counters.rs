@@ -1,4 +1,7 @@
 //! Updates the Prometheus counters of launches, removals and terminations from the steps of each committed plan.
+//!
+//! Each machine has an *instance record* in Ostler's store, and a *step* creates such a record or changes its state.
+//! The counters are labelled with the workload and the offering, which is the kind of machine.
 
 use ostler_console::Counters;
 use ostler_lifecycle::{Event, Instance, StateName};
@@ -47,6 +50,7 @@ pub(super) fn count_step(
 /// is counted at the one after which it can no longer be cancelled.
 fn removal_cause(step: &Step, record: Option<&Instance>) -> Option<RemovalCause> {
     match (step.event.as_ref()?, &step.reason) {
+        // The launch was cancelled before a machine was created.
         (Event::Withdrawn { cause }, _) => Some(*cause),
         // Count the first request to terminate the machine, and not its retries.
         (Event::TerminationRequested { cause }, _)

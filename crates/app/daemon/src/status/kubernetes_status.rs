@@ -1,6 +1,9 @@
 //! Derives from a plan's report what Ostler shows inside a Kubernetes cluster: Events on pods and nodes, the taints
 //! that its nodes should have, and the text of its status ConfigMap. For a workload of another kind, all results are
 //! empty.
+//!
+//! The report has an *instance record* for each machine that Ostler manages, and a [`PoolReport`] for each *offering*,
+//! which is one kind of machine of a pool. Pods with the same scheduling constraints share a *spec*.
 
 use ostler_lifecycle::StateName;
 use ostler_model::kube::{Cluster, Pod};
@@ -84,6 +87,7 @@ pub(crate) fn desired_taints(report: &Report) -> Vec<ScaleDownTaints> {
     }
     let mut machines = Vec::new();
     for record in &report.instances {
+        // `cloud` is the provider's id of the machine, which a launch in progress does not have yet.
         if let Some(machine) = &record.cloud {
             machines.push(ScaleDownTaints {
                 cloud: machine.clone(),

@@ -1,5 +1,9 @@
 //! Turns a committed plan into messages for three audiences: entries for the journal, events for the workload's users
 //! (such as Ray's cluster events), and lines for Ostler's own log.
+//!
+//! The journal is the log of decisions in Ostler's store. A plan consists of *steps*, each of which creates or changes
+//! the record of one machine, and *notes*, which are its other findings, such as warnings. A [`Vocabulary`] selects the
+//! terms of Ray, Kubernetes or Polars.
 
 use crate::clock::now;
 use ostler_console::{PlanFormatter, PlanMessage};
@@ -66,6 +70,7 @@ pub(crate) fn workload_events(plan: &Plan, vocabulary: Vocabulary) -> Vec<Event>
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 struct NodeChange {
     kind: ChangeKind,
+    /// The node's kind of machine, which messages call its pool or node type.
     offering: OfferingId,
     /// The reason, as it appears in the message.
     why: String,
@@ -86,6 +91,7 @@ impl NodeChange {
     /// The change that a step of `plan` makes. `None` for steps that users need not be told about.
     fn from_step(step: &Step, plan: &Plan, vocabulary: Vocabulary) -> Option<Self> {
         let (kind, why) = match (&step.event, &step.reason) {
+            // A step without a transition creates a record, which queues a launch.
             (None, Reason::Wanted { cause }) => {
                 (ChangeKind::Adding, vocabulary.launch_cause(*cause).to_owned())
             }

@@ -1,6 +1,7 @@
 //! Counts, for the metrics, the launches and removals that Ostler would have made if it were not in shadow mode.
 //!
-//! Nothing is carried out in shadow mode, so every plan proposes the same changes again. Only the new ones are counted.
+//! In shadow mode, Ostler plans beside another autoscaler and carries nothing out, so every plan proposes the same
+//! changes again. Only the new ones are counted, by offering, which is one kind of machine of a pool.
 
 use ostler_console::Counters;
 use ostler_model::{NodeId, OfferingId, WorkloadId};
@@ -19,6 +20,7 @@ pub(crate) struct ShadowCounter {
 impl ShadowCounter {
     /// Adds the new launches and removals in a plan's report to `counters`. Does nothing outside shadow mode.
     pub(crate) fn count(&mut self, counters: &mut Counters, workload: &WorkloadId, report: &Report) {
+        // Shadow mode is one of the reasons for which a report says that scaling is on hold.
         if report.hold != Some(HoldReason::Shadow) {
             return;
         }

@@ -35,7 +35,7 @@ pub struct ReplicaStatus {
     elected_at: OnceLock<Instant>,
     /// The status of the main loop, once it runs.
     status: OnceLock<Arc<StatusStore>>,
-    /// The path of the store's file. `None` if the store is in Kubernetes.
+    /// The path of the SQLite file with Ostler's state. `None` if the state is kept in Kubernetes.
     store: Option<PathBuf>,
     /// The path of the configuration file, as the status shows it.
     configuration: Option<String>,

@@ -3,6 +3,10 @@
 //!
 //! The main loop writes each observation, listing and plan into the [`StatusStore`]. It only stores shared pointers to
 //! the large parts, so that it stays fast; the full status is assembled when somebody asks for it.
+//!
+//! A *listing* is a provider's list of its machines, each with an id that is called `cloud` elsewhere. An *instance
+//! record* is Ostler's stored state of one machine, and its *offering* is the kind of machine. In *shadow mode*, Ostler
+//! only reports what it would do.
 
 use crate::clients::connections::Connections;
 use crate::clock::now;
@@ -68,7 +72,8 @@ struct State {
     configuration_error: Option<String>,
     /// Why the latest commit has failed. `None` while the store can be written.
     store_error: Option<String>,
-    /// The command-line options with which `ostler adopt` finds this Ostler, for the hints in notices.
+    /// The command-line options with which `ostler adopt` finds this Ostler. Notices suggest that command for machines
+    /// that Ostler leaves alone because they may belong to another cluster.
     adopt_options: String,
     /// The number of machines that each provider lists for each workload that is not configured.
     orphaned_machines: BTreeMap<(ProviderId, WorkloadId), usize>,
@@ -162,7 +167,7 @@ impl StatusStore {
         state.counters.plan_seconds += duration.as_secs_f64();
     }
 
-    /// Counts a plan that the audit has rejected.
+    /// Counts a plan that was discarded because it failed the engine's safety checks.
     pub(crate) fn record_dropped_plan(&self) {
         self.state.lock().counters.passes_failed += 1;
     }
@@ -274,6 +279,7 @@ impl StatusStore {
         if let Some(report) = &mut report
             && let Some(lines) = savings_lines
         {
+            // `would` lists what Ostler would do outside shadow mode. The savings come first.
             report.would.splice(..0, lines.iter().cloned());
         }
 

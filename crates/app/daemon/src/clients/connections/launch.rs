@@ -1,4 +1,7 @@
 //! Builds the [`LaunchSpec`] that a provider receives, from the configuration of an offering and of its workload.
+//!
+//! An offering is one kind of machine that a pool can launch. An instance record is Ostler's stored state of one
+//! machine, and exists before the machine is launched.
 
 use super::Connections;
 use ostler_config::OfferingConfig;

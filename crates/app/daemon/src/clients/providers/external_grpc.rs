@@ -1,7 +1,7 @@
 //! Creates a provider of type `externalgrpc`, which speaks Cluster Autoscaler's gRPC protocol for cloud providers.
 //!
-//! That provider has state of its own, which must survive a restart. The state is kept beside Ostler's store: in a JSON
-//! file next to the store's file, or in Kubernetes if the store is there.
+//! That provider has state of its own, which must survive a restart. The state is kept beside Ostler's own state store:
+//! in a JSON file next to the store's file, or in a ConfigMap (a [`Document`]) if the store is in Kubernetes.
 
 use super::{OpenResult, running_of_type};
 use crate::clients::connections::Providers;
@@ -63,6 +63,7 @@ struct KubernetesStorage(Document);
 impl KubernetesStorage {
     /// Takes ownership of the document of the provider `id`. Fails if another Ostler process holds it.
     fn open(id: &ProviderId, store: &ClusterStore) -> Result<Self, DaemonError> {
+        // The 1 is the length of the store's event journal, which is not used here.
         let document = open_kubernetes_store(store, 1)
             .map_err(LeaderError::from)
             .and_then(|store| Document::open(&store, id.as_str(), &process_name()));

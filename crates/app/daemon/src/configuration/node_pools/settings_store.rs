@@ -1,5 +1,5 @@
 //! Stores the last valid settings of Karpenter's NodePools, so that they survive a restart even if a NodePool has
-//! become invalid or was deleted. They are kept beside Ostler's store: in a ConfigMap or in a file.
+//! become invalid or was deleted. They are kept beside Ostler's own state store: in a ConfigMap or in a file.
 
 use crate::process::process_name;
 use crate::run::store_writer::open_kubernetes_store;
@@ -28,6 +28,8 @@ impl SettingsStore {
     /// Opens the storage that the configuration implies, and returns it with the stored settings. Settings that cannot
     /// be parsed are ignored with a warning, because Ostler can do without them.
     pub(super) fn open(config: &Configuration) -> Result<(Self, SavedSettings), String> {
+        // `store_to_run` is the configured store, or the separate one of shadow mode. `following` names the provider
+        // whose NodePools are read, after which the ConfigMap is named.
         let store = config.store_to_run();
         let provider = config.following.as_ref().map_or("", |following| following.provider.as_str());
         let storage = match &store.kubernetes {

@@ -1,7 +1,7 @@
 //! Retries and cancels the launch of one machine.
 //!
 //! A launch call that fails may leave an *open launch* behind: a request at the provider that can still become a
-//! machine. After each failure, [`LaunchRetry`] decides whether to repeat the call with the same launch token, to
+//! machine. After each failure, [`LaunchRetry`] decides whether to repeat the call with the same idempotency token, to
 //! cancel the open launch, or to report the failure. This module makes those calls, and waits between them.
 
 use crate::clients::provider_client::ProviderClient;

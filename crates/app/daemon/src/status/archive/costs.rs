@@ -1,5 +1,6 @@
-//! Adds up the cost and the evictions of each pool by day (UTC), for the archive. The rows are kept sorted by day,
-//! workload and pool. Costs are in millionths of the currency, like [`Price`].
+//! Adds up the cost and the evictions of each pool by day (UTC), for the archive, which is the stored history that
+//! `ostler status` and the web console show. The rows are kept sorted by day, workload and pool. Costs are in
+//! millionths of the currency, like [`Price`].
 
 use ostler_model::{Millis, Price, Timestamp, WorkloadId};
 use ostler_wire::DailyPoolCost;
@@ -11,7 +12,8 @@ const DAY_MS: u64 = Millis::DAY.0;
 /// The most time that is charged at once. Machines keep running while Ostler is down, but nobody knows for how long, so
 /// a longer gap counts as one hour.
 const GAP_MAX: Millis = Millis(HOUR_MS);
-/// The most rows that are kept. This is enough for 30 days of 300 pools, and keeps the archive's first page small.
+/// The most rows that are kept. This is enough for 30 days of 300 pools. All rows are saved in one object, which must
+/// stay small.
 const ROWS_MAX: usize = 10_000;
 
 /// Charges a workload's pools, at the hourly prices in `rates`, for the time since they were last charged. Returns what

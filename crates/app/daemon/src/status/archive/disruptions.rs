@@ -1,8 +1,9 @@
 //! Maintains the archive's record of each disruption: the drain of one or more Kubernetes nodes, with the evicted pods,
 //! the replacement nodes and the saving.
 //!
-//! After each plan, the open disruptions are compared with the current instance records. Nothing relies on having seen
-//! every step, so a new leader continues where the previous one stopped.
+//! After each plan, the disruptions in progress are compared with the current *instance records*, Ostler's stored state
+//! of each machine. Nothing relies on having seen every step, so a new leader continues where the previous one stopped.
+//! An *offering* is a node's kind of machine, and determines its price.
 
 use ostler_console::DisruptionEvent;
 use ostler_lifecycle::{Instance, StateName};
@@ -19,7 +20,8 @@ pub(crate) struct ClusterView<'a> {
     /// The cluster as it was observed for the plan.
     pub(crate) cluster: &'a Cluster,
     pub(crate) records: &'a BTreeMap<&'a InstanceId, &'a Instance>,
-    /// The removals and replacements of nodes that the planner has in progress.
+    /// The removals and replacements of nodes that the planner has in progress. Each such *change* lists the `old`
+    /// nodes that it drains, and the `new` machines that it launches for their pods.
     pub(crate) changes: &'a [ActiveChange],
     pub(crate) report: &'a Report,
 }
@@ -141,7 +143,7 @@ impl ClusterView<'_> {
         }
         let Some(record) = self.records.get(&node.instance) else { return NodeOutcome::Removed };
 
-        // A running node is either still to be drained as part of its change, or has been spared.
+        // A running node is either still to be drained as part of its change, or its removal was cancelled.
         let awaits_drain = node.outcome == NodeOutcome::Waiting && self.change_removing(&node.name).is_some();
         match record.state().name() {
             StateName::DrainRequested | StateName::Draining => node.outcome,

@@ -3,6 +3,10 @@
 //!
 //! The main loop updates the archive in memory through the [`ArchiveRecorder`], and the [`ArchiveSaver`] stores it in
 //! the background. Drains and evictions also become journal entries, which are written with the workload's next commit.
+//!
+//! A *disruption* is the drain of one or more Kubernetes nodes. The *journal* is the log of decisions in Ostler's
+//! store. The archive's `head` is the part that still changes: the daily costs, the current prices and the recent
+//! disruptions.
 
 mod costs;
 mod disruptions;
@@ -62,7 +66,7 @@ impl Default for ArchiveRecorder {
 impl ArchiveRecorder {
     /// Charges the time until now at the previous hourly prices, and switches to the prices in a plan's report.
     pub(crate) fn update_prices(&self, workload: &WorkloadId, report: &Report) {
-        // The report has a row for each offering, and the archive has one price for each pool.
+        // The report has a row for each offering (a kind of machine), and the archive has one price for each pool.
         let mut pools: BTreeMap<String, Price> = BTreeMap::new();
         for row in report.pools.iter().filter(|row| !hourly_price(row).is_zero()) {
             let total = pools.entry(row.pool_name().to_owned()).or_default();
@@ -110,7 +114,7 @@ impl ArchiveRecorder {
         let head = &mut state.archive.head;
 
         // Count the eviction for the node's pool. If no disruption has the node, the report may still know its
-        // offering.
+        // offering. An offering without a row in the report is named `POOL/…`, from which its pool is guessed.
         let offering = disruptions::record_eviction(&mut head.recent, workload, &eviction)
             .or_else(|| offering_of_node(report?, &eviction.node));
         if let Some(offering) = offering {

@@ -1,9 +1,9 @@
 //! Loads and saves the archive of costs and disruptions on a thread of its own, so that slow or failing storage never
 //! delays a scaling decision.
 //!
-//! The archive is stored as numbered pages, in files or in Kubernetes. Page 0 is the *head*, with the daily costs and
-//! the recent disruptions. Finished disruptions are *sealed*: moved from the head to the other pages, which form a ring
-//! buffer.
+//! A *disruption* is the drain of one or more Kubernetes nodes. The archive is stored as numbered pages, in files or in
+//! Kubernetes. Page 0 is the *head*, with the daily costs and the recent disruptions. Finished disruptions are
+//! *sealed*: moved from the head to the other pages, which form a ring buffer.
 
 use crate::clients::kubernetes::{HeldLeases, read_only_connection};
 use crate::clock::now;
@@ -52,7 +52,7 @@ impl ArchiveSaver {
         let (finished_sender, finished) = oneshot::channel();
         let (first_attempt_sender, first_attempt) = oneshot::channel::<()>();
 
-        // Shadow mode needs no archive, because it disrupts no node and incurs no cost.
+        // Shadow mode only reports what Ostler would do. It drains no node and incurs no cost, so it needs no archive.
         if let Some(config) = config
             && !config.is_shadow()
         {
