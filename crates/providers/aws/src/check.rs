@@ -21,7 +21,8 @@ pub(crate) async fn can_terminate(ec2: &Api, instance: Option<&str>) -> Result<(
     Err(error)
 }
 
-/// Tests the permission to put Ostler's tags on a member of an Auto Scaling group.
+/// Tests the permission to put Ostler's tags on a member of an Auto Scaling group. `site` is the name of this
+/// installation of Ostler, which is the value of one of those tags.
 pub(crate) async fn can_tag(ec2: &Api, instance: &str, site: &str) -> Result<(), ProviderError> {
     let parameters = [("ResourceId.1", instance), ("Tag.1.Key", tags::SITE), ("Tag.1.Value", site)];
     match dry_run(ec2, "CreateTags", &parameters).await? {

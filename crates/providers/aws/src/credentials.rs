@@ -25,8 +25,8 @@ use tokio::process::Command;
 
 /// The largest accepted response from a credentials endpoint, in bytes.
 const RESPONSE_BYTES_MAX: u64 = 1 << 20;
-/// The artificial lifetime of keys without an expiry. `reqsign` renews credentials two minutes before they expire, so
-/// the keys are read again once a minute.
+/// The artificial lifetime of access keys without an expiry. `reqsign` renews credentials two minutes before they
+/// expire, so the keys are read again once a minute.
 const STATIC_KEY_LIFETIME: Duration = Duration::from_secs(180);
 
 /// Creates the signer for one service. Credentials are loaded on first use, and again before they expire. `client`

@@ -1,6 +1,7 @@
 //! Tracks what AWS does to instances on its own: spot interruptions, scheduled retirements, and failed starts.
 //!
-//! A listing is useful without this information, so a failed call here never fails the listing.
+//! The information is refreshed with each *listing*, the provider's periodic poll of its instances. A listing is useful
+//! without it, so a failed call here never fails the listing.
 
 use crate::api::Api;
 use crate::instances::{Instance, Reservation, SpotRequest, StateReason, Status, TERMINATING_EVENT_CODES};

@@ -1,7 +1,12 @@
 //! Launches and terminates instances through Auto Scaling groups.
 //!
 //! A launch raises the group's desired capacity, waits for a new instance, and claims it by tagging it. The
-//! `ostler_replicas` crate matches launches to instances, and keeps that state in a ledger for each group.
+//! `ostler_replicas` crate matches launches to instances, and keeps that state in a [`Ledger`] for each group. A
+//! *reconciliation* updates the ledger and resizes the group.
+//!
+//! An *open launch* is one that has raised the desired capacity but has no instance yet. An instance that Ostler
+//! manages although no launch has claimed it is *adopted*. A pool's setting `allow_unprotected` lets Ostler scale a
+//! group that has no scale-in protection.
 
 pub(crate) mod account;
 mod api;
@@ -47,6 +52,7 @@ pub(crate) struct Groups {
 #[derive(Debug, Default)]
 struct GroupState {
     ledger: Mutex<Ledger>,
+    /// Batches concurrent launches, terminations and cancellations into shared reconciliations.
     scaler: Scaler<()>,
     /// Whether the last reconciliation was denied the permission to protect instances from scale-in. While that is the
     /// case, no instance is terminated.
@@ -233,7 +239,8 @@ impl Groups {
     /// Adds what only Auto Scaling knows to a listing of EC2 `instances`: open launches, minimum sizes, warnings and
     /// lifecycle states. Also reconciles groups that need it, which gives up desired capacity that no launch needs.
     ///
-    /// `group_offerings` has the workload and offering of each configured group, by the group's name.
+    /// `group_offerings` has the workload (the cluster) and the offering (the kind of machine in a pool) of each
+    /// configured group, by the group's name.
     pub(crate) async fn reconcile_listing(
         &self,
         group_offerings: &BTreeMap<String, (WorkloadId, OfferingId)>,
@@ -244,8 +251,9 @@ impl Groups {
         let mut roles = BTreeMap::new();
         for group in self.describe(&names, UPDATE_STATUS_TTL).await? {
             let state = self.state(&group.name);
-            // While protection is denied, no termination triggers a reconciliation. So the listing must run one, to
-            // notice when the permission has been granted.
+            // While Ostler lacks the permission to protect instances, they are listed with a termination blocker, so no
+            // termination is requested that would trigger a reconciliation. The listing must run one itself, to notice
+            // when the permission has been granted.
             if !state.ledger.lock().is_settled() || state.is_protection_denied.load(Ordering::Relaxed) {
                 let reconciler = GroupReconciler { groups: self, name: &group.name, state: &state };
                 if let Err(error) = state.scaler.observe(&reconciler, Instant::now()).await {
@@ -255,6 +263,7 @@ impl Groups {
 
             if let Some((workload, offering)) = group_offerings.get(&group.name) {
                 listing.open_launches.extend(state.ledger.lock().open_launches(workload, offering));
+                // Report capacity that no known launch accounts for as an open launch, so that Ostler can cancel it.
                 if state.unfilled_capacity(&group) > 0 && group.update == UpdateStatus::None {
                     listing.open_launches.push(OpenLaunch {
                         workload: workload.clone(),

@@ -123,6 +123,7 @@ fn mean_price(catalogue: &Catalogue, machines: &[Identity]) -> Price {
 
 /// The price catalogue for the configured region. Reads `prices_file` each time, so that a change needs no restart.
 fn catalogue(config: &AwsConfig) -> Result<Catalogue, ProviderError> {
+    // `own` is the user's own price table.
     let mut catalogue = Catalogue { is_ec2: true, ..config.prices.catalogue() };
     if let Some(file) = &config.prices.prices_file {
         catalogue.own = read_prices(file).map(Arc::new).map_err(|reason| {

@@ -1,4 +1,8 @@
 //! Parses EC2's descriptions of instances and events, and converts them to machines and termination notices.
+//!
+//! A *site* is one installation of Ostler, and a *machine* is an instance that this site manages. Its tags name its
+//! *workload* (the cluster that it joins), its *offering* (its kind of machine in a pool) and its launch. A launch in
+//! an Auto Scaling group *claims* a new instance by giving it these tags.
 
 use crate::launch::PER_INSTANCE_TAGS;
 use ostler_catalogue::{CapacityType, Identity};
@@ -137,7 +141,9 @@ impl Instance {
         }
     }
 
-    /// The instance's tags. Where a batched launch listed one value per instance, selects this instance's value.
+    /// The instance's tags. All instances of one `RunInstances` call get the same tags, so each of the
+    /// [`PER_INSTANCE_TAGS`] may list the values of all of them, separated by spaces. The launch index selects this
+    /// instance's value.
     fn tags(&self) -> BTreeMap<String, String> {
         let own_value = |tag: &Tag| match tag.value.split(' ').nth(self.ami_launch_index) {
             Some(value) if PER_INSTANCE_TAGS.contains(&tag.key.as_str()) => value.to_owned(),

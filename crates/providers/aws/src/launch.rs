@@ -1,6 +1,7 @@
 //! Builds the parameters of `RunInstances` from a launch specification and the configured templates. Makes no calls.
 //!
-//! Launches that differ only in their identity can share one call. The tags and the user data then list the values of
+//! Launches that differ only in their identity (the id of Ostler's record of the machine, the attempt number and the
+//! launch token, which is the idempotency key) can share one call. The tags and the user data then list the values of
 //! all its instances, and an instance's launch index selects the value that applies to it.
 
 use crate::api::{Parameters, fingerprint};
@@ -84,6 +85,8 @@ impl fmt::Debug for Launch {
 }
 
 impl Launch {
+    /// Merges the pool's template over the provider's `defaults`, and validates it. `site` is the name of this
+    /// installation of Ostler, for the tags.
     pub(crate) fn new(
         site: &str,
         defaults: &AwsLaunch,

@@ -124,8 +124,8 @@ pub(crate) async fn launch_template_interfaces(
             }
             Ok(interfaces)
         }
-        // A template without interfaces works without this permission. For any other, the launch's error message names
-        // it.
+        // Ostler may not read the launch template. If the template has no interfaces, the launch works anyway.
+        // Otherwise it fails, with a message that names the missing permission.
         Err(api_error) if api_error.class() == FailureClass::Denied => Ok(interfaces),
         Err(api_error) => Err(api_error.to_provider_error()),
     }

@@ -65,6 +65,7 @@ pub async fn fetch_prices(config: &AwsConfig, subnets: &BTreeSet<String>) -> Res
     for TypeOffering { instance_type, location } in &offerings {
         prices.add_offering(instance_type, CapacityType::OnDemand, location, None);
     }
+    // With a complete list, an instance type that is missing from it counts as not available in the region.
     prices.is_complete = !offerings.is_empty();
     prices.subnets = subnets.into_iter().map(|subnet| (subnet.subnet_id, subnet.availability_zone)).collect();
     Ok(prices)

@@ -5,6 +5,9 @@
 //!
 //! A *site* is one installation of Ostler. It manages the instances that carry its site tag, and the untagged members
 //! of its Auto Scaling groups.
+//!
+//! A *workload* is a cluster that Ostler scales, and an *offering* is one kind of machine that one of its pools can
+//! launch. A launch *token* is the idempotency key of a launch, and is stored in a tag of its instance.
 
 use crate::api::{AUTO_SCALING, Api, EC2, Location, THROTTLE_RETRY_WINDOW, TIMEOUT};
 use crate::batch::Batch;
@@ -418,7 +421,8 @@ impl Provider for AwsProvider {
         let template = launch::merge_templates(&self.config.template, spec)?;
         let size = instance_types::minimum_resources(&self.ec2, &template.launch).await?;
 
-        // Without the size, no machine can be launched for pending work. So a failed price lookup is only a warning.
+        // The planner needs the size to launch machines for pending work, but can do without the price. So a failed
+        // price lookup must not fail the call, and only becomes a warning.
         let key = (spec.workload.clone(), spec.offering.clone());
         let running = self.running.lock().get(&key).cloned().unwrap_or_default();
         let price = instance_types::hourly_price(&self.ec2, &self.config, &template.launch, &running).await;

@@ -1,4 +1,8 @@
 //! Parses AWS's error responses, classifies them, and turns them into messages that tell the user what to do.
+//!
+//! A *launch option* is one combination of capacity type, instance type and subnet that a launch may try. An *offering*
+//! is one kind of machine that a pool can launch. A [`FailureScope`] names, by their labels, the offerings that Ostler
+//! should avoid after a failure.
 
 use crate::launch::LaunchOption;
 use http::StatusCode;
@@ -171,7 +175,8 @@ impl ApiError {
 
         let mut capacity_type = pool_labels(&CAPACITY_TYPE_LABELS);
         let is_spot = option.capacity_type == CapacityType::Spot;
-        // An offering of a pool with `requirements` has a capacity type, even if its nodes have no label for it.
+        // A pool with Karpenter-style `requirements` has many offerings, whose ids are `POOL/…`. Each has a capacity
+        // type, even if its nodes have no label for it.
         let is_from_requirements = spec.offering.presumed_pool() != spec.offering.as_str();
         if capacity_type.is_empty()
             && (is_spot || is_from_requirements || self.class() == FailureClass::Quota)

@@ -1,4 +1,4 @@
-//! Launches standalone instances with `RunInstances`.
+//! Launches standalone instances, which are in no Auto Scaling group, with `RunInstances`.
 //!
 //! The launch options (capacity type, instance type, subnet) are tried in order until every launch has an instance.
 //! A call whose response was lost is later repeated unchanged, so that its client token prevents duplicate instances.
@@ -24,7 +24,7 @@ const UNCONFIRMED_TTL: Duration = Duration::from_secs(600);
 /// The most options that a dry run tests.
 const DRY_RUNS_MAX: usize = 12;
 
-/// The machine that each launch token has got so far.
+/// The machine that each launch has got so far, by its launch token (Ostler's idempotency key for one machine).
 pub(crate) type LaunchedMachines = BTreeMap<LaunchToken, CloudId>;
 
 /// Sends `RunInstances` calls, and remembers their recent failures.
@@ -174,8 +174,8 @@ impl Launcher {
         network::launch_template_interfaces(&self.ec2, &launch.parameters).await
     }
 
-    /// Moves recently failed options to the end. A launch that is retried after a lost response therefore begins with
-    /// the option that succeeded.
+    /// Moves recently failed options to the end. A launch that is retried after a lost response therefore skips ahead
+    /// to the option that it had tried last.
     fn order_by_availability(&self, options: Vec<LaunchOption>) -> Vec<LaunchOption> {
         let mut unavailable = self.unavailable.lock();
         unavailable.retain(|_, since| since.elapsed() < UNAVAILABLE_TTL);

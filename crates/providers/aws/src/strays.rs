@@ -2,7 +2,8 @@
 //! that their pool names.
 //!
 //! Clusters that are created from one configuration file have the same tags, even if each has its own group. A stray
-//! may therefore belong to another cluster.
+//! may therefore belong to another cluster, so Ostler manages it only if it has a stored record of its launch. An
+//! `offering` is one kind of machine of a pool, and a `workload` is the cluster that the pool belongs to.
 
 use crate::instances::{Instance, OwnershipContext};
 use ostler_model::{CloudId, CloudInstance};

@@ -36,7 +36,8 @@ pub(crate) fn read(
 }
 
 /// The part of the ledger that cannot be rebuilt from the Machines. A launched Machine has its token in its own
-/// annotations. Adopted Machines only need to be told apart from new ones while the replica count is changing.
+/// annotations. An *adopted* Machine, which no launch has requested, has none. It is stored only while launches wait or
+/// a decrease is outstanding, so that it is not mistaken for a new Machine and given to a launch.
 pub(crate) fn stored_part(ledger: &Ledger) -> Ledger {
     let mut part = ledger.clone();
     part.machines.retain(|_, launch| launch.is_none() && !ledger.is_settled());

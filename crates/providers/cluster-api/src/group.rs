@@ -54,8 +54,9 @@ impl Group {
         self.machines.iter().filter(|machine| !is_deleted(machine))
     }
 
-    /// The names of the Machines that are being deleted but still occupy a replica. There are none on OpenShift, which
-    /// replaces a deleted Machine at once, or during a rollout, when another MachineSet does so.
+    /// The names of the Machines that are being deleted but still occupy a replica. Cluster API creates no replacement
+    /// for them until they are gone. The result is empty on OpenShift, which replaces a deleted Machine at once, and
+    /// during a rollout, when another MachineSet creates the replacement.
     pub(crate) fn lingering_machines(&self) -> Vec<String> {
         if self.management.api_group == OPENSHIFT || self.is_rolling_out() {
             return Vec::new();
@@ -63,7 +64,8 @@ impl Group {
         self.machines.iter().filter(|machine| is_deleted(machine)).map(ResourceExt::name_any).collect()
     }
 
-    /// Why lowering the replica count would not remove the marked Machines now, or `None` if it would.
+    /// Why lowering the replica count would not remove the Machines that have the `delete-machine` annotation now, or
+    /// `None` if it would.
     pub(crate) fn removal_blocker(&self) -> Option<String> {
         let name = self.object.name_any();
         if self.is_rolling_out() {

@@ -1,6 +1,9 @@
 //! A client for the Cluster API management cluster, which finds and reads MachineDeployments, MachineSets and Machines.
 //!
 //! A *group* is a MachineDeployment, or a MachineSet that no MachineDeployment owns.
+//!
+//! Each of Ostler's pools scales one group. The `offering` in this file is the id of that pool, and `template` is the
+//! pool's setting that names its group.
 
 use crate::group::Group;
 use crate::owners::{owns, required_labels};

@@ -1,4 +1,5 @@
-//! Decides which Machines and MachineSets belong to a group, by their owner references.
+//! Decides which Machines and MachineSets belong to a group (a MachineDeployment or a standalone MachineSet), by their
+//! owner references.
 //!
 //! The group's selector is not enough, because it may also match the control plane and other groups.
 

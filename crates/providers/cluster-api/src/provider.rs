@@ -1,5 +1,9 @@
 //! Implements the [`Provider`] trait for Cluster API. Launches and terminations are queued for each pool, and carried
 //! out by changing the replica count of its MachineDeployment or MachineSet.
+//!
+//! That object is the pool's *group*. Its *ledger*, stored in an annotation, records the launches that wait for a
+//! Machine and the Machines that are being removed. A pool is identified by its `workload` (the cluster that Ostler
+//! scales) and its `offering` (the kind of machine).
 
 use crate::group::{is_deleted, machine_id};
 use crate::management_cluster::{MISSING_GROUP, ManagementCluster, SizeLimit};
@@ -20,12 +24,13 @@ use std::time::{Duration, Instant};
 
 /// How long a call waits for Cluster API before it fails with a transient error. The caller then retries.
 const WAIT_TIMEOUT: Duration = Duration::from_secs(30);
-/// How long a launch waits for its Machine object, which normally appears within seconds. The limit is shorter than
-/// the period in which a launch is retried.
+/// How long a launch waits for its Machine object, which normally appears within seconds. The limit is shorter than the
+/// time for which Ostler keeps retrying the `launch` call, so that a retry receives the refusal.
 const LAUNCH_TIMEOUT: Millis = Millis::secs(90);
 
 /// The provider whose machines are Cluster API Machines.
 pub struct ClusterApiProvider {
+    /// The name of this installation of Ostler, which the Machines that it launches carry in an annotation.
     site: String,
     management: ManagementCluster,
     pools: RwLock<Vec<ServedPool>>,
@@ -103,9 +108,10 @@ impl ClusterApiProvider {
                     listing.skipped.push(format!("machine {}: {reason}", machine.name_any()));
                     continue;
                 }
-                // Another installation of Ostler launched the Machine.
+                // Another installation of Ostler launched the Machine, so it belongs to no launch of this one.
                 None if machine.annotations().contains_key(tags::SITE) => None,
-                // The Machine may have been assigned to a launch after it was read.
+                // The Machine has no tags. The reconciliation may have assigned it to a launch after reading it, which
+                // only the ledger shows.
                 None => ledger.launch_of(&id).and_then(parse_launch_token),
             };
 

@@ -4,6 +4,9 @@
 //! Each reconciliation reads the group and its ledger, which records the launch that each replica is for. It selects
 //! the requests that are safe now, lets the ledger decide on a replica count, and writes the result. If the group has
 //! changed meanwhile, it starts again.
+//!
+//! To remove a Machine, Ostler *marks* it with the `delete-machine` annotation and lowers the replica count. Cluster
+//! API then deletes marked Machines first.
 
 use crate::annotation;
 use crate::group::{Group, is_deleted, machine_id};
@@ -25,7 +28,8 @@ use std::time::Duration;
 
 /// Earlier releases put this annotation on Machines that already existed before a launch.
 const ADOPTED: &str = "ostler.dev/adopted";
-/// How often a reconciliation is tried. Conflicts are normal, because Cluster API's controllers update the group too.
+/// How many times a reconciliation is tried. Conflicts are normal, because Cluster API's controllers update the group
+/// too.
 const ATTEMPTS_MAX: usize = 10;
 /// Describes Cluster API's behaviour to `ostler_replicas`. Each reconciler fills in its own `launch_timeout`.
 const RULES: Rules = Rules {
@@ -41,7 +45,9 @@ const RULES: Rules = Rules {
 /// Reconciles the group of one pool.
 pub(crate) struct PoolReconciler {
     pub(crate) management: ManagementCluster,
+    /// The name of this installation of Ostler, which the Machines that it launches carry in an annotation.
     pub(crate) site: String,
+    /// The pool's id, and its `template` setting, which names the group.
     pub(crate) served: ServedPool,
     /// How long a launch waits for its Machine object before it is withdrawn.
     pub(crate) launch_timeout: Millis,
@@ -136,8 +142,9 @@ fn complete_ledger(mut ledger: Ledger, group: &Group) -> Ledger {
         }
     }
 
-    // Cluster API may have deleted another Machine instead of a marked one. The marked one then counts again, and has
-    // to be terminated once more.
+    // If no Machine is left to delete for the current count, or a rollout is in progress, Cluster API may have deleted
+    // another Machine instead of a marked one. The marked one then becomes active again, and has to be terminated once
+    // more.
     if group.is_rolling_out() || group.active_machines().count() as i64 <= group.replicas() {
         for machine in group.active_machines() {
             ledger.restore(&machine_id(machine));
@@ -146,8 +153,8 @@ fn complete_ledger(mut ledger: Ledger, group: &Group) -> Ledger {
     ledger
 }
 
-/// Why no Machine of the group can be removed for a while. The minimum size is not a reason, because launching a
-/// replacement lifts the group above it.
+/// Why no Machine of the group can be removed for a while. `replicas` is the count that was just decided. The minimum
+/// size is not a reason, because Ostler can launch a replacement first, which lifts the group above its minimum.
 fn scale_down_blocker(
     group: &Group,
     observed: &replicas::Group,
@@ -314,7 +321,8 @@ impl PoolReconciler {
         group.scale(decision.replicas, &ledger).await
     }
 
-    /// Reconstructs the specification of a launch from its token, if the launch has not been retried since a restart.
+    /// Reconstructs the specification of a launch from its token, for a launch that was stored before a restart and has
+    /// not been retried since. Only Ostler's own tags can be derived from the result, and not the user's.
     fn spec_from_token(&self, launch: &LaunchToken) -> LaunchSpec {
         let (instance, attempt) = parse_launch_token(launch).unwrap_or_else(|| (launch.as_str().into(), 1));
         LaunchSpec { instance, attempt, ..self.served.dry_run_spec() }

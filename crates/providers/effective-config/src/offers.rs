@@ -1,5 +1,6 @@
-//! Fills in the sizes and prices that the configuration leaves out. A provider reports both for an offering as an
-//! [`Offer`]; this module remembers the offers, and applies them to the configuration.
+//! Fills in the sizes and prices that the configuration leaves out. An *offering* is one kind of machine that a pool
+//! can launch, and an [`Offer`] is what its provider reports about it: CPUs, GPUs, memory and price; this module
+//! remembers the offers, and applies them to the configuration.
 
 use ostler_catalogue::ray_resources;
 use ostler_config::{Configuration, WorkloadKind};
@@ -7,7 +8,7 @@ use ostler_model::{Failure, Offering, OfferingId, WorkloadId};
 use ostler_provider::Offer;
 use std::collections::BTreeMap;
 
-/// Identifies an offering across all workloads.
+/// Identifies an offering across all workloads (the clusters that Ostler scales).
 type OfferingKey = (WorkloadId, OfferingId);
 
 /// The known offer of each offering.
@@ -45,8 +46,8 @@ pub struct KnownOffers {
 impl KnownOffers {
     /// Merges the results of a refresh. Returns whether a size or a price has changed.
     ///
-    /// A size or price that is missing from the results keeps its known value, because an offering without a size would
-    /// get no work.
+    /// A size or price that is missing from the results keeps its known value, because the planner cannot tell which
+    /// work fits an offering without a size, and would not launch it.
     pub fn update(&mut self, results: OfferResults) -> bool {
         let previous = self.offers.clone();
         self.failures.clear();

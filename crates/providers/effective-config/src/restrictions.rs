@@ -1,6 +1,9 @@
 //! Applies the restrictions with which a provider overrules the configuration of its pools, such as a minimum size that
 //! the provider enforces itself. They arrive with the provider's listing, and must reach the planner before it plans a
 //! launch.
+//!
+//! A *workload* is a cluster that Ostler scales, and an *offering* is one kind of machine that one of its pools can
+//! launch. A pool is *suspended* while another autoscaler, such as Karpenter, still scales it.
 
 use ostler_config::Configuration;
 use ostler_engine::WorkloadSetup;
@@ -31,8 +34,9 @@ impl Restrictions {
     ///
     /// The provider reports the same, but for a new pool only with its next listing, which could be too late.
     pub fn from_node_pools(config: &Configuration) -> Self {
+        // `following` is set if a workload has `follow_node_pools`.
         let Some(following) = &config.following else { return Self::default() };
-        // Shadow mode launches nothing, so it may plan for all pools.
+        // With read-only access (shadow mode), Ostler only reports what it would launch, so it may plan for all pools.
         if !config.access_to(&following.provider).may_write() {
             return Self::default();
         }
@@ -53,8 +57,9 @@ impl Restrictions {
         self
     }
 
-    /// Changes a workload's policy and offerings to match what its providers will really do. Launch hashes are left
-    /// unchanged, so that a restriction never makes existing nodes count as outdated.
+    /// Changes a workload's policy and offerings to match what its providers will really do. Each offering keeps its
+    /// `launch_hash`. Nodes that were launched with another hash are replaced as outdated, and a restriction must not
+    /// cause that.
     pub fn apply(&self, setup: &mut WorkloadSetup) {
         if let WorkloadPolicy::Kubernetes(policy) = &mut setup.policy.workload {
             for (_, pool) in self.suspended.iter().filter(|(workload, _)| *workload == setup.workload) {

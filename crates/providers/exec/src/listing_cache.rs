@@ -1,4 +1,5 @@
-//! Caches the latest listing for terminations, which must look up their machine first.
+//! Caches the latest result of the user's `list` command or webhook. A termination must find its machine there first,
+//! so that only Ostler's own machines are ever terminated.
 //!
 //! With one listing per termination, the cost of a scale-down would grow with the square of the cluster's size.
 

@@ -1,4 +1,8 @@
 //! The JSON protocol between Ostler and a user's command or webhook: builds requests, and parses responses.
+//!
+//! Ostler passes tags to `launch`, and recognises its machines when `list` returns them. The tags name the `site` (this
+//! installation of Ostler), the workload (the cluster), the pool, and the launch token (the idempotency key of the
+//! launch).
 
 use ostler_model::{
     CloudId, CloudInstance, CloudPhase, FailureClass, LaunchToken, NodeKind, TerminationNotice, Timestamp,

@@ -138,7 +138,7 @@ impl Inner {
         protocol::parse_machines(&self.call("list", "", self.launches.open_operation_log("list")?).await?)
     }
 
-    /// Launches a machine for `token`, unless an earlier call already has.
+    /// Launches a machine for `token`, the launch's idempotency key, unless an earlier call already has.
     async fn launch(&self, token: &LaunchToken, request: &str) -> Result<CloudId, ProviderError> {
         if let Some(id) = self.launches.launched_id(token)? {
             return Ok(id);

@@ -121,8 +121,8 @@ impl Client {
             .map(|_| ())
     }
 
-    /// Deletes a machine. `joined` is its node, if it has one: some servers find the machine by the node's name or
-    /// labels.
+    /// Deletes a machine. `joined` is its node in the cluster, if it has one: some servers find the machine by the
+    /// node's name or labels.
     pub(crate) async fn delete(
         &self,
         group: &str,

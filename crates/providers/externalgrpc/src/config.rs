@@ -17,15 +17,16 @@ pub struct Config {
     pub settings: ExternalGrpcConfig,
     /// The contents of the certificate files that the settings name. With `None`, the connection is not encrypted.
     pub tls: Option<Tls>,
-    /// The path of the state file, which only one running Ostler may write. The files `NAME.lock` and `NAME.new` are
-    /// created next to it.
+    /// The path of the state file, which records the launch of each machine and the calls whose outcome is unknown.
+    /// Only one running Ostler may write it. The files `NAME.lock` and `NAME.new` are created next to it.
     pub state_file: PathBuf,
     pub timing: Timing,
     /// A read-only provider changes neither the groups nor the state file, so it can run next to the Ostler that does.
     pub access: Access,
 }
 
-/// The assignment of a node group to a pool.
+/// The assignment of a node group to a pool. The pool is identified by its `workload` (the cluster that Ostler scales)
+/// and its `offering` (the kind of machine).
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct GroupBinding {
     /// The server's id of the node group.

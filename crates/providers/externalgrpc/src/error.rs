@@ -1,4 +1,5 @@
-//! The provider's error codes, and the classification of the errors that the server reports.
+//! The provider's error codes, and the classification of the errors that a Cluster Autoscaler `externalgrpc` server
+//! reports.
 
 use crate::proto::InstanceErrorInfo;
 use ostler_model::FailureClass;

@@ -2,6 +2,11 @@
 //!
 //! A reconciliation reads the group from the server, decides, stores the decision in the state file, and only then
 //! makes the calls that delete machines or change the size.
+//!
+//! The group's [`GroupRecord`] in that file has its *ledger*: the launches that wait for a machine, and the launch that
+//! each machine belongs to. The record also has the calls whose outcome is unknown. The server implements Cluster
+//! Autoscaler's `externalgrpc` protocol, in which a size changes by a delta, so such a call must not simply be
+//! repeated.
 
 use crate::client::Client;
 use crate::config::{Config, GroupBinding, Timing};
@@ -68,9 +73,11 @@ pub(crate) struct NodeGroup {
     pub(crate) timing: Timing,
     pub(crate) server: Arc<Server>,
     pub(crate) store: Store,
+    /// Batches concurrent provider calls into shared reconciliations.
     pub(crate) scaler: Arc<Scaler<Observation>>,
+    /// The result of the latest `NodeGroupIncreaseSize` call, which may finish in the background.
     pub(crate) increase: Arc<IncreaseTracker>,
-    /// The nodes of the group's workload, as they were last observed.
+    /// The nodes of the cluster that the group's machines join, as last observed. A node's `cloud` is its machine's id.
     pub(crate) nodes: Arc<parking_lot::Mutex<Arc<Vec<Node>>>>,
 }
 
@@ -147,8 +154,8 @@ impl Service for NodeGroup {
             }
         };
         let GroupDecision { refused, resize } = self.store.change(self.id(), update).await?;
-        let explain = |launch: &LaunchToken, refusal: &Refusal| self.explain(max, launch, refusal);
-        let mut responses = Responses::new(&self.record().ledger, requests, &refused, explain);
+        let to_error = |launch: &LaunchToken, refusal: &Refusal| self.refusal_error(max, launch, refusal);
+        let mut responses = Responses::new(&self.record().ledger, requests, &refused, to_error);
 
         for id in self.deletions_due(&listing, requests) {
             let previous_error = self.record().deletion_errors.get(&id).cloned();
@@ -213,6 +220,7 @@ fn decide(
 
     // Update the per-launch and per-machine entries, and drop those that are no longer needed.
     let ledger = &record.ledger;
+    // The protocol has no tags, so only the record can tell which machines were launched as head nodes.
     let heads = requests.specs.iter().filter(|(_, spec)| spec.kind == NodeKind::Head);
     record.heads.extend(heads.map(|(launch, _)| launch.clone()));
     record.heads.retain(|launch| ledger.is_waiting(launch) || ledger.machine_of(launch).is_some());
@@ -243,7 +251,8 @@ fn decide(
         record.pending_decrease = Some(UnconfirmedDecrease { to: target + change, by: -change, at: now });
         Some(Resize::Down { by: -change })
     } else {
-        // A decrease that has to wait for the previous one is kept as surplus for later.
+        // A decrease that has to wait for the previous one is added to the ledger's `surplus`, by which a later
+        // reconciliation lowers the size.
         record.ledger.surplus -= change.min(0);
         None
     };
@@ -377,7 +386,7 @@ impl NodeGroup {
     }
 
     /// Converts the ledger's reason for refusing a launch to an error. `max` is the group's maximum size.
-    fn explain(&self, max: i64, launch: &LaunchToken, refusal: &Refusal) -> ProviderError {
+    fn refusal_error(&self, max: i64, launch: &LaunchToken, refusal: &Refusal) -> ProviderError {
         match refusal {
             Refusal::Full => {
                 let message = format!(

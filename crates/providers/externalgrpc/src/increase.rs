@@ -1,5 +1,5 @@
-//! Runs `NodeGroupIncreaseSize` calls in the background. Some servers create the machines within the call, so it can
-//! outlast the reconciliation that starts it.
+//! Runs the `NodeGroupIncreaseSize` calls of Cluster Autoscaler's `externalgrpc` protocol in the background. Some
+//! servers create the machines within the call, so it can outlast the reconciliation that starts it.
 
 use crate::client::Client;
 use crate::error::NO_RESPONSE;

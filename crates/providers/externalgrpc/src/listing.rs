@@ -1,4 +1,5 @@
-//! Validates the server's list of a node group's machines, and converts their states and errors to Ostler's types.
+//! Validates the list of a node group's machines from a Cluster Autoscaler `externalgrpc` server, and converts their
+//! states and errors to Ostler's types.
 
 use crate::error::{RESPONSE_TOO_LARGE, classify_creation_error, sanitize};
 use crate::proto::Instance;
@@ -74,7 +75,7 @@ fn parse_status(instance: &Instance) -> MachineStatus {
     let phase = match status.instance_state() {
         InstanceState::InstanceCreating => CloudPhase::Pending,
         InstanceState::InstanceDeleting => CloudPhase::Stopping,
-        // A server that reports no states only lists machines that are nodes.
+        // If the server reports no state, assume that the machine is running.
         InstanceState::InstanceRunning | InstanceState::Unspecified => CloudPhase::Running,
     };
 
@@ -111,6 +112,8 @@ mod tests {
     fn states_and_errors_are_understood() {
         let empty = InstanceErrorInfo { instance_error_class: 1, ..InstanceErrorInfo::default() };
         let status = InstanceStatus { instance_state: 2, error_info: Some(empty) };
+        // The protocol numbers its states: 0 is unspecified, 1 running, 2 creating and 3 deleting. Error class 1 is
+        // "out of resources".
         let instances = vec![
             Instance { id: "a-no-status".into(), status: None },
             instance("b-unspecified", 0, ""),
@@ -124,7 +127,7 @@ mod tests {
         let listing = parse_listing("g", instances).expect("not too many");
         let lines = listing.machines.iter().map(|(id, status)| {
             let creation_error =
-                status.creation_error.as_ref().map(|t| format!(" {:?} {}", t.class, t.message));
+                status.creation_error.as_ref().map(|error| format!(" {:?} {}", error.class, error.message));
             format!("{id}: {:?}{}\n", status.phase, creation_error.unwrap_or_default())
         });
         expect![[r#"

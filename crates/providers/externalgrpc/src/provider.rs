@@ -2,6 +2,11 @@
 //!
 //! Calls are passed to the reconciler of the affected group. A background task also reconciles groups that have
 //! unfinished work.
+//!
+//! The server implements Cluster Autoscaler's `externalgrpc` protocol. Each node group serves one pool, which is
+//! identified by its `workload` (the cluster that Ostler scales) and its `offering` (the kind of machine). A group's
+//! *record* in the state file has its *ledger*: the launches that wait for a machine, and the launch that each machine
+//! belongs to.
 
 use crate::config::{Config, GroupBinding, bind_groups, group_id};
 use crate::error::{GROUP_NOT_CONFIGURED, LAUNCH_PENDING, NO_RESPONSE};

@@ -2,6 +2,9 @@
 //!
 //! The protocol changes a group's size by a delta, so a repeated call would count twice. Each call is therefore
 //! recorded before it is made, and is only repeated once the target size shows that the first call had no effect.
+//!
+//! A [`Ledger`] records the launches that wait for a machine, and the launch that each machine belongs to. The
+//! parameter `settle` is how long the server may take to show a change in the group's target size.
 
 mod format1;
 
@@ -163,7 +166,8 @@ impl GroupRecord {
     }
 
     /// The target size that the group will have once the recorded calls have taken effect. Also resolves an unconfirmed
-    /// decrease: if `target` does not show it within `settle`, it becomes surplus and is requested again.
+    /// decrease: if `target` does not show it within `settle`, it is added to [`Ledger::surplus`], so that it is
+    /// requested again.
     pub(crate) fn expected_size(&mut self, target: i64, now: Timestamp, settle: Millis) -> i64 {
         if self.pending_decrease.is_some_and(|decrease| target <= decrease.to) {
             self.confirm_decrease();
@@ -228,7 +232,8 @@ impl GroupRecord {
         }
     }
 
-    /// Records the outcome of a deletion. If it was refused, the machine counts again, unless it failed to be created.
+    /// Records the outcome of a deletion. If it was refused, the machine becomes active again in the ledger, unless it
+    /// failed to be created.
     pub(crate) fn finish_deletion(&mut self, id: &CloudId, stage: Stage, now: Timestamp) {
         if let Some(deletion) = self.deletions.get_mut(id) {
             deletion.stage = stage;

@@ -1,5 +1,5 @@
-//! Persists the provider's state. Each write is atomic, and is durable before Ostler acts on it. Concurrent changes are
-//! combined into one write.
+//! Persists the [`State`] of the `externalgrpc` provider, which has one [`GroupRecord`] for each node group. Each write
+//! is atomic, and is durable before Ostler acts on it. Concurrent changes are combined into one write.
 
 use crate::error::{STATE_LOCKED, STATE_UNUSABLE, STATE_WRITE_FAILED};
 use crate::state::{GroupRecord, State};

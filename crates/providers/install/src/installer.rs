@@ -1,4 +1,6 @@
 //! Executes the steps of a [`Recipe`] on a machine over SSH, with retries and a log file for each machine.
+//!
+//! The steps make the machine a worker of its cluster, and one run of them is an *installation*.
 
 use crate::recipe::{Action, Recipe, Step, environment_script};
 use crate::ssh::{Host, Ssh, classify_failure, last_line, missing_program_error};
@@ -101,6 +103,8 @@ impl Installer {
         self.set_progress(job.id, "waiting for SSH");
         let name = file_name(job.id);
         let output = self.run_when_reachable(job, &environment_script(&name, job.variables)).await?;
+        // The script prints this if an earlier installation has already started the worker since the machine's last
+        // boot.
         if output.trim() == "started" {
             return Ok(());
         }

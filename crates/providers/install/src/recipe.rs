@@ -147,7 +147,8 @@ impl Recipe {
 
 /// Builds the script that writes `variables` to `~/.ostler/<name>.env`, readable only by the user, and removes files
 /// older than a week there. If the worker has already been started since the last boot, it prints `started` instead of
-/// writing. That start must have been for the cluster's current session, or for any session while that is unknown.
+/// writing. That start must have been for the current Ray session (the variable [`SESSION`]), which changes when the
+/// head is started anew. If the session is unknown, any start counts.
 pub(crate) fn environment_script(name: &str, variables: &BTreeMap<String, String>) -> String {
     let lines: String =
         variables.iter().map(|(name, value)| format!("export {name}={}\n", shell_quote(value))).collect();

@@ -16,7 +16,8 @@ const SCRIPT_TIMEOUT: Duration = Duration::from_secs(9);
 pub struct Workers {
     /// The Ray nodes of all clusters, heads included.
     pub raylets: Vec<Raylet>,
-    /// The launch tokens in the environments of the host's processes, from any Ostler.
+    /// The launch tokens in the environments of the host's processes, from any Ostler. A token identifies the launch of
+    /// one machine, and all processes that Ostler starts for the machine inherit it.
     pub tokens: BTreeSet<LaunchToken>,
 }
 
@@ -57,8 +58,9 @@ impl Workers {
 }
 
 impl Installer {
-    /// Checks whether a machine that another Ostler has set up is abandoned. If so, removes its `.started` marker so
-    /// that it can be installed again, and returns `true`.
+    /// Checks whether a machine that another Ostler has set up is abandoned: no installation and no Ray worker of its
+    /// own is running on it. If so, removes its `.started` file, with which an installation records that it has started
+    /// the worker, and returns `true`. The machine can then be installed again.
     ///
     /// Returns `false` if the machine may be working, or if a different machine responds at its address. `token` is
     /// the machine's launch token, and `nodes` are the nodes of this Ostler's cluster.
@@ -85,7 +87,8 @@ impl Installer {
         let is_abandoned =
             if has_marker("env") { !workers.tokens.contains(token) } else { has_marker("started") };
 
-        // A raylet is harmless only if this cluster knows it as its head, or as the node of another machine.
+        // A raylet is harmless only if this cluster knows it as its head, or as the node of another machine. A node's
+        // `cloud` is the id of its machine.
         let is_of_another_machine = |raylet: &Raylet| {
             let node = nodes.iter().find(|node| node.id == raylet.node);
             node.is_some_and(|node| node.head || node.cloud.as_ref().is_some_and(|cloud| cloud != id))

@@ -1,4 +1,5 @@
-//! The RayCluster annotation in which Ostler stores the ledgers of all worker groups, which map launches to pods.
+//! The RayCluster annotation in which Ostler stores a [`Ledger`] for each worker group: which launches wait for a pod,
+//! and which launch each pod belongs to. A pod that Ostler manages although no launch has requested it is *adopted*.
 //!
 //! The annotation is written in the same patch as `replicas`, so a crash cannot leave the two inconsistent.
 
@@ -11,7 +12,8 @@ use std::collections::BTreeMap;
 pub(crate) const ANNOTATION: &str = "ostler.dev/launches";
 /// The version of the JSON format that is written. Format 1 is still read.
 const FORMAT: u32 = 2;
-/// The ledger name for deleted pods that were migrated from format 1, which did not record their group.
+/// The key in [`Annotation::groups`] for deleted pods that were migrated from format 1, which did not record their
+/// group.
 pub(crate) const UNKNOWN_GROUP: &str = "";
 
 /// The JSON value of the annotation [`ANNOTATION`].

@@ -9,7 +9,7 @@ use ostler_provider::ProviderError;
 const REQUIRED_PERMISSIONS: &str =
     "get and patch for rayclusters, and get, list and patch for pods, in the namespace of the RayCluster";
 
-/// The connection settings are unusable, or two workloads share the provider.
+/// The connection settings are unusable, or two configured Ray clusters (workloads) use the same provider.
 pub(crate) const CONNECTION: &str = "OSTLER-P501";
 /// The RayCluster does not exist, or KubeRay is not installed.
 pub(crate) const NO_CLUSTER: &str = "OSTLER-P502";
@@ -23,9 +23,9 @@ pub(crate) const CANNOT_GROW: &str = "OSTLER-P505";
 pub(crate) const NOT_CREATED: &str = "OSTLER-P506";
 /// A pod was not scheduled in time, or the node autoscaler will launch no node for it.
 pub(crate) const NOT_SCHEDULED: &str = "OSTLER-P507";
-/// Another Ostler has taken over the RayCluster.
+/// Another Ostler process, which started later, now scales the RayCluster.
 pub(crate) const TAKEN_OVER: &str = "OSTLER-P508";
-/// The ledger annotation cannot be parsed.
+/// The RayCluster annotation in which Ostler maps launches to pods cannot be parsed.
 pub(crate) const DAMAGED_LEDGER: &str = "OSTLER-P509";
 /// A later attempt has replaced the launch.
 pub(crate) const LAUNCH_REPLACED: &str = "OSTLER-P510";

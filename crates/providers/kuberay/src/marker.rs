@@ -3,6 +3,9 @@
 //! Polling Ray cannot mark a worker in time for its first task. A worker is therefore marked as busy as soon as its pod
 //! is listed, and stays marked until Ray has reported it idle for a while. A worker whose state is unknown counts as
 //! busy.
+//!
+//! A busy worker is *stateful* if it has actors or placement group bundles. In the Ray nodes that Ostler observes,
+//! `cloud` is the id of the node's machine, which here is the name of its pod.
 
 use crate::api::Api;
 use crate::marks::{Activity, AnnotationChanges, Annotations, required_changes};

@@ -23,7 +23,8 @@ pub(crate) enum Activity {
     Stateful,
     /// A worker that is not known to have been idle for long enough.
     Busy,
-    /// The head pod. It is always protected, and cannot be asked to leave its node.
+    /// The head pod. It is always protected, and gets no `ostler.dev/worker` annotation, because unlike a worker it
+    /// cannot be drained off its node.
     Head,
     /// A worker that has been idle for long enough to lose its protection.
     Idle,
@@ -54,7 +55,7 @@ pub(crate) fn required_changes(annotations: &Annotations, activity: Activity) ->
             changes.insert(key, None);
         }
     }
-    // Record which annotations Ostler has set, so that a later pass can tell them from the user's.
+    // Record which annotations Ostler has set, so that a later call can tell them from the user's.
     changes.insert(
         MANAGED_ANNOTATIONS,
         if managed_keys.is_empty() { None } else { Some(managed_keys.join(",")) },

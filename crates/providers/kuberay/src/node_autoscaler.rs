@@ -4,6 +4,9 @@
 //! When Ostler is the node autoscaler, it writes these signals as pod annotations. For Karpenter and Cluster
 //! Autoscaler, they are read from nodes and events. KubeRay's default Role does not permit that, so those signals are
 //! optional.
+//!
+//! A worker whose node is being removed gets a [`TerminationNotice`], which makes Ostler drain it in Ray. A *replica*
+//! is one worker pod or, in a group with `numOfHosts` above 1, several pods (*hosts*) that are only removed together.
 
 use crate::api::Api;
 use crate::object::{Event, Pod};
@@ -105,7 +108,8 @@ pub(crate) fn termination_notices(workers: &[Worker]) -> BTreeMap<&str, Terminat
         let is_request = leave_by.is_none() && !is_node_terminating;
         let notice = TerminationNotice { at, reason: reason.clone(), is_request };
 
-        // A mere request never overrides the notice of another host of the replica.
+        // A notice that is only a request, and will not be enforced, never overrides the notice of another host of the
+        // replica.
         if is_request {
             notices.entry(worker.replica.as_str()).or_insert(notice);
         } else {

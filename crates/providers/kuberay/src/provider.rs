@@ -2,6 +2,10 @@
 //!
 //! Listings, launches and terminations all share one kind of reconcile pass, which reads the RayCluster and its pods,
 //! applies the pending requests, and writes the result back in one JSON patch.
+//!
+//! Each worker group has a *ledger*, which records the launches that wait for a pod and the launch that each pod
+//! belongs to. The ledgers are stored in an annotation of the RayCluster. A *workload* is a cluster that Ostler scales,
+//! and an *offering* is a kind of machine, which here is a worker group.
 
 use crate::api::{Api, ApiServer, FIELD_MANAGER};
 use crate::error::{CONNECTION, REQUEST_FAILED, STILL_WAITING, TAKEN_OVER, error};
@@ -28,7 +32,8 @@ use tokio::task::JoinSet;
 
 /// The longest delay between two passes while a launch waits for its pod.
 const POLL_INTERVAL: Duration = Duration::from_secs(3);
-/// How often one pass tries to patch the RayCluster. The operator, users and other controllers can cause conflicts.
+/// How many times one pass tries to patch the RayCluster. The operator, users and other controllers can cause
+/// conflicts.
 const PATCH_ATTEMPTS: usize = 10;
 /// How long `ostler status` warns after another writer has changed `replicas`.
 const OTHER_WRITER_WARNING_DURATION: Duration = Duration::from_secs(600);
@@ -49,12 +54,15 @@ pub struct KubeRayProvider {
     writer: String,
     /// The only workload that uses this provider. Empty until `configure` is called.
     workload: Mutex<WorkloadId>,
+    /// Batches concurrent calls into shared passes.
     scaler: Scaler<State>,
     last_pass: Mutex<LastPass>,
+    /// Puts do-not-disrupt annotations on busy pods, so that node autoscalers leave their nodes alone.
     marker: Arc<Marker>,
     /// The marker's background task, which is aborted on drop. It starts with the first observation of the workload,
     /// so a command that only lists machines annotates no pod.
     marker_task: OnceLock<JoinSet<()>>,
+    /// What Karpenter and Cluster Autoscaler have reported about the workers and their nodes.
     external_autoscalers: tokio::sync::Mutex<ExternalAutoscalers>,
 }
 
@@ -67,7 +75,7 @@ struct LastPass {
     replicas: BTreeMap<String, i64>,
     /// By worker group, the latest change of `replicas` that Ostler did not make.
     other_writers: BTreeMap<String, OtherWriterWarning>,
-    /// By instance record, why the pod of its launch is still pending.
+    /// Why the pod of each waiting launch is still pending, by the id of Ostler's record of the requested machine.
     pending_reasons: BTreeMap<InstanceId, String>,
 }
 
@@ -197,7 +205,8 @@ impl Service for WorkerGroups<'_> {
 
             provider.external_autoscalers.lock().await.add_signals(&*provider.api, &mut state.workers).await;
             if !provider.access.may_write() {
-                // Another autoscaler scales the RayCluster: leave the ledger alone, and do not warn about its changes.
+                // With read-only access, another autoscaler scales the RayCluster. Write nothing, and do not warn about
+                // that autoscaler's changes.
                 let responses = state.apply(requests, provider.launch_timeout);
                 return Ok((state, responses));
             }

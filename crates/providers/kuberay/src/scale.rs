@@ -1,7 +1,8 @@
 //! Applies pending launches and terminations to the worker groups of a RayCluster.
 //!
-//! Each worker group is converted to a replica group of `ostler-replicas` and reconciled with its ledger. The decision
-//! is written to `replicas` and `workersToDelete` in the [`State`], which the caller then sends as a patch.
+//! Each worker group is converted to a replica group of `ostler-replicas` and reconciled with its [`Ledger`], which
+//! records the launches that wait for a pod and the launch that each pod belongs to. The decision is written to
+//! `replicas` and `workersToDelete` in the [`State`], which the caller then sends as a patch.
 
 use crate::annotation::UNKNOWN_GROUP;
 use crate::error::{CANNOT_GROW, LAUNCH_REPLACED, NO_GROUP, NOT_CREATED, NOT_SCHEDULED, error};
@@ -56,7 +57,8 @@ impl State {
         responses
     }
 
-    /// Reconciles one worker group. `is_stuck` means that the operator's failure to create pods, if any, concerns it.
+    /// Reconciles one worker group. `is_stuck` means that it is the first group with too few pods, so that any failure
+    /// of the operator to create pods is attributed to it.
     fn apply_to_group(
         &mut self,
         name: &str,
@@ -128,7 +130,8 @@ impl State {
 
     /// Returns the name of the group whose ledger handles `launch`.
     fn group_for_launch<'a>(&self, launch: &LaunchToken, requests: &'a Requests) -> &'a str {
-        // If a ledger that was migrated from format 1 has served the launch already, a retry must not get a second pod.
+        // Earlier releases did not store the group of a deleted pod, so such pods are kept in a ledger under
+        // `UNKNOWN_GROUP`. If one of them belonged to this launch, a retry must not get a second pod.
         let migrated = self.annotation.groups.get(UNKNOWN_GROUP);
         if migrated.is_some_and(|ledger| ledger.machine_of(launch).is_some()) {
             return UNKNOWN_GROUP;

@@ -2,6 +2,9 @@
 //!
 //! A reconcile pass builds a [`State`] from the API objects, changes it (`scale.rs`), and derives from it the listing
 //! of machines and the JSON patch that writes the changes back. Nothing here does IO.
+//!
+//! Each worker group has a *ledger*, stored in an annotation of the RayCluster. It records the launches that wait for a
+//! pod, and the pods that Ostler counts as its *machines*, each with its launch.
 
 use crate::annotation::{ANNOTATION, Annotation};
 use crate::error::{DAMAGED_LEDGER, error};
@@ -70,6 +73,7 @@ impl State {
         })
     }
 
+    /// Finds a worker by the name of its pod.
     pub(crate) fn worker(&self, name: &str) -> Option<&Worker> {
         self.workers.iter().find(|worker| worker.name == name)
     }
@@ -136,8 +140,8 @@ impl State {
         })
     }
 
-    /// Explains, by instance record, why the pod of each waiting launch is still pending. Within a group, the oldest
-    /// launch is matched with the oldest unscheduled pod.
+    /// Explains why the pod of each waiting launch is still pending. The keys are the ids of Ostler's records of the
+    /// requested machines. Within a group, the oldest launch is matched with the oldest unscheduled pod.
     pub(crate) fn pending_reasons(&self) -> BTreeMap<InstanceId, String> {
         let mut reasons = BTreeMap::new();
         for (group, ledger) in &self.annotation.groups {

@@ -111,6 +111,7 @@ pub(crate) struct Worker {
     /// The Kubernetes node on which the pod is scheduled.
     pub(crate) node: Option<String>,
     pub(crate) phase: WorkerPhase,
+    /// What the node autoscaler has reported: that the pod's node is being drained, or whether one is being launched.
     pub(crate) signals: NodeSignals,
 }
 

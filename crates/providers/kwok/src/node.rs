@@ -1,4 +1,8 @@
 //! Builds the Node object of a simulated machine, and reads its names and annotations back.
+//!
+//! A *site* is one installation of Ostler, whose name separates its simulated nodes from others in the cluster. A
+//! launch's `token` is its idempotency key, and its `offering` is the kind of machine, which is shown to users as the
+//! pool.
 
 use crate::behaviour::Behaviour;
 use k8s_openapi::api::core::v1::{Node, NodeAddress, NodeCondition, NodeStatus, NodeSystemInfo, Taint};

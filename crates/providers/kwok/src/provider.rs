@@ -1,5 +1,8 @@
 //! Implements [`Provider`] for simulated nodes. A launch creates a Node object, and a termination annotates it so that
 //! the simulated kubelet deletes it.
+//!
+//! A *site* is one installation of Ostler. Its nodes carry its name in a label, and the *tags* that link a node to its
+//! launch in annotations.
 
 use crate::kubelet::Kubelet;
 use crate::node::{self, NodeSpec};

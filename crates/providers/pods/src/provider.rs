@@ -1,4 +1,7 @@
 //! Implements [`Provider`] by creating, listing and deleting bare pods in one Kubernetes namespace.
+//!
+//! The `site` is the name of this installation of Ostler, which its pods carry in a label. A pool is identified by its
+//! `workload` (the Ray or Polars cluster) and its `offering` (the kind of pod).
 
 use crate::state::{StartFailure, has_finished, start_failure, time_since_finished, to_machine};
 use crate::template::{TemplateSource, build_pod};

@@ -71,7 +71,8 @@ fn container_failure(pod: &DynamicObject) -> Option<StartFailure> {
     None
 }
 
-/// Describes a pod as a machine. A start `failure` becomes a termination notice, so that the pod is replaced.
+/// Describes a pod as a machine. A start `failure` becomes a termination notice, as for a spot interruption, which
+/// makes Ostler replace the pod.
 ///
 /// Returns `None` if the pod belongs to another installation of Ostler than `site`, and `Some(Err)` if the tags in its
 /// annotations are damaged.

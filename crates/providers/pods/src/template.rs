@@ -1,5 +1,9 @@
 //! Builds the pod for one launch from its pool's pod template, by adding Ostler's labels, annotations and environment
 //! variables.
+//!
+//! The *tags* are the key-value pairs by which Ostler recognises its machines, plus the user's own. One of them is the
+//! `site`, the name of this installation of Ostler. An `offering` is the kind of machine that a pool launches, and is
+//! shown to users as the pool.
 
 use kube::api::{ApiResource, DynamicObject, ObjectMeta};
 use ostler_config::PodsTemplate;
@@ -101,7 +105,8 @@ fn set_environment(
     let mut secrets = Vec::new();
     let mut defaults = Vec::new();
     for (name, value) in &spec.environment {
-        // A variable whose value is the instance id, such as the name of a Polars worker, identifies the machine.
+        // A variable whose value is the id of Ostler's record of this machine, such as the name of a Polars worker,
+        // identifies the machine.
         if value == spec.instance.as_str() {
             identity.insert(name.clone(), value.clone());
         } else if SECRET_SUFFIXES.iter().any(|suffix| name.ends_with(suffix)) {

@@ -1,5 +1,8 @@
 //! Builds the command line and the environment variables of a machine's first process from the configuration and the
 //! launch.
+//!
+//! With the process provider, a *machine* is one run of a configured command on Ostler's own host, with all processes
+//! that it starts. The *state directory* holds the provider's records of these machines.
 
 use ostler_config::{Command, ProcessConfig, ProcessTemplate};
 use ostler_model::{CloudId, FailureClass, LaunchToken};
@@ -59,8 +62,8 @@ impl MachineCommand {
     }
 }
 
-/// Parses and validates the launch's template. Loading the configuration does not validate the templates of individual
-/// offerings.
+/// Parses and validates the launch's template. A pool can have a template for each kind of machine that it launches,
+/// and those are not validated when the configuration is loaded.
 fn parse_template(spec: &LaunchSpec) -> Result<ProcessTemplate, ProviderError> {
     if spec.template.is_null() {
         return Ok(ProcessTemplate::default());

@@ -2,6 +2,11 @@
 //!
 //! The machines are kept in memory under one lock, which the provider and the terminator thread share. Every change is
 //! also written to the machine's record on disk, and `/proc` is the source of truth for whether a machine is running.
+//!
+//! A *machine* is one run of a configured command, with all processes that it starts. They are recognised by the
+//! *launch token* (the idempotency key of the launch) in their environment. The *leader* is the machine's first
+//! process, which leads its process group. The *start lock* is a file that Ostler locks before it forks the leader, and
+//! that the leader inherits; see [`crate::spawn`].
 
 #[cfg(test)]
 mod tests;
@@ -97,6 +102,7 @@ impl Host {
 
         let mut listing = Listing { skipped: self.unreadable_records.clone(), ..Listing::default() };
         for (id, machine) in machines.iter_mut() {
+            // A machine that exits at once is still listed one time, or the caller would keep waiting for it to appear.
             if machine.record.has_exited() && machine.was_listed {
                 continue;
             }
@@ -172,7 +178,8 @@ impl Host {
             machine.record.stage = Stage::Stopping { since: now() };
             self.save_or_warn(&machine.record);
             machine.kill_at = Some(Instant::now() + Duration::from_millis(config.stop_grace.0));
-            // The caller evidently knows the machine, so it need not appear in a listing after its exit.
+            // A new machine is normally listed once even after its exit, so that the caller learns of it. A caller that
+            // terminates the machine already knows it.
             machine.was_listed = true;
         }
         Ok(())

@@ -1,4 +1,7 @@
 //! The in-memory state of one machine of the process provider.
+//!
+//! A *machine* is one run of a configured command, with all processes that it starts. Its *leader* is the first of
+//! them, and leads the process group.
 
 use crate::processes::{self, Process};
 use crate::record::{Record, Stage};

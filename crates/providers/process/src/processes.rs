@@ -5,6 +5,10 @@
 //! as an error, and is never taken to mean that the process has exited.
 //!
 //! The *site* is the id of Ostler's state directory, which the processes of its machines carry in `OSTLER_STATE_ID`.
+//!
+//! A *machine* is one run of a configured command, with all processes that it starts. They inherit its *launch token*,
+//! a unique key of the launch, in `OSTLER_LAUNCH_TOKEN`. Its *leader* is its first process, which leads the process
+//! group.
 
 use crate::environment::{STATE_DIR, STATE_ID};
 use crate::record::Leader;
@@ -165,7 +169,8 @@ pub(crate) fn recover_site(dir: &Path) -> io::Result<Option<String>> {
             continue;
         }
 
-        // If the process still sees a site file at that path, it belongs to another Ostler in another container.
+        // The directory keeps its id in a file named `site`. If the process still sees that file under its own root, it
+        // belongs to another Ostler in another container.
         let dir_in_its_root =
             Path::new("/proc").join(format!("{pid}/root")).join(dir.strip_prefix("/").unwrap_or(dir));
         if matches!(dir_in_its_root.join("site").try_exists(), Ok(false)) {

@@ -1,5 +1,8 @@
 //! The read-only variant of the process provider. It lists the machines of a state directory without locking it, so it
 //! works while another Ostler is using the directory.
+//!
+//! A *machine* is one run of a configured command on this host, and the state directory has a record of each. The
+//! `site` is the id of that directory, and a machine's `leader` is its first process.
 
 use crate::host::{read_boot_id, scan_error, state_dir_error};
 use crate::machine::Machine;

@@ -1,5 +1,8 @@
 //! The record that the process provider stores on disk for each machine, so that it can find the machine again after a
 //! restart. `state_dir.rs` reads and writes the files.
+//!
+//! A *machine* is one run of a configured command, with all processes that it starts. Its launch token is the
+//! idempotency key of its launch. The *site* is the id of the state directory that holds the records.
 
 use ostler_model::{CloudId, FailureClass, LaunchToken, Timestamp};
 use ostler_provider::{ProviderError, tags, variables as env};

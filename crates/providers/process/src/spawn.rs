@@ -1,12 +1,13 @@
 //! Spawns a machine's first process in a crash-safe way, and manages its log file.
 //!
-//! Between `fork` and `exec`, the new process does not show its launch token in `/proc` yet. If Ostler crashed at that
-//! moment, its successor would find no process and start a second one. Ostler therefore locks a file before it forks,
-//! and passes the file to the child as standard input. The lock belongs to the open file, so the child shares it from
-//! `fork`.
+//! Between `fork` and `exec`, the new process does not yet show its launch token, the environment variable by which
+//! Ostler finds a machine's processes in `/proc`. If Ostler crashed at that moment, its successor would find no process
+//! and start a second one. Ostler therefore locks a file, the *start lock*, before it forks, and passes the file to the
+//! child as standard input. The lock belongs to the open file, so the child shares it from `fork`.
 //!
-//! For a record in the stage `Starting`, Ostler checks the lock and then scans `/proc`. A process with the token means
-//! that the machine is running. Otherwise a held lock means that it is starting, and a free lock that it never started.
+//! If a crash has left a machine's stored record in the stage `Starting`, Ostler checks the lock and then scans
+//! `/proc`. A process with the token means that the machine is running. Otherwise a held lock means that it is
+//! starting, and a free lock that it never started.
 
 use crate::environment::MachineCommand;
 use crate::state_dir::StateDir;

@@ -1,4 +1,5 @@
-//! The directory in which the process provider keeps its files.
+//! The directory in which the process provider keeps its files. A *machine* is one run of a configured command on this
+//! host, and the *site* is the directory's id.
 //!
 //! | path | contents |
 //! |---|---|

@@ -26,8 +26,8 @@ impl Terminator {
 
     /// Wakes the thread after a machine was marked as stopping.
     pub(crate) fn wake(&self) {
-        // If the channel is full, a wake-up is already pending. If the thread has died, the termination is on record
-        // and resumes after a restart.
+        // If the channel is full, a wake-up is already pending. If the thread has died, the termination is already
+        // stored on disk, and resumes after a restart.
         match self.0.try_send(()) {
             Ok(()) | Err(TrySendError::Full(()) | TrySendError::Disconnected(())) => {}
         }

@@ -1,5 +1,9 @@
 //! The conformance tests of the [`Provider`] contract. A provider's tests implement [`ProviderFixture`] on top of a
 //! real or mock service, and call [`suite`]. A violation panics with a message that names the rule.
+//!
+//! A *site* is one installation of Ostler, which must see only its own machines. Each launch is made for an *instance
+//! record*, Ostler's stored state of one machine, and has a launch token (an idempotency key) that is derived from the
+//! record's id and the attempt number.
 
 mod disturbances;
 mod open_launches;
@@ -20,7 +24,7 @@ const TIMEOUT_SLACK: Millis = Millis(30_000);
 const POLL_INTERVAL: Millis = Millis(20);
 /// The number of simultaneous launches in the tests of concurrency.
 const CONCURRENT_LAUNCHES: usize = 6;
-/// How often a concurrent launch is tried if it fails with transient errors.
+/// How many times a concurrent launch is tried if it fails with transient errors.
 const ATTEMPTS: usize = 3;
 
 /// The provider under test, together with control over the service behind it.
@@ -28,7 +32,8 @@ const ATTEMPTS: usize = 3;
 pub trait ProviderFixture: Send + Sync {
     /// Creates a new provider object for the same service, as after a restart. The suite drops the previous one first.
     async fn connect(&self) -> Arc<dyn Provider>;
-    /// The specification of a small machine. The suite appends numbers to `instance`, which must differ between runs.
+    /// The specification of a small machine. Its `instance`, the id of the instance record, must differ between runs.
+    /// The suite appends a number to that id for each launch.
     fn spec(&self) -> LaunchSpec;
     /// A specification that the service rejects, or `None` if that cannot be arranged.
     fn refused_spec(&self) -> Option<LaunchSpec>;

@@ -2,6 +2,10 @@
 //!
 //! A *site* is one installation of Ostler. Several sites can share a cloud account, and each manages only the machines
 //! that carry its own site tag.
+//!
+//! A *workload* is a Ray, Kubernetes or Polars cluster that Ostler scales. Its configuration names *pools* of machines,
+//! and an *offering* is one kind of machine that a pool can launch. An *instance record* is Ostler's stored state of
+//! one machine, and exists before the machine does. A [`CloudId`] is the provider's own id of a machine.
 
 use crate::error::ProviderError;
 use async_trait::async_trait;
@@ -76,8 +80,8 @@ pub trait Provider: Any + Send + Sync + fmt::Debug {
     /// Makes a running machine join its workload. Only needed if [`Capabilities::joins_by_itself`] is false.
     ///
     /// `Ok` means that the workload's program has been started. The call is retried after a crash, and must not disturb
-    /// a program that already runs for the same [session](crate::variables::SESSION). The call may take minutes, and
-    /// dropping the future aborts it.
+    /// a program that already runs for the same [session](crate::variables::SESSION), which in Ray lasts until the head
+    /// is started anew. The call may take minutes, and dropping the future aborts it.
     async fn install(&self, id: &CloudId, spec: &LaunchSpec) -> Result<(), ProviderError> {
         let _ = (id, spec);
         Ok(())
@@ -329,8 +333,8 @@ pub struct Listing {
     /// Launches that may still become machines, unless they are [cancelled](Provider::cancel).
     pub open_launches: Vec<OpenLaunch>,
     /// Machines with this site's tags in an unexpected place, such as another Auto Scaling group. They belong to
-    /// another cluster or to an earlier configuration, so Ostler only manages those whose launch its store has
-    /// recorded.
+    /// another cluster or to an earlier configuration, so Ostler manages such a machine only if it has an instance
+    /// record of the launch.
     pub strays: Vec<CloudInstance>,
     /// One message for each record that has this site's tags but could not be parsed. The rest of the listing is valid.
     pub skipped: Vec<String>,

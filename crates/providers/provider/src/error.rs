@@ -29,7 +29,7 @@ impl ProviderError {
     }
 
     /// Records that a launch failure applies to a whole zone, capacity type, machine type or quota. Ostler then
-    /// launches nothing in that scope until a single test launch has succeeded.
+    /// launches nothing in that scope until a single launch, made to test whether the failure is over, has succeeded.
     #[must_use]
     pub fn with_scope(self, scope: FailureScope) -> Self {
         Self { scope: Some(Box::new(scope)), ..self }

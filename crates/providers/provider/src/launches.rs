@@ -1,9 +1,9 @@
 //! An on-disk journal that makes launches idempotent for services that have no idempotency tokens.
 //!
-//! Each launch token has a log file, which is created and locked before the launch begins. The lock belongs to the open
-//! file, so a command that inherits the file as its standard error holds the lock until it exits, even if Ostler is
-//! killed. A retry therefore cannot overlap with the first launch. After a successful launch, the machine's id is
-//! stored next to the log.
+//! Each launch has a *launch token*, which stays the same when the launch is retried. Each token has a log file, which
+//! is created and locked before the launch begins. The lock belongs to the open file, so a command that inherits the
+//! file as its standard error holds the lock until it exits, even if Ostler is killed. A retry therefore cannot overlap
+//! with the first launch. After a successful launch, the machine's id is stored next to the log.
 
 use crate::ProviderError;
 use ostler_model::{Access, CloudId, FailureClass, LaunchToken, Millis};

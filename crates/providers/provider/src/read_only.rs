@@ -10,7 +10,8 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 /// Forwards queries to the inner provider, and rejects mutating calls. A method that is added to [`Provider`] does not
-/// reach the inner provider until it is added here. A downcast does not reach it either.
+/// reach the inner provider until it is added here. The wrapper also hides the inner provider's type, so a caller
+/// cannot downcast to it and call its own methods.
 ///
 /// [`Provider::observe_nodes`] is not forwarded, because it makes the KubeRay provider annotate pods.
 #[derive(Debug)]

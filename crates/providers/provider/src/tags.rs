@@ -1,4 +1,5 @@
-//! The tags that identify a machine as Ostler's and link it to its instance record. They are set at launch.
+//! The tags that identify a machine as Ostler's and link it to its *instance record*, which is Ostler's stored state of
+//! that machine. They are set at launch.
 //!
 //! The keys consist of lower-case letters and dashes, which every cloud and Kubernetes accept unchanged.
 
@@ -10,9 +11,9 @@ use std::collections::BTreeMap;
 pub use ostler_model::TAG_PREFIX as PREFIX;
 /// The tag for the installation of Ostler that launched the machine. It separates installations that share an account.
 pub const SITE: &str = "ostler-site";
-/// The tag for the id of the machine's workload.
+/// The tag for the id of the machine's workload: the cluster that it joins.
 pub const WORKLOAD: &str = "ostler-workload";
-/// The tag for the id of the machine's offering.
+/// The tag for the id of the machine's offering: its kind of machine within a pool.
 pub const POOL: &str = "ostler-pool";
 /// The tag for the id of the instance record that the machine was launched for.
 pub const INSTANCE: &str = "ostler-instance";

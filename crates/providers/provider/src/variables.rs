@@ -6,17 +6,19 @@ use std::collections::BTreeMap;
 
 /// The variable for the token of the launch that created the machine.
 pub const TOKEN: &str = "OSTLER_LAUNCH_TOKEN";
-/// The variable for the id of the machine's workload.
+/// The variable for the id of the machine's workload: the cluster that it joins.
 pub const WORKLOAD: &str = "OSTLER_WORKLOAD";
-/// The variable for the id of the machine's offering.
+/// The variable for the id of the machine's offering: its kind of machine within a pool.
 pub const POOL: &str = "OSTLER_POOL";
-/// The variable for the id of the instance record that the machine was launched for.
+/// The variable for the id of the instance record (Ostler's stored state of one machine) that the machine was launched
+/// for.
 pub const INSTANCE: &str = "OSTLER_INSTANCE_ID";
 /// The variable for the number of the launch attempt.
 pub const ATTEMPT: &str = "OSTLER_ATTEMPT";
 /// The variable for the node kind: `head` or `worker`.
 pub const KIND: &str = "OSTLER_NODE_KIND";
-/// The variable for a hash of the cluster's session. Only the commands that set up a machine get it.
+/// The variable for a hash of Ray's session name. A new value means that the head was started anew, so the machine must
+/// be set up again. Only the commands that set up a machine get it.
 pub const SESSION: &str = "OSTLER_SESSION";
 
 /// Resources that have their own variable and their own option of `ray start`. The rest go into `OSTLER_RESOURCES`.

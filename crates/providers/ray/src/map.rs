@@ -1,5 +1,10 @@
 //! Converts between the JSON messages of `bridge.py` and the types of the `Provider` trait: machines, their tags, and
 //! the errors of clouds. There is no IO here.
+//!
+//! `bridge.py` runs one of Ray's Python node providers. A *site* is one installation of Ostler. The *tag store* is a
+//! local file with the tags of machines, since not every node provider persists them. To *take over* a machine that an
+//! earlier Ostler launched, Ostler stores new tags for it there, which name a new instance id (the id of Ostler's
+//! record of the machine) and a new launch token.
 
 use crate::tag_store::Tags;
 use ostler_model::{CloudId, CloudInstance, CloudPhase, FailureClass, InstanceId, LaunchToken};

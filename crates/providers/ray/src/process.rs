@@ -49,7 +49,8 @@ pub(crate) struct Bridge {
     pub(crate) dir: PathBuf,
     /// The timeout of each call.
     pub(crate) timeout: Duration,
-    /// Whether any listing has succeeded. Until then, a new process waits for launches of an earlier Ostler to finish.
+    /// Whether any `list` call has succeeded. Until then, a new process first waits for the launches that the
+    /// subprocess of an earlier Ostler may still be running, since a listing would miss their machines.
     pub(crate) has_listed: AtomicBool,
     /// The process that receives new calls, if one has been started.
     pub(crate) process: tokio::sync::Mutex<Option<Arc<BridgeProcess>>>,
@@ -265,6 +266,7 @@ impl Bridge {
             config: json!({
                 "provider": provider,
                 "cluster_name": config.cluster_name,
+                // `bridge.py` holds a shared lock on this file while it creates a machine.
                 "creating": config.state_dir.join("creating.lock"),
                 "timeout": timeout.as_secs(),
             }),

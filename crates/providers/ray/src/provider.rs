@@ -1,5 +1,9 @@
 //! Implements [`Provider`] on top of one of Ray's Python node providers. It adds what those do not guarantee: launches
 //! that are idempotent by token, persistent tags, and the setup of machines over SSH.
+//!
+//! `bridge` is the Python subprocess that runs the node provider, and `tag_store` is a local file with the tags of
+//! machines. A *site* is one installation of Ostler, which manages only the machines with its site tag. An `offering`
+//! is one of the cluster's node types, and an instance id names Ostler's stored record of one machine.
 
 use crate::map::{self, Machine};
 use crate::process::Bridge;
@@ -167,7 +171,7 @@ impl Provider for RayNodesProvider {
     }
 
     async fn dry_run(&self, spec: &LaunchSpec) -> Result<DryRun, ProviderError> {
-        // A template that `ray up` has yet to complete cannot be checked.
+        // Until `ray up` has added the network and the SSH key to the cluster file, no launch can be tested.
         if spec.template["awaits_ray_up"] == true {
             return Ok(DryRun::Passed);
         }
@@ -214,7 +218,8 @@ impl Inner {
             let stored_tags = self.tag_store.tags(&machine.id);
             let addresses = machine.addresses();
 
-            // A worker of Ray's own autoscaler is listed under synthetic tags, and without an instance record.
+            // A worker of Ray's own autoscaler has none of Ostler's tags. List it with the tags that it would have, but
+            // as belonging to no launch.
             let synthetic_tags = if stored_tags.is_none() && self.lists_ray_launched_workers {
                 self.synthesize_tags(&machine, || "".into())
             } else {
@@ -301,6 +306,8 @@ impl Inner {
             "tags".into(),
             json!(map::tags_for_launch(&self.config.cluster_name, spec, token, &spec_tags)),
         );
+        // `bridge.py` holds `lock` during the call, so that a retry waits for a subprocess that Ostler has timed out
+        // on. For a retry, it first searches for the earlier call's machine for `look_for_s` seconds.
         arguments.insert("lock".into(), json!(self.launches.path(token, "call")));
         arguments.insert("look_for_s".into(), json!(self.remaining_listing_delay_secs(&attempt)));
         match self.bridge.call("launch", arguments.into()).await {

@@ -1,5 +1,9 @@
 //! Takes over the running workers that Ray's own autoscaler or an earlier Ostler has launched under the same cluster
 //! name. A takeover writes new tags to the local tag store, and does not change the machine's tags in the cloud.
+//!
+//! The *tag store* is a local file whose tags count as if the machine had them in the cloud. With these tags, Ostler
+//! manages the machine as if it had launched it. A *site* is one installation of Ostler, and a node's `cloud` is the id
+//! of its machine.
 
 use crate::map::{self, Machine};
 use crate::provider::{Inner, RayNodesProvider, host_id};
@@ -18,8 +22,9 @@ const CONCURRENT_LOGINS_MAX: usize = 32;
 const CHECK_TIMEOUT: Duration = Duration::from_secs(30);
 
 impl RayNodesProvider {
-    /// Takes over machines for the cluster with these `nodes`, and returns their ids. Each gets a new instance id from
-    /// `new_instance_id`. Two kinds of machines qualify:
+    /// Takes over machines for the cluster with these `nodes`, and returns their ids. `new_instance_id` supplies the id
+    /// of Ostler's new record of each machine. `earlier` has the machines that already existed when this Ostler
+    /// started, and that it cannot prove to be its own. Two kinds of machines qualify:
     ///
     /// - workers that Ray's own autoscaler launched;
     /// - machines in `earlier` that an Ostler of this site has set up, if a check over SSH shows that no Ray worker of

@@ -1,5 +1,8 @@
 //! The inputs of a reconcile pass that a provider supplies: the observed state of a replica group ([`Group`]), and the
 //! behaviour of the service that manages it ([`Rules`]).
+//!
+//! A *member* is a pod or an instance that the service lists. It becomes one of Ostler's *machines* when it is assigned
+//! to a waiting launch, or when it is *adopted*: recorded as a machine although no launch has requested it.
 
 use ostler_model::{CloudId, Millis, Timestamp};
 use ostler_provider::ProviderError;
@@ -93,6 +96,7 @@ pub enum ResizeMode {
 /// The behaviour of a service, and the timeouts that Ostler applies to it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Rules {
+    /// What to do with members that the service creates to replace lost machines.
     pub replacements: Replacements,
     /// Whether the service itself chooses which members to delete when there are more members than replicas.
     pub picks_victims: bool,
@@ -100,9 +104,11 @@ pub struct Rules {
     pub adoption_grace: Millis,
     /// How long a launch may wait for a member before it is refused. `None` means no limit.
     pub launch_timeout: Option<Millis>,
-    /// How long a launch may be without a caller before it is withdrawn. With `None`, only `launch_timeout` applies.
+    /// How long a waiting launch is kept after the last `launch` call for it has stopped waiting. With `None`, only
+    /// `launch_timeout` applies.
     pub abandon_after: Option<Millis>,
-    /// How many removed machines the ledger keeps. Those that the service still lists are kept even beyond this limit.
+    /// How many removed machines the group's stored [`Ledger`](crate::Ledger) remembers. Those that the service still
+    /// lists are kept even beyond this limit.
     pub max_removed_entries: usize,
 }
 

@@ -1,6 +1,10 @@
 //! The state that Ostler stores for one replica group: which launches wait, and which machine each launch received.
 //!
 //! Providers serialize these types, so changing a field changes their stored formats.
+//!
+//! A replica group, such as an Auto Scaling group, has only a desired count and *members* (pods or instances), so it
+//! cannot tell which launch a member is for. A launch is identified by its [`LaunchToken`]. A member that becomes a
+//! machine although no launch has requested it is *adopted*.
 
 use ostler_model::{CloudId, InstanceId, LaunchToken, OfferingId, Timestamp, WorkloadId};
 use ostler_provider::OpenLaunch;
@@ -29,7 +33,8 @@ pub struct Ledger {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct WaitingLaunch {
     pub launch: LaunchToken,
-    /// When the replica was first requested. A launch that takes over the replica of another keeps this time.
+    /// When the replica was first requested. If a new launch inherits the replica of a launch that no longer needs it,
+    /// this time is kept.
     pub since: Timestamp,
 }
 
@@ -172,8 +177,8 @@ impl Ledger {
     }
 }
 
-/// Splits a launch token into the id of its instance record and the attempt number. This is the inverse of
-/// [`LaunchToken::from_attempt`].
+/// Splits a launch token into the id of its instance record (Ostler's stored state of one machine) and the attempt
+/// number. This is the inverse of [`LaunchToken::from_attempt`].
 pub fn parse_launch_token(launch: &LaunchToken) -> Option<(InstanceId, u32)> {
     let (instance, attempt) = launch.as_str().rsplit_once('.')?;
     Some((instance.into(), attempt.parse().ok()?))

@@ -1,8 +1,14 @@
 //! Decides how a replica group must change to serve the pending launches and terminations.
 //!
-//! One pass of [`Ledger::reconcile`] compares the ledger with the group's members, applies the requests, and computes
-//! the new replica count and the members to remove. It does no IO: the provider stores the ledger and applies the
-//! result.
+//! The [`Ledger`] is Ostler's stored list of a group's waiting launches and machines. One pass of [`Ledger::reconcile`]
+//! compares the ledger with the group's members (the pods or instances that the service lists), applies the requests,
+//! and computes the new replica count and the members to remove. It does no IO: the provider stores the ledger and
+//! applies the result.
+//!
+//! A member becomes a *machine* when it is *assigned* to a waiting launch, or when it is *adopted*: recorded without a
+//! launch. A member that is neither, and that the new count has no room for, is a *spare*. A *caller* is a `launch`
+//! call that is waiting for its machine. The launch stays in the ledger when its caller times out, because the call is
+//! normally retried.
 
 use crate::group::{Group, Member, Replacements, ResizeMode, Rules, Stage};
 use crate::ledger::{Ledger, RemovalState, WaitingLaunch, parse_launch_token};
@@ -18,8 +24,8 @@ pub(crate) const REMOVED_RETENTION: Millis = Millis::secs(3600);
 const TAKEOVER_AFTER: Millis = Millis::secs(10);
 /// The time within which a healthy service creates a member after the count was raised.
 const MEMBER_CREATION_TIME: Millis = Millis::secs(10);
-/// A replacement that has been up this long beyond its adoption grace may be running work, so it is never removed as
-/// a spare.
+/// A member that is up, and is older than [`Rules::adoption_grace`] plus this time, may be running work. It is never
+/// removed as a spare.
 const MAY_BE_BUSY_AFTER: Millis = Millis::secs(25);
 
 /// The launches, terminations and cancellations that one reconcile pass has to process.
@@ -58,7 +64,7 @@ pub struct Decision {
 pub enum Refusal {
     /// The group is at its maximum.
     Full,
-    /// A later attempt for the same instance record is already waiting.
+    /// A later attempt for the same instance record (Ostler's stored state of one machine) is already waiting.
     Replaced,
     /// The service has created no member within this time, and has reported no reason.
     TimedOut(Millis),
@@ -87,7 +93,9 @@ impl Ledger {
             is_stalled: group.creation_failure.is_some(),
         };
 
-        // Catch up with the service. A lost machine lowers the count only if its replacement is unwanted.
+        // Catch up with the service. `resize` later lowers the count by the difference between `previously_needed` and
+        // the final need. If replacements are adopted, the need is measured again after lost machines have been
+        // dropped, so that the count stays and the service replaces them.
         let mut previously_needed = pass.needed_replicas();
         pass.sync_machines();
         pass.handle_failed_members();
@@ -130,7 +138,8 @@ struct Pass<'a> {
     decision: Decision,
     /// How many launches this pass has appended to the queue.
     added_launches: i64,
-    /// Whether there is evidence that the service is not about to create the missing members.
+    /// Whether the service seems unable to create the missing members: it has reported a failure, or this pass has
+    /// cancelled, abandoned or timed out a launch. The count may then be lowered by the empty replicas too.
     is_stalled: bool,
 }
 
@@ -359,7 +368,8 @@ impl<'a> Pass<'a> {
     }
 
     /// Decides the new replica count. `previously_needed` is the number of replicas that Ostler needed before this
-    /// pass. Any replicas beyond that and the recorded surplus were added by another writer, and are kept.
+    /// pass. Any replicas beyond that and [`Ledger::surplus`] (an earlier decrease that is still outstanding) were
+    /// added by a user or another controller, and are kept.
     fn resize(&mut self, previously_needed: i64) {
         let current = self.group.replicas;
         let needed = self.needed_replicas();
@@ -367,6 +377,7 @@ impl<'a> Pass<'a> {
 
         // Lower the count only by what Ostler no longer needs. If its need fell from 3 to 2, a count of 5 becomes 4.
         let surplus = (self.ledger.surplus + previously_needed - needed).max(0);
+        // Raise the count only for waiting launches or, if replacements are removed, to undo another writer's decrease.
         let may_grow = removes_replacements || !self.ledger.waiting.is_empty();
         let floor = if may_grow { needed } else { needed.min(current) };
         let desired = (current - surplus).max(floor);
@@ -421,8 +432,8 @@ impl<'a> Pass<'a> {
         let protected: BTreeSet<_> =
             members.iter().filter(|member| self.is_protected(member)).map(|member| &member.replica).collect();
 
-        // Remove pending members first. The sort is stable, so the oldest comes first: its launch is the one that
-        // timed out.
+        // Remove pending members first. The sort is stable, so the oldest of them comes first. Launches wait for
+        // pending members in order of age, so that is the member whose launch has timed out.
         members.sort_by_key(|member| member.stage == Stage::Up);
         let mut spare = BTreeSet::new();
         for member in members {

@@ -2,6 +2,9 @@
 //!
 //! Each caller registers its request with the [`Scaler`] and then polls. Whichever caller gets the lock runs one
 //! reconcile pass for all registered requests, and leaves the responses for the other callers to pick up.
+//!
+//! A replica group is a set of machines that a service scales by a desired count, such as an Auto Scaling group. A pass
+//! updates the group's [`Ledger`], which stores the waiting launches and the machine that each launch has received.
 
 use crate::ledger::Ledger;
 use crate::reconcile::{REMOVED_RETENTION, Refusal, Requests};
@@ -80,6 +83,7 @@ pub struct Scaler<T> {
     cancellations: Mutex<Calls<LaunchToken, ()>>,
     /// The latest finished pass. The lock is held during a pass, so that passes never overlap.
     last_pass: tokio::sync::Mutex<Option<FinishedPass<T>>>,
+    /// When this process began its first pass, from which [`Requests::uptime`] is measured.
     first_pass_at: OnceLock<Instant>,
 }
 
@@ -161,7 +165,8 @@ impl<T: Send + Sync> Scaler<T> {
     ) -> Result<Option<CloudId>, ProviderError> {
         let caller = Caller::new(&self.launches, launch, Some(spec));
         match self.wait_for_response(service, &caller, timeout).await {
-            // The launch may be in the ledger, and only a transient error means that its machine may still appear.
+            // An earlier pass may have stored the launch, so its machine may still appear. Only a transient error tells
+            // the caller that, and makes it retry with the same token.
             Err(error) if caller.is_in_progress() => {
                 Err(ProviderError { class: FailureClass::Transient, ..error })
             }

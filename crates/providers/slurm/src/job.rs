@@ -1,4 +1,8 @@
 //! Parses the output of `squeue --json`, and describes Slurm jobs as machines.
+//!
+//! Ostler recognises its jobs by the *tags* in their comment. These name the *site* (the installation of Ostler), the
+//! workload (the cluster that the job joins), the pool and the launch token (the idempotency key of the launch). A
+//! *refusal* is a pending reason which means that the job will not start in the normal course of waiting.
 
 use crate::commands::last_error_line;
 use ostler_model::{

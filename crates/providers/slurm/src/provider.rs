@@ -1,4 +1,8 @@
 //! Implements [`Provider`] for Slurm: a launch submits a job, a termination cancels it, and a listing reads the queue.
+//!
+//! A *site* is one installation of Ostler. Its jobs carry the site and their launch token (the idempotency key of the
+//! launch) in their comment. A job's *refusal* is a pending reason that ordinary waiting does not resolve, such as
+//! `InvalidAccount` or a QOS limit.
 
 use crate::commands::{Slurm, Submitted};
 use crate::job::{Job, Queue};
@@ -108,8 +112,8 @@ impl SlurmProvider {
     /// Whether a job with several partitions could start in at least one of them. Returns `false` for a single
     /// partition.
     ///
-    /// The queue shows the pending reason of only one partition. Each partition is therefore tested with a trial job,
-    /// which is cancelled long before it may start.
+    /// The queue shows the pending reason of only one partition. Each partition is therefore tested by submitting a
+    /// copy of the job that may begin only in an hour, reading its pending reason, and cancelling it.
     async fn fits_another_partition(&self, submission: &Submission) -> Result<bool, ProviderError> {
         if submission.partitions.len() <= 1 {
             return Ok(false);

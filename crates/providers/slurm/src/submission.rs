@@ -50,12 +50,14 @@ impl Submission {
         options.extend(resource_options(spec, &user_options));
         options.extend(user_options);
 
-        // Without the installation variables, Ray would report the resources of the whole host instead of the job's.
+        // `for_installation` includes `RAY_OVERRIDE_RESOURCES`, without which Ray would report the resources of the
+        // whole host instead of the job's.
         let mut environment = variables::for_installation(&CloudId::new(""), spec, token);
         environment.extend(config.environment.variables());
         environment.extend(template.environment.variables());
         environment.extend(spec.environment.clone());
-        // The machine id is the job id, which is not known yet. The batch script sets it.
+        // Set the variables that identify the machine again, so that the user's cannot override them. The machine id is
+        // left empty: it is the job id, which the batch script exports.
         environment.extend(variables::for_machine(&CloudId::new(""), spec, token));
 
         let partitions =
@@ -64,7 +66,8 @@ impl Submission {
     }
 }
 
-/// Returns a name that is unique among the user's jobs. The token comes first, because `squeue` truncates names.
+/// Returns a name that is unique among the user's jobs, from the launch's idempotency `token` and the `site`, which
+/// names this installation of Ostler. The token comes first, because `squeue` truncates names.
 fn job_name(site: &str, token: &LaunchToken) -> String {
     format!("{token}@{site}")
 }

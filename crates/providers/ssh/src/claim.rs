@@ -1,5 +1,9 @@
 //! The claim that marks an SSH host as being in use by one machine, its local record, and the host's response to a
 //! poll. There is no IO here.
+//!
+//! The SSH provider creates no machines: a *machine* is one use of a host, from its launch until its termination. A
+//! *site* is one installation of Ostler, and `TOKEN` is the launch token, the idempotency key of a launch. A worker
+//! that was *taken over* was already running when Ostler claimed its host.
 
 use ostler_install::Workers;
 use ostler_model::{CloudId, CloudInstance, CloudPhase, LaunchToken, NodeId, TerminationNotice};
@@ -79,7 +83,7 @@ impl ClaimRecord {
     }
 }
 
-/// The parsed output of the `look` and `peek` operations of `host.sh`.
+/// The parsed output of a poll of the host: the operation `look` of `host.sh`, or its read-only variant `peek`.
 #[derive(Debug)]
 pub(crate) struct HostReport {
     /// The claim on the host, which may belong to any Ostler.

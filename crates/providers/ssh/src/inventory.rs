@@ -1,7 +1,12 @@
 //! One host of the SSH inventory: its cached state, and the operations that poll, claim and release it by running
 //! `host.sh` there.
 //!
-//! The claim file on the host is the source of truth. A local copy is used while the host is unreachable.
+//! A *machine* is one use of a host, from its launch until its termination. It holds the host through a *claim*: a file
+//! there that only one Ostler can create. That file is the source of truth. A local copy, the *record*, is used while
+//! the host is unreachable.
+//!
+//! A *site* is one installation of Ostler. A *foreign worker* is a Ray node or another worker process on the host that
+//! does not belong to the machine. In a *takeover*, Ostler claims a host whose worker is already running.
 
 use crate::claim::{Claim, ClaimRecord, HostReport};
 use crate::preemption::Preemption;
@@ -39,6 +44,7 @@ pub(crate) struct HostState {
     pub(crate) reserved: bool,
     /// Set if a pool with a higher priority has requested the host.
     pub(crate) preemption: Option<Preemption>,
+    /// All worker processes on the host, including foreign ones.
     pub(crate) workers: Workers,
     /// The head node of each of this Ostler's Ray clusters, whether or not it runs on this host.
     pub(crate) heads: BTreeMap<WorkloadId, NodeId>,
@@ -139,8 +145,8 @@ impl InventoryHost {
         let record = state.record.as_ref().filter(|record| !record.terminated)?;
         let phase = if state.is_terminating { CloudPhase::Stopping } else { CloudPhase::Running };
 
-        // A Ray node is matched by the host's own IP address, which it reports. Other workers are probed by Ostler,
-        // which may be able to reach them only under the configured name.
+        // A Ray node is matched by the host's own IP address, which it reports. Ostler connects to other workers to
+        // check their health, and may be able to reach them only under the configured name.
         let is_ray = state.owner().is_some_and(|owner| state.heads.contains_key(&owner.workload));
         let address = match &state.address {
             Some(own_address) if is_ray => own_address,
@@ -168,6 +174,8 @@ impl InventoryHost {
     /// Queries the host, and caches its workers and its address. The record is left unchanged.
     pub(crate) async fn fetch_report(&self, ssh: &Ssh) -> Result<HostReport, ProviderError> {
         let id = self.state().record.as_ref().map(|record| record.claim.id.to_string()).unwrap_or_default();
+        // Both operations print the same report. `look` also touches the claim's files, so that they are not cleaned up
+        // as old temporary files.
         let operation = if self.access.may_write() { "look" } else { "peek" };
         let report = HostReport::parse(&self.run(ssh, &[operation, &id]).await?);
 
@@ -217,7 +225,8 @@ impl InventoryHost {
     }
 
     /// Tries to claim the host for the machine of `record`. Returns `false` if the host is already claimed, runs a
-    /// foreign worker, or cannot be reached. With `stops_ray`, the head of an own cluster counts as a foreign worker.
+    /// foreign worker, or cannot be reached. `stops_ray` means that the machine's setup would stop all Ray nodes on the
+    /// host. The head of one of this Ostler's clusters then counts as a foreign worker too.
     pub(crate) async fn try_claim(
         &self,
         ssh: &Ssh,
@@ -309,8 +318,8 @@ impl InventoryHost {
         let nodes = nodes.iter().map(NodeId::as_str).collect::<Vec<_>>().join(" ");
         let mut arguments = vec!["end", claim.id.as_str(), token.as_str(), &grace_secs, &nodes];
 
-        // With `alone`, `host.sh` also stops the container and matches processes by machine id. That could hit other
-        // workers, including the head of an own cluster.
+        // With the argument `alone`, `host.sh` also stops the container and matches processes by machine id. That could
+        // hit other workers, so pass it only if the host runs none, not even the head of one of this Ostler's clusters.
         let stops_ray = true;
         let foreign_worker = self.state().foreign_worker(Some(record), stops_ray);
         match foreign_worker {
@@ -330,6 +339,7 @@ impl InventoryHost {
             return Err(ProviderError::read_only(operation));
         }
 
+        // `host.sh` names the claim file after `LIFE`, the id of the current boot, so that a reboot releases the claim.
         let script = format!("LIFE={BOOT_ID_EXPRESSION}\n{}{SCRIPT}", Workers::SCRIPT);
         let result = ssh.run(&self.address, &script, arguments, OPERATION_TIMEOUT).await;
 

@@ -1,5 +1,8 @@
 //! Decides whether the worker processes on an SSH host belong to a given machine or are foreign. An unclaimed host may
 //! run workers that were started by hand, and a claimed one may run other workers next to its machine's.
+//!
+//! A *machine* is one use of a host, which it holds through a *claim* file there; its [`ClaimRecord`] is Ostler's local
+//! copy. The machine's processes are recognised by the launch token in their environment, or by their Ray node id.
 
 use crate::claim::ClaimRecord;
 use crate::inventory::HostState;
@@ -15,8 +18,8 @@ pub(crate) fn stops_ray(template: &Value) -> bool {
 }
 
 impl ClaimRecord {
-    /// Whether processes with `token` belong to this machine. After a takeover of a worker whose claim was lost, the
-    /// claim has a new token, but the machine's id still begins with the token of its processes.
+    /// Whether processes with `token` belong to this machine. If a claim is lost and Ostler claims the running worker
+    /// again, the new claim has a new token. The machine's id, `TOKEN@HOST`, then still has the token of its processes.
     pub(crate) fn has_token(&self, token: &LaunchToken) -> bool {
         let in_id = self.claim.id.as_str().split_once('@').map(|(token, _)| token);
         self.claim.token().as_ref() == Some(token) || in_id == Some(token.as_str())
@@ -41,7 +44,8 @@ impl HostState {
 
     /// Describes a worker on the host that does not belong to `machine`, or any worker if `machine` is `None`.
     ///
-    /// The head of one of this Ostler's clusters may share its host with a worker, so it counts only if `stops_ray`.
+    /// The head of one of this Ostler's clusters may share its host with a worker, so it counts only if `stops_ray`,
+    /// which means that the caller's commands could stop it (see [`stops_ray`]).
     pub(crate) fn foreign_worker(&self, machine: Option<&ClaimRecord>, stops_ray: bool) -> Option<String> {
         let mut raylets =
             self.workers.raylets.iter().filter(|raylet| machine.is_none_or(|record| !record.owns(raylet)));

@@ -18,7 +18,8 @@ const RESERVATION_DURATION: Duration = Duration::from_secs(900);
 /// Launches within this time of each other need one host each. A later launch may be a retry of an earlier one.
 const BATCH_WINDOW: Duration = Duration::from_secs(5);
 
-/// The pool that uses or requests a host.
+/// The pool that uses or requests a host, identified by its workload (the cluster) and its offering (the kind of
+/// machine).
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Owner {
     pub(crate) workload: WorkloadId,
@@ -57,7 +58,7 @@ impl HostState {
         self.preemption.as_ref().filter(|preemption| !preemption.is_expired())
     }
 
-    /// Whether `owner` may claim the host once it is free, because it is not reserved for another pool.
+    /// Whether `owner` may use the host once it is free, because it is not reserved for another pool.
     pub(crate) fn is_available_to(&self, owner: &Owner) -> bool {
         self.active_preemption().is_none_or(|preemption| preemption.preemptor == *owner)
     }
@@ -70,7 +71,7 @@ impl HostState {
         Some(TerminationNotice { at: Some(preemption.deadline), reason, is_request: false })
     }
 
-    /// The pool whose machine is on the host, if this site has one there.
+    /// The pool whose machine is on the host, if this installation of Ostler has one there.
     pub(crate) fn owner(&self) -> Option<Owner> {
         let record = self.record.as_ref().filter(|record| !record.terminated)?;
         let tag = |key| record.claim.tags.get(key).map(String::as_str);

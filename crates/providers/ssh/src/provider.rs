@@ -1,4 +1,9 @@
 //! Implements [`Provider`] for an inventory of SSH hosts: a launch claims a free host, and a termination releases it.
+//!
+//! A *machine* is one use of a host. Its *claim* is a file on the host that only one Ostler can create, and its
+//! *record* is the local copy of that file. A *foreign worker* is a worker process on a host that does not belong to
+//! the host's machine. `stops_ray` means that a pool's setup commands could stop all Ray nodes on a host. The `site` is
+//! the name of this installation of Ostler.
 
 use crate::claim::{Claim, ClaimRecord};
 use crate::inventory::{InventoryHost, unconfigured_hosts};
@@ -47,7 +52,8 @@ pub(crate) struct Inner {
     launches: LaunchJournal,
     pub(crate) poll_permits: Arc<Semaphore>,
     pools: RwLock<Vec<ServedPool>>,
-    /// For each Ray cluster, the worker nodes that had no machine at the previous takeover.
+    /// For each Ray cluster, the worker nodes that had no machine at the previous call of [`SshProvider::take_over`],
+    /// which claims the hosts of workers that are already running.
     pub(crate) unmatched_nodes: Mutex<BTreeMap<WorkloadId, BTreeSet<NodeId>>>,
 }
 
@@ -252,13 +258,13 @@ impl Inner {
                     return fail(FailureClass::Transient, format!("{worker} runs there"));
                 }
 
-                // A record without node ids owns only processes with its token, so this finds any node that
-                // was taken over.
+                // Look for a Ray node that was already running when its host was claimed. Only the record's node ids
+                // link it to the machine, so it counts as foreign to a copy of the record without them.
                 state.foreign_worker(Some(&ClaimRecord::new(record.claim.clone(), &host.name)), stops_ray)
             };
 
-            // A node that was taken over may still have work, so wait until it exits by itself, as it does after
-            // a restart of its head.
+            // Such a node may still have work, so wait until it exits by itself, as it does after a restart of its
+            // head.
             match previous_worker {
                 None => return Ok(()),
                 Some(_) if started_at.elapsed() < BOOT_TIMEOUT => {

@@ -1,4 +1,8 @@
 //! Takes over the Ray workers that already run on inventory hosts, by claiming their hosts without restarting them.
+//!
+//! A *claim* is a file on a host that reserves it for one of Ostler's *machines*, and a *record* is the local copy of
+//! that file. A node's `cloud` is the machine id that the node reports, if any. Machines that Ostler launches have the
+//! id `TOKEN@HOST`, where `TOKEN` is the launch token. An `offering` is the kind of machine of a pool.
 
 use crate::claim::{Claim, ClaimRecord};
 use crate::inventory::{HostState, InventoryHost};
@@ -31,8 +35,9 @@ struct Candidate<'c> {
 }
 
 impl SshProvider {
-    /// Claims the unclaimed hosts on which workers of `cluster` run, and returns their number. Each machine gets a new
-    /// instance id from `new_instance_id`. Repeating the call is safe, and picks up hosts that were unreachable before.
+    /// Claims the unclaimed hosts on which workers of `cluster` run, and returns their number. Each machine is tagged
+    /// as if Ostler had launched it, under a new id from `new_instance_id`. Repeating the call is safe, and picks up
+    /// hosts that were unreachable before.
     ///
     /// # Errors
     /// The template of a pool is invalid.
@@ -75,8 +80,8 @@ impl SshProvider {
         Ok(count)
     }
 
-    /// Returns a warning for each unclaimed host that runs a foreign worker, so that it would be neither used nor taken
-    /// over for any of `clusters`. No host is claimed or released.
+    /// Returns a warning for each unclaimed host that runs a worker which none of `clusters` can take over. Such a host
+    /// is not used. No host is claimed or released.
     pub async fn unusable_host_warnings(&self, clusters: &[RayCluster]) -> Vec<String> {
         let mut queries = JoinSet::new();
         for host in &self.0.hosts {
@@ -217,7 +222,8 @@ impl RayCluster {
             return None;
         }
 
-        // A worker that an Ostler launched through another provider, such as a local process, already has a machine.
+        // A launch token on the host that is not part of the node's machine id means that an Ostler launched a worker
+        // there through another provider, such as a local process. That worker already has a machine.
         let is_for_host = |token| first.cloud == Some(CloudId::new(format!("{token}@{name}")));
         state.workers.tokens.iter().all(is_for_host).then_some(nodes)
     }

@@ -1,5 +1,5 @@
-//! Reads all Auto Scaling groups of an account and changes their scale-in protection, for `ostler init` and
-//! `ostler handover`.
+//! Reads all Auto Scaling groups of an account and changes their scale-in protection, for `ostler init`, which writes a
+//! configuration for existing groups, and `ostler handover`, which switches between another autoscaler and Ostler.
 
 use super::api::{AutoScaling, GroupDescription, LaunchTemplateRef};
 use super::managed::NodeGroup;

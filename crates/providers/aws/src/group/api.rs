@@ -65,7 +65,8 @@ pub(super) struct GroupDescription {
     tags: Option<Members<Tag>>,
     launch_template: Option<LaunchTemplateRef>,
     pub(super) launch_configuration_name: Option<String>,
-    /// Whether the group's pool sets `allow_unprotected`.
+    /// Whether the pool that uses the group sets `allow_unprotected`, which lets Ostler scale the group without
+    /// scale-in protection.
     #[serde(skip)]
     pub(super) may_be_unprotected: bool,
     /// Whether EKS is changing the group.

@@ -1,7 +1,8 @@
 //! Reconciles one Auto Scaling group with the pending launches and terminations, as an `ostler_replicas` service.
 //!
-//! The ledger of launches is only kept in memory. That is safe because instances carry their launch token in a tag, and
-//! the desired capacity is always set to an absolute value, so a launch that is retried after a crash changes nothing.
+//! The [`Ledger`], which records the waiting launches and the launch that each instance belongs to, is only kept in
+//! memory. That is safe because instances carry their launch token in a tag, and the desired capacity is always set to
+//! an absolute value, so a launch that is retried after a crash changes nothing.
 
 use super::api::{GroupDescription, MemberRole, missing_group_error, unusable_group_error};
 use super::managed::UpdateStatus;
@@ -26,6 +27,7 @@ const RULES: Rules = Rules {
     replacements: Replacements::Adopted,
     // Scale-in protection keeps AWS from choosing instances. `reconcile` overrides this for unprotected groups.
     picks_victims: false,
+    // For this long, a new instance is reserved for a launch. After that, it is managed without one.
     adoption_grace: CLAIM_WINDOW,
     launch_timeout: Some(Millis::secs(600)),
     abandon_after: Some(Millis::secs(120)),
@@ -66,7 +68,8 @@ impl Service for GroupReconciler<'_> {
         {
             group.creation_failure = scaling.latest_failure(self.name, newest.since).await?;
         }
-        // Cancelling the placeholder launch gives up the desired capacity that no known launch accounts for.
+        // Desired capacity that no known launch accounts for, as after a restart, is listed as a launch with the token
+        // `UNFILLED_TOKEN`. Cancelling that launch adds the capacity to `surplus`, by which the group is then shrunk.
         if requests.cancellations.contains(&LaunchToken::from(super::UNFILLED_TOKEN)) {
             ledger.surplus = ledger.surplus.max(self.state.unfilled_capacity(&description));
         }
@@ -79,8 +82,9 @@ impl Service for GroupReconciler<'_> {
         let tagging_failures = self.tag_assigned_instances(&decision, &mut ledger, requests).await;
         let resized = self.resize(group.replicas, &decision, &mut ledger, &mut terminations).await;
 
-        let explain = |launch: &LaunchToken, refusal: &Refusal| self.explain(group.max, launch, refusal);
-        let mut responses = Responses::new(&ledger, &allowed, &decision.refused, explain);
+        let to_error =
+            |launch: &LaunchToken, refusal: &Refusal| self.refusal_error(group.max, launch, refusal);
+        let mut responses = Responses::new(&ledger, &allowed, &decision.refused, to_error);
         responses.launches.extend(tagging_failures.into_iter().map(|(launch, error)| (launch, Err(error))));
         responses.terminations.extend(terminations);
         match resized {
@@ -143,7 +147,8 @@ impl GroupReconciler<'_> {
                 if instance.belongs_to_site(&self.groups.site) {
                     ledger.record(&id, launch);
                 } else {
-                    // Another site has claimed the instance, so no launch of this site may take it.
+                    // Another installation of Ostler has tagged the instance. Record it without a launch, so that no
+                    // launch of this installation takes it.
                     ledger.machines.insert(id.clone(), None);
                 }
             }
@@ -327,7 +332,7 @@ impl GroupReconciler<'_> {
     }
 
     /// Converts the reconciler's reason for refusing a launch to an error. `max` is the group's maximum size.
-    fn explain(&self, max: i64, launch: &LaunchToken, refusal: &Refusal) -> ProviderError {
+    fn refusal_error(&self, max: i64, launch: &LaunchToken, refusal: &Refusal) -> ProviderError {
         match refusal {
             Refusal::Full => {
                 let message = format!(

@@ -1,4 +1,7 @@
 //! Migrates state files from format 1, which earlier releases wrote, to the current format.
+//!
+//! Format 1 kept a group's launches and machines in fields of its own. The current format keeps them in the ledger of a
+//! [`GroupRecord`], which also documents the three fields that are copied unchanged.
 
 use super::{Deletion, GroupRecord, RecordedIncrease, Stage, State, UnconfirmedDecrease};
 use crate::group::now;
@@ -14,7 +17,8 @@ struct File {
     groups: BTreeMap<String, Group>,
 }
 
-/// A node group in format 1. Stored refusals that no caller had fetched are ignored, so those launches are tried again.
+/// A node group in format 1. Format 1 also stored the errors of refused launches until a retry fetched them. They are
+/// not read, so those launches are tried again.
 #[derive(Deserialize)]
 struct Group {
     outstanding: Vec<Outstanding>,
@@ -31,6 +35,7 @@ struct Group {
 #[derive(Deserialize)]
 struct Launch {
     token: LaunchToken,
+    /// Whether the launch is for a head node.
     head: bool,
 }
 

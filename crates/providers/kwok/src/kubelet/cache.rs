@@ -1,6 +1,9 @@
 //! The simulated kubelet's cache of nodes and pods, and the rules that determine the next action for each of them.
 //!
 //! Nothing here does IO or reads the clock. The methods that add or remove objects return the objects to requeue.
+//!
+//! The kubelet serves the simulated nodes of one *site* (one installation of Ostler). A node's Lease outlives the node
+//! as a *tombstone*: a retried launch that finds the Lease does not create the node again.
 
 use super::pod::Pod;
 use crate::behaviour::{Behaviour, parse_duration};
@@ -67,6 +70,7 @@ struct CachedNode {
     behaviour: Behaviour,
     is_ready: bool,
     is_terminating: bool,
+    /// Whether a user or a test has injected the fault that the node's kubelet is down.
     is_kubelet_dead: bool,
     /// The keys of the node's taints, in the order of `spec.taints`.
     taint_keys: Vec<String>,
@@ -259,6 +263,7 @@ impl Cache {
         if pod.has_finished() {
             return None;
         }
+        // Annotations script a pod: `kwok-ready` delays its readiness, and `kwok-run` makes it succeed after that time.
         let ready_delay = pod.annotation("ostler.dev/kwok-ready");
         if pod.status.phase != "Running" {
             return Some(Action::Run { ready: ready_delay.is_none() }.due_at(IMMEDIATELY));

@@ -13,10 +13,12 @@ use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 use std::collections::BTreeSet;
 
-/// How long the Lease of a deleted node is kept as a tombstone.
+/// How long the Lease of a deleted node is kept as a tombstone: a retried launch that finds the Lease does not create
+/// the node again.
 const LEASE_RETENTION: Millis = Millis::secs(3600);
 
-/// The API client of the simulated kubelet of one site.
+/// The API client of the simulated kubelet of one site (one installation of Ostler), whose nodes and Leases carry the
+/// site's name in a label.
 #[derive(Clone)]
 pub(super) struct KubeletClient {
     pub(super) client: Client,

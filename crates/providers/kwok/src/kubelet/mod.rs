@@ -1,4 +1,5 @@
-//! The simulated kubelet: one task that acts as the kubelet of all simulated nodes of a site.
+//! The simulated kubelet: one task that acts as the kubelet of all simulated nodes of a *site* (one installation of
+//! Ostler). The nodes carry the site's name in a label.
 //!
 //! The task works like a Kubernetes controller. Watches of nodes and pods fill a cache (`cache.rs`), which determines
 //! the next action for each object and when it is due. A work queue (`queue.rs`) orders the objects by that time, and
@@ -34,7 +35,8 @@ const CONCURRENCY: usize = 32;
 const WATCH_DELAY_MAX: Millis = Millis::secs(3);
 /// The delay before a failed action is retried.
 const RETRY_DELAY: Millis = Millis(1_000);
-/// The interval at which the Leases of deleted nodes are cleaned up.
+/// The interval between two *sweeps*. A deleted node's Lease is kept for a while, so that a retried launch does not
+/// create the node again. A sweep deletes the expired Leases, and reports the nodes of the others as deleted.
 const LEASE_SWEEP_INTERVAL: Duration = Duration::from_secs(600);
 /// The longest time that the main loop sleeps.
 const SLEEP_MAX: Millis = Millis::secs(60);

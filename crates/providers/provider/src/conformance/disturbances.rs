@@ -4,7 +4,8 @@ use super::Suite;
 use crate::Listing;
 use ostler_model::{CloudPhase, FailureClass};
 
-/// A fault that real services show, for [`ProviderFixture::disturb`](super::ProviderFixture::disturb) to inject.
+/// A fault that the real service behind a provider can have, for
+/// [`ProviderFixture::disturb`](super::ProviderFixture::disturb) to inject.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Disturbance {
     /// Queries return no machines although there are some, in the way that the real service does this.
@@ -58,7 +59,8 @@ impl Suite<'_> {
         self.provider = first;
     }
 
-    /// A provider cannot always detect a wrong listing, so it must not discard any state because of one.
+    /// A provider cannot always detect that the service's list of machines is wrongly empty, so it must not discard any
+    /// state because of such a list.
     pub(super) async fn an_empty_listing_loses_no_machine(&mut self) {
         let (spec, token) = self.next_launch();
         let id = self.launch(&spec, &token).await.expect("a valid launch is accepted");

@@ -1,4 +1,7 @@
 //! Conformance tests for open launches: requests that the service has accepted but not carried out yet.
+//!
+//! A provider must list an open launch until it has a machine or is cancelled. The tests create one by *stalling* the
+//! service, which then accepts requests without creating machines.
 
 use super::Suite;
 use crate::{LaunchSpec, Listing, OpenLaunch};
@@ -21,7 +24,8 @@ impl Suite<'_> {
         }
         assert!(is_open(&self.list().await), "a launch stays open when its caller is gone");
 
-        // Even a service that cannot store the token knows that a launch is outstanding, so compare only the offering.
+        // Some services cannot store the launch token, and know after a restart only that a machine is outstanding. So
+        // compare only the offering, which is the kind of machine that was requested.
         self.restart().await;
         let open_launches = self.list().await.open_launches;
         assert!(

@@ -40,6 +40,7 @@ fn is_row(line: &str) -> bool {
     line.matches('|').count() == 8
 }
 
+/// The cells of a provider's row after its name, in the order of the table's columns.
 fn cells(capabilities: &Capabilities) -> [String; 6] {
     let yes_or_no = |flag: bool| if flag { "yes" } else { "no" }.to_owned();
     let within = |span: Millis| if span == Millis(0) { "at once".to_owned() } else { span.to_string() };

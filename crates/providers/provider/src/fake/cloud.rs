@@ -1,4 +1,7 @@
 //! The state and behaviour of the fake cloud: machines, launch tokens, injected faults and a simulated clock.
+//!
+//! Several *sites* (installations of Ostler) can share the cloud, and each sees only its own machines. A launch token
+//! is the idempotency key of a launch. An *open launch* is one that the cloud has queued, and that has no machine yet.
 
 use super::fault::{self, Call, CallFaultKind, Fault};
 use crate::{LaunchSpec, Listing, OpenLaunch, ProviderError, tags};
@@ -31,7 +34,7 @@ pub struct Response<T> {
     pub result: Result<T, ProviderError>,
 }
 
-/// How often each method was called.
+/// How many times each method was called.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct CallCounts {
     /// The number of `list` calls.
@@ -52,6 +55,7 @@ pub struct FakeCloud {
     machines: BTreeMap<CloudId, Machine>,
     /// The machine that each token has created. Entries outlive their machines.
     tokens: BTreeMap<LaunchToken, CloudId>,
+    /// The open launches, which only the fault [`CallFaultKind::Queue`] creates.
     queue: BTreeMap<LaunchToken, QueuedLaunch>,
     faults: Vec<Fault>,
     calls: CallCounts,
@@ -77,8 +81,10 @@ struct Machine {
     /// The machine's tags, as parsed by [`tags::read`].
     tags: Option<Result<tags::MachineTags, String>>,
     created_at: Timestamp,
+    /// When listings begin to show the machine.
     appears_at: Timestamp,
     runs_at: Timestamp,
+    /// When the machine ceases to exist. `None` until its termination is requested.
     gone_at: Option<Timestamp>,
     notice: Option<TerminationNotice>,
 }
@@ -163,7 +169,7 @@ impl FakeCloud {
         }
     }
 
-    /// How often each method has been called.
+    /// How many times each method has been called.
     pub fn calls(&self) -> CallCounts {
         self.calls
     }

@@ -7,7 +7,8 @@ use ostler_model::{FailureClass, Millis, OfferingId};
 pub struct Fault {
     /// The method whose calls are affected.
     pub call: Call,
-    /// Restricts the fault to calls for one offering, so that it matches no listing. `None` matches all calls.
+    /// Restricts the fault to launches and terminations of one offering (one kind of machine of a pool). Such a fault
+    /// never affects `list`. `None` matches all calls.
     pub offering: Option<OfferingId>,
     /// The number of calls that are still to be affected.
     pub times: u32,
@@ -37,7 +38,8 @@ pub enum CallFaultKind {
     Slow(Millis),
     /// A launch or termination returns at once, but listings show its effect this much later than usual.
     Lag(Millis),
-    /// A launch stays open for this long, and is then carried out unless it was cancelled. Other calls are unaffected.
+    /// A launch is queued without a machine for this long, and is then carried out unless it was cancelled. Other calls
+    /// are unaffected.
     Queue(Millis),
     /// The request is delivered twice.
     Twice,

@@ -14,6 +14,7 @@ use std::task::{Poll, Waker};
 /// A delayed response waits for the cloud's clock, so another task must advance that clock.
 #[derive(Debug, Clone)]
 pub struct FakeProvider {
+    /// The installation of Ostler for which this connection makes its calls. It sees only that site's machines.
     site: String,
     shared: Arc<Mutex<Shared>>,
 }
