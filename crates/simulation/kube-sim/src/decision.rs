@@ -1,4 +1,8 @@
 //! Carries out a scaling decision at once and without a scheduler, so that tests can judge the decision by itself.
+//!
+//! An *offering* is one kind of machine that can be launched. A *replacement* launches new machines in order to remove
+//! old ones afterwards. A machine's [`Stage`] says whether it is starting, running or being removed, and its *planned
+//! placements* are the pods that the planner intends it to run.
 
 use crate::nodes;
 use ostler_model::kube::Cluster;
@@ -106,7 +110,8 @@ impl NextState<'_> {
         MachineIx(self.machines.len() - 1)
     }
 
-    /// Makes every starting machine run. One that has no node yet gets a copy of its offering's template node.
+    /// Makes every starting machine run. One that has no node yet gets a copy of the node that its offering is expected
+    /// to produce (the template).
     fn boot_starting_machines(&mut self) {
         let mut started = Vec::new();
         for machine in self.machines.iter_mut().filter(|machine| machine.stage.is_starting()) {

@@ -10,7 +10,8 @@ use std::cmp::Reverse;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-/// A ready node as its offering declares it. It is named after the offering until [`with_name`] gives it a name.
+/// A ready node with the labels, taints and resources that Ostler's configuration declares for an offering, which is
+/// one kind of machine. It is named after the offering until [`with_name`] gives it a name.
 pub fn template(offering: &Offering) -> KubeNode {
     let template = offering.node.as_deref().cloned().unwrap_or_default();
     KubeNode {

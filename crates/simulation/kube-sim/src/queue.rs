@@ -16,6 +16,8 @@ struct Assignment {
 
 /// Binds every pending pod that fits somewhere, with the default profile. Returns the indices in [`Cluster::pods`] of
 /// the pods that were preempted; they are pending again or have another node.
+///
+/// `closed` has the `PreferNoSchedule` taints that Ostler has put on nodes to keep new pods away from them.
 pub fn schedule(cluster: &mut Cluster, policy: &KubePolicy, closed: &ClosedNodes) -> Vec<usize> {
     let mut preempted = Vec::new();
     // A pod with an affinity or a topology spread constraint may fit once others have been placed, so repeat. The loop
@@ -41,7 +43,8 @@ fn try_pending_pods(cluster: &Cluster, policy: &KubePolicy, closed: &ClosedNodes
     if queue.is_empty() {
         return Vec::new();
     }
-    // Pods of one priority are served by age, and evicted pods were recreated in the order in which Ostler evicts.
+    // kube-scheduler serves the pods of one priority by age. Evicted pods are recreated in the order in which Ostler
+    // evicts them, so that order stands for their age.
     queue.sort_by_cached_key(|&pod| {
         let spec = &cluster.specs[cluster.pods[pod].spec.index()];
         (Reverse(spec.priority), spec.eviction_order())

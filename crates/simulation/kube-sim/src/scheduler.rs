@@ -1,5 +1,7 @@
 //! A model of kube-scheduler's cycle for one pod: find the nodes that pass the filters, and take the one with the best
 //! score. If there is none, look for pods to preempt.
+//!
+//! Equal pods share one spec, which a [`SpecIx`] identifies. A [`NodeIx`] is an index in [`Cluster::nodes`].
 
 use crate::random::Random;
 use crate::scoring;
@@ -9,8 +11,8 @@ use ostler_model::{NodeId, SpecIx};
 use ostler_scaling::kubernetes::scheduler::cluster::{NodeIx, SimulatedCluster};
 use std::collections::BTreeMap;
 
-/// The keys of the `PreferNoSchedule` taints with which Ostler steers new pods away from each node. A [`Cluster`] does
-/// not show these taints.
+/// The keys of the `PreferNoSchedule` taints that Ostler has put on each node, so that new pods prefer other nodes.
+/// Ostler calls such a node *closed*. A [`Cluster`] does not show these taints.
 pub type ClosedNodes = BTreeMap<NodeId, &'static [&'static str]>;
 
 /// How the scheduler differs from its default configuration.
@@ -124,6 +126,7 @@ impl<'c> Scheduler<'c> {
         let evictable = self.evictable_pods.get_or_insert_with(|| evictable_pods_by_node(cluster, simulated));
         let mut preemptions = Vec::new();
         for &node in &self.schedulable {
+            // Static filters are those that no eviction can change, such as taints and node affinity.
             if simulated.passes_static_filters(pod.spec, node)
                 && let Some(victims) =
                     select_victims(cluster, simulated, pod, node, &evictable[node.0 as usize])

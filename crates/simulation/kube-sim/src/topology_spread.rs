@@ -1,5 +1,7 @@
 //! kube-scheduler's score plug-in `PodTopologySpread`: the fewer matching pods in a node's topology domains, the
 //! better.
+//!
+//! Equal pods share one spec, which a [`SpecIx`] identifies, so pods are counted by spec.
 
 use ostler_model::SpecIx;
 use ostler_model::kube::{Cluster, HOSTNAME, Pod, TopologySpread, ZONE};
@@ -18,7 +20,7 @@ pub(crate) struct SpreadScorer<'c> {
     nodes_by_spec: Vec<Vec<NodeIx>>,
     /// For each topology key, the result of [`domains_by_node`].
     domains: BTreeMap<&'c str, Vec<Option<usize>>>,
-    /// The constraints of each spec, and of whether the default constraints apply.
+    /// A cache of [`soft_constraints`], keyed by the spec and by whether the default constraints apply.
     constraints: BTreeMap<(SpecIx, bool), Vec<Constraint<'c>>>,
 }
 

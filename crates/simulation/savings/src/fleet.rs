@@ -1,4 +1,6 @@
-//! The offerings that a savings estimate works with, and the offering of each existing node.
+//! The offerings that a savings estimate works with, and the offering of each existing node. An [`Offering`] is one
+//! kind of machine of a pool, with its size, labels and price. The estimate compares the cost of a cluster's nodes with
+//! that of the nodes that Ostler would run.
 
 use crate::{SavingsInput, instance_types, node_offerings};
 use ostler_catalogue::Catalogue;

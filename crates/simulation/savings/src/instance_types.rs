@@ -1,5 +1,8 @@
 //! Finds further EC2 instance types that a cluster could use in place of those that run, and estimates how many pods
 //! and how much disk their nodes would have.
+//!
+//! An [`Offering`] is one kind of machine of a pool. Without a configuration, a savings estimate infers its pools and
+//! offerings from the running nodes. The [`Catalogue`] lists instance types with their sizes and prices.
 
 use crate::fleet::Fleet;
 use crate::node_offerings::label;
@@ -87,7 +90,8 @@ pub(crate) fn similar_offerings(fleet: &Fleet, catalogue: &Catalogue) -> Vec<Off
         for candidate in &candidates {
             let name = &candidate.machine.name;
             let is_running = running.iter().any(|running| running.offering.instance_type == *name);
-            // A saving must not rest on a price that is only a fallback for an unknown one.
+            // A saving must not rest on a guessed price. The sources from `Source::OnDemand` on are fallbacks for an
+            // unknown price.
             let has_own_price = candidate.priced.source < Source::OnDemand;
             if is_running || !has_own_price {
                 continue;
@@ -193,7 +197,8 @@ impl RunningType<'_> {
         let other_eni_limit = eni_pod_limit(other);
 
         match max_pods.cmp(&own_eni_limit) {
-            // The limit may be a fixed number or a share of the addresses, so assume the smaller result.
+            // The running nodes allow fewer pods than their ENIs do. Their limit may be a fixed number or a share of
+            // the addresses, so assume the smaller result.
             Ordering::Less => {
                 let same_share = other_eni_limit.to_f64() * max_pods.to_f64() / own_eni_limit.to_f64();
                 max_pods.min(Quantity::units(same_share as i64))

@@ -1,5 +1,8 @@
 //! Finds the offering of each node for a savings estimate: a configured one that describes the node, or else a new one
 //! that is inferred from the node's labels.
+//!
+//! An [`Offering`] is one kind of machine of a pool, with its size, labels and price. The estimate compares the cost of
+//! the nodes that have one with that of the nodes that Ostler would run, and leaves other nodes out.
 
 use crate::SavingsInput;
 use crate::fleet::Fleet;
@@ -71,7 +74,7 @@ pub(crate) fn assign_offerings(input: &SavingsInput, price: &dyn Fn(&Labels) -> 
         }
 
         let node_price = price(&node.labels);
-        // Any offering of the configured pool that the node's labels name.
+        // `sibling` is the first offering of the configured pool that the node's labels name, if there is such a pool.
         let sibling = configured.iter().position(|offering| offering.pool.name.as_str() == group_name(node));
         let matched = known_match(input, node).or_else(|| best_match(configured, node, sibling.is_some()));
 
@@ -94,6 +97,7 @@ pub(crate) fn assign_offerings(input: &SavingsInput, price: &dyn Fn(&Labels) -> 
             _ => {
                 let model =
                     matched.map(|matched| matched.offering).or(sibling).map(|index| &configured[index]);
+                // Without a known price, use an approximate one that follows from the node's size.
                 let price = node_price
                     .unwrap_or_else(|| Price(Usage::from_resources(&node.allocatable).weight() as u64));
                 let key = (offering_key(node), price, model.map(|offering| offering.pool.name.as_str()));
@@ -172,7 +176,8 @@ impl Fleet {
         self.offerings.push(Offering {
             resources: node.allocatable.clone(),
             labels: labels.map(|(key, value)| (key.clone(), value.clone())).collect(),
-            // A configured pool must not launch more nodes of a type that it does not offer.
+            // A configured pool must not launch more nodes of a type that it does not offer, so the maximum is the
+            // number of existing nodes. `widen_offering` raises it for each further one.
             max: if model.is_some() { 1 } else { NODES_MAX },
             price,
             instance_type: instance_type.to_owned(),

@@ -1,4 +1,7 @@
 //! Machines that are billed whether or not they run: capacity reservations, and pools with `prepaid`.
+//!
+//! A savings estimate must charge for them on both sides, now and under Ostler. Its [`Fleet`] lists the offerings, each
+//! of which is one kind of machine of a pool.
 
 use crate::fleet::Fleet;
 use crate::instance_types::capacity_type;
@@ -28,6 +31,7 @@ impl Fleet {
             }
 
             let size = largest_size(self, &(&self.offerings[index].id).into());
+            // The reservation is paid for, so Ostler may launch into it even if the configuration lacks it.
             self.former.remove(&index);
 
             let offering = &mut self.offerings[index];

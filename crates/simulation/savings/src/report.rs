@@ -1,4 +1,9 @@
 //! The result of a savings estimate, as `ostler savings --format json` writes it, and its sentences for the terminal.
+//!
+//! The estimate has two *sides*: the nodes of a Kubernetes cluster now, and those that Ostler would run. Its *headline*
+//! is the result under all [`Restriction`]s, which keep things such as the use of spot machines as they are, so that
+//! only the autoscaler differs. An offering is one kind of machine of a pool, and a [`Member`] is a node that is
+//! compared.
 
 use crate::fleet::Fleet;
 use crate::prepaid::prepaid_note;
@@ -21,7 +26,7 @@ pub const GUESSED_SPOT_PRICES: &str = "spot nodes at on-demand prices";
 pub struct Savings {
     /// The nodes that are compared.
     pub now: NodeTotals,
-    /// What Ostler would run in their place.
+    /// What Ostler would run in their place, with all restrictions lifted.
     pub ostler: NodeTotals,
     /// What Ostler would run within all [`Restriction`]s, which is the headline. `None` if they make no difference.
     pub like_machines: Option<NodeTotals>,
@@ -43,7 +48,7 @@ pub struct Savings {
     pub left_out: BTreeMap<&'static str, usize>,
     /// Pods that would move onto nodes that are left out.
     pub pods_on_left_out_nodes: usize,
-    /// Expendable pods that would have no node.
+    /// Pods that would have no node, because their priority is so low that Ostler keeps and launches none for them.
     pub pods_without_a_node: usize,
     /// Pools with offerings that get no nodes, because their price is not known.
     pub pools_without_a_price: BTreeSet<String>,

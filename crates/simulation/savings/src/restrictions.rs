@@ -1,5 +1,9 @@
-//! The restrictions under which the headline of a savings estimate is computed, so that only the autoscaler differs
-//! between the two sides. Any autoscaler would save money by lifting them, for example by using more spot machines.
+//! The restrictions under which the main figure (the *headline*) of a savings estimate is computed, so that only the
+//! autoscaler differs between the cluster now and under Ostler. Any autoscaler would save money by lifting them, for
+//! example by using more spot machines.
+//!
+//! An [`Offering`] is one kind of machine of a pool, and the [`Fleet`] lists those of the estimate. `kept` always means
+//! the restrictions that are not lifted.
 
 use crate::fleet::Fleet;
 use crate::instance_types::capacity_type;
@@ -173,8 +177,9 @@ impl Fleet {
         BTreeSet::from_iter(for_pods.map(|offering| restriction.class_part(offering))).len() > 1
     }
 
-    /// Turns the inferred pools into catalogue pools. Only those can have one minimum for all their offerings, and the
-    /// planner skips their offerings that it does not need.
+    /// Turns the inferred pools that can have several offerings (all but the *plain* ones) into pools of the kind
+    /// `Catalogue`. Only that kind can have one minimum for all its offerings, and the planner skips its offerings that
+    /// it does not need.
     fn share_bounds_within_pools(&mut self) {
         for offering in self.offerings.iter_mut().filter(|offering| !offering.pool.is_plain()) {
             let pool = offering.pool_mut();
@@ -183,11 +188,13 @@ impl Fleet {
         }
     }
 
-    /// Gives the offerings and pools their observed minimums, and pins the size of unmanaged node groups.
+    /// Gives the offerings and pools their observed minimums. Unmanaged node groups, which have a fixed size and run
+    /// beside Karpenter, also get that size as their maximum.
     fn apply_minimums(&mut self) {
         let minimum = |name: &str| self.minimums.get(name).copied().unwrap_or(0);
         for offering in &mut self.offerings {
             offering.min = minimum(offering.id.as_str());
+            // A plain pool has only this offering, so it needs no minimum of its own.
             if offering.pool.is_plain() {
                 continue;
             }
@@ -229,8 +236,9 @@ impl Fleet {
         }
     }
 
-    /// Lets Ostler launch a former offering if the configuration has no other of its class. If a file allows only spot
-    /// machines, for example, the on-demand types that ran must stay available to their pods.
+    /// Lets Ostler launch a *former* offering, which nodes run on but the configuration lacks, if the configuration has
+    /// no other of its machine class. If a file allows only spot machines, for example, the on-demand types that ran
+    /// must stay available to their pods.
     fn offer_missing_classes(&mut self) {
         let configured = self.offerings.iter().enumerate().filter(|(index, _)| !self.former.contains(index));
         let launchable =

@@ -1,5 +1,9 @@
 //! A copy of a cluster in which every plan takes effect at once: launched nodes are ready, and drained nodes are gone.
 //! The savings estimate plans on it until nothing changes.
+//!
+//! The planner expects a running Ostler's view: an *instance record* (its stored state) for each machine, and each
+//! provider's listing of machines. Both are made up here from the *members*, the nodes whose cost is compared. The
+//! [`Fleet`] has the offering (kind of machine) of each.
 
 use crate::SavingsInput;
 use crate::fleet::Fleet;
@@ -147,12 +151,14 @@ impl WhatIfCluster {
     pub(crate) fn step(&mut self) {
         self.snapshot.now =
             self.snapshot.now + if self.quiet_plans == 1 { QUIET_INTERVAL } else { PLAN_INTERVAL };
-        // In a real cluster, pods get their nodes long before the next node has been unneeded for long enough.
+        // Remove no node while pods are pending. In a real cluster, evicted pods get their nodes long before the next
+        // node has been unneeded for long enough, but that delay is switched off here.
         if let WorkloadPolicy::Kubernetes(kube) = &mut self.snapshot.policy.workload {
             kube.scale_down = self.may_scale_down && self.pending == 0;
         }
 
         self.fill_snapshot();
+        // As in the daemon, pools with many instance types are first narrowed to a shortlist of them.
         let plan = ostler_planner::plan(&self.snapshot.shortlisted());
         // Drop the snapshot's reference to the cluster, or changing the cluster would copy it.
         self.snapshot.state = None;
@@ -160,6 +166,7 @@ impl WhatIfCluster {
             self.snapshot.memory = memory;
         }
 
+        // The nodes that the plan taints with `PreferNoSchedule`, so that evicted pods prefer other nodes.
         let closed = plan.report.instances.iter().filter(|record| record.closed.is_some());
         let closed = closed.filter_map(|record| Some((record.node.clone()?, record.taints()))).collect();
         if self.pending == 0 {
@@ -347,7 +354,8 @@ fn remove_delays(policy: &mut KubePolicy) {
     }
 }
 
-/// Changes the nodes and pods so that the planner cannot save by anything but better scaling.
+/// Changes the nodes and pods so that the planner cannot save by anything but better scaling. For example, each pod
+/// must stay on its machine class, such as on-demand or x86, if the fleet's offerings are labelled with classes.
 fn apply_restrictions(cluster: &mut Cluster, fleet: &Fleet) {
     let offering_of = |node: &NodeId| Some(&fleet.offerings[*fleet.members.get(node)?]);
     for node in &mut cluster.nodes {

@@ -1,5 +1,9 @@
 //! The calls that Ostler makes to the store, the providers and the clusters, and how the simulated environment serves
 //! them.
+//!
+//! An *effect* is an action that Ostler takes for one machine: a launch, an installation, a drain or a termination. A
+//! launch is *open* while the provider has received it and may still carry it out, but no machine exists yet. An
+//! *offering* is one kind of machine of a pool, and `cloud` in an effect is the provider's id of the machine.
 
 use crate::cluster::AnyCluster;
 use crate::environment::{Environment, qualified_id, qualify_machines, split_qualified_id};
@@ -23,7 +27,8 @@ use std::sync::Arc;
 /// A request from Ostler to the environment.
 #[derive(Debug, Clone)]
 pub(crate) enum Call {
-    /// Reads the records of a workload from the store.
+    /// Reads Ostler's stored state for a workload (one scaled cluster): a record of each machine, and the planner
+    /// state.
     Load(WorkloadId),
     /// Writes a plan to the store. The plan is passed along so that the commit need not be decoded.
     Commit(Box<Commit>, Arc<Plan>),
@@ -31,7 +36,7 @@ pub(crate) enum Call {
     Observe(Source, Timestamp),
     /// Runs an effect on a provider or a cluster. A launch carries its retry state.
     RunEffect(WorkloadId, Effect, Option<Box<Launch>>),
-    /// Cancels an open launch. The result is reported to the engine afterwards.
+    /// Cancels an open launch. The boxed result is what the reply passes on to Ostler's engine afterwards.
     Cancel(Box<Launch>, Box<EffectResult>),
 }
 
@@ -45,8 +50,10 @@ pub(crate) enum Reply {
     Listed {
         provider: ProviderId,
         machines: Observed<Vec<CloudInstance>>,
+        /// Reasons not to take `machines` as the complete truth.
         caveats: ListingCaveats,
-        /// The listing's restrictions and open launches, or `None` if the listing failed.
+        /// What the listing says besides machines: the provider's restrictions, such as minimum sizes, and its open
+        /// launches. `None` if the listing failed.
         latest: Option<LatestListing>,
     },
     EffectEnded(Box<EffectResult>),
@@ -91,6 +98,7 @@ impl Environment {
 
                 let may_omit_machines = self.providers_omitting_machines.contains(&provider);
                 let mut caveats = ListingCaveats { may_omit_machines, strays: Vec::new() };
+                // During a `strays` fault, every machine is reported as being outside of the configured groups.
                 if self.strays_until.get(&provider).is_some_and(|until| now < *until) {
                     caveats.strays = result.as_mut().map(std::mem::take).unwrap_or_default();
                 }
@@ -116,7 +124,7 @@ impl Environment {
         let outcome = self.store.commit(self.now, commit);
         self.detect_futile_drains(&commit.workload, plan);
 
-        // Keep the decoded copy, which the checks read, in step with the store.
+        // Update the decoded copy of the store, which the simulator's invariant checks read.
         if outcome.is_written
             && let Some(workload_env) = self.workloads.get_mut(&commit.workload)
         {
@@ -149,6 +157,7 @@ impl Environment {
             let mut machines = qualify_machines(provider, std::mem::take(&mut listing.instances));
             machines.retain(|machine| !self.hidden_offerings.contains(&machine.offering));
             self.distort_listing(provider, &mut machines);
+            // Add the machines of another Ostler installation that shares the cloud account.
             machines.extend(self.neighbours.get(provider).into_iter().flatten().cloned());
             listing.instances = machines;
             listing.suspended = self.suspended_pools(provider);
@@ -156,7 +165,8 @@ impl Environment {
         response
     }
 
-    /// Ends the suspensions whose time is over, and returns those that the provider still reports.
+    /// Returns the provider's suspended pools, which are those that it reports as run by another autoscaler. First ends
+    /// the suspensions whose time is over.
     fn suspended_pools(&mut self, provider: &ProviderId) -> SuspendedPools {
         let before = self.suspended.len();
         self.suspended.retain(|_, suspension| self.now < suspension.until);
@@ -169,6 +179,7 @@ impl Environment {
     /// Runs an effect, and returns the time of the reply and the outcome.
     fn run_effect(&mut self, workload: &WorkloadId, effect: &Effect) -> (Timestamp, EffectOutcome) {
         let now = self.now;
+        // A simulated operator mistake, such as the wrong cloud account, may decide the outcome instead.
         if let Some(outcome) = self.intercept(workload, effect) {
             return (now, outcome);
         }

@@ -1,4 +1,7 @@
 //! The interface that the simulated Ray, Kubernetes and Polars clusters implement, and the helpers that they share.
+//!
+//! An [`Offering`] is one kind of machine that a pool can launch. A *request* is a Ray task or placement group, a pod,
+//! or a Polars query.
 
 use crate::kube::SimKube;
 use crate::polars::SimPolars;
@@ -20,7 +23,8 @@ pub trait Cluster: Debug {
     /// Applies a new configuration. Existing nodes keep the resources and labels that they were created with.
     fn configure(&mut self, setup: &WorkloadSetup, behaviours: &BTreeMap<OfferingId, MachineBehaviour>);
 
-    /// Runs everything that is due at `now`. `terminated` has the cause for each machine that Ostler has terminated.
+    /// Runs everything that is due at `now`. `machines` are the cluster's machines that exist, and `terminated` has the
+    /// cause for each machine that Ostler has terminated.
     fn advance(
         &mut self,
         now: Timestamp,

@@ -1,4 +1,5 @@
-//! Encodes plans for the store and decodes stored records. The format is the daemon's, from `ostler_wire`.
+//! Encodes plans for Ostler's state store, and decodes what the store holds: one instance record for each machine that
+//! Ostler tracks, and the planner's state between plans ([`Memory`]). The format is the daemon's, from `ostler_wire`.
 
 use ostler_lifecycle::Instance;
 use ostler_model::WorkloadId;
@@ -6,7 +7,9 @@ use ostler_planner::{Memory, Plan};
 use ostler_store::{Commit, Records, Term};
 use ostler_wire::{memory_to_text, record_to_text, restore};
 
-/// Encodes a plan as one commit. The journal is left out, because nothing in a simulation reads it.
+/// Encodes a plan as one commit. The store accepts the commit only if the workload's records are still at
+/// `expected_version`, and the fencing token `term` is current. The event journal is left out, because nothing in a
+/// simulation reads it.
 pub(crate) fn encode_commit(workload: WorkloadId, plan: &Plan, expected_version: u64, term: Term) -> Commit {
     let upsert = |record: &Instance| (record.id().clone(), record_to_text(record));
     Commit {
@@ -20,7 +23,8 @@ pub(crate) fn encode_commit(workload: WorkloadId, plan: &Plan, expected_version:
     }
 }
 
-/// Decodes the instance records and the planner state. If the store has no planner state, `seed` seeds a new one.
+/// Decodes the instance records and the planner state. If the store has no planner state, a new one is created, whose
+/// instance ids are derived from `seed`.
 ///
 /// # Errors
 /// A record is unreadable. The daemon would skip that record, but in a simulation it indicates a bug.

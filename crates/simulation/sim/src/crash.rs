@@ -1,5 +1,9 @@
 //! Crash injection: kills and restarts the Ostler process, either at a `restart` event of the scenario or at a chosen
 //! output of the engine.
+//!
+//! The engine is Ostler's IO-free core. Each of its *outputs* asks for one thing to be done, such as a commit to the
+//! state store or an effect (a launch, a drain or a termination). An *incarnation* is one run of the Ostler process,
+//! from a start to a crash.
 
 use crate::call::Call;
 use crate::check;
@@ -68,7 +72,8 @@ impl Simulation {
         Ok(FinalState::from_environment(&simulation.env))
     }
 
-    /// Kills Ostler now. Unless all records survive, the next process finds an empty store.
+    /// Kills Ostler now. `surviving` says which of the records in the state store are left. Unless all are, the next
+    /// process finds an empty store.
     pub fn kill(&mut self, surviving: SurvivingRecords) {
         // No timeline event has this index, so there is no backup to restore.
         self.restart(usize::MAX, surviving, InFlightCalls::Lost);
@@ -76,11 +81,13 @@ impl Simulation {
 
     /// Kills Ostler and schedules its restart. Does nothing if Ostler is already down.
     ///
-    /// If only old records survive, the store is restored from the backup for the timeline event at `event_index`.
+    /// With [`SurvivingRecords::Old`], the store is restored from the backup that was taken for the timeline event at
+    /// `event_index`.
     pub(crate) fn restart(&mut self, event_index: usize, surviving: SurvivingRecords, calls: InFlightCalls) {
         if self.process.is_none() {
             return;
         }
+        // During some simulated operator mistakes, the store survives whatever the scenario says.
         let surviving = self.env.mistakes.on_restart(surviving);
         if calls == InFlightCalls::Delivered {
             self.incarnations_with_late_calls.insert(self.incarnation);
@@ -105,6 +112,7 @@ impl Simulation {
             workload_env.has_lost_a_store = true;
             self.env.changes += 1;
 
+            // Tell the cluster what Ostler has forgotten, so that the invariant checks do not expect Ostler to know it.
             match &mut workload_env.cluster {
                 AnyCluster::Polars(polars) => polars.request_lost = true,
                 AnyCluster::Kube(kube) => {
@@ -144,6 +152,7 @@ impl Simulation {
         if let Some(process) = self.process.take() {
             process.kill();
         }
+        // The simulated cluster holds Ostler's in-memory drain state, which is lost with the process.
         for cluster in self.env.kube_clusters() {
             cluster.drainer = Default::default();
         }

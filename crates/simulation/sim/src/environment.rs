@@ -3,6 +3,9 @@
 //!
 //! This file holds the state and advances the time. The `call` module serves Ostler's calls, and the `events` module
 //! applies the events of a scenario.
+//!
+//! A *workload* is one cluster that Ostler scales, and an [`Offering`] is one kind of machine of a pool. The *store*
+//! holds Ostler's persistent state: an instance record for each machine that Ostler tracks, and the planner state.
 
 use crate::cluster::AnyCluster;
 use crate::kube::{SimKube, Spending};
@@ -39,14 +42,17 @@ pub struct Environment {
     pub(crate) clouds: BTreeMap<ProviderId, FakeCloud>,
     /// Machines of another Ostler installation that appear in each provider's listing, with the same tags.
     pub(crate) neighbours: BTreeMap<ProviderId, Vec<CloudInstance>>,
+    /// The state of simulated operator mistakes, such as connecting Ostler to the wrong cluster.
     pub(crate) mistakes: Mistakes,
+    /// The providers' current prices.
     pub(crate) market: Market,
     pub(crate) store: SimStore,
     /// Until when the launches of an offering are refused, and with which error.
     pub(crate) refused_launches: BTreeMap<(WorkloadId, OfferingId), (Timestamp, FailureClass)>,
     /// Until when the listings of each provider fail.
     pub(crate) outage_until: BTreeMap<ProviderId, Timestamp>,
-    /// Until when each provider lists all of its machines as strays.
+    /// Until when each provider lists all of its machines as strays: machines with the workload's tags, but outside of
+    /// the configured groups or locations.
     pub(crate) strays_until: BTreeMap<ProviderId, Timestamp>,
     /// The pools that their providers report as run by another autoscaler.
     pub(crate) suspended: BTreeMap<(WorkloadId, PoolName), Suspension>,
@@ -83,7 +89,8 @@ pub struct WorkloadEnv {
     pub(crate) has_lost_a_store: bool,
     /// The policy to restore, while an operator has changed it to stop drains.
     pub(crate) original_policy: Option<WorkloadPolicy>,
-    /// The targets of all `outdate` events so far, with one entry per event.
+    /// The pools or offerings that the scenario's `outdate` events have named so far, with one entry per event. Each
+    /// such event changes the launch configuration, so that the existing machines are due for replacement.
     pub(crate) outdated: Vec<PoolRef>,
     /// How the machines of each offering behave.
     pub behaviours: BTreeMap<OfferingId, MachineBehaviour>,
@@ -100,14 +107,15 @@ pub struct WorkloadEnv {
     pub launch_calls: BTreeMap<OfferingId, u32>,
     /// When the configuration last changed.
     pub reconfigured_at: Timestamp,
-    /// The launches that were open at `reconfigured_at`, as record and attempt. Timestamps alone cannot identify
-    /// them if Ostler's clock was set back.
+    /// The launches that had no outcome yet at `reconfigured_at`, as record id and attempt number. Timestamps alone
+    /// cannot identify them if Ostler's clock was set back.
     pub(crate) launches_before_reconfiguration: BTreeSet<(InstanceId, u32)>,
     /// The total hourly price of `machines`.
     pub price: Price,
     /// The used capacity of `machines`, in thousandths of a machine.
     in_use: u64,
-    /// The record that last named each machine. A cache for [`record_of`](crate::check::record_of).
+    /// For each machine id, the instance record that last contained it. A cache for
+    /// [`record_of`](crate::check::record_of).
     pub(crate) owners: BTreeMap<CloudId, InstanceId>,
 }
 
@@ -118,7 +126,8 @@ pub struct RunTotals {
     pub machine_ms: u64,
     /// The cost of all machines, as hourly price in millionths times milliseconds.
     pub cost_ms: u128,
-    /// The lower bound on the cost of the Kubernetes clusters, in the unit of `cost_ms`.
+    /// A lower bound on the cost of the Kubernetes clusters, in the unit of `cost_ms`: the cheapest fractions of
+    /// machines that have the resources of the running pods.
     pub floor_ms: u128,
     /// The cost of the Kubernetes clusters by category, in the unit of `cost_ms`.
     pub spending_ms: Spending<u128>,
@@ -172,7 +181,7 @@ impl WorkloadEnv {
         requested.map(|record| (record.id().clone(), record.attempt())).collect()
     }
 
-    /// The records that are not in a final state, and whose machine does not exist.
+    /// The instance records that are not in a terminal state, and whose machine does not exist.
     pub(crate) fn records_without_machine(&self) -> impl Iterator<Item = &Instance> {
         self.records.values().filter(|record| {
             let cloud_id = record.state().cloud();
@@ -396,6 +405,7 @@ impl Environment {
     }
 }
 
+/// The offering of a Ray head pool that launches nothing, because its maximum is zero.
 fn head_offering(workload: &WorkloadId, provider: ProviderId) -> Offering {
     Offering::from_plain_pool(Pool::new(PoolName::from("head"), workload.clone(), provider))
 }

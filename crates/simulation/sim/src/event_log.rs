@@ -1,5 +1,8 @@
-//! The log of a run for users. It has one entry for each event of the scenario, for each group of equal steps in a
-//! plan, and for each note. This file also summarizes why machines remain at the end.
+//! The log of a simulation that is shown to users. It has one entry for each event of the scenario, for each group of
+//! equal steps in a plan, and for each note. This file also summarizes why machines remain at the end.
+//!
+//! A plan is the result of one planning pass of Ostler. Its *steps* are state changes of single machines, such as a
+//! launch or a removal, and its *notes* are messages that belong to no state change.
 
 use crate::simulation::Simulation;
 use crate::trace::Trace;
@@ -26,7 +29,8 @@ impl Trace {
         }
     }
 
-    /// Records the reason codes of a plan, and logs its steps and notes if the event log is enabled.
+    /// Records the reason codes of a plan, and logs its steps and notes if the event log is enabled. `vocabulary`
+    /// selects the terms of Ray, Kubernetes or Polars for the messages.
     pub(crate) fn log_plan(
         &mut self,
         at: Timestamp,
@@ -61,7 +65,7 @@ impl Trace {
     }
 }
 
-/// A group of machines of one offering that Ostler keeps for the same reason.
+/// A group of machines of one offering (one kind of machine of a pool) that Ostler keeps for the same reason.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RemainingMachines {
     pub offering: OfferingId,

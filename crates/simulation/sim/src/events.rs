@@ -1,5 +1,7 @@
 //! Applies the events of a scenario's timeline to the environment: provider and store faults, lost machines, and
 //! configuration changes. Events that concern one cluster are passed on to that cluster.
+//!
+//! A pool has one or more *offerings*, which are its kinds of machine. The `pool` of an event may name either.
 
 use crate::environment::{Environment, Suspension, WorkloadEnv, split_qualified_id};
 use ostler_config::scenario::{
@@ -42,11 +44,13 @@ impl Environment {
                 None => now,
             },
         };
+        // The invariant checks that need a fault-free period count from `faults_until`.
         if !is_demand(event) {
             self.faults_until = self.faults_until.max(fault_ends_at);
         }
 
-        // New pods can select labels that a pool with `requirements` has no offering for yet.
+        // A pool with `requirements` derives its offerings from the instance type catalogue and from the labels that
+        // pods select, so new pods can add offerings.
         let offerings_changed = self.update_selected_labels();
         offerings_changed || matches!(event, Event::Bounds(_) | Event::RemovePool(_) | Event::Outdate(_))
     }
@@ -173,7 +177,7 @@ impl Environment {
     }
 
     /// Gives a termination notice to the oldest running machine that the event selects. With `whole_market`, the other
-    /// selected machines of the same spot market get one too.
+    /// selected machines of the same spot market (instance type and zone) get one too.
     fn announce_spot_interruption(&mut self, workload: &WorkloadId, reclaim: &Reclaim) {
         let running = self.running_machines_by_age(workload, &reclaim.pool, &reclaim.labels);
         let Some(oldest) = running.first() else { return };
@@ -252,7 +256,8 @@ impl WorkloadEnv {
                 }
             }
             Event::Outdate(outdate) => {
-                // Any change of the launch hash makes the existing machines outdated.
+                // Ostler replaces the machines that were launched with another hash of the launch configuration, so any
+                // change of the hash will do.
                 let pool = PoolRef::from(outdate.pool.as_str());
                 for offering in self.setup.offerings.iter_mut().filter(|offering| pool.selects(offering)) {
                     offering.launch_hash.push('+');

@@ -1,4 +1,4 @@
-//! Compares the result of a run with the `expect` section of its scenario.
+//! Compares the result of a simulation with the `expect` section of its scenario file.
 
 use crate::final_state::FinalState;
 use crate::score::Score;
@@ -27,6 +27,7 @@ impl Simulation {
         let mut unmet = Vec::new();
 
         for (pool, expected) in machines {
+            // The key may name a pool or one of its offerings (kinds of machine), whose ids are `POOL/...`.
             let is_in_pool = |id: &OfferingId| id == pool || id.presumed_pool() == pool.as_str();
             let found: u64 =
                 final_state.machines.iter().filter(|(id, _)| is_in_pool(id)).map(|(_, count)| count).sum();
@@ -56,6 +57,7 @@ impl Simulation {
         unmet.extend(check_at_most("cost", score.cost, *cost));
         unmet.extend(check_at_most("evictions", score.evictions, evictions.map(u64::from)));
 
+        // Compare with the fewest available pods that each app had after it was first fully available.
         for (app, least) in available {
             let clusters = self.env.workloads.values().filter_map(|workload_env| workload_env.cluster.kube());
             let fewest = clusters
@@ -68,6 +70,7 @@ impl Simulation {
             }
         }
 
+        // Each expected reason code must have occurred in one of Ostler's plans.
         let missing = reasons.iter().filter(|reason| !self.trace.reasons.contains(&***reason));
         unmet.extend(missing.map(|reason| format!("Ostler never gave the reason `{reason}`")));
         unmet

@@ -1,4 +1,6 @@
 //! A summary of the environment at the end of a run, used to compare a run with a crash to one without.
+//!
+//! An *offering* is one kind of machine of a pool. An *instance record* is Ostler's stored state of one machine.
 
 use crate::check;
 use crate::cluster::Progress;
@@ -16,7 +18,7 @@ pub struct FinalState {
     pub machines: BTreeMap<OfferingId, u64>,
     /// Machines that have no instance record.
     pub machines_without_record: u64,
-    /// Instance records that are not in a final state and have no machine.
+    /// Instance records that are not in a terminal state, and whose machine does not exist.
     pub records_without_machine: u64,
     /// Pending tasks, placement groups, pods and queries.
     pub waiting: u64,

@@ -1,4 +1,5 @@
-//! Creates the machines that already run when Ostler first starts, as after a handover from another autoscaler.
+//! Creates the machines that already run when a simulated Ostler first starts, as when it takes over from another
+//! autoscaler.
 
 use crate::environment::{Environment, qualified_id};
 use ostler_config::scenario::Scenario;
@@ -7,7 +8,8 @@ use ostler_provider::{LaunchSpec, tags};
 use std::collections::BTreeMap;
 
 impl Environment {
-    /// Creates the machines that the scenario's `machines` section lists.
+    /// Creates the machines that the scenario's `machines` section lists. That section has a count for each offering,
+    /// which is one kind of machine of a pool.
     pub(crate) fn inherit_machines(&mut self, scenario: &Scenario) {
         let mut number = 0;
         for config in scenario.workloads.iter().flat_map(|workload| &workload.offerings) {

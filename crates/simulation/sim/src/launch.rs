@@ -1,4 +1,7 @@
-//! Retries and cancels launch calls by the same rules as the daemon, which are in [`LaunchRetry`].
+//! Retries and cancels launch calls in a simulation, by the same rules as the daemon, which are in [`LaunchRetry`].
+//!
+//! A launch is *open* while the provider has received it and may still carry it out, but no machine exists yet. A call
+//! that failed may have left its launch open, so Ostler cancels an open launch before it gives up on it.
 
 use crate::environment::Environment;
 use ostler_effective_config::LatestListing;
@@ -11,14 +14,17 @@ use ostler_provider::OpenLaunch;
 #[derive(Debug, Clone)]
 pub(crate) struct Launch {
     pub(crate) provider: ProviderId,
+    /// Identifies the launch among those that the provider reports as open.
     pub(crate) open: OpenLaunch,
     pub(crate) retry: LaunchRetry,
-    /// In simulated time without Ostler's clock skew, because the daemon uses a monotonic clock here.
+    /// When the first call was made. This is simulated time without Ostler's clock skew, because the daemon uses a
+    /// monotonic clock here.
     began_at: Timestamp,
 }
 
 impl Launch {
-    /// Creates the state for a launch effect. Returns `None` for other effects, and if the offering has been removed.
+    /// Creates the state for an effect (an action that Ostler has decided on) if that is a launch. Returns `None` for
+    /// other effects, and if the launch's kind of machine is no longer configured.
     pub(crate) fn begin(env: &Environment, workload: &WorkloadId, effect: &Effect) -> Option<Self> {
         let EffectKind::Launch { token, .. } = &effect.kind else { return None };
         let workload_env = env.workloads.get(workload)?;
@@ -35,7 +41,8 @@ impl Launch {
     }
 
     /// Decides whether to retry, cancel or report the launch after a call. If a failed launch is still open and no
-    /// longer needed, `outcome` is changed to `LaunchCancelled`.
+    /// longer needed, `outcome` is changed to `LaunchCancelled`. `listing` is the provider's latest list of machines
+    /// and open launches.
     pub(crate) fn next_step(
         &mut self,
         now: Timestamp,

@@ -1,6 +1,6 @@
 //! Tests that two Ostler installations can share a cloud account. The second one, the neighbour, has the same
-//! configuration and timeline, but its own store and clusters. Each sees the other's machines in its listings, and must
-//! leave them alone.
+//! configuration and timeline, but its own state store and clusters. Each sees the other's machines when it lists the
+//! provider's machines, and must leave them alone.
 
 use crate::environment::{Environment, START, qualify_machines};
 use crate::simulation::{Simulation, Violation};
@@ -24,6 +24,7 @@ pub fn has_neighbour(scenario: &Scenario) -> bool {
 pub fn run_with_neighbour(first: &mut Simulation) -> Result<(), Violation> {
     let scenario = (*first.scenario).clone();
     let end = START + scenario.end;
+    // Only the first simulation runs the general invariant checks. The second gets a different seed.
     let mut second = Simulation::unchecked(Scenario { seed: !scenario.seed, ..scenario });
     share_clouds(&mut first.env, "first");
     share_clouds(&mut second.env, "second");
@@ -35,7 +36,8 @@ pub fn run_with_neighbour(first: &mut Simulation) -> Result<(), Violation> {
     Ok(())
 }
 
-/// Configures every provider as shared, and gives the installation a cluster mark that is derived from `identity`.
+/// Configures every provider as shared with other clusters, and gives the installation a [`ClusterMark`]: a hash of
+/// `identity` that becomes the suffix of its machines' names, and so tells them from the other installation's.
 fn share_clouds(env: &mut Environment, identity: &str) {
     env.mistakes.mark = Some(ClusterMark::from_identity(identity));
     for workload_env in env.workloads.values_mut() {
@@ -63,8 +65,8 @@ fn run_time_slice(
     check_neighbour_untouched(&simulation.env)
 }
 
-/// Checks that no instance record has ever named a machine of the other installation. That is sufficient, because
-/// Ostler terminates only machines that have a record.
+/// Checks that no instance record (Ostler's stored state of one machine) has ever named a machine of the other
+/// installation. That is sufficient, because Ostler terminates only machines that have a record.
 pub fn check_neighbour_untouched(env: &Environment) -> Result<(), Violation> {
     for (machine, record) in env.workloads.values().flat_map(|workload_env| &workload_env.owners) {
         if machine.as_str().ends_with(FOREIGN_ID_SUFFIX) {

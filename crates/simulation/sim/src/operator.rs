@@ -1,5 +1,7 @@
 //! Simulates a human operator who pauses Ostler, protects or drains a node, caps a pool or changes the policy. When the
 //! last `operate` event has expired, the operator undoes everything that is still in force.
+//!
+//! A pause, a protection and a cap are *overrides*: Ostler keeps them in its state store until they are undone.
 
 use crate::simulation::Simulation;
 use ostler_config::scenario::{Operate, Operation};
@@ -36,7 +38,8 @@ impl Simulation {
         }
     }
 
-    /// Chooses the instance that an action applies to: the oldest running one in the event's pool.
+    /// Chooses the machine that an action applies to, and returns Ostler's record of it. That is the oldest running
+    /// machine in the event's pool, unless there is a draining one whose drain the action can stop.
     fn target_record(&self, workload: &WorkloadId, event: &Operate) -> Option<Instance> {
         let workload_env = self.env.workloads.get(workload)?;
         let offerings = self.env.matching_offerings(workload, &event.pool, &Labels::default());
@@ -100,7 +103,8 @@ impl Simulation {
         }
         self.restore_policies();
 
-        // A request may be lost, and a restored backup may bring an override back, so undo whatever the store holds.
+        // A request to undo may be lost, and restoring a backup of the store may bring an override back. So on each
+        // tick, undo one of the overrides that the store still holds.
         let mut undos = Vec::new();
         for (workload, workload_env) in &self.env.workloads {
             if let Some(action) = next_undo(&workload_env.memory.overrides) {

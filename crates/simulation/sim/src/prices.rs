@@ -1,5 +1,8 @@
 //! Simulates changing prices, and recomputes the offerings of pools with `requirements` when prices or pod selectors
 //! change. The offerings are derived by [`EffectiveConfig`], as in the daemon.
+//!
+//! An offering is one kind of machine that a pool can launch. A pool with `requirements` does not list its offerings,
+//! but gets one for each matching instance type of the catalogue.
 
 use crate::environment::{Environment, WorkloadEnv};
 use ostler_catalogue::Prices;
@@ -76,6 +79,7 @@ impl Environment {
         for workload in &mut self.market.workloads {
             let Some(workload_env) = self.workloads.get_mut(&workload.id) else { continue };
             let effective = &mut self.market.effective;
+            // Offerings that are in use must stay configured, or the planner would remove their machines.
             effective.keep_offerings(workload, workload_env.records.values(), workload_env.machines.iter());
             let previous = workload.clone();
             effective.expand(workload, Some(&previous));
@@ -110,7 +114,8 @@ impl WorkloadEnv {
             for new in offerings.filter(|new| new.id.presumed_pool() == pool) {
                 self.behaviours.insert(new.id.clone(), behaviour.clone());
 
-                // Each earlier `outdate` event has appended a `+` to the launch hash.
+                // Each earlier `outdate` event has appended a `+` to the hash of the launch configuration. Repeat that,
+                // so that a change of prices does not change which machines are outdated.
                 let outdate_count = self.outdated.iter().filter(|target| target.selects(new)).count();
                 let launch_hash = new.launch_hash.clone() + &"+".repeat(outdate_count);
                 self.setup.offerings.push(Offering { launch_hash, ..new.clone() });

@@ -1,7 +1,11 @@
 //! A simulated Ostler process: the synchronous counterpart of the daemon's main loop.
 //!
-//! [`Process`] owns the real engine. It translates the engine's outputs into [`SimAction`]s, and the replies to its
-//! calls into inputs. All of its state is lost when it is killed, and every `now` here is a time on Ostler's clock.
+//! [`Process`] owns the real engine, which is Ostler's IO-free core. It translates the engine's outputs into
+//! [`SimAction`]s, and the replies to its calls into inputs. All of its state is lost when it is killed, and every
+//! `now` here is a time on Ostler's clock.
+//!
+//! The process polls two kinds of [`Source`]: a provider, for a *listing* of its machines, and a workload (a cluster
+//! that Ostler scales), for its nodes and demand. An *effect* is an action on one machine, such as a launch or a drain.
 
 use crate::call::{Call, EffectResult, Reply};
 use crate::codec;
@@ -71,7 +75,8 @@ pub(crate) enum SimAction {
     DeliverPlan(Arc<Snapshot>, Box<Plan>),
     /// Set a timer that calls [`Process::poll`].
     Poll { delay: Millis, source: Source, generation: u64 },
-    /// Reload the configuration, because the restrictions of a provider have changed.
+    /// Reload the configuration, because a provider reports other restrictions than before, such as its own minimum
+    /// sizes or pools that another autoscaler runs.
     Reconfigure,
     /// Publish a plan that has taken effect.
     Publish(WorkloadId, Arc<Plan>),
@@ -132,7 +137,8 @@ impl Process {
     /// Passes an input to the engine, and returns the engine's outputs.
     pub(crate) fn handle_input(&mut self, now: Timestamp, input: Input) -> Vec<Output> {
         match input {
-            // Queued launches wait for earlier launches to be listed, so a listing must trigger a plan for them.
+            // A queued launch is sent only once earlier launches appear in a listing. So while any is queued, a listing
+            // must trigger a plan even if `plans_after_listings` is off.
             Input::Listed { .. } if !self.plans_after_listings && !self.has_queued_launches() => {
                 self.engine.handle_without_planning(now, input)
             }
@@ -174,6 +180,7 @@ impl Process {
         setups
     }
 
+    /// The Kubernetes drains that the engine currently allows to continue.
     pub(crate) fn permitted_drains(&self, workload: &WorkloadId) -> PermittedDrains {
         self.engine.permitted_drains(workload)
     }
@@ -248,6 +255,7 @@ impl Process {
                 None => return Vec::new(),
             },
             Output::WakeAt(at) => SimAction::Deliver { delay: at.since(now), input: Box::new(Input::Tick) },
+            // The engine raises an alarm when it detects a bug in Ostler, such as a plan that fails its audit.
             Output::Alarm(alarm) => SimAction::Violation { check: "audit", message: format!("{alarm:?}") },
         };
         vec![action]
@@ -371,6 +379,7 @@ impl Process {
         }
 
         let EffectResult { workload, effect, mut outcome, appears_in, .. } = *result;
+        // Tell the engine by when the new machine must appear in listings, on Ostler's clock.
         if let EffectOutcome::Launched { listed_by } = &mut outcome {
             *listed_by = now + appears_in;
         }
@@ -378,7 +387,8 @@ impl Process {
         Reaction::from_input(Input::EffectEnded { workload, report })
     }
 
-    /// The seed for instance ids if the store is empty. It differs for each start of Ostler and each workload.
+    /// The seed for the ids of new instance records (Ostler's stored state of each machine), which is used if the store
+    /// is empty. It differs for each start of Ostler and each workload.
     fn id_seed(&self, workload: &WorkloadId) -> u64 {
         Random::stream(self.seed, workload.as_str()).next()
     }

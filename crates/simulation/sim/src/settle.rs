@@ -13,8 +13,8 @@ impl Simulation {
     /// Ends all faults and runs until the simulation is quiet. Then withdraws all demand, runs until it is quiet again,
     /// and checks that only the minimum of each pool remains.
     ///
-    /// Quiet means that for `quiet_period` no work is outstanding and no plan changes a record. Each of the two phases
-    /// may take up to `timeout`.
+    /// Quiet means that for `quiet_period` no work is outstanding, and no plan changes an instance record (Ostler's
+    /// stored state of one machine). Each of the two phases may take up to `timeout`.
     ///
     /// # Errors
     /// An invariant is violated, or the simulation does not become quiet in time.
@@ -45,7 +45,9 @@ impl Simulation {
                 last_busy_at = self.env.now;
             }
             if self.env.now.since(timer_started_at) > timeout {
-                // A long queue on a node of a removed pool may outlast the timeout, with nothing for Ostler to do.
+                // A long queue of work on a node of a removed pool may outlast the timeout, with nothing for Ostler to
+                // do. So restart the timer if requests are still being served, and no record has changed for half of
+                // the timeout.
                 let served_before = served;
                 served = self.served_requests();
                 let is_only_working_off_queue =
@@ -135,7 +137,8 @@ impl Simulation {
 fn expire_on_time<'a>(records: impl Iterator<Item = &'a Instance>, max_age: Millis) -> bool {
     let mut has_expired = false;
     for record in records.filter(|record| record.state().removal_cause() == Some(RemovalCause::Expired)) {
-        // Skip adopted machines, whose record is younger than their node.
+        // Skip the machines that Ostler adopted and did not launch, whose records do not begin as `Queued`. Such a
+        // record is younger than its node, so it does not show the node's age.
         let Some(first) = record.history().first().filter(|first| first.state == StateName::Queued) else {
             continue;
         };

@@ -1,4 +1,7 @@
-//! The simulated store: an in-memory store with injected faults, backups and restores.
+//! The simulated state store: an in-memory store with injected faults, backups and restores.
+//!
+//! For each workload (a cluster that Ostler scales), the store holds one [`Instance`] record per machine, and the
+//! planner's state between plans, [`Memory`].
 
 use crate::codec;
 use ostler_config::scenario::StoreFault;
@@ -115,6 +118,7 @@ fn busy_error() -> StoreError {
     StoreError::Busy { path: "memory".into(), waited_s: 5 }
 }
 
+/// Builds a new store with the backup's contents. Only the leader may commit, so this briefly takes the leadership.
 fn store_from_backup(backup: &Backup) -> MemoryStore {
     let mut store = MemoryStore::new(1);
     if let Ok(term) = store.acquire("copy", Timestamp(0), Millis(0)) {

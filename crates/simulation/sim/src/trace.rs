@@ -1,4 +1,7 @@
 //! A detailed log of a run, for debugging a failure. The `event_log` module adds a shorter log for users.
+//!
+//! A plan consists of *steps*, which are state changes of single machines, and *notes*, which are other messages. An
+//! *effect* is a call that carries a step out, such as a launch or a drain.
 
 use crate::call::Call;
 use crate::environment::{Environment, format_elapsed};
@@ -30,7 +33,7 @@ impl Trace {
         }
     }
 
-    /// Logs the pools that are suspended in a new configuration.
+    /// Logs the pools that a new configuration marks as suspended, which means that another autoscaler runs them.
     pub(crate) fn log_suspended_pools(&mut self, at: Timestamp, setups: &[WorkloadSetup]) {
         let pools =
             setups.iter().filter_map(|setup| setup.policy.kubernetes()).flat_map(|policy| &policy.pools);
@@ -39,8 +42,9 @@ impl Trace {
         }
     }
 
-    /// Logs an output of the engine if it is a commit, an effect, a load, or a plan with notes. `number` identifies the
-    /// output as a crash point.
+    /// Logs an output of Ostler's engine if it is a commit to the state store, an effect, a load from the store, or a
+    /// plan with notes. `number` counts the outputs, and is what a [`CrashPoint`](crate::CrashPoint) needs to kill
+    /// Ostler there.
     pub(crate) fn log_output(&mut self, env: &Environment, number: u64, output: &Output) {
         let at = env.now;
         let vocabulary = |workload| Vocabulary::from_policy(&env.workloads[workload].setup.policy);

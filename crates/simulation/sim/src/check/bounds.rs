@@ -1,8 +1,9 @@
-//! The `bounds` check: no new machine exceeds the maximum of its pool, `max_workers` or one of the `limits`.
+//! The simulator's `bounds` invariant check: no new machine exceeds the maximum of its pool, `max_workers` or one of
+//! the `limits`.
 //!
-//! A machine whose launch Ostler had given up is left out, because Ostler had reason to believe that it would never
-//! exist. Such a machine counts from when Ostler has adopted it. A lowered bound applies only to launches that are
-//! decided later.
+//! Only machines with a live *instance record* count, which is Ostler's stored state of one machine. A machine whose
+//! launch Ostler had given up has none, because Ostler had reason to believe that it would never exist. Such a machine
+//! counts from when Ostler has adopted it. A lowered bound applies only to launches that are decided later.
 
 use super::{Check, limits, record_of, requesting_record};
 use crate::environment::{Environment, WorkloadEnv};
@@ -28,7 +29,8 @@ impl Check for BoundsCheck {
 
 /// Checks the bounds for each machine that was created at `now`.
 fn check_new_machines(workload_env: &WorkloadEnv, now: Timestamp) -> Result<(), String> {
-    // After losing its store, Ostler cannot know the size and price of removed offerings.
+    // After losing its state store, Ostler cannot know the size and price of offerings (kinds of machine) that are no
+    // longer configured, so those do not count then.
     let removed: &[Offering] =
         if workload_env.has_lost_a_store { &[] } else { &workload_env.removed_offerings };
     let mut existing: BTreeMap<&OfferingId, u64> = BTreeMap::new();
@@ -91,6 +93,7 @@ fn check_known_machines(
     Ok(())
 }
 
+/// Whether the machine's launch was decided before the last configuration change, and so under the old bounds.
 fn was_requested_before_reconfiguration(workload_env: &WorkloadEnv, machine: &CloudInstance) -> bool {
     requesting_record(workload_env, machine).is_some_and(|record| {
         record.since() <= workload_env.reconfigured_at

@@ -1,5 +1,8 @@
-//! The `cancelled` check: a launch that Ostler gives up leaves no machine behind. If Ostler knows that the provider may
-//! still carry out the launch, it must cancel the launch before it reports it to the engine as failed or cancelled.
+//! The simulator's `cancelled` invariant check: a launch that Ostler gives up leaves no machine behind.
+//!
+//! A launch is *open* while the provider may still carry it out, and the provider's listings report it as such. If
+//! Ostler knows that a launch is open, it must cancel the launch before it reports it to its engine as failed or
+//! cancelled.
 
 use super::{Check, LISTINGS_UNTIL_KNOWN};
 use crate::environment::Environment;
@@ -14,12 +17,13 @@ pub(super) struct CancelledLaunchCheck {
     open: BTreeMap<OpenLaunch, TrackedLaunch>,
 }
 
-/// A launch that is still open at its provider, and that an instance record has requested.
+/// A launch that is still open at its provider, and that belongs to an instance record (Ostler's stored state of one
+/// machine).
 #[derive(Debug)]
 struct TrackedLaunch {
     provider: ProviderId,
     record: InstanceId,
-    /// The record's epoch, which identifies the report of this launch effect.
+    /// The record's state-change counter. The report of the launch's outcome carries the same number.
     epoch: u32,
     /// The successful listings that Ostler has received while the launch was open.
     listings: u32,

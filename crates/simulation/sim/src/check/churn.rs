@@ -1,4 +1,5 @@
-//! The `wasted` check: Ostler does not repeatedly launch machines and terminate them unused for the same demand.
+//! The simulator's `wasted` invariant check: Ostler does not repeatedly launch machines and terminate them unused for
+//! the same demand. Unused machines are counted per offering, which is one kind of machine of a pool.
 
 use super::Check;
 use crate::environment::{Environment, WorkloadEnv};
@@ -12,7 +13,7 @@ const RECOVERY_TIME: Millis = Millis::secs(120);
 pub(super) struct ChurnCheck {
     /// The machines that were launched since the check last resumed, and that Ostler has not terminated yet.
     launched: BTreeMap<CloudId, (WorkloadId, OfferingId)>,
-    /// How many such machines Ostler has terminated unused, by workload, offering and [`burst_id`].
+    /// How many of the machines from `launched` Ostler has terminated unused, by workload, offering and [`burst_id`].
     unused: BTreeMap<(WorkloadId, OfferingId, Option<usize>), u32>,
     /// How many machines Ostler had terminated at the last check.
     terminated_count: usize,
@@ -79,7 +80,8 @@ impl ChurnCheck {
     }
 }
 
-/// Whether `max_age`, `headroom: auto` or a schedule asks for machines that may never run work.
+/// Whether `max_age` (periodic replacement), `headroom: auto` (spare capacity) or a scheduled minimum asks for machines
+/// that may never run work.
 fn expects_unused_machines(workload_env: &WorkloadEnv, offering: &OfferingId) -> bool {
     let policy = &workload_env.setup.policy;
     let max_age = policy.kubernetes().and_then(|kube| kube.rules(offering)?.max_age);
@@ -91,7 +93,8 @@ fn expects_unused_machines(workload_env: &WorkloadEnv, offering: &OfferingId) ->
             .any(|entry| entry.pool.names_offering_or_pool(offering, &offering.presumed_pool().into()))
 }
 
-/// Identifies the current burst of demand by the number of requests so far.
+/// Identifies the current burst of demand by the number of requests (tasks, pods or queries) so far, which changes only
+/// when new demand arrives.
 ///
 /// Capacity may become free while the machines for a burst boot, so machines that are removed as unneeded are counted
 /// per burst. Returns `None` for other causes, which share one count.

@@ -1,5 +1,6 @@
-//! The `settled` check, which runs once, after all demand is gone and plans have stopped changing anything. Machines
-//! and instance records must then match, and each pool must be at its minimum.
+//! The simulator's `settled` invariant check, which runs once, after all demand is gone and plans have stopped changing
+//! anything. Machines and instance records (Ostler's stored state of each machine) must then match one to one, and each
+//! pool must be at its minimum.
 
 use super::minimum::{
     counts_toward_min, effective_min, group_name, is_scaled_by_request, limits_allow_min,
@@ -48,7 +49,8 @@ fn check_workload(workload_env: &WorkloadEnv, now: Timestamp, clock: Timestamp) 
 /// Checks the total number of workers of a Polars cluster, for which only the sum of the pools' minimums holds.
 fn check_total_workers(workload_env: &WorkloadEnv, count: u64, now: Timestamp) -> Result<(), String> {
     let min: u64 = one_offering_per_group(workload_env).map(effective_min).sum();
-    // Ostler does not learn when the workers of a schedule are free, so they stay until the scheduler's next request.
+    // A scheduled minimum adds workers. Only the Polars scheduler knows when those are free, so they stay until its
+    // next scale request, even after the schedule has ended.
     let max = min + workload_env.setup.policy.schedule.iter().map(|entry| u64::from(entry.min)).sum::<u64>();
     let is_limited =
         !workload_env.setup.offerings.iter().all(|offering| limits_allow_min(workload_env, offering, now));
@@ -89,7 +91,8 @@ fn check_workers_per_pool(
     Ok(())
 }
 
-/// The configured headroom for the offering's pool, including that for other offerings of the same pool.
+/// The number of spare nodes (`headroom`) that is configured for the offering's pool. An offering is one of the pool's
+/// kinds of machine, and headroom that names any of them counts.
 fn headroom_count(workload_env: &WorkloadEnv, offering: &Offering) -> u32 {
     let mut count = 0;
     for headroom in workload_env.setup.policy.pool_headroom() {

@@ -1,6 +1,6 @@
-//! The `drains` check: a Kubernetes drain evicts no more pods of an app than its node had, and evicts none after a
-//! veto. A veto is anything by which an operator stops drains: a pause, a protected node, an annotation or a policy
-//! setting.
+//! The simulator's `drains` invariant check: a Kubernetes drain evicts no more pods of an app than its node had, and
+//! evicts none after a veto. A veto is anything by which an operator stops drains: a pause of Ostler, the protection of
+//! a node, a `do-not-disrupt` annotation or a policy setting.
 
 use super::Check;
 use crate::environment::{Environment, WorkloadEnv};
@@ -11,7 +11,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 #[derive(Debug, Default)]
 pub(super) struct DrainCheck {
-    /// The operator's overrides in the latest published plan of each workload, which Ostler therefore knows.
+    /// The operator's overrides (pauses, protected nodes and caps) in the latest published plan of each workload, which
+    /// Ostler therefore knows.
     published_overrides: BTreeMap<WorkloadId, Overrides>,
     /// For each drain that was vetoed at the last check, the number of its evictions at that time.
     evictions_at_veto: BTreeMap<NodeId, usize>,
@@ -61,7 +62,8 @@ impl DrainCheck {
         let Some(policy) = workload_env.setup.policy.kubernetes() else { return false };
         let Some(cluster) = workload_env.cluster.kube() else { return false };
 
-        // No veto applies to these removals.
+        // No veto applies to a removal that the operator, `ostler down` or a spot interruption has caused, or to that
+        // of a machine which never joined.
         if matches!(
             cause,
             RemovalCause::Asked
@@ -72,7 +74,7 @@ impl DrainCheck {
             return false;
         }
 
-        // An override counts only once it is both in the store and in a published plan.
+        // An override counts only once Ostler has both committed it to its state store and published a plan with it.
         let published = self.published_overrides.get(&workload_env.setup.workload);
         let is_overridden = stops_drain(&workload_env.memory.overrides, workload_env, node)
             && published.is_some_and(|overrides| stops_drain(overrides, workload_env, node));

@@ -1,5 +1,6 @@
-//! The `again` check: planning is idempotent. Planning again at the same moment, after a plan has been committed, must
-//! change nothing.
+//! The simulator's `again` invariant check: planning is idempotent. Planning again at the same moment, after a plan has
+//! been committed, must change nothing. A [`Snapshot`] is the planner's input, and a [`Step`] is a change that a plan
+//! makes to one machine's record.
 //!
 //! There are three exceptions. At a limit, up to four further plans may add to the first, if none undoes an earlier
 //! one. One further plan may swap the machines that are kept for `request_resources`. And the policy that imitates
@@ -27,6 +28,7 @@ pub(crate) fn check_idempotence(snapshot: &Snapshot, first: &Plan) -> Result<(),
         return Ok(());
     }
 
+    // `is_ray_exact` selects the policy that imitates Ray's own autoscaler.
     let is_ray_exact = snapshot.policy.is_ray_exact();
     let mut next = snapshot_after(snapshot, first);
     if is_ray_exact {
@@ -60,7 +62,8 @@ pub(crate) fn check_idempotence(snapshot: &Snapshot, first: &Plan) -> Result<(),
     }
 }
 
-/// Whether a limit, a shortage or a configuration change has constrained the plan. `next` is the state after the plan.
+/// Whether a limit, a capacity shortage or a configuration change has constrained the plan. `next` is the state after
+/// the plan. An offering is one kind of machine of a pool.
 fn is_at_a_limit(next: &Snapshot, plan: &Plan) -> bool {
     let report = &plan.report;
     let is_full_or_blocked = |pool: &PoolReport| {
@@ -142,6 +145,7 @@ fn snapshot_after(snapshot: &Snapshot, plan: &Plan) -> Snapshot {
     }
 }
 
+/// Formats steps for a violation message. A step without an event creates a record, and is shown as `made`.
 fn format_steps(steps: &[Step]) -> String {
     let format_step = |step: &Step| {
         let event = step.event.as_ref().map_or("made", Event::code);

@@ -1,5 +1,6 @@
-//! Evaluates the limits that several offerings share, for use by the checks. This deliberately shares no code with the
-//! planner's evaluation.
+//! Evaluates the limits that several offerings share, for the simulator's invariant checks. An offering is one kind of
+//! machine of a pool, and the limits are those of a pool or of the whole workload. This deliberately shares no code
+//! with the planner's evaluation.
 
 use crate::environment::WorkloadEnv;
 use ostler_model::{Offering, OfferingId, Resources, Timestamp};
@@ -28,7 +29,8 @@ pub(super) fn exceeded_limit(
             && counts.iter().map(|(other, count)| weight(other) * count).sum::<i128>() > limit
     };
 
-    // The pool's node count and resource limits.
+    // The pool's node count and resource limits. A plain pool has a single offering, so its maximum is that offering's
+    // own `max`. That is not a shared limit, and is checked in `check::bounds` instead.
     let is_in_pool = |other: &Offering| other.pool.name == offering.pool.name;
     if let Some(max) = offering.pool.max
         && exceeds(max.into(), &|other| i128::from(is_in_pool(other) && !other.pool.is_plain()))
@@ -61,21 +63,27 @@ pub(super) fn exceeded_limit(
     None
 }
 
-/// Whether the limits allow `more` machines of the offering beside all existing ones, including those of removed
-/// offerings.
-pub(super) fn allow_more(workload_env: &WorkloadEnv, offering: &Offering, more: u64, now: Timestamp) -> bool {
+/// Whether the limits allow `additional` machines of the offering beside all existing ones, including those of
+/// offerings that are no longer configured.
+pub(super) fn limits_allow(
+    workload_env: &WorkloadEnv,
+    offering: &Offering,
+    additional: u64,
+    now: Timestamp,
+) -> bool {
     let count = |other: &Offering| {
         let existing =
             workload_env.machines.iter().filter(|machine| machine.offering == other.id).count() as u64;
-        if other.id == offering.id { existing + more } else { existing }
+        if other.id == offering.id { existing + additional } else { existing }
     };
     let removed: Vec<Offering> =
         workload_env.removed_offerings.iter().map(|removed| worst_case(workload_env, removed)).collect();
     exceeded_limit(workload_env, offering, now, &removed, count).is_none()
 }
 
-/// A removed offering with the highest price and resources that Ostler may assume for it. After losing its store,
-/// Ostler must assume that it was as large as any configured offering.
+/// Upper bounds for the price and the resources of an offering that is no longer configured. Normally Ostler remembers
+/// the real values. After losing its state store, it must assume that the offering was as expensive and as large as any
+/// configured one.
 fn worst_case(workload_env: &WorkloadEnv, removed: &Offering) -> Offering {
     let mut worst = removed.clone();
     if !workload_env.has_lost_a_store {

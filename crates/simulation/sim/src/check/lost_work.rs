@@ -1,5 +1,5 @@
-//! The `busy` check: no task, pod or query fails because Ostler removed its node, unless that removal was allowed to
-//! interrupt work.
+//! The simulator's `busy` invariant check: no task, pod or query fails because Ostler removed its node, unless that
+//! removal was allowed to interrupt work.
 
 use super::Check;
 use crate::cluster::AnyCluster;
@@ -7,7 +7,7 @@ use crate::environment::{Environment, WorkloadEnv};
 use ostler_model::{Millis, NodeId, RemovalCause, Timestamp, WorkloadId};
 use std::collections::BTreeMap;
 
-/// The longest time from a Polars scale-down request until Ostler has committed the removal.
+/// The longest time from a Polars scale-down request until Ostler has committed the removal to its state store.
 const MAX_COMMIT_DELAY: Millis = Millis::secs(30);
 /// The longest time from that commit, or from the end of the faults that delayed it, until the machine is gone.
 const MAX_TERMINATION_DELAY: Millis = Millis::secs(120);
@@ -19,8 +19,9 @@ const NEVER_JOINED_GRACE_PERIOD: Millis = Millis::secs(60);
 pub(super) struct LostWorkCheck {
     /// How many entries of each cluster's lost work have been checked.
     checked_count: BTreeMap<WorkloadId, usize>,
-    /// The Polars workers that Ostler began to remove right after their scheduler released them, and when that was last
-    /// the case. The protocol has no drain, so the scheduler may still start a query on such a worker.
+    /// The Polars workers that Ostler began to remove right after their scheduler released them (asked to delete them,
+    /// or not to keep them), and when that was last the case. The protocol has no drain, so the scheduler may still
+    /// start a query on such a worker, and its failure is not Ostler's fault.
     released_workers: BTreeMap<NodeId, Timestamp>,
 }
 
@@ -60,6 +61,7 @@ impl LostWorkCheck {
     fn track_released_workers(&mut self, workload_env: &WorkloadEnv, now: Timestamp) {
         let AnyCluster::Polars(polars) = &workload_env.cluster else { return };
         for record in workload_env.records.values() {
+            // `cloud()` is the id of the record's machine, and is `None` if there is no machine.
             let is_being_removed =
                 record.state().removal_cause().is_some() && record.state().cloud().is_some();
             let name = record.name().as_str();
@@ -93,7 +95,7 @@ fn may_interrupt_work(env: &Environment, workload_env: &WorkloadEnv, cause: Remo
     match workload_env.cluster {
         // Work on a Ray node that must be removed runs only until the drain's deadline.
         AnyCluster::Ray(_) => is_mandatory || was_unobservable,
-        // The Polars scheduler names the workers that are free.
+        // The Polars scheduler names the workers that are free, so Ostler never has to remove a busy one.
         AnyCluster::Polars(_) => was_unobservable,
         // Pods must be evicted first.
         AnyCluster::Kube(_) => false,

@@ -1,4 +1,8 @@
-//! The `minimum` check: a pool does not stay below its minimum for long, unless a fault or a limit prevents launches.
+//! The simulator's `minimum` invariant check: a pool does not stay below its minimum for long, unless a fault or a
+//! limit prevents launches.
+//!
+//! An offering is one kind of machine of a pool. The offerings of a pool with `requirements` come from the instance
+//! type catalogue, and share one minimum.
 
 use super::{Check, limits};
 use crate::cluster::AnyCluster;
@@ -110,6 +114,6 @@ pub(super) fn is_scaled_by_request(workload_env: &WorkloadEnv) -> bool {
 /// take precedence over a minimum.
 pub(super) fn limits_allow_min(workload_env: &WorkloadEnv, offering: &Offering, now: Timestamp) -> bool {
     let total: u64 = one_offering_per_group(workload_env).map(effective_min).sum();
-    limits::allow_more(workload_env, offering, 1, now)
+    limits::limits_allow(workload_env, offering, 1, now)
         && workload_env.setup.policy.max_workers.is_none_or(|max| total <= u64::from(max))
 }

@@ -1,5 +1,6 @@
-//! The `harmless` check: during an operator's mistake, Ostler changes nothing that belongs to another cluster, and
-//! drains no node that it cannot terminate. The `mistakes` module detects the harm, and this check reports it.
+//! The simulator's `harmless` invariant check: during a simulated operator mistake, such as a kubeconfig for the wrong
+//! cluster, Ostler changes nothing that belongs to another cluster, and drains no node that it cannot terminate. The
+//! `mistakes` module detects the harm, and this check reports it.
 
 use super::Check;
 use crate::environment::Environment;

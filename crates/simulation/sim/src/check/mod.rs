@@ -1,8 +1,8 @@
-//! The invariants that must hold throughout every scenario, one per file.
+//! The invariants that must hold throughout every simulated scenario, one per file.
 //!
-//! The checks use only the real state of the environment, the contents of the store, and the engine's inputs and
-//! published plans. They never query the live engine. Each file's first line gives the name under which its violations
-//! are reported.
+//! The checks use only the real state of the environment, the contents of Ostler's state store, and the inputs and
+//! published plans of its engine (the IO-free core). They never query the live engine. Each file's first line gives the
+//! name under which its violations are reported.
 
 mod bounds;
 mod cancelled_launches;
@@ -36,7 +36,8 @@ use ostler_model::{CloudInstance, Timestamp, WorkloadId};
 use ostler_planner::Plan;
 use std::fmt::Debug;
 
-/// How many listings Ostler must receive after a change before it must know of it. The first may have begun earlier.
+/// How many listings of a provider's machines Ostler must receive after a change before it must know of it. The first
+/// listing may have begun before the change.
 const LISTINGS_UNTIL_KNOWN: u32 = 2;
 
 /// An invariant, with any state that is needed to check it. Each hook returns a message if the invariant is violated.
@@ -79,7 +80,8 @@ pub(crate) fn all() -> Vec<Box<dyn Check>> {
     ]
 }
 
-/// The instance record of a machine: the one that has the machine's id, or else its [`requesting_record`].
+/// The instance record of a machine, which is Ostler's stored state for it: the record that has the machine's id, or
+/// else its [`requesting_record`].
 pub(crate) fn record_of<'s>(workload_env: &'s WorkloadEnv, machine: &CloudInstance) -> Option<&'s Instance> {
     let has_machine = |record: &&Instance| record.state().cloud() == Some(&machine.id);
     let cached =

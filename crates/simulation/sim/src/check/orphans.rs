@@ -1,5 +1,5 @@
-//! The `owned` check: every machine has an instance record, or gets one soon. A machine without a record would never be
-//! terminated.
+//! The simulator's `owned` invariant check: every machine has an instance record, or gets one soon. That record is
+//! Ostler's stored state of the machine, and a machine without one would never be terminated.
 
 use super::{Check, record_of};
 use crate::environment::{Environment, split_qualified_id};
@@ -9,8 +9,8 @@ use std::collections::BTreeMap;
 /// How long a machine may have no record after the last fault has ended. Longer than any fault of a scenario lasts, and
 /// than a machine takes to be listed.
 const ADOPTION_TIMEOUT: Millis = Millis::secs(60);
-/// The limit for a provider whose listings may be incomplete. Ostler distrusts such a listing for a minute if many
-/// known machines are missing from it, as after a backup was restored.
+/// Replaces [`ADOPTION_TIMEOUT`] for a provider whose listings may be incomplete. Ostler distrusts such a listing for a
+/// minute if many known machines are missing from it, as after its store was restored from a backup.
 const ADOPTION_TIMEOUT_IF_INCOMPLETE: Millis = Millis::secs(120);
 
 #[derive(Debug, Default)]

@@ -1,5 +1,8 @@
-//! The `shadow` check: an Ostler in shadow mode changes nothing. A second engine receives the same observations as the
-//! live one, and must run no effect, commit no record, taint no node, and make no plan that the audit rejects.
+//! The simulator's `shadow` invariant check: an Ostler in shadow mode, which only reports what it would do, changes
+//! nothing.
+//!
+//! A second engine (Ostler's IO-free core) receives the same observations as the live one. It must run no effect, such
+//! as a launch or a drain, change no machine's record, taint no node, and make no plan that Ostler's own audit rejects.
 
 use super::Check;
 use ostler_engine::{Engine, Input, Output};
@@ -100,6 +103,7 @@ fn check_no_record_changes(workload: &WorkloadId, plan: &Plan) -> Result<(), Str
     }
 }
 
+/// Fails if the plan marks a node as `closed`, which makes Ostler taint it so that new pods prefer other nodes.
 fn check_no_node_is_tainted(workload: &WorkloadId, plan: &Plan) -> Result<(), String> {
     match plan.report.instances.iter().find(|record| record.closed.is_some()) {
         Some(record) => Err(format!("the shadow of {workload} closes the node of {}", record.instance)),

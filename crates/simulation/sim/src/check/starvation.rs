@@ -1,5 +1,5 @@
-//! The `neglected` check: once all faults have ended, no request stays pending for long if a new machine could serve
-//! it.
+//! The simulator's `neglected` invariant check: once all faults have ended, no request (a task, placement group, pod or
+//! query) stays pending for long if it is *servable*, which means that a new machine could run it.
 
 use super::{Check, limits};
 use crate::environment::{Environment, WorkloadEnv};
@@ -66,6 +66,7 @@ impl Check for StarvationCheck {
 fn pending_timeout(workload_env: &WorkloadEnv) -> Millis {
     let policy = &workload_env.setup.policy;
     let backoff_ms = policy.launch_backoff_max.0.saturating_add(AFTER_BACKOFF.0);
+    // Ostler waits for `not_taken_after` before it concludes that a Ray node with free room accepts no work.
     let hung_node_ms =
         policy.ray().map_or(0, |ray| ray.not_taken_after.0.saturating_add(HUNG_NODE_REPLACEMENT_TIME.0));
     Millis(BASE_TIMEOUT.0.max(backoff_ms).max(hung_node_ms))
@@ -88,23 +89,24 @@ fn has_slow_start(workload_env: &WorkloadEnv, now: Timestamp) -> bool {
     workload_env.records.values().any(is_slow)
 }
 
-/// Describes each pending request that a new machine could serve within all maximums and limits.
+/// Describes each pending request that a new machine could serve within all maximums and limits. An offering is one
+/// kind of machine that a pool can launch.
 pub(crate) fn servable_requests<'w>(
     env: &'w Environment,
     workload_env: &'w WorkloadEnv,
 ) -> impl Iterator<Item = String> {
-    let has_room = |offering: &Offering, more: u64| {
+    let has_room = |offering: &Offering, additional: u64| {
         let existing =
             workload_env.machines.iter().filter(|machine| machine.offering == offering.id).count() as u64;
         let all = workload_env.machines.len() as u64;
         let max = workload_env.offering(&offering.id).map_or(0, |offering| u64::from(offering.max));
 
-        // Part of the maximum may be reserved for replacing nodes.
+        // `renewal_room` reserves a part of the maximum for replacing expired or outdated nodes.
         let rules = workload_env.setup.policy.kubernetes().and_then(|policy| policy.rules(&offering.id));
         let reserved = rules.and_then(|rules| rules.renewal_room).map_or(0, u64::from);
-        existing + more + reserved <= max
-            && limits::allow_more(workload_env, offering, more, env.now)
-            && workload_env.setup.policy.max_workers.is_none_or(|max| all + more <= u64::from(max))
+        existing + additional + reserved <= max
+            && limits::limits_allow(workload_env, offering, additional, env.now)
+            && workload_env.setup.policy.max_workers.is_none_or(|max| all + additional <= u64::from(max))
     };
     workload_env.cluster.servable_requests(env.now, &has_room).into_iter()
 }

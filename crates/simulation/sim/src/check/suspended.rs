@@ -1,4 +1,5 @@
-//! The `suspended` check: once Ostler knows that another autoscaler runs a pool, it launches nothing in that pool.
+//! The simulator's `suspended` invariant check: once Ostler knows that another autoscaler runs a pool, it launches
+//! nothing in that pool. Such a pool is *suspended*, and Ostler learns that from the provider's listings of machines.
 //!
 //! Ostler may still remove its own nodes from the pool, and retry a launch that it requested earlier.
 

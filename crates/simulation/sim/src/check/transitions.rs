@@ -1,5 +1,6 @@
-//! The `legal` check: no plan attempts a transition that the instance state machine does not have. In production such a
-//! step affects only its own record, but it is still a bug in the planner.
+//! The simulator's `legal` invariant check: no plan attempts a transition that the state machine of an instance record
+//! (Ostler's stored state of one machine) does not have. The planner reports such an attempt in a note. In production
+//! it affects only that one record, but it is still a bug in the planner.
 
 use super::Check;
 use ostler_model::WorkloadId;

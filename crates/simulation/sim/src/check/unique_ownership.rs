@@ -1,4 +1,5 @@
-//! The `owner` check: no machine belongs to two instance records, and no launch attempt creates two machines.
+//! The simulator's `owner` invariant check: no machine belongs to two instance records, and no launch attempt creates
+//! two machines. An instance record is Ostler's stored state of one machine, and its `cloud()` is that machine's id.
 
 use super::Check;
 use crate::environment::{Environment, WorkloadEnv};
@@ -44,8 +45,8 @@ fn check_one_machine_per_attempt(workload_env: &WorkloadEnv) -> Result<(), Strin
     let mut machine_by_attempt = BTreeMap::new();
     for machine in &workload_env.machines {
         let Some(attempt) = &machine.launched_for else { continue };
-        // The key includes the offering: after a backup is restored, an id may be reused for another offering before
-        // any listing shows the earlier machine.
+        // The key includes the offering (the kind of machine). After the store is restored from a backup, Ostler may
+        // reuse a record id for another offering before any listing shows it the earlier machine.
         if let Some(other) = machine_by_attempt.insert((attempt, &machine.offering), &machine.id) {
             let (id, number) = attempt;
             return Err(format!("attempt {number} of {id} made {other} and {}", machine.id));

@@ -1,11 +1,12 @@
-//! The `patient` check: Ostler backs off when the Kubernetes API server keeps denying its writes to a node.
+//! The simulator's `patient` invariant check: Ostler backs off when the Kubernetes API server keeps denying its writes
+//! to a node.
 
 use super::Check;
 use crate::environment::Environment;
 use ostler_model::Millis;
 
-/// The denied writes per node that are allowed at any rate. A backoff that doubles from one second reaches a minute
-/// after seven attempts. A node may be both drained and undrained, and a restart repeats a call.
+/// The denied writes per node that are allowed however quickly they come. A backoff that doubles from one second
+/// reaches a minute after seven attempts. A node may be both drained and undrained, and a restart repeats a call.
 const INITIAL_ALLOWANCE: u64 = 20;
 /// One more denied write is allowed for each such interval since the first.
 const ALLOWANCE_INTERVAL: Millis = Millis::secs(60);

@@ -85,6 +85,7 @@ impl App {
 fn apply_constraints(spec: &mut PodSpec, event: &Pods) {
     let same_app = LabelSelector { labels: spec.labels.clone(), ..LabelSelector::default() };
     if let Some(topology) = &event.anti_affinity {
+        // At most one pod of the app may run in each domain of the topology key.
         spec.anti_affinity = vec![AffinityTerm {
             selector: Some(same_app.clone()),
             namespaces: [spec.namespace.clone()].into(),
@@ -113,6 +114,7 @@ fn apply_constraints(spec: &mut PodSpec, event: &Pods) {
     }
 }
 
+/// The toleration that matches exactly this taint.
 fn toleration(taint: &Taint) -> Toleration {
     Toleration {
         key: Some(taint.key.clone()),
@@ -181,6 +183,7 @@ impl SimKube {
         app.startup = event.startup.unwrap_or(app.startup);
         app.grace_period = event.grace_period.unwrap_or(app.grace_period);
         app.is_stuck = event.stuck.unwrap_or(app.is_stuck);
+        // Pin all pods to the node of the app's first scheduled pod.
         if event.node_name {
             app.node_name = node_name;
         }

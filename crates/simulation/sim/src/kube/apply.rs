@@ -18,7 +18,7 @@ pub fn load_scenario(text: &str, path: &Path) -> Result<Scenario, Diagnostics> {
     load_changed_scenario(text, path, &[])
 }
 
-/// Like [`load_scenario`], but first applies `changes` to the file's contents.
+/// Like [`load_scenario`], but first overrides values of the file with `changes`.
 ///
 /// # Errors
 /// All problems, if at least one is an error.
@@ -28,7 +28,8 @@ pub fn load_changed_scenario(text: &str, path: &Path, changes: &[Change]) -> Res
     })
 }
 
-/// Adds `objects` to `manifests`, and returns the workloads and DaemonSets that all of the manifests describe.
+/// Adds `objects` to `manifests`, and parses all of the manifests. The returned [`Demand`] has their Kubernetes
+/// workloads (such as Deployments), their DaemonSets and their device classes.
 fn add_manifests(manifests: &mut Manifests, objects: &Objects) -> Result<Demand, String> {
     for object in objects.0.iter() {
         manifests.apply(object.clone())?;
@@ -61,12 +62,16 @@ impl SimKube {
     /// Creates or updates the app for a workload. `is_applied` is whether the current event has the workload's own
     /// manifest. If so, a changed pod template starts a rolling update.
     fn apply_workload(&mut self, workload: &Workload, is_applied: bool) {
+        // The key is the workload's namespace and name.
         let name: Arc<str> = app_name(&workload.key.0, &workload.key.1).into();
+        // There is one spec, unless the replicas have their own volume claims, as in a StatefulSet. Then there is one
+        // for each ordinal, and the first serves as the pod template.
         let spec = PodSpec::clone(&workload.specs[0]);
         if is_applied && self.apps.get(&name).is_some_and(|app| app.spec != spec) {
             self.begin_rollout(&name);
         }
 
+        // A new app begins with zero replicas, CPU and memory. The manifest's values are set below.
         let app = self.apps.entry(name).or_insert_with_key(|name| App::new(name, 0, 0, 0));
         app.min_available = workload.min_available.or(app.min_available);
         app.ordinal_specs = workload.specs[1..].to_vec();
@@ -80,6 +85,7 @@ impl SimKube {
         app.owner_kind = workload.owner;
         app.eviction = workload.pod.eviction.clone();
         app.surges = workload.pod.surge.is_some();
+        // The pods have a scheduling gate, or an annotation that tells autoscalers not to scale up for them.
         app.unschedulable_reason = if workload.pod.hold_reason.is_some() {
             Some("it has a scheduling gate, or asks for no node")
         } else {

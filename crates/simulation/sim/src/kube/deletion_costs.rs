@@ -8,8 +8,8 @@ use ostler_planner::Report;
 use std::collections::BTreeMap;
 
 impl SimKube {
-    /// Updates the costs for the report's node order, as far as the rate limit allows. Resets them if the feature is
-    /// off.
+    /// Updates the costs as far as the rate limit allows, or resets them if the feature is off. `report` is from
+    /// Ostler's latest plan, and ranks the nodes in the order in which they should become empty.
     pub(super) fn write_deletion_costs(&mut self, now: Timestamp, report: &Report) {
         if !self.policy.deletion_costs {
             for pod in self.pods.values_mut() {

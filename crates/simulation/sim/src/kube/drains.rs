@@ -16,9 +16,9 @@ use std::sync::Arc;
 /// The in-memory drain state of the Ostler process. A crash resets it.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Drainer {
-    /// The drains that the engine currently allows to continue.
+    /// The drains that Ostler's engine, which decides on all removals, currently allows to continue.
     pub(crate) permits: PermittedDrains,
-    /// Until when the process is frozen.
+    /// Until when the Ostler process is frozen, as by `SIGSTOP`.
     pub(crate) suspended_until: Timestamp,
     evictor: Evictor,
     /// When each draining node was first observed to be empty.
@@ -33,6 +33,7 @@ pub(crate) struct DrainingNode {
     pub(super) cause: DrainCause,
     /// The planner's cause for the removal, from which `cause` was derived.
     pub(crate) removal_cause: RemovalCause,
+    /// What has happened to the node's pods, for the simulator's invariant checks.
     pub(crate) audit: DrainAudit,
 }
 
@@ -78,8 +79,9 @@ impl SimKube {
             return DrainResponse::Accepted;
         }
 
-        // The daemon checks the pods after the `settle` delay, in which the scheduler may not have seen the taint yet.
-        // The simulated scheduler sees it at once, so the pods are checked right away.
+        // The daemon checks the pods only after the `settle` delay, because until then kube-scheduler may not have seen
+        // the taint, and may still bind pods to the node. The simulated scheduler sees it at once, so the pods are
+        // checked right away.
         let cause = request.cause;
         let pods = self.pods.iter().filter(|(_, pod)| pod.node.as_ref() == Some(node));
         for pod in pods.map(|(name, pod)| self.drain_pod(now, name, pod)) {
@@ -89,6 +91,7 @@ impl SimKube {
                 return DrainResponse::Rejected(why);
             }
         }
+        // An injected fault, which imitates a pod that arrives just before the taint.
         if self.reject_drains > 0 {
             self.reject_drains -= 1;
             return DrainResponse::Rejected("a pod was placed on it".to_owned());
@@ -98,6 +101,7 @@ impl SimKube {
         let annotations = request.annotations(self.drain_settings.timeout, starts_at);
         let drain = DrainingNode { annotations, cause, removal_cause, audit: DrainAudit::default() };
         self.draining.insert(node.clone(), drain);
+        // Also add `PreferNoSchedule` taints, which keep away most pods that tolerate the drain taint.
         self.closed.insert(node.clone(), self.drain_settings.soft_taints());
         self.audit_pods_on(node);
         DrainResponse::Accepted
@@ -200,6 +204,7 @@ impl SimKube {
                 node: node.clone(),
                 annotations,
                 is_unreachable: self.unreachable_nodes.contains_key(node),
+                // The node has a `do-not-disrupt` annotation.
                 is_held: self.annotated.contains(node),
                 pods: Vec::new(),
                 unreadable_pod: None,
@@ -222,7 +227,8 @@ impl SimKube {
     fn drain_pod(&self, now: Timestamp, name: &Arc<str>, state: &PodState) -> DrainPod {
         let spec = Arc::new(self.spec_of(state).clone());
         let mut pod = self.observe_pod(name, state, SpecIx::default());
-        // A surge preserves availability, so a pod that is not available needs none.
+        // A surge moves a pod by starting its replacement first. That preserves availability, so a pod that is not
+        // available needs none.
         if !state.is_available(now) {
             pod.eviction.surge = None;
         }

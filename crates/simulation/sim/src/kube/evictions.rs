@@ -1,5 +1,8 @@
 //! The Eviction API of the simulated Kubernetes cluster, and an audit of each drain that records harmful evictions as
 //! lost work. The audit uses only the cluster's own state, so it is independent of the logic in `ostler_drain`.
+//!
+//! *Lost work* is a pod that failed because its node was removed. If Ostler is to blame, the simulator reports an
+//! invariant violation.
 
 use super::{PodState, SimKube};
 use crate::cluster::LostWork;
@@ -21,7 +24,8 @@ pub(crate) struct DrainAudit {
     /// For each app, the most pods that were on the node at once, without terminating ones. A replacement that is
     /// scheduled on the same node therefore does not raise the number.
     pub(crate) peak_pods: BTreeMap<Arc<str>, usize>,
-    /// The names of the evicted pods, by app. A set, so that a surge that ends in an eviction counts once.
+    /// The names of the evicted pods, by app. This includes pods that are moved by a surge, which starts the
+    /// replacement first. It is a set, so that a surge that ends in an eviction counts once.
     pub(crate) evicted: BTreeMap<Arc<str>, BTreeSet<Arc<str>>>,
     /// The app of each pod that has been on the node during the drain, by pod name.
     seen_pods: BTreeMap<Arc<str>, Arc<str>>,
@@ -96,7 +100,8 @@ impl SimKube {
     }
 
     /// Records lost work if a node that Ostler observes as drained, and will therefore terminate, still has pods that
-    /// matter. Only stuck pods may remain, and replacements that their app can do without.
+    /// matter. Only pods that are stuck past their grace period may remain, and replacements that their app can do
+    /// without.
     pub(super) fn audit_drained_node(&mut self, now: Timestamp, node: &NodeId) {
         let is_on_node = |pod: &PodState| pod.node.as_ref() == Some(node);
         let running =
@@ -115,7 +120,8 @@ impl SimKube {
         }
     }
 
-    /// Whether a pod on a draining node only replaces one that has left the node, and its app can do without it.
+    /// Whether a pod on a draining node only replaces one that has left the node, and its app can do without it. That
+    /// happens if the pods tolerate the drain taint, so that their replacements land on the same node.
     fn is_spare_replacement(&self, now: Timestamp, pod: &PodState, node: &NodeId) -> bool {
         let drain = &self.draining[node];
         let mut on_node = 0;
@@ -136,7 +142,8 @@ impl SimKube {
         on_node <= departed && !causes_outage && self.exceeded_budget(now, pod, available_elsewhere).is_none()
     }
 
-    /// Tracks from the report which nodes get a replacement, because a drain request does not contain that.
+    /// Tracks for which nodes Ostler launches a replacement node, for the eviction statistics. A drain request does not
+    /// say that, so it is read from the report of each plan.
     pub(super) fn record_replacements(&mut self, report: &Report) {
         for record in &report.instances {
             let (Some(node), Some(Reason::NodeKept { why })) = (&record.node, &record.reason) else {
@@ -145,6 +152,7 @@ impl SimKube {
             if *why == KeepReason::AwaitsReplacement {
                 self.replaced.insert(node.clone());
             } else if *why != KeepReason::BeingRemoved && record.waste.is_none() {
+                // The node is neither being removed nor unneeded (`waste`), so its replacement is off.
                 self.replaced.remove(node);
             }
         }

@@ -1,5 +1,5 @@
-//! Two faults of the simulated Kubernetes cluster: nodes that differ from what their offering declares, and an API
-//! server that denies Ostler's writes.
+//! Two faults of the simulated Kubernetes cluster: nodes whose resources or taints differ from those that Ostler's
+//! configuration declares for their kind of machine (their *offering*), and an API server that denies Ostler's writes.
 
 use super::SimKube;
 use super::nodes::ManagedNode;
@@ -15,7 +15,8 @@ pub(crate) struct DeniedWrites {
 }
 
 impl SimKube {
-    /// Applies an `odd_nodes` event. With `running`, it changes the oldest existing nodes, and otherwise future ones.
+    /// Applies a scenario's `odd_nodes` event, which gives `count` nodes other resources or taints. With `running`, it
+    /// changes the oldest existing nodes, and otherwise future ones.
     pub(super) fn inject_node_fault(&mut self, fault: &OddNodes) {
         if !fault.running {
             self.odd_nodes.push(fault.clone());

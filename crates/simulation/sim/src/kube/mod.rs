@@ -2,6 +2,9 @@
 //! does, nodes that boot, and an API server that evicts pods.
 //!
 //! This file holds the cluster's state and its [`Cluster`] implementation. Each submodule models one component.
+//!
+//! An [`Offering`] is one kind of machine that Ostler can launch. A *surge* moves the pod of a single-replica
+//! Deployment by a rolling update, so that the replacement starts first.
 
 mod app;
 pub(crate) mod apply;
@@ -74,7 +77,8 @@ pub struct SimKube {
     pub cost_writes: usize,
     /// The nodes for which a replacement has been launched.
     replaced: BTreeSet<NodeId>,
-    /// The taints with which Ostler steers new pods away from nodes, including nodes that have not joined yet.
+    /// The `PreferNoSchedule` taints with which Ostler keeps new pods away from nodes, including nodes that have not
+    /// joined yet. Ostler calls such a node *closed*.
     pub closed: ClosedNodes,
     /// How often the taints in `closed` changed for a node. Each change is a write to the API server.
     pub taint_changes: usize,
@@ -113,13 +117,14 @@ pub struct SimKube {
     pub annotated: BTreeSet<NodeId>,
     managed_nodes: BTreeMap<CloudId, ManagedNode>,
     offerings: BTreeMap<OfferingId, (Offering, MachineBehaviour)>,
-    /// The cheapest offering of each size. The others cannot lower `floor`.
+    /// The cheapest offering of each size, from which `floor` is computed. The others could not lower it.
     cheapest: Vec<Offering>,
     policy: KubePolicy,
     /// When each unreachable node reconnects.
     reconnects_at: BTreeMap<NodeId, Timestamp>,
     /// The unreachable nodes whose Node object was deleted, and when.
     deleted: BTreeMap<NodeId, Timestamp>,
+    /// What Ostler can be expected to know about network partitions.
     partition: Partition,
     /// Until when Ostler cannot reach the API server.
     unreachable_until: Timestamp,
@@ -131,6 +136,7 @@ pub struct SimKube {
     odd_nodes: Vec<OddNodes>,
     /// Until when the API server denies Ostler's writes.
     denies_until: Timestamp,
+    /// Ostler's writes that the API server has denied, by node.
     pub(crate) denied: BTreeMap<NodeId, faults::DeniedWrites>,
     lost_work: Vec<LostWork>,
     /// The machines that have ever had a pod of an app.
@@ -372,12 +378,13 @@ impl SimKube {
         times.filter(|at| *at > now).min().unwrap_or(Timestamp(u64::MAX))
     }
 
-    /// Does what the daemon does with a published report: taints the nodes that should get no new pods, removes those
-    /// taints from all others, and writes deletion costs.
+    /// Does what the daemon does with the report of a published plan: taints the nodes that should get no new pods,
+    /// removes those taints from all others, and writes deletion costs.
     pub(crate) fn apply_report(&mut self, now: Timestamp, report: &Report) {
         self.record_replacements(report);
 
-        // A deleted node that Ostler has given up still counts toward a partition for as long as it is missing.
+        // Update the nodes that Ostler knows of, which decide whether it must assume a network partition. A deleted
+        // node stays among them for as long as it is missing, even if Ostler no longer reports it.
         self.partition.recorded.retain(|node| self.deleted.contains_key(node));
         self.partition.recorded.extend(report.instances.iter().filter_map(|record| record.node.clone()));
 

@@ -1,4 +1,6 @@
 //! Adds and removes the nodes of the simulated Kubernetes cluster as their machines start and stop.
+//!
+//! When a node disappears with pods on it, this file also decides whether Ostler is to blame for that lost work.
 
 use super::SimKube;
 use super::evictions::has_deadline;
@@ -15,7 +17,7 @@ use std::collections::{BTreeMap, BTreeSet};
 #[derive(Debug, Clone)]
 pub(super) struct ManagedNode {
     pub(super) id: NodeId,
-    /// The offering as it was configured when the node was created.
+    /// The node's kind of machine (its offering), as it was configured when the node was created.
     pub(super) offering: Offering,
     pub(super) behaviour: MachineBehaviour,
     pub(super) labels: Labels,

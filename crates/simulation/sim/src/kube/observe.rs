@@ -27,7 +27,7 @@ impl SimKube {
             nodes.push(Node {
                 id: kube_node.id.clone(),
                 cloud: Some(id.clone()),
-                // Providers do not label nodes with Ostler's offering ids.
+                // Providers do not label nodes with Ostler's id for their kind of machine (the offering).
                 offering: None,
                 head: false,
                 status: self.status(now, &kube_node, !hosts.contains(&kube_node.id)),
@@ -90,6 +90,7 @@ impl SimKube {
             ready_since: unreachable_since.unwrap_or(created_at),
             created_at,
             draining: self.draining.contains_key(&managed.id),
+            // Why the node must not be removed.
             held: if is_annotated { Some("annotation ostler.dev/do-not-disrupt".into()) } else { None },
         }
     }
@@ -105,6 +106,7 @@ impl SimKube {
             Some(app) => Eviction { surge: self.surge_of(name, state, app), ..app.eviction.clone() },
             None => Eviction::default(),
         };
+        // A pending pod that cannot be scheduled anyway, such as a gated one, must cause no scale-up.
         let ignored = if state.node.is_none() { app.and_then(|app| app.unschedulable_reason) } else { None };
         Pod {
             name: name.clone(),

@@ -11,7 +11,8 @@ use std::collections::BTreeSet;
 
 /// Kubernetes garbage-collects the pods of a missing node after 40 to 60 seconds.
 const POD_GC_DELAY: Millis = Millis::secs(60);
-/// Ostler must know of a partition that it has observed for this long. It may miss a shorter one during a store outage.
+/// Ostler must know of a partition that it has observed for this long. It may miss a shorter one while its state store
+/// is unavailable.
 const DETECTION_DELAY: Millis = Millis::secs(45);
 /// Ostler detects clock jumps of at least this size and excludes them from its timers. Smaller ones count as elapsed
 /// time.
@@ -26,7 +27,8 @@ pub(super) struct Partition {
     known_at: Timestamp,
     /// The time and the size of each forward jump of Ostler's clock that was too small to detect.
     clock_steps: Vec<(Timestamp, Millis)>,
-    /// The nodes that have appeared in Ostler's reports. Ostler cannot notice that any other node is missing.
+    /// The nodes that have appeared in the reports of Ostler's plans. Ostler cannot notice that any other node is
+    /// missing.
     pub(super) recorded: BTreeSet<NodeId>,
 }
 
@@ -100,8 +102,8 @@ impl SimKube {
         }
     }
 
-    /// Called when the store is replaced. Ostler can then notice the absence only of the nodes that still have a
-    /// record.
+    /// Called when Ostler's state store is lost or restored from a backup. `recorded` are the nodes that the new store
+    /// knows, and Ostler can notice the absence only of those.
     pub(crate) fn forget_nodes_except(&mut self, recorded: &BTreeSet<&NodeId>) {
         self.partition.recorded.retain(|node| recorded.contains(node));
     }

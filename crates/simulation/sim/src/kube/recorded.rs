@@ -1,4 +1,5 @@
-//! Operations on the simulated Kubernetes cluster that only the replay of a recording needs.
+//! Operations on the simulated Kubernetes cluster that only the replay of a recording needs. A recording holds the
+//! nodes and pods of a real cluster over time, and its replay shows how Ostler would have scaled that cluster.
 
 use super::SimKube;
 use ostler_model::kube::{DisruptionBudget, PodSpec};
@@ -162,7 +163,8 @@ impl SimKube {
         self.mark_changed();
     }
 
-    /// The shared PodDisruptionBudgets, each with its `allowed` reduced by the covered pods that are unavailable.
+    /// The PodDisruptionBudgets that may cover several apps, each with its `allowed` reduced by the covered pods that
+    /// are unavailable.
     pub(super) fn shared_budgets_now(&self, now: Timestamp) -> Vec<DisruptionBudget> {
         if self.shared_budgets.is_empty() {
             return Vec::new();

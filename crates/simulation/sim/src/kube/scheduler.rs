@@ -30,6 +30,7 @@ impl SimKube {
         }
         let profile =
             Profile { most_allocated: self.scoring == Scoring::MostAllocated, scores_all_nodes: true };
+        // `closed` has the `PreferNoSchedule` taints that Ostler has set.
         let mut scheduler = Scheduler::new(&cluster, &self.policy, profile, &self.closed);
         self.place_daemon_pods(&cluster, &mut scheduler);
 
@@ -40,6 +41,7 @@ impl SimKube {
             if cluster.specs[pod.spec].group.is_some() && !self.is_gang_admitted(&mut scheduler, pod) {
                 continue;
             }
+            // An injected scheduling rule that Ostler cannot see: the app avoids nodes with this `kind` label.
             let avoided_kind =
                 self.pods.get(&pod.name).and_then(|state| self.avoided_node_kinds.get(&state.app));
             let may_use = |node: &KubeNode| avoided_kind.is_none() || node.labels.get("kind") != avoided_kind;

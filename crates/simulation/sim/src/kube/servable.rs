@@ -1,5 +1,6 @@
-//! Finds the pending pods of the simulated Kubernetes cluster that a new node could run. The checks use this to detect
-//! pods that Ostler leaves pending without a good reason.
+//! Finds the pending pods of the simulated Kubernetes cluster that a new node could run. The simulator's invariant
+//! checks use this to detect pods that Ostler leaves pending without a good reason. An [`Offering`] is one kind of
+//! machine that Ostler can launch.
 
 use super::SimKube;
 use crate::cluster::persistent_node_fault;
@@ -36,6 +37,7 @@ impl SimKube {
             .pods
             .iter()
             .filter(|pod| pod.node.is_none() && pod.ignored.is_none())
+            // Ostler launches no nodes for pods below the expendable priority cutoff.
             .filter(|pod| !self.policy.is_expendable(&cluster.specs[pod.spec]))
             .collect();
 
@@ -74,8 +76,9 @@ fn fits_new_node<'c>(simulated: &mut SimulatedCluster<'c>, spec: SpecIx, node: &
     fits
 }
 
-/// A node with only what the offering declares and its real nodes also provide: the taints of both, and the smaller
-/// amount of each resource. Ostler cannot be expected to serve a pod that does not fit on this node.
+/// The node that a launch of the offering is sure to give. Real nodes may differ from what the offering declares,
+/// through `behaviour` or a lasting injected fault. So this node has the taints of both, and the smaller amount of each
+/// resource. Ostler cannot be expected to serve a pod that does not fit on it.
 fn guaranteed_node(offering: &Offering, behaviour: &MachineBehaviour, faults: &[OddNodes]) -> KubeNode {
     let fault = persistent_node_fault(faults, offering);
     let mut node = template(offering);

@@ -157,7 +157,8 @@ impl SimKube {
 
 /// Whether a resource counts toward the price of a node with these requests: CPU, memory and extended resources.
 fn is_priced(name: &str, requests: &Resources) -> bool {
-    // Network addresses cost nothing, and unrequested Neuron cores would count their device a second time.
+    // Pod slots and network addresses cost nothing. AWS Neuron hardware is advertised both as devices and as cores, so
+    // cores that no pod requests would count their device a second time.
     if [PODS, POD_ENI, WINDOWS_ADDRESS].contains(&name)
         || (name == NEURON_CORE && requests.get(name).is_zero())
     {

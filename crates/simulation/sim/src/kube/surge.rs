@@ -1,5 +1,6 @@
 //! Simulates a surge, which moves the pod of a single-replica Deployment without downtime. Ostler triggers a rolling
-//! update, so the replacement starts before the old pod stops. The real counterpart is in `workload-kubernetes`.
+//! update, so the replacement starts before the old pod stops. The real counterpart is in the crate
+//! `workload-kubernetes`.
 
 use super::{App, PodState, SimKube};
 use ostler_model::NodeId;
@@ -7,7 +8,8 @@ use ostler_model::kube::moves::Surge;
 use std::sync::Arc;
 
 impl SimKube {
-    /// The state of a surge for this pod, or `None` if the pod is not the scheduled only replica of an app that surges.
+    /// Whether a surge of this pod has begun, is possible, or is impossible because another rolling update is running.
+    /// `None` unless the pod has a node, and is the only replica of an app that allows surges.
     pub(super) fn surge_of(&self, name: &str, pod: &PodState, app: &App) -> Option<Surge> {
         if !app.surges || app.replicas != 1 || pod.node.is_none() {
             return None;

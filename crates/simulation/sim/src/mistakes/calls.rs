@@ -1,4 +1,9 @@
-//! Changes the outcome of Ostler's effects while an operator's mistake is in force, and records effects that do harm.
+//! Changes the outcome of Ostler's effects (launches, installations, drains and terminations) while a simulated
+//! operator mistake is in force, and records effects that do harm. [`MistakeKind`] describes the mistakes.
+//!
+//! Two of them involve foreign work. The *second site* is another cluster with the same configuration, whose machines
+//! the provider also lists. The *busy host* is a host that the provider hands out as a new machine, although somebody
+//! has started a Ray worker on it manually. In an effect, `cloud` is a machine's id.
 
 use super::observations::SECOND_SITE_SUFFIX;
 use crate::cluster::AnyCluster;
@@ -65,13 +70,15 @@ impl Environment {
             || machines.any(|machine| machine.id == *machine_id && self.mistakes.is_busy_host(machine))
     }
 
-    /// Adds a launch to `never_joining` if the mistake keeps its machine from joining the real cluster.
+    /// Adds a launch to `never_joining`, the launches whose machines never join the real cluster, if the active mistake
+    /// has that consequence.
     fn decide_whether_machine_joins(&mut self, workload: &WorkloadId, effect: &Effect) {
         let Some(workload_env) = self.workloads.get(workload) else { return };
         let has_machine = workload_env
             .machines
             .iter()
             .any(|machine| matches!(&machine.launched_for, Some((id, _)) if *id == effect.instance));
+        // A retry of a launch that already has its machine changes nothing.
         if has_machine {
             return;
         }
@@ -83,11 +90,13 @@ impl Environment {
             || self.mistakes.will_lose_store(self.now);
         let misses_real_cluster = self.mistakes.uses_wrong_cluster(workload)
             && match &workload_env.cluster {
+                // The provider reports each machine's node, so Ostler can tell that the machine joined elsewhere.
                 AnyCluster::Kube(_) if cloud.is_some_and(|cloud| cloud.knows_nodes) => false,
-                // In reality these machines join the real cluster, whichever cluster Ostler observes. With a new store
-                // and an empty pool, no autoscaler can tell that from a machine that never joins, so simulate the
-                // latter.
+                // In reality these machines join the real cluster, whichever cluster Ostler observes. But if Ostler's
+                // store has no sign of the wrong cluster, or is about to be lost, no autoscaler could tell that from a
+                // machine that never joins. So simulate the latter in that case.
                 AnyCluster::Kube(_) => is_undetectable,
+                // The same holds for the machines of an existing group, such as an Auto Scaling group.
                 AnyCluster::Ray(_) if cloud.is_some_and(|cloud| cloud.groups) => is_undetectable,
                 // Ostler passes these machines the address of the cluster to join.
                 AnyCluster::Ray(_) | AnyCluster::Polars(_) => true,

@@ -1,8 +1,9 @@
 //! Simulates an operator's mistake, such as starting Ostler with the kubeconfig of another cluster, and its later
 //! correction. The real clusters keep running meanwhile, and Ostler must harm neither them nor others.
 //!
-//! This file starts and ends mistakes. [`observations`] changes what Ostler observes during a mistake, and [`calls`]
-//! changes the outcome of its effects.
+//! This file starts and ends mistakes, whose kinds are described at [`MistakeKind`]. [`observations`] changes what
+//! Ostler observes during a mistake, and [`calls`] changes the outcome of its launches, drains and terminations. The
+//! *store* is Ostler's persistent state, which includes the identity of the cluster that it last observed.
 
 mod calls;
 mod observations;
@@ -30,16 +31,18 @@ pub(crate) struct Mistakes {
     active: Option<ActiveMistake>,
     /// The scenario's settings for each provider.
     pub(crate) clouds: BTreeMap<ProviderId, Cloud>,
-    /// The instance records whose machines never join the real cluster.
+    /// The launches whose machines never join the real cluster, each by the id of Ostler's record of the machine.
     never_joining: BTreeSet<InstanceId>,
-    /// For each workload, the raylet address of the former head that the latest plan wants probed.
+    /// For each workload, the raylet address of the previous Ray head, if the latest plan asks for a connection attempt
+    /// to it. The result tells Ostler whether the head was replaced, or whether it now observes a different cluster.
     probed_heads: BTreeMap<WorkloadId, String>,
     /// Whether Ostler has lost its store or has switched to the wrong cluster. Only then may it need an operator's
     /// help.
     may_need_operator: bool,
     /// The times of the restarts that lose the store or restore a backup.
     store_losses: Vec<Timestamp>,
-    /// The cluster mark of the real clusters, if another installation shares their clouds.
+    /// The hash of the real clusters' identity that ends the names of their machines. Set only if another installation
+    /// shares their cloud accounts.
     pub(crate) mark: Option<ClusterMark>,
     /// A description of harm that Ostler has done. The `harmless` check reports it.
     pub(crate) harm: Option<String>,
@@ -55,14 +58,16 @@ struct ActiveMistake {
     event_index: usize,
     since: Timestamp,
     until: Timestamp,
-    /// For a `busy_host` mistake, the record whose launch was given that host.
+    /// For a `busy_host` mistake, in which the provider hands out a host that already runs a Ray worker: the record
+    /// whose launch was given that host.
     busy_host_launch: Option<InstanceId>,
 }
 
 /// A defect in a provider's listings that defeats one of Ostler's safeguards.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ProviderFault {
-    /// The provider reports every machine that has a pool's tags as a member of the pool's group.
+    /// The provider reports every machine that has a pool's tags as a member of the pool's group (such as an Auto
+    /// Scaling group), which Ostler takes as proof of ownership.
     ClaimsByName,
     /// The provider does not report which machines have joined a cluster.
     HidesNodes,
@@ -115,8 +120,8 @@ impl Mistakes {
 
     /// Returns which records really survive a restart for which the scenario specifies `surviving`, and records a loss.
     pub(crate) fn on_restart(&mut self, surviving: SurvivingRecords) -> SurvivingRecords {
-        // Losing the original store does not affect an Ostler that runs on a copy, and a shutdown keeps the store that
-        // it began with.
+        // Losing the original store does not affect an Ostler that runs on a copy. `ostler down` (`DownElsewhere`) also
+        // keeps the store that it began with.
         let kind = self.active.as_ref().map(|active| active.kind);
         if matches!(kind, Some(MistakeKind::CopiedStore | MistakeKind::DownElsewhere)) {
             return SurvivingRecords::All;
@@ -128,6 +133,7 @@ impl Mistakes {
     /// Fills in the parts of a workload's policy that the daemon derives from its providers and its host, as they are
     /// under the active mistake.
     pub(crate) fn configure(&self, workload: &WorkloadId, workload_env: &mut WorkloadEnv) {
+        // With a `sets_up` provider, Ostler must install Ray on each machine, as over SSH.
         if workload_env.setup.policy.ray().is_some() && self.clouds.values().any(|cloud| cloud.sets_up) {
             let capabilities = self.clouds.iter().map(|(id, cloud)| {
                 (id.clone(), Capabilities { joins_by_itself: !cloud.sets_up, ..Capabilities::default() })
@@ -137,6 +143,7 @@ impl Mistakes {
         }
 
         let policy = &mut workload_env.setup.policy;
+        // Providers with existing groups may also list the machines of other clusters.
         let with_groups = self.clouds.iter().filter(|(_, cloud)| cloud.groups);
         policy.ownership.shared.extend(with_groups.map(|(id, _)| id.clone()));
         policy.ownership.mark = match self.mark {
@@ -149,15 +156,15 @@ impl Mistakes {
             return;
         }
 
-        // The deadline of a shutdown is halfway through the mistake, so that the run covers the time before and after
-        // it.
+        // `ostler down` has a deadline for running work. Put it halfway through the mistake, so that the run covers the
+        // time before and after it.
         let shutdown = self.active_for(MistakeKind::DownElsewhere, workload);
         policy.shutdown =
             shutdown.map(|active| active.since + Millis(active.until.since(active.since).0 / 2));
         policy.ownership.reachable = self.clouds.keys().cloned().collect();
 
-        // A copied store runs on another host, and a wrong cluster has another address. Kubernetes needs neither to
-        // identify its cluster.
+        // Ostler stores where it runs and which address it observes, to detect these mistakes. A copied store runs on
+        // another host, and a wrong cluster has another address. Kubernetes needs neither to identify its cluster.
         let is_copy = self.active_for(MistakeKind::CopiedStore, workload).is_some();
         let host = ClusterMark::from_identity(if is_copy { "clone" } else { "original" });
         let is_wrong_address = self.active_for(MistakeKind::WrongCluster, workload).is_some();
@@ -206,7 +213,8 @@ impl Simulation {
         if kind == MistakeKind::CopiedStore && self.env.workloads.values().any(is_unwritten) {
             return;
         }
-        // With an empty store, only the operator can tell which cluster the machines belong to.
+        // Skip `DownElsewhere` if the store has no cluster identity (`session`) yet, because only the operator could
+        // then tell which cluster the machines belong to.
         let is_store_empty = self
             .env
             .workloads
@@ -222,7 +230,8 @@ impl Simulation {
         self.env.mistakes.active =
             Some(ActiveMistake { kind, workload, event_index, since, until, busy_host_launch: None });
 
-        // Ostler continues on the current store as the copy. The backup stands for the original.
+        // Ostler continues on the current store, which now plays the copy. The backup plays the original, and is
+        // restored when the mistake is corrected.
         if kind == MistakeKind::CopiedStore {
             self.env.store.back_up(event_index);
         }
@@ -287,8 +296,9 @@ impl Simulation {
         }
     }
 
-    /// Adopts the machines that Ostler reports as held or unowned, as `ostler status` suggests. The operator does that
-    /// only if Ostler cannot be expected to identify its machines by itself.
+    /// Runs `ostler adopt` for the machines that Ostler leaves alone, as `ostler status` suggests: *held* ones, on
+    /// which work may be running, and *unowned* ones, which may belong to another cluster. The operator does that only
+    /// if Ostler cannot be expected to identify its machines by itself.
     fn adopt_held_machines(&mut self) {
         if !self.env.mistakes.may_need_operator || !self.env.is_fault_free_for(STATUS_CHECK_DELAY) {
             return;

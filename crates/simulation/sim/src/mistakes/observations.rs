@@ -1,5 +1,6 @@
-//! Changes cluster observations and provider listings according to the operator's active mistake. It also adds the
-//! details from which Ostler can detect a mistake, such as the cluster's identity and group membership.
+//! Changes cluster observations and providers' lists of machines according to the simulated operator's active mistake,
+//! whose kinds are described at [`MistakeKind`]. It also adds the details from which Ostler can detect a mistake, such
+//! as the cluster's identity, and whether a machine is in a configured group like an Auto Scaling group.
 
 use super::{Mistakes, ProviderFault};
 use crate::cluster::AnyCluster;
@@ -14,7 +15,7 @@ use ostler_planner::{HoldReason, Plan};
 use std::borrow::Cow;
 use std::sync::Arc;
 
-/// The session id of the cluster that Ostler is connected to by mistake.
+/// The identity (`session`) of the cluster that Ostler is connected to by mistake. For Ray, that is the session name.
 pub(super) const OTHER_SESSION: &str = "another-cluster";
 /// The raylet address of that other cluster's head.
 const OTHER_RAYLET: &str = "10.9.0.1:40000";
@@ -52,11 +53,12 @@ impl Environment {
                 state.head = Some(Head { raylet: OTHER_RAYLET.to_owned(), is_local: false });
             }
             AnyCluster::Ray(ray) => state.head = Some(Head { raylet: ray.raylet_address(), is_local: false }),
-            // Polars workers respond to the health checks of any Ostler.
+            // Polars workers respond to the health checks of any Ostler, so the observation stays the same.
             AnyCluster::Polars(_) => {}
         }
 
-        // Ostler probes the former head's port to tell a replaced head from a different cluster.
+        // When the cluster's identity changes, Ostler tries to connect to the previous head's raylet port. If that head
+        // still runs, it was not replaced, and Ostler is observing a different cluster.
         if let AnyCluster::Ray(ray) = &workload_env.cluster {
             state.former_head = mistakes.probed_heads.get(workload).map(|raylet| {
                 let port = match raylet.as_str() {
@@ -100,7 +102,7 @@ impl Environment {
             }
         }
 
-        // The second site has one machine of each offering that allows any.
+        // The second site has one machine of each offering (kind of machine) whose maximum is above zero.
         if let Some(active) = &mistakes.active
             && matches!(active.kind, MistakeKind::SecondSite | MistakeKind::DownElsewhere)
             && let Some(workload_env) = self.workloads.get(&active.workload)
@@ -140,7 +142,8 @@ impl Environment {
 }
 
 impl Mistakes {
-    /// Records which former head, if any, a published plan wants probed in the next observations.
+    /// Records to which previous Ray head, if any, a published plan wants a connection attempt in the next
+    /// observations. The plan asks for one while it has stopped scaling because it suspects another cluster.
     pub(crate) fn record_former_head(&mut self, workload: &WorkloadId, plan: &Plan) {
         if let Some(HoldReason::OtherCluster { former_head: Some(raylet), .. }) = &plan.report.hold {
             self.probed_heads.insert(workload.clone(), raylet.clone());
@@ -172,8 +175,9 @@ impl Mistakes {
 }
 
 impl WorkloadEnv {
-    /// Whether nothing in the store suggests a wrong cluster: Ostler has not just switched clusters, and has no machine
-    /// of this offering whose membership is unconfirmed.
+    /// Whether nothing in Ostler's stored state suggests a wrong cluster. One sign would be a switch to another cluster
+    /// that none of Ostler's machines has joined yet. The other would be a machine of this offering that has no node,
+    /// and is not known to belong to this cluster.
     pub(super) fn has_no_sign_of_wrong_cluster(&self, offering: &ostler_model::OfferingId) -> bool {
         let identity = &self.memory.identity;
         let is_of_offering = |id| self.records.get(id).is_some_and(|record| record.offering() == offering);

@@ -1,5 +1,8 @@
 //! A simulated Polars cluster. A worker registers a few seconds after its machine runs, and the scheduler asks Ostler
 //! for the number of workers that it needs. The scheduler itself is modelled in `ostler_polars_scheduler`.
+//!
+//! A Polars scheduler sends `scale_to` calls, which have the total number of workers, the workers to keep and those to
+//! delete. An [`Offering`] is one kind of machine that Ostler can launch.
 
 use crate::cluster::{Cluster, LostWork, Progress, RequestStats, running_ids};
 use ostler_config::scenario::{Event, MachineBehaviour, Query, Silence};
@@ -26,8 +29,8 @@ pub struct SimPolars {
     never_ready: u32,
     /// Whether the scheduler was restarted, and Ostler has accepted no scale request since.
     restarted: bool,
-    /// Whether Ostler's store has lost the last scale request. Ostler then cannot tell whether the next one is a
-    /// scale-up or a scale-down.
+    /// Whether Ostler has lost the last scale request together with its state store. Ostler then cannot tell whether
+    /// the next one is a scale-up or a scale-down.
     pub(crate) request_lost: bool,
     last_scale_down: Option<ScaleDown>,
     lost_work: Vec<LostWork>,
@@ -121,8 +124,8 @@ impl SimPolars {
             self.restarted = false;
         }
 
-        // After a restart, the scheduler may count on workers that it has never requested. Ostler cannot know that,
-        // so only another restart resolves it.
+        // A restarted scheduler may assume a larger size than Ostler reports as desired, and so never request the
+        // missing workers. Ostler cannot know that, so restart the scheduler again, which makes it read the size anew.
         if self.restarted
             && matches!(response, Response::Config(desired, ..) if Some(desired) < self.scheduler.size())
         {
@@ -222,7 +225,8 @@ impl Cluster for SimPolars {
         }
     }
 
-    /// Ostler probes the workers directly, so unreachable workers result in an empty list and not in an error.
+    /// Ostler sends health checks to the workers directly, so unreachable workers result in an empty list and not in an
+    /// error.
     fn observe(&mut self, now: Timestamp) -> Result<WorkloadState, Failure> {
         let reachable =
             self.workers.iter().filter(|(_, worker)| worker.registered && self.unreachable_until <= now);

@@ -20,7 +20,7 @@ pub(super) struct Faults {
     never_join: u32,
     /// How many of the next drains of idle nodes are rejected.
     reject_drains: u32,
-    /// Faults that give new nodes other resources than their offering declares.
+    /// Faults that give new nodes other resources than are configured for their kind of machine.
     pub(super) odd_nodes: Vec<OddNodes>,
 }
 
@@ -93,7 +93,8 @@ impl SimRay {
         now
     }
 
-    /// Makes one more node of the offering accept no new work, although it still appears healthy.
+    /// Makes one more node of the offering (one kind of machine of a pool) accept no new work, although it still
+    /// appears healthy.
     fn hang_node(&mut self, offering: &OfferingId) {
         let node =
             self.nodes.values_mut().find(|node| node.offering.as_ref() == Some(offering) && !node.is_hung);
@@ -110,8 +111,8 @@ impl SimRay {
         }
     }
 
-    /// Replaces the head with one that is up after `downtime`. The new session has no workers until they rejoin, which
-    /// takes another `rejoin_delay`.
+    /// Replaces the head with one that is up after `downtime`, which starts a new Ray session. That has no workers
+    /// until they rejoin, which takes another `rejoin_delay`. `rejoin` says whether and how they do.
     fn replace_head(&mut self, now: Timestamp, downtime: Millis, rejoin: Rejoin, rejoin_delay: Millis) {
         let up_at = now + downtime;
         self.session += 1;

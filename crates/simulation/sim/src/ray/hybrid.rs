@@ -12,7 +12,7 @@ const SPREAD_THRESHOLD: i128 = 500;
 /// `RAY_scheduler_top_k_fraction`, in percent.
 const TOP_PERCENT: usize = 20;
 
-/// The nodes that have room for a task of one shape, the best first.
+/// The nodes that have room for a task of one [`Shape`] (its resources and label selectors), the best first.
 pub(super) struct Ranking {
     pub(super) shape: Shape,
     ranks: BTreeSet<Rank>,
@@ -26,8 +26,9 @@ pub(super) struct Ranking {
 struct Rank {
     /// Whether the node has GPUs that the task does not need.
     has_unwanted_gpus: bool,
-    /// Orders the nodes that have joined in this step, and is `None` for all others. Real nodes never join at the same
-    /// moment, so pending tasks fill one new node before the next one appears.
+    /// Orders the nodes that have joined in this step of the simulation, and is `None` for all others, which therefore
+    /// come first. Real nodes never join at the same moment, so pending tasks fill one new node before the next one
+    /// appears.
     join_order: Option<u64>,
     /// The utilization of the node's CPU or memory, whichever is higher, in thousandths. Zero below
     /// [`SPREAD_THRESHOLD`].

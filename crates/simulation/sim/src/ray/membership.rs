@@ -1,4 +1,6 @@
 //! How the nodes of the simulated Ray cluster join and die as their machines start and stop.
+//!
+//! A machine's *offering* is its kind of machine in Ostler's configuration. A *session* is the life of one Ray head.
 
 use super::{NodeState, SimRay, SimRayNode, WorkState, release_resources};
 use crate::cluster::{LostWork, running_ids, take_node_fault};
@@ -20,8 +22,9 @@ pub(super) struct RunningMachine {
 }
 
 impl SimRay {
-    /// Runs the start commands on a machine, unless they have already run for this session. With `is_wrong_cluster`,
-    /// the commands point the machine at another cluster, so it does not join this one.
+    /// Runs the commands that start Ray on a machine, as Ostler does over SSH, unless the machine needs none or they
+    /// have already run for this session. With `is_wrong_cluster`, the commands point the machine at another cluster,
+    /// so it does not join this one.
     pub(crate) fn install(&mut self, now: Timestamp, machine_id: &CloudId, is_wrong_cluster: bool) {
         let session = if is_wrong_cluster { None } else { Some(self.session) };
         match self.installed_session.get_mut(machine_id) {
@@ -77,7 +80,7 @@ impl SimRay {
             let joins_at = if behaviour.never_ready || self.faults.take_never_join() {
                 None
             } else if self.installed_offerings.contains(&machine.offering) {
-                // `install` sets the time.
+                // The machine joins only after Ostler has started Ray on it, so `install` sets the time.
                 self.installed_session.insert(machine.id.clone(), None);
                 None
             } else {
@@ -130,7 +133,8 @@ impl SimRay {
             offering_id.as_ref()
         });
 
-        // An `odd_nodes` fault overrides resources, which it may name as Kubernetes does.
+        // A scenario's `odd_nodes` fault overrides the node's resources. The fault may use the resource names of
+        // Kubernetes.
         if let Some((offering, _)) = offering_id.as_ref().and_then(|id| self.offerings.get(id))
             && let Some(fault) = take_node_fault(&mut self.faults.odd_nodes, offering)
         {

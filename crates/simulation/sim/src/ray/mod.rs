@@ -2,6 +2,9 @@
 //! placement groups by itself, and drains behave like Ray's `DrainNode`.
 //!
 //! The model has no clock of its own, and includes neither Ray's performance nor its object store.
+//!
+//! An [`Offering`] is one kind of machine that Ostler can launch. A [`Shape`] is the resources and label selectors of
+//! one task or bundle.
 
 mod faults;
 mod hybrid;
@@ -49,15 +52,16 @@ pub struct SimRay {
     /// Whether observations include the running tasks, as when Ostler queries the raylets.
     reports_tasks: bool,
     machines: BTreeMap<CloudId, RunningMachine>,
-    /// Offerings whose machines join only after Ostler has run the start commands on them.
+    /// Offerings whose machines join only after Ostler has run the commands that start Ray on them, as over SSH.
     installed_offerings: BTreeSet<OfferingId>,
     /// For each machine that needs the start commands, the session for which they last ran. `None` if they have not
     /// run, or ran for another cluster.
     installed_session: BTreeMap<CloudId, Option<u32>>,
+    /// Why Ostler has drained each node, so that work which fails there can be attributed.
     drain_causes: BTreeMap<NodeId, RemovalCause>,
     /// The number of nodes that have ever joined, from which node ids are made.
     join_count: u64,
-    /// Incremented when the head is replaced.
+    /// The number of the Ray session, which is incremented when the head is replaced.
     session: u32,
     /// Incremented with each observation.
     version: i64,
@@ -232,6 +236,7 @@ impl Cluster for SimRay {
             version: self.version,
             session: format!("session-{}", self.session),
             nodes: nodes.into(),
+            // Ray reports pending work only after a delay.
             demand: work::demand(&self.work, self.first_unfinished, now - self.speed.reports),
             skipped,
             ..WorkloadState::default()

@@ -17,7 +17,7 @@ pub struct SimRayNode {
     pub id: NodeId,
     /// The node's machine. `None` for the head, which no provider lists.
     pub machine: Option<CloudId>,
-    /// `None` for the head.
+    /// The node's kind of machine in Ostler's configuration. `None` for the head.
     pub offering: Option<OfferingId>,
     /// The node's real state, which the GCS may not know yet.
     pub state: NodeState,

@@ -1,4 +1,5 @@
-//! Operations on the simulated Ray cluster that only the replay of a recording needs.
+//! Operations on the simulated Ray cluster that only the replay of a recording needs. A recording holds the nodes and
+//! the demand of a real cluster over time, and its replay shows how Ostler would have scaled that cluster.
 
 use super::{SimRay, Work, WorkKind, WorkState};
 use crate::recorded::hours;

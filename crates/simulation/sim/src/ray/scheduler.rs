@@ -1,5 +1,5 @@
 //! The scheduler of the simulated Ray cluster, which assigns pending tasks and placement groups to nodes. It shares no
-//! code with Ostler's planner.
+//! code with Ostler's planner. A [`Shape`] is the resources and label selectors of one task or bundle.
 
 use super::hybrid::Ranking;
 use super::node::SimRayNode;
@@ -54,7 +54,8 @@ pub(super) fn schedule(
             }
         }
 
-        // Ray starts work that fits at once, so the time until the simulator's next step does not count as waiting.
+        // Real Ray starts work that fits at once, but the simulator schedules only at its steps. So work that was
+        // submitted since the previous step counts as having started on submission.
         work.started_at.get_or_insert(if work.submitted_at >= previous_step_at {
             work.submitted_at
         } else {

@@ -1,5 +1,8 @@
 //! The work on the simulated Ray cluster (tasks, placement groups and `request_resources` calls), and the demand that
 //! Ray reports for it.
+//!
+//! In Ostler's model of that [`Demand`], a placement group is a [`Gang`], a `request_resources` call is a [`Floor`],
+//! and a [`Shape`] is the resources and label selectors of one task or bundle.
 
 use ostler_config::scenario::{Event, PlacementGroup, RequestResources, Tasks};
 use ostler_model::demand::ACCELERATORS;

@@ -1,4 +1,5 @@
-//! Tracks when a recorded Ray node was busy. No autoscaler could have removed it then, or moved its work.
+//! Tracks when a recorded Ray node was busy. No autoscaler could have removed it then, or moved its work. A replay of
+//! the recording uses these periods to compute idle time, and to keep simulated nodes busy.
 
 use super::timing::time_between;
 use ostler_model::Millis;
@@ -47,8 +48,8 @@ impl Activity {
         self.spans(end).filter(|(_, state)| state.is_busy()).map(|(span, _)| span)
     }
 
-    /// The periods in which the node had work that the simulated scheduler would not put there: whatever it had when
-    /// the recording began, and actors or objects without resources.
+    /// The periods in which the node was *pinned*: it had work that the replay cannot submit as tasks. That is whatever
+    /// it had when the recording began, and actors or objects without resources.
     pub(super) fn pinned_spans(&self, end: Millis) -> Vec<Range<Millis>> {
         let spans = Vec::from_iter(self.spans(end));
         let mut pinned = Vec::new();

@@ -1,4 +1,8 @@
-//! The recorded side of a comparison: what its nodes cost, how much work ran on them, and how long that work waited.
+//! The recorded side of a comparison between a recording of a real cluster and its replay under Ostler: what the
+//! recorded nodes cost, how much work ran on them, and how long that work waited.
+//!
+//! A node is *compared* if it could be matched to an offering (a kind of machine with a price). Others, such as control
+//! plane nodes, are left out of both sides.
 
 use super::case::{ComparedNode, ReplayCase};
 use super::outcome::{BilledSpan, Outcome, WorkStats};
@@ -77,7 +81,8 @@ impl<'h> ReplayCase<'h> {
         of_pods.chain(tasks.map(|request| resource_hours(request, self.wait_of(request)))).sum()
     }
 
-    /// Whether the pod lost run time by waiting for longer than a launch takes. A Job that completed has lost none.
+    /// Whether the pod lost run time by waiting for longer than a launch takes. A Job that completed has lost none,
+    /// because it only finished later.
     pub(super) fn has_waited_in_vain(&self, pod: &RecordedPod) -> bool {
         let has_completed = pod.runs_to_completion && pod.placed_at.is_some() && pod.ended_at.is_some();
         !has_completed
@@ -95,7 +100,8 @@ impl<'h> ReplayCase<'h> {
         time_between(request.arrived_at, request.started_at.unwrap_or(self.history.length))
     }
 
-    /// The spans of the nodes that no autoscaler could have removed. Both sides pay for them.
+    /// The billed spans of the *held* nodes: those that no autoscaler could have removed, because they were cordoned,
+    /// not ready or protected by an annotation. Both sides pay for them.
     pub(super) fn held_spans(&self) -> Vec<BilledSpan> {
         let held = self.compared_nodes().filter(|member| member.node.hold.is_some());
         held.map(|member| self.billed_span(member)).collect()

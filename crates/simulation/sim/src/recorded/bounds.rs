@@ -1,5 +1,8 @@
-//! The minimums and maximums of the offerings over the time of a replay. Without a configuration, they are inferred
-//! from the recorded nodes.
+//! The minimums and maximums of the offerings (the kinds of machine of each pool) while a recording of a real cluster
+//! is replayed under Ostler. Without a configuration, they are inferred from the recorded nodes.
+//!
+//! The [`History`] is what the recording shows, and the [`Fleet`] has the offerings and the offering of each recorded
+//! node.
 
 use super::case::ReplayCase;
 use super::history::History;
@@ -89,7 +92,8 @@ fn lifetime(history: &History, fleet: &Fleet, name: &PoolRef) -> Range<Millis> {
 pub(super) struct Bounds<'t> {
     /// The offerings with their original bounds.
     offerings: &'t [Offering],
-    /// The nodes that no autoscaler could remove. They count toward the minimums, but are not in the simulation.
+    /// The *held* nodes, which no autoscaler could remove because they were cordoned, not ready or protected. They
+    /// count toward the minimums, but are not in the simulation.
     held: Vec<BilledSpan>,
     /// When each inferred pool and offering existed. Empty if there is a configuration.
     lifetimes: BTreeMap<PoolRef, Range<Millis>>,

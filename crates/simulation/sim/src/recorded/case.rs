@@ -1,5 +1,9 @@
-//! A [`ReplayCase`]: a history, the configuration under which it is to be replayed, and an offering for each of its
-//! nodes.
+//! A [`ReplayCase`]: the recorded history of a real cluster, the configuration under which Ostler is to scale it in a
+//! replay, and an offering (a kind of machine with a price) for each of its nodes.
+//!
+//! The offerings form the case's [`Fleet`]. A *former* offering is one that recorded nodes had, but that the
+//! configuration would not launch. A [`Restriction`] keeps something as it was in the recording, such as the use of
+//! spot machines, so that only the autoscaler differs between the recorded and the simulated side.
 
 use super::bounds;
 use super::history::History;
@@ -21,7 +25,7 @@ const WORKERS_MAX: u32 = 10_000;
 /// The name of the offering of a Ray cluster's head, if the configuration has none.
 const HEAD: &str = "head~";
 
-/// If long waits have cost less than this share of the work, they are not worth a simulation of their own.
+/// If long waits have cost less than this share of the work, [`Restriction::Waits`] is not worth a replay of its own.
 const NEGLIGIBLE_WAITS: f64 = 0.005;
 
 /// The source of prices for the nodes whose offering has none.
@@ -52,7 +56,7 @@ pub struct ReplayCase<'h> {
     pub(super) policy: Policy,
     /// The schedulers that placed recorded pods, and that the configuration did not name.
     pub(super) added_schedulers: BTreeSet<Arc<str>>,
-    /// The restrictions that hold in this case.
+    /// The restrictions that apply in this case, as opposed to those that are lifted.
     kept: Vec<Restriction>,
 }
 
@@ -130,7 +134,7 @@ impl<'h> ReplayCase<'h> {
         other
     }
 
-    /// The restrictions that can make a difference here, in the order in which they are lifted.
+    /// The restrictions that can make a difference here, in the order in which a savings report lifts them one by one.
     pub fn restrictions(&self) -> Vec<Restriction> {
         let mut all = self.fleet.restrictions();
         let missed = self.missed_usage();
@@ -181,7 +185,8 @@ impl<'h> ReplayCase<'h> {
         self.added_schedulers = schedulers;
     }
 
-    /// Limits each offering that the configuration does not have to the nodes that it has at the start.
+    /// Limits each former offering to the number of nodes that it has at the start, so that Ostler can keep those nodes
+    /// but launch no more.
     fn limit_former_offerings(&mut self) {
         let mut initial_nodes = vec![0; self.fleet.offerings.len()];
         for member in self.compared_nodes().filter(|member| member.node.is_initial) {
@@ -207,8 +212,8 @@ pub fn default_policy(kind: Kind) -> Policy {
     empty_scenario(kind).workloads.remove(0).policy
 }
 
-/// The policy without shadow mode, shutdown and `idle_stop`. Simulated machines also need no installation, and no proof
-/// of ownership.
+/// The policy without the settings that would stop Ostler from scaling: shadow mode, a shutdown and `idle_stop`.
+/// Simulated machines also need no installation, and no proof of ownership.
 fn replay_policy(policy: &Policy) -> Policy {
     let mut policy =
         Policy { install: false, shutdown: None, ownership: Default::default(), ..policy.clone() };

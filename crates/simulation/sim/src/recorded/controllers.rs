@@ -1,5 +1,8 @@
 //! Simulates the controllers of a recorded Kubernetes cluster. They create, change and delete the pods of the simulated
 //! cluster as a [`DemandScript`](super::demand_script::DemandScript) prescribes.
+//!
+//! An *app* is a set of equal pods of one controller. The *first frame* is the state of the cluster when the recording
+//! began.
 
 use super::demand_script::{DemandChange, RecordedApp};
 use super::timing::hours;
@@ -24,7 +27,8 @@ pub(super) struct Controllers {
     ending: BTreeSet<usize>,
     /// The number of pods that had a node from the start.
     pub(super) initial_pods: u64,
-    /// The resource-hours that Jobs have lost or gained, because their ends are rounded to a step of the replay.
+    /// The resource-hours that Jobs have lost (positive) or gained (negative), because their ends are rounded to a time
+    /// step of the replay. They are added to the simulated usage at the end.
     pub(super) rounding: Usage,
 }
 

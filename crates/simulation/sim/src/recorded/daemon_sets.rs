@@ -1,5 +1,7 @@
 //! Tracks the DaemonSets of a recording. A LimitRange or a VerticalPodAutoscaler may give their pods other requests
 //! than their templates have, so each DaemonSet gets the requests of its largest pod.
+//!
+//! A recording is a sequence of [`Frame`]s, each with the changes since the previous observation of the cluster.
 
 use ostler_model::kube::PodSpec;
 use ostler_model::{Resources, SpecIx};

@@ -1,8 +1,12 @@
-//! Turns the recorded pods into a [`DemandScript`]: what the controllers of a Kubernetes cluster asked for, apart from
-//! what its autoscaler did.
+//! Turns the pods in a recording of a Kubernetes cluster into a [`DemandScript`]: what its controllers asked for, apart
+//! from what its autoscaler did. A replay runs the script in a simulated cluster that Ostler scales, and compares the
+//! two *sides*, the recorded one and Ostler's.
 //!
 //! A replica that was evicted and the pod that replaced it count as one, so evictions add no demand. A pod that runs to
 //! completion keeps its run time, but not its wait.
+//!
+//! A node is *held* while no autoscaler could have removed it, because it is cordoned, not ready or protected by an
+//! annotation. Held nodes are not simulated, and both sides pay for them.
 
 use super::case::ReplayCase;
 use super::daemon_sets::DaemonSets;
@@ -179,7 +183,8 @@ impl<'h> ScriptBuilder<'_, 'h> {
 
     /// When the simulated pod is created. `None` if it never is.
     ///
-    /// If long waits are kept, a pod that had one is created just in time for a launch, and its wait is copied.
+    /// If the case keeps long waits as they were recorded, a pod that had one is created only one node startup time
+    /// before it was really bound. Its recorded wait is copied to Ostler's side.
     fn arrival_time(&mut self, pod: &RecordedPod) -> Option<Millis> {
         let history = self.case.history;
         if !self.case.keeps_waits() || !self.case.has_waited_in_vain(pod) {
@@ -230,8 +235,9 @@ impl<'h> ScriptBuilder<'_, 'h> {
         let recorded_node = &self.case.history.nodes[node];
         let mut spec = PodSpec { requests: interval.spec.requests.clone(), ..PodSpec::clone(&pod.spec) };
 
-        // Under Ostler, a local volume would have been made on another node, and would have kept its pod there. Only a
-        // node that had such a pod from the start is sure to exist in the simulation too.
+        // Under Ostler, a local volume would have been created on another node, and would have kept its pod there. So
+        // drop the binding to the recorded node, and make the pod unevictable instead. The binding stays only for a
+        // node that had such a pod from the start, since that node is sure to exist in the simulation too.
         if let Some(unbound) = recorded_node.kube().and_then(|host| without_binding_to(&spec, host)) {
             if pod.was_running && recorded_node.is_initial {
                 self.nodes_with_bound_pods.insert(node);
@@ -241,6 +247,7 @@ impl<'h> ScriptBuilder<'_, 'h> {
                 eviction.safe = Some(false);
             }
         }
+        // Keep the pod on its machine class, such as spot or Arm, if the case restricts that.
         if let Some(offering) = self.case.offering_of(node) {
             select_machine_class(&mut spec, &self.case.fleet.offerings[offering]);
         }
@@ -253,7 +260,7 @@ impl<'h> ScriptBuilder<'_, 'h> {
     fn add_changes(&mut self, phases: &[Phase<'_>]) {
         let DemandScript { apps, changes, copied } = &mut self.script;
 
-        // Consecutive phases are one simulated replica, unless the pod had to move to another class or volume.
+        // Consecutive phases are one simulated replica, unless the pod had to move to another machine class or volume.
         let placement =
             |phase: &Phase<'_>| (&apps[phase.app].spec.node_selector, &apps[phase.app].spec.volumes);
         for replica in phases

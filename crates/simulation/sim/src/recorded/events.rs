@@ -1,5 +1,8 @@
-//! Derives scenario events from a recording: the queries of a Polars cluster, and faults such as refused launches and
-//! lost machines.
+//! Derives events for the simulator from a recording of a real cluster: the queries of a Polars cluster, and faults
+//! such as refused launches and lost machines.
+//!
+//! Faults are read from recorded *planning passes*. Each is a [`Snapshot`] of the planner's input, with the providers'
+//! lists of machines and Ostler's record of each machine. An offering is one kind of machine of a pool.
 
 use super::timing::time_between;
 use ostler_config::scenario::{
@@ -99,7 +102,8 @@ fn has_new_head(before: &Snapshot, now: &Snapshot) -> bool {
     now.policy.ray().is_some() && session(before).zip(session(now)).is_some_and(|(old, new)| old != new)
 }
 
-/// An event for each cap that an operator set, lasting until it was changed or the passes end.
+/// An event for each cap (a temporary maximum for a pool) that an operator set, lasting until it was changed or the
+/// passes end.
 fn caps(passes: &[&Snapshot]) -> Events {
     // A further pass without any cap ends those that are still in force.
     let no_caps = BTreeMap::new();
@@ -137,6 +141,7 @@ fn refusals(passes: &[&Snapshot]) -> Events {
 
     let mut events = Vec::new();
     for ((offering, until), (class, first_refusal)) in periods {
+        // Throttling is replayed as a transient error, and a permanent error as a denied launch.
         let error = match class {
             FailureClass::Throttled => FailureClass::Transient,
             FailureClass::Permanent => FailureClass::Denied,
@@ -157,6 +162,7 @@ fn next_successful_launch(passes: &[&Snapshot], offering: &OfferingId, after: Ti
     let requested_at = |record: &Instance| {
         let entered =
             |state| record.history().iter().rfind(|entry| entry.state == state).map(|entry| entry.at);
+        // A record reaches `Allocated` only if its launch has produced a machine.
         entered(StateName::Allocated).and(entered(StateName::Requested))
     };
     let records =

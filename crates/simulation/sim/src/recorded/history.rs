@@ -1,4 +1,6 @@
-//! The [`History`] of a workload: everything that a recording shows of it, from the first frame to the last.
+//! The [`History`] of a workload (a Ray, Kubernetes or Polars cluster): everything that a recording shows of it. A
+//! recording is a sequence of [`Frame`]s, each with the changes since the previous observation. A *planning pass* is a
+//! [`Snapshot`] of the planner's input, which a running Ostler can record too.
 //!
 //! Gaps in the recording are cut out. Every `Millis` in a history is the recorded time since the first frame.
 
@@ -41,7 +43,7 @@ pub struct History {
     pub(super) is_sparse: bool,
     /// The last configuration of the Ostler that made the recording. `None` if `ostler record` made it.
     pub setup: Option<WorkloadSetup>,
-    /// The last converted configuration of the autoscaler that ran, if it was recorded.
+    /// The last configuration of the autoscaler that ran, converted into Ostler's, if it was recorded.
     pub conversion: Option<Conversion>,
     pub(super) nodes: Vec<RecordedNode>,
     /// The number of nodes whose machine was ever stopped.
@@ -244,19 +246,21 @@ impl HistoryBuilder {
 #[derive(Debug, Default)]
 struct RecordedSettings {
     policy: Option<Policy>,
-    /// Every offering that a frame has named, in the order of first appearance. The planner breaks ties by that order.
+    /// Every offering (kind of machine of a pool) that a frame has named, in the order of first appearance. The planner
+    /// breaks ties by that order.
     offerings: Vec<Offering>,
     /// The index of each offering in `offerings`.
     indices: BTreeMap<OfferingId, usize>,
     /// The offerings of the latest frame. This is a map only because `removed_keys` takes one.
     current: BTreeMap<OfferingId, ()>,
-    /// The offerings to which a schedule has applied in every frame so far. Their configured minimum is not known.
+    /// The offerings whose minimum a schedule has set in every frame so far. Their configured minimum is not known.
     always_scheduled: BTreeSet<OfferingId>,
 }
 
 impl RecordedSettings {
     fn read(&mut self, frame: &Frame) {
-        // `ostler record`, which has no configuration, may continue the files of a running Ostler.
+        // `ostler record`, which has no configuration, may continue the files of a running Ostler. Its full frames must
+        // not erase the configuration that is known.
         if frame.is_whole && frame.policy.is_none() {
             return;
         }
@@ -307,8 +311,9 @@ impl RecordedSettings {
             offering.pool_mut().min = 0;
         }
 
-        // A planning pass has only the catalogue offerings that it needs, so those of earlier passes still belong to
-        // their pool, unless the whole pool is gone.
+        // A pool with `requirements` has an offering for each matching instance type of the catalogue, but a planning
+        // pass shows only those that it needs. So the offerings of earlier passes still belong to their pool, unless
+        // the whole pool is gone.
         let current = self.offerings.iter().filter(|offering| self.current.contains_key(&offering.id));
         let current_pools: BTreeSet<&str> = current.map(|offering| offering.pool.name.as_str()).collect();
         let is_configured = |offering: &&Offering| {

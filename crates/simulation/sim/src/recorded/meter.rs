@@ -1,5 +1,5 @@
-//! The simulated side of a comparison: measures its nodes and its work at each step of a replay, and finds what kept
-//! Ostler from removing unused capacity.
+//! The simulated side of a comparison between a recording of a real cluster and its replay under Ostler. Measures the
+//! simulated nodes and their work at each time step, and finds what kept Ostler from removing unused capacity.
 
 use super::case::ReplayCase;
 use super::outcome::{BilledSpan, Outcome, WorkStats, hourly_rate};
@@ -51,11 +51,12 @@ pub(super) struct Meter<'t> {
     case: &'t ReplayCase<'t>,
     /// The simulated time at which the replay began.
     origin: Timestamp,
-    /// The index of each offering in the fleet.
+    /// The index of each offering (kind of machine) in the case's `fleet`.
     offerings: BTreeMap<&'t OfferingId, usize>,
-    /// The spans of the machines that exist. Their ends are not known yet.
+    /// The billing periods of the machines that exist. Their ends are not known yet.
     pub(super) open: BTreeMap<CloudId, BilledSpan>,
-    /// The spans that have ended, and those that are copied from the recording.
+    /// The billing periods that have ended, and those that are copied from the recording, as for nodes that no
+    /// autoscaler could have removed.
     pub(super) closed: Vec<BilledSpan>,
     pub(super) stats: WorkStats,
     /// The cost of the unused capacity that each obstacle has kept.
@@ -220,7 +221,8 @@ impl<'t> Meter<'t> {
     }
 }
 
-/// The setting or pod that keeps a node. `None` if the node is not kept, or if no user could change the reason.
+/// The setting or pod that keeps a node, according to its entry in a plan's report. Ray gives its reason in `kept`, and
+/// Kubernetes in `reason`. `None` if the node is not kept, or if no user could change the reason.
 fn find_obstacle(record: &InstanceReport) -> Option<Obstacle> {
     let reason = match (record.kept, &record.reason) {
         (_, Some(Reason::NodeKept { why })) => why,

@@ -1,5 +1,6 @@
-//! Replays recordings around the real engine, for `ostler savings --from`, `ostler replay --with` and
-//! `ostler sim --from`.
+//! Replays recordings of real clusters in the simulator, with Ostler's real scaling logic, for `ostler savings --from`,
+//! `ostler replay --with` and `ostler sim --from`. A recording is a sequence of frames, each with the changes since the
+//! previous observation. An offering is one kind of machine with a price.
 //!
 //! 1. A [`HistoryBuilder`] turns the frames of a recording into a [`History`]: which nodes existed, and what the
 //!    workload needed, without the effects of the autoscaler that ran at the time.

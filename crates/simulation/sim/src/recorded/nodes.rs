@@ -1,4 +1,6 @@
-//! Tracks the nodes of a recording, each from the first frame that shows it to the first that does not.
+//! Tracks the nodes in a recording of a real cluster, each from the first frame that shows it to the first that does
+//! not. A [`Frame`] has the changes since the previous observation. A replay later compares the bill for these nodes
+//! with that of a simulation under Ostler.
 
 use super::activity::Activity;
 use super::history::FrameTime;
@@ -18,7 +20,8 @@ const SHUTDOWN_TAINT: &str = "node.cloudprovider.kubernetes.io/shutdown";
 /// A node that is not ready after this long has failed to boot.
 const BOOT_MAX: Millis = Millis::secs(900);
 
-/// Why no autoscaler could remove a node. Both sides of the comparison pay for the node while it is held.
+/// Why a node is *held*, which means that no autoscaler could remove it. Both the recorded and the simulated bill
+/// include the node while it is held.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum NodeHold {
     Cordoned,
@@ -33,7 +36,7 @@ pub(super) struct RecordedNode {
     /// The node's name, with a suffix if an earlier entry had the same.
     pub(super) id: NodeId,
     pub(super) observed: ObservedNode,
-    /// The offering of the node's instance record, if Ostler made the recording.
+    /// The node's kind of machine in Ostler's configuration, if Ostler made the recording.
     pub(super) offering: Option<OfferingId>,
     /// Whether the node existed when the recording began.
     pub(super) is_initial: bool,
@@ -105,6 +108,7 @@ impl NodeTracker {
     /// Applies the changes of a frame.
     pub(super) fn read(&mut self, now: FrameTime, frame: &Frame) {
         self.changed.clear();
+        // Kubernetes frames have `nodes`, and those of Ray and Polars have `workers`.
         let removed = if frame.nodes.is_empty() {
             frame.workers.removed_keys(&self.present, frame.is_whole)
         } else {

@@ -1,4 +1,6 @@
 //! The notes under a savings report: what the figures of a replay leave out or assume.
+//!
+//! The report compares two *sides*: a recording of a real cluster, and its replay in the simulator under Ostler.
 
 use super::case::ReplayCase;
 use super::nodes::NodeHold;
@@ -46,6 +48,7 @@ impl ReplayCase<'_> {
 
         lines.extend(prepaid_note(self.commitments().values().sum()));
 
+        // Add up the node-hours in which no autoscaler could have removed a node, by reason.
         let mut held: BTreeMap<NodeHold, f64> = BTreeMap::new();
         for member in self.compared_nodes() {
             if let Some(hold) = member.node.hold {

@@ -1,5 +1,6 @@
-//! The [`Outcome`] of a recorded period: its bill, its work and its waits. The recorded and the simulated side are both
-//! billed here, so that they can be compared.
+//! The [`Outcome`] of a recorded period: its bill, its work and its waits. A comparison has two *sides*, the recording
+//! of a real cluster and its replay under Ostler, and both are billed here. The [`Fleet`] lists their offerings, which
+//! are the kinds of machine with their prices.
 
 use super::case::ReplayCase;
 use super::history::History;
@@ -16,7 +17,8 @@ use std::ops::Range;
 
 /// The number of points in [`Outcome::over_time`]. A week has one for each hour.
 const POINTS: u64 = 168;
-/// The longest wait counts as much longer if it exceeds twice the recorded one by this much.
+/// The longest simulated wait counts as much longer than the recorded one if it exceeds twice that wait by at least
+/// this much.
 const LONG_WAIT: Millis = Millis::secs(600);
 
 /// One side of a comparison, as `ostler savings --from --format json` writes it.
@@ -49,6 +51,7 @@ pub struct Outcome {
     /// What keeps Ostler from removing unused capacity, the most expensive first.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub tied_up: Vec<UnusedCapacity>,
+    /// The bill split into idle and busy nodes, from which the sources of a saving are computed.
     #[serde(skip)]
     pub(super) spending: Spending,
 }
@@ -172,8 +175,8 @@ impl Outcome {
         waits_longer.then(|| "work would have waited much longer".to_owned())
     }
 
-    /// Limits the amount that is attributed to minimums to what a replay without them has `saved`. Other obstacles may
-    /// keep the same nodes.
+    /// Limits the amount in `tied_up` that is attributed to the pools' minimum sizes to what a replay without them has
+    /// `saved`. That can be less, because something else may keep the same nodes.
     pub fn limit_cost_of_minimums(&mut self, saved: f64) {
         for entry in self.tied_up.iter_mut().filter(|entry| entry.by == MINIMUMS) {
             entry.amount = entry.amount.min(saved.max(0.0));

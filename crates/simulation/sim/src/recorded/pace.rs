@@ -1,5 +1,6 @@
-//! Chooses the time step of a replay. Planning takes most of a replay's time, so the number of plans must depend on the
-//! length of the recording, and not on how many changes it has.
+//! Chooses the time step for replaying a recording of a real cluster in the simulator. Planning takes most of a
+//! replay's time, so the number of plans must depend on the length of the recording, and not on how many changes it
+//! has.
 
 use super::case::ReplayCase;
 use ostler_model::Millis;
@@ -15,11 +16,13 @@ const TASK_STEP_MAX: Millis = Millis::secs(5);
 /// A plan takes longer the more pods there are, so the step doubles at this many pods, triples at twice as many, and
 /// so on.
 const PODS_PER_STRETCH: usize = 600;
-/// However large the cluster, Ostler gets this many observations within `scale_down.unneeded`.
+/// However large the cluster, Ostler gets this many observations within `scale_down.unneeded`, the time for which a
+/// node must be unneeded before it is removed.
 const OBSERVATIONS_WHILE_UNNEEDED: u64 = 6;
 
 /// However little happens in a Kubernetes cluster, Ostler observes it this many times in a replay.
 const QUIET_OBSERVATIONS: u64 = 360;
+/// The longest time between two observations of a Kubernetes cluster in which nothing happens.
 const QUIET_INTERVAL_MAX: Millis = Millis::secs(240);
 
 /// The intervals at which a replay changes the demand and lets Ostler plan.
@@ -32,7 +35,8 @@ pub(super) struct Pace {
 }
 
 impl Pace {
-    /// The pace for cases that are replayed side by side, the longest of which has this `length`.
+    /// The pace for cases (one recorded cluster each) that are replayed side by side, the longest of which has this
+    /// `length`.
     pub(super) fn new(cases: &[ReplayCase<'_>], length: Millis) -> Self {
         let has_only_pods = cases.iter().all(|case| case.history.kind == Kind::Kubernetes);
         let step_max = if has_only_pods { POD_STEP_MAX } else { TASK_STEP_MAX };

@@ -8,7 +8,7 @@ use ostler_model::{Millis, NodeId, Offering, Timestamp};
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
-/// The pins of one replay. A pin is a period in which one node of an offering must stay busy.
+/// The pins of one replay. A pin is a period in which one node of an offering (a kind of machine) must stay busy.
 #[derive(Debug)]
 pub(super) struct Pins {
     /// The pins that have not begun yet, the earliest last.
@@ -30,7 +30,7 @@ impl Pins {
     }
 
     /// Ends and begins the pins up to the recorded time `due`. Returns those for which the simulated cluster has no
-    /// node of the same offering; Ostler's side is billed for them as they were recorded.
+    /// unpinned node of the same offering. The caller adds them to Ostler's bill as they were recorded.
     pub(super) fn advance(
         &mut self,
         cluster: &mut SimRay,

@@ -1,5 +1,6 @@
-//! Tracks the pods of a recording: where each ran, what it requested at each time, and which pod replaced it after an
-//! eviction.
+//! Tracks the pods in a recording of a real cluster: where each ran, what it requested at each time, and which pod
+//! replaced it after an eviction. A recording is a sequence of [`Frame`]s, each with the changes since the previous
+//! observation.
 
 use super::daemon_sets::DaemonSetTracker;
 use super::demand_script::DemandChange;
@@ -52,7 +53,8 @@ pub(super) struct RecordedPod {
     pub(super) is_successor: bool,
 }
 
-/// A period in which neither a pod's requests and eviction rules change, nor the hold of its node.
+/// A period in which a pod's requests and eviction rules do not change, and neither does its node's [`NodeHold`]:
+/// whether the node is cordoned, not ready or protected.
 #[derive(Debug)]
 pub(super) struct PodInterval {
     from: Millis,
@@ -89,7 +91,7 @@ impl RecordedPod {
         self.intervals.iter().zip(ends).map(|(interval, to)| (interval.from..to, interval))
     }
 
-    /// The index of the node entry on which the pod started.
+    /// The index in the history's nodes of the node on which the pod started.
     pub(super) fn first_node(&self) -> Option<usize> {
         self.intervals.first()?.node
     }
@@ -289,7 +291,8 @@ impl RecordedPod {
         if pod.terminating { self.mark_ended(at, nodes) } else { self.merge_spec(spec) }
     }
 
-    /// Begins a new interval if the latest frame has given the pod's node a new entry, or has stopped it.
+    /// Begins a new interval if the latest frame has stopped the pod's node, or has given it a new entry in `nodes`, as
+    /// when it is cordoned.
     fn follow_node(&mut self, at: Millis, nodes: &NodeTracker) {
         if self.ended_at.is_none()
             && let Some(host) = &self.host
@@ -384,8 +387,8 @@ fn find_successor(pods: &[RecordedPod], siblings: &[usize], index: usize) -> Opt
     in_time.find(|&other| !pods[other].is_initial && pods[other].could_replace(pod))
 }
 
-/// A pod's eviction rules without the state of the drains that were in progress. Simulated Ray workers cannot be asked
-/// to move their work, so a busy one is protected instead.
+/// A pod's eviction rules without the state of the drains that were in progress. A real Ostler can ask the Ray worker
+/// in a pod to move its work. A simulated worker cannot be asked, so a busy one is marked as not safe to evict instead.
 fn simulated_eviction(eviction: Eviction) -> Eviction {
     let is_busy_worker = eviction.worker.is_some_and(|worker| worker.is_busy);
     Eviction {

@@ -1,5 +1,7 @@
-//! Bills the prepaid machines of a replay, which cost the same whether or not they run. A pool is assumed to have paid
-//! for the most prepaid machines that it had at once.
+//! Bills prepaid machines, such as capacity reservations, when a recording of a real cluster is compared with its
+//! replay. They cost the same whether or not they run. A pool's *commitment* is what it has prepaid, and is assumed to
+//! be the highest hourly price of the prepaid machines that it had at once. A [`BilledSpan`] is the period for which
+//! one node is billed.
 
 use super::case::ReplayCase;
 use super::outcome::{BilledSpan, hourly_rate};

@@ -1,4 +1,6 @@
-//! Runs a replay in the simulator. Ostler takes over the nodes of the first frame, with their pods where they were.
+//! Replays recordings of real clusters in the simulator. Ostler takes over the nodes that existed when the recording
+//! began (its first frame), with their pods where they were. Each [`ReplayCase`] is one recorded cluster, with the
+//! configuration to try and its offerings, which are the kinds of machine that its pools can launch.
 //!
 //! Time advances in the steps of a [`Pace`]. Each step applies the recorded demand that is nearest to it in time, lets
 //! Ostler observe and plan right afterwards, and measures the result. So no wait grows by the length of a step.
@@ -28,8 +30,8 @@ use ostler_model::{CloudId, Labels, Millis, Offering, Pool, ProviderId, Timestam
 use ostler_wire::changes::Kind;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The longest time between two listings. After a minute without any input, the engine would assume that its host was
-/// suspended.
+/// The longest time between two listings of a provider's machines. After a minute without any input, Ostler's engine
+/// would assume that its host was suspended.
 const LISTING_INTERVAL: Millis = Millis::secs(30);
 
 /// How much a replay measures.
@@ -192,8 +194,11 @@ fn workload_config(case: &ReplayCase<'_>, provider: &ProviderId) -> WorkloadConf
 struct WorkloadReplay<'t> {
     case: &'t ReplayCase<'t>,
     provider: ProviderId,
+    /// Measures the cost, the work and the waits of the simulated cluster.
     meter: Meter<'t>,
+    /// The minimums and maximums of the offerings over time.
     bounds: Bounds<'t>,
+    /// The periods in which Ray nodes must stay busy with work that cannot be replayed as tasks.
     pins: Pins,
     controllers: Controllers,
     /// The Ray work that has not arrived yet.
@@ -226,7 +231,8 @@ impl<'t> WorkloadReplay<'t> {
         }
         env.step_clusters();
 
-        // Held nodes are not simulated, but the score must have their cost.
+        // Nodes that no autoscaler could have removed, such as cordoned ones, are not simulated, but the score must
+        // have their cost. So far, they are the only billing periods that the meter has closed.
         for billed in &replay.meter.closed {
             let price = case.fleet.offerings[billed.offering].price;
             env.totals.cost_ms += u128::from(price.0) * u128::from(billed.length().0);

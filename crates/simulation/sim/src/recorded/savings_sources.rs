@@ -1,4 +1,4 @@
-//! Splits the difference between the recorded and the simulated bill into its sources.
+//! Splits the difference between the bill of a recorded cluster and that of its replay under Ostler into its sources.
 
 use super::outcome::{BilledSpan, Outcome, hourly_rate};
 use super::timing::{hours, time_between};
@@ -14,7 +14,7 @@ pub struct SavingsSources {
     pub idle_nodes: f64,
     /// Saved because the same work gets less capacity, at the price that its pool paid for capacity.
     pub tighter_packing: f64,
-    /// Saved because capacity has a lower price.
+    /// Saved because capacity has a lower price, as on other instance types.
     pub other_types: f64,
 }
 
@@ -22,7 +22,8 @@ pub struct SavingsSources {
 #[derive(Debug, Clone, PartialEq, Default)]
 pub(super) struct Spending {
     pub(super) idle: f64,
-    /// The cost of busy nodes, by pool and machine class.
+    /// The cost of busy nodes, by pool and machine class. A class, such as `spot.arm64`, says which capacity type and
+    /// architecture a machine has, and whether it is burstable.
     busy: BTreeMap<(PoolName, String), BusyCost>,
 }
 
@@ -73,8 +74,9 @@ impl SavingsSources {
         let after = &ostler.spending;
         let mean_price = before.total_busy().unit_price();
 
-        // Price Ostler's capacity as it was priced before. What a pool has gained gets the old mean price, so that a
-        // move to a cheaper pool counts as a saving by other types.
+        // Compute what Ostler's busy capacity would have cost at the recorded prices. Up to a pool's recorded capacity,
+        // that is the pool's own price. Capacity beyond it gets the recorded mean price of all pools, so that a move to
+        // a cheaper pool counts toward `other_types`.
         let mut at_old_prices = 0.0;
         for (pool, new) in &after.busy {
             let old = before.busy.get(pool).copied().unwrap_or_default();

@@ -4,6 +4,9 @@
 //! Work that is no longer pending has started. If the resources in use do not cover all running tasks of a shape, the
 //! oldest of them have ended. Resources that no such task explains are split into tasks of known shapes, or else into
 //! tasks of one GPU or one CPU each.
+//!
+//! A [`Frame`] has the changes since the previous observation, and a [`Shape`] is the resources and label selectors of
+//! one task. A [`Gang`] is a placement group, and a [`Floor`] is a `request_resources` call.
 
 use super::history::FrameTime;
 use super::nodes::NodeTracker;
@@ -233,8 +236,9 @@ impl TaskTracker {
             let expected = tasks.running.count();
             let found = unexplained.take(&shape.resources, expected);
             for batch in tasks.running.take_oldest(expected - found) {
-                // If tasks started and ended between two observations, the observed tasks already account for their
-                // time.
+                // Tasks that left the queue in this frame and are already gone ran between two observations. If other
+                // tasks of the shape were observed running, their run times already cover the resources that were in
+                // use, so adding these would count that time twice.
                 let is_covered = batch.started_at == Some(at) && (was_running || found > 0);
                 if !is_covered {
                     self.history.add(WorkKind::Task(shape.clone()), batch, WorkEnd::Finished(at));
@@ -254,7 +258,8 @@ impl TaskTracker {
         let guess = |count| Batch { count, arrived_at: at, started_at: Some(at), is_guessed: true };
         let mut with_unexplained_gpus = Vec::new();
         for (shape, tasks) in largest_first(&mut self.tasks) {
-            // The CPUs beside a GPU that no known shape explains are likely to belong to its task.
+            // The remaining shapes have no GPU. On a node with a GPU that no known shape explains, the CPUs in use are
+            // likely to belong to the GPU's task, so set such nodes aside.
             if shape.resources.get("GPU").is_zero() {
                 with_unexplained_gpus
                     .extend(unexplained.0.extract_if(.., |node| node.get("GPU") > ROUNDING_ERROR));

@@ -1,4 +1,5 @@
-//! Measures how long the recorded machines took to start and to stop. The simulated machines get the same times.
+//! Measures how long the machines in a recording of a real cluster took to start and to stop. When the recording is
+//! replayed, the simulated machines get the same times.
 
 use super::nodes::RecordedNode;
 use ostler_lifecycle::{Instance, StateName};
@@ -52,7 +53,8 @@ impl NodeTiming {
         }
     }
 
-    /// Takes the startup time from Ostler's instance records, which is more exact than inferring it from pending work.
+    /// Takes the startup time from the recorded inputs of Ostler's planner, whose record of each machine has the times
+    /// of its launch request and of its node running. That is more exact than inferring it from pending work.
     pub(super) fn learn_from(&mut self, passes: &[&Snapshot]) {
         let records = passes.iter().flat_map(|pass| &pass.instances);
         let newest: BTreeMap<&InstanceId, &Instance> = records.map(|record| (record.id(), record)).collect();
@@ -68,7 +70,8 @@ impl NodeTiming {
         self.is_assumed = false;
     }
 
-    /// The time from a launch to a registered node.
+    /// The time from a launch to a registered node. The simulated Ostler needs [`OBSERVATION_DELAY`] to react, so that
+    /// is subtracted.
     pub(super) const fn launch_time(self) -> Millis {
         time_between(OBSERVATION_DELAY, self.registration)
     }

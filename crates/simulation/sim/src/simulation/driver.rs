@@ -1,5 +1,9 @@
 //! Connects the simulated Ostler process to the event loop: starts the process, feeds inputs to its engine, and turns
 //! the resulting [`SimAction`]s into scheduled events. Crash points take effect here.
+//!
+//! The *engine* is Ostler's IO-free core, and an *incarnation* is one run of the process from a start to a crash. A
+//! [`CrashPoint`] names the engine output at which the process is killed. A [`Source`] is a provider or a cluster that
+//! Ostler polls.
 
 use super::{QueuedEvent, Simulation};
 use crate::call::Call;
@@ -61,7 +65,8 @@ impl Simulation {
         let Some(process) = &mut self.process else { return };
         let outputs = process.handle_input(clock, input);
 
-        // Any input can change which drains may continue.
+        // Any input can change which drains may continue. Pass that to the simulated clusters, which run the evictions,
+        // unless a simulated operator mistake has connected Ostler to another cluster.
         for (workload, workload_env) in &mut self.env.workloads {
             if !self.env.mistakes.uses_wrong_cluster(workload)
                 && let Some(cluster) = workload_env.cluster.kube_mut()
@@ -80,6 +85,7 @@ impl Simulation {
                 None => Vec::new(),
             };
 
+            // In a search of all crash points, continue here, and let copies of the simulation crash.
             if self.forks.is_some() {
                 self.fork_crashes(output_number, is_write, &actions);
             }
@@ -131,7 +137,8 @@ impl Simulation {
         }
     }
 
-    /// Schedules a new plan as an input of the engine. One call latency stands for the time that planning takes.
+    /// Schedules a new plan as an input of the engine. `snapshot` is the planner's input for that plan. One call
+    /// latency stands for the time that planning takes.
     fn deliver_plan(&mut self, snapshot: &Arc<Snapshot>, plan: Plan) {
         if self.checks_idempotence
             && let Err(message) = check::check_idempotence(snapshot, &plan)

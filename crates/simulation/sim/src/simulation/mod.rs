@@ -1,7 +1,8 @@
 //! The event loop of the simulator.
 //!
 //! A [`Simulation`] takes events from a queue in the order of their virtual time, and checks the invariants after each
-//! event that can change the environment. The `driver` module passes inputs to Ostler and carries out its outputs.
+//! event that can change the environment. The `driver` module passes inputs to Ostler's engine (its IO-free core), and
+//! carries out the engine's outputs.
 
 mod driver;
 
@@ -34,15 +35,17 @@ pub struct Simulation {
     pub trace: Trace,
     /// The latest published plan of each workload.
     pub plans: BTreeMap<WorkloadId, Arc<Plan>>,
-    /// Set to `Some` to collect the snapshot of each plan that changes something, as `ostler run --record` does.
+    /// Set to `Some` to collect the snapshot (the planner's input) of each plan that changes something, as `ostler run
+    /// --record` does.
     pub snapshots: Option<Vec<Arc<Snapshot>>>,
     /// Whether `snapshots` also collects the snapshots of empty plans.
     pub keeps_empty_plan_snapshots: bool,
-    /// Set to `Some` to collect the notes of all published plans.
+    /// Set to `Some` to collect the notes of all published plans, which are their messages that belong to no state
+    /// change.
     pub notes: Option<Vec<Note>>,
     /// Set to `Some` to collect the published plans. The caller may empty the list at any time.
     pub published: Option<Vec<(WorkloadId, Arc<Plan>)>>,
-    /// When a plan last changed an instance record.
+    /// When a plan last changed an instance record, which is Ostler's stored state of one machine.
     pub changed_at: Timestamp,
     /// The number of engine outputs so far, over all incarnations.
     pub(crate) outputs: u64,
@@ -175,7 +178,8 @@ impl Simulation {
         Self { checks: Vec::new(), checks_idempotence: false, ..Self::new(scenario) }
     }
 
-    /// Runs an Ostler in shadow mode beside the live one, and checks that it changes nothing.
+    /// Runs an Ostler in shadow mode, which should only report what it would do, beside the live one, and checks that
+    /// it changes nothing. With `inherits_records`, the shadow starts from the live Ostler's stored state.
     pub fn add_shadow(&mut self, inherits_records: bool) {
         self.checks.push(Box::new(check::ShadowCheck::new(inherits_records)));
     }

@@ -1,4 +1,6 @@
-//! Writes the scheduling constraints of recorded pods as Kubernetes manifests for a scenario, with all names replaced.
+//! Writes the scheduling constraints of recorded pods as Kubernetes manifests for a simulator scenario file. Names are
+//! replaced with neutral aliases, so that the file can be shared. Whatever a scenario cannot express is noted in the
+//! writer's `left_out`.
 
 use super::ScenarioWriter;
 use super::names::Aliases;

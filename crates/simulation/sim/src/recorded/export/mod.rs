@@ -1,7 +1,9 @@
-//! Writes recorded histories as a scenario file, for `ostler sim --from`. All names are replaced, so that the file can
-//! be attached to a bug report.
+//! Writes recordings of real clusters as a scenario file for the simulator, for `ostler sim --from`. Each [`History`]
+//! is the recorded nodes and demand of one cluster. All names are replaced, so that the file can be attached to a bug
+//! report.
 //!
-//! The scenario has the same demand as a replay. What a scenario cannot express is listed at the top of the file.
+//! The scenario has the same demand as a replay of the recordings. What a scenario cannot express is listed at the top
+//! of the file.
 
 mod manifests;
 mod names;
@@ -119,7 +121,8 @@ fn write_shape(shape: &Shape, writer: &mut ScenarioWriter) -> String {
     if labels.is_empty() { text } else { format!("{text}, labels: {}", to_flow_yaml(&json!(labels))) }
 }
 
-/// Adds the recorded queries and faults. `pools` has the name that each offering has in the scenario.
+/// Adds the recorded queries and faults. Each offering (kind of machine) becomes a pool in the scenario, and `pools`
+/// has the names of those pools.
 fn write_events(history: &History, pools: &BTreeMap<OfferingId, String>, writer: &mut ScenarioWriter) {
     for (at, event) in &history.events {
         match write_event(event, pools) {

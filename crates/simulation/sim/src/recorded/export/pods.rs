@@ -1,5 +1,5 @@
-//! Writes the recorded pods as events of a scenario. An `apply` event has the constraints of an app, and `pods` events
-//! set its number of replicas.
+//! Writes the pods in a recording of a Kubernetes cluster as events of a simulator scenario. An app is a set of equal
+//! pods of one controller. An `apply` event has its constraints, and `pods` events set its number of replicas.
 
 use super::{ScenarioWriter, manifests};
 use crate::recorded::case::ReplayCase;
@@ -29,6 +29,7 @@ pub(super) fn write(case: &ReplayCase<'_>, writer: &mut ScenarioWriter) {
         writer.left_out.insert("the pods of nodes that are in no pool");
     }
 
+    // The script has no pods for work on nodes that no autoscaler could remove, only their total usage.
     if script.copied.usage.weight() > 0.0 {
         writer.left_out.insert("the pods of nodes that are cordoned, protected or not ready");
     }

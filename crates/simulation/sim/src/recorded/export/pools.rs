@@ -1,4 +1,5 @@
-//! Writes the settings and pools of a workload for an exported scenario. Each offering becomes a pool of its own.
+//! Writes the settings and pools of a recorded cluster for an exported simulator scenario. A recorded pool may have
+//! several offerings (kinds of machine), and each of them becomes a pool of its own.
 
 use super::ScenarioWriter;
 use super::names::Aliases;
@@ -28,7 +29,8 @@ pub(super) fn write_section(
     start: Timestamp,
     writer: &mut ScenarioWriter,
 ) -> WorkloadSection {
-    // Offerings that can launch nothing are left out.
+    // Leave out the offerings that can launch nothing: that of the Ray head, and the `former` ones, which recorded
+    // nodes had but the configuration lacks.
     let mut offerings = Vec::new();
     for (index, offering) in case.fleet.offerings.iter().enumerate() {
         let is_only_for_the_head = offering.max == 0 && Some(&offering.id) == case.policy.head_pool();
@@ -102,7 +104,8 @@ fn shift_windows(policy: &mut Policy, start: Timestamp) {
 }
 
 /// Rewrites the settings that name a pool with several offerings, since each offering becomes a pool. All of them get
-/// the pool's rules and timeout, but only one gets its headroom and its schedule.
+/// the pool's rules and timeout, but only one gets its headroom (spare capacity) and its scheduled minimum, which would
+/// otherwise multiply.
 fn per_offering_policy(policy: &Policy, all_offerings: &[&Offering]) -> Policy {
     let offerings = || all_offerings.iter().filter(|offering| offering.is_from_catalogue());
     let mut policy = policy.clone();
