@@ -1,4 +1,4 @@
-//! A recorded case as a [`Problem`], and the laws by which a decision on it is held against Ray's.
+//! A recorded case as a [`ScalingInput`], and the laws by which a decision on it is held against Ray's.
 
 use crate::format::{self as case, Case, Pairs, Scene};
 use ostler_model::{
