@@ -1,4 +1,4 @@
-//! A recorded case as a [`ScalingInput`], and the laws by which a decision on it is held against Ray's.
+//! Turns a recorded case into a [`ScalingInput`], and compares a decision on it with the one that Ray made.
 
 use crate::format::{self as case, Case, Pairs, Scene};
 use ostler_model::{
