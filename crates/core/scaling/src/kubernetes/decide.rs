@@ -7,7 +7,8 @@
 //! 2. [`scale_down`] finds the nodes that can be removed or replaced, and a reason for each node that is kept.
 //! 3. [`restore_minimums`] launches nodes where those removals would leave an offering below its minimum.
 //!
-//! An *offering* is one kind of machine that a pool can launch.
+//! With the setting `buy_for_preferences`, these steps run on a copy of the cluster in which pods require what they
+//! really only prefer. An *offering* is one kind of machine that a pool can launch.
 
 use super::scale_down;
 use super::scale_up::{self, ScaleUpResult};
@@ -28,6 +29,7 @@ pub fn decide(input: &ScalingInput<'_>) -> Decision {
 
 /// Like [`decide`], but also returns how often a pod was checked against a node, to measure the work without a clock.
 pub fn decide_and_count(input: &ScalingInput<'_>) -> (Decision, u64) {
+    // If the user wants nodes to be launched for soft constraints, and any pod has one, treat those as required.
     if input.policy.buy_for_preferences
         && let Some(result) = super::preferences::decide(input, decide_by_requirements)
     {
@@ -39,38 +41,41 @@ pub fn decide_and_count(input: &ScalingInput<'_>) -> (Decision, u64) {
 /// Decides so that the required constraints of all pods are met. Returns the decision and the number of fit checks.
 fn decide_by_requirements(input: &ScalingInput<'_>) -> (Decision, u64) {
     let headroom_specs = scale_up::headroom_specs(input);
-    let (mut sim, scale_up) = scale_up::run(input, &headroom_specs);
-    let mut decision = scale_up_decision(&mut sim, &scale_up);
+    let (mut sim, scale_up_result) = scale_up::run(input, &headroom_specs);
+    let mut decision = scale_up_decision(&mut sim, &scale_up_result);
 
     // Scale-down continues in the same simulation, so it cannot hand out room that pending pods are about to take.
-    scale_down::run(&mut sim, &scale_up, &mut decision);
+    scale_down::run(&mut sim, &scale_up_result, &mut decision);
     restore_minimums(&mut sim, &mut decision);
 
-    // A decision has only one quote (the price of its launches, with a lower bound). That of the scale-up overwrites
-    // that of a replacement.
-    if let Some(quote_input) = scale_up.quote_input {
+    // Report the price of the launches, and a lower bound on what any machines for the same pods would cost. A decision
+    // has only one such quote, so a scale-up's figures overwrite those that scale-down wrote for a replacement.
+    if let Some(quote_input) = scale_up_result.quote_input {
         quote_input.write_quote(input, &mut decision);
     }
     (decision, sim.cluster.fit_checks.get())
 }
 
 /// Creates a decision that holds the results of scale-up. Takes the pod placements out of `sim`.
-fn scale_up_decision(sim: &mut Simulation<'_>, scale_up: &ScaleUpResult) -> Decision {
+fn scale_up_decision(sim: &mut Simulation<'_>, result: &ScaleUpResult) -> Decision {
     let mut decision = Decision {
         launches: count_launches(sim),
-        cancelled_drains: scale_up.cancelled_drains.clone(),
+        cancelled_drains: result.cancelled_drains.clone(),
+        // `placed` names the node of each pending pod. `planned_placements` is the part that the next plan starts from:
+        // the pod counts on new and starting machines.
         planned_placements: scale_up::planned_placements::for_next_plan(sim),
         placed: core::mem::take(&mut sim.placed),
-        unplaced: scale_up.unplaced.clone(),
-        has_displaced_pods: scale_up.has_displaced_pods,
-        requests: scale_up.provisioning_statuses.clone(),
-        missing_headroom: scale_up.missing_headroom.clone(),
-        missing_pool_headroom: scale_up::explain_headroom(sim, &scale_up.missing_headroom),
+        unplaced: result.unplaced.clone(),
+        has_displaced_pods: result.has_displaced_pods,
+        // The status to report for each ProvisioningRequest.
+        requests: result.provisioning_statuses.clone(),
+        missing_headroom: result.missing_headroom.clone(),
+        missing_pool_headroom: scale_up::explain_headroom(sim, &result.missing_headroom),
         ..Decision::default()
     };
     decision.placed.sort_unstable();
 
-    for reservation in &scale_up.reservations {
+    for reservation in &result.reservations {
         if let NodeOrigin::Machine(machine) = sim.origin(reservation.node) {
             decision.with_headroom.insert(machine);
         }
@@ -97,7 +102,7 @@ fn restore_minimums(sim: &mut Simulation<'_>, decision: &mut Decision) {
             continue;
         }
 
-        // A machine that has been NotReady for too long is not in the offering's count, so its removal changes nothing.
+        // A lost machine (NotReady for too long) is not in the offering's count, so its removal changes nothing.
         let lowers_count = |removal: &&Removal| {
             input.machines[removal.machine].offering == Some(offering) && !sim.is_lost[removal.machine]
         };

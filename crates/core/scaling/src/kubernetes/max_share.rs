@@ -62,7 +62,8 @@ pub(super) fn lower_caps(sim: &Simulation<'_>, first_new: usize, caps: &mut BTre
     }
 
     for ExceededShare { offerings, mut excess } in exceeded_shares(sim, &machine_counts(sim)) {
-        // The offerings give up the excess in proportion to the machines that each has added.
+        // The offerings give up the excess in proportion to the machines that each has added. If two have added 6 and
+        // 3, and the excess is 3, their caps become 4 and 2.
         let mut remaining: u64 = offerings.iter().map(|&offering| added[offering]).sum();
         for offering in offerings {
             let cut = (added[offering] * excess).div_ceil(remaining.max(1)).min(added[offering]);

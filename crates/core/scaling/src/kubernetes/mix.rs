@@ -272,7 +272,9 @@ impl PodClass<'_, '_> {
         }
         let zone_names: BTreeSet<_> = zones.keys().map(|&(zone, _)| zone).collect();
 
-        // The last node of each zone is only partly filled, and so are about two more while the load changes.
+        // The last node of each zone is only partly filled, and so are about two more while the load changes. With
+        // three zones and an `unfilled_percent` of 40, each estimate pays for 5 × 0.4 = 2 unused nodes. That penalizes
+        // large nodes.
         let partly_filled = (2 + zone_names.len() as u128) * WHOLE_NODE;
         let tuning = self.sim.input.tuning;
         let unfilled_percent =
@@ -313,9 +315,12 @@ impl PodClass<'_, '_> {
         Estimate { cost, offering }
     }
 
-    /// The lowest estimate after adding the price of `unused_nodes` (in units of [`WHOLE_NODE`]) to each.
+    /// The lowest estimate after adding the price of `unused_nodes` (in units of [`WHOLE_NODE`]) to each. If its spot
+    /// market is full, the lowest with room is returned instead, provided that launches may be moved there.
     fn cheapest(&self, estimates: &[Estimate], unused_nodes: u128) -> Option<Estimate> {
         let markets = self.markets;
+        // `target` is the number of cores up to which a spot market (one instance type in one zone) is filled while
+        // others have room. It is 0 while no cores are counted for the pool, and then does not apply.
         let market_has_room = |offering| {
             markets.target(offering) == 0 || markets.machines_allowed(offering, markets.target(offering)) > 0
         };
@@ -329,8 +334,7 @@ impl PodClass<'_, '_> {
             return Some(cheapest);
         }
 
-        // If the cheapest spot market (one instance type in one zone) has reached its part of the pool, use the next
-        // one, but never on-demand nodes.
+        // Launches may be moved only to a spot market of the same pool that is not far more expensive per core.
         match estimates.filter(|estimate| market_has_room(estimate.offering)).min() {
             Some(next) if markets.may_spread(cheapest.offering, next.offering) => Some(next),
             _ => Some(cheapest),
@@ -339,8 +343,13 @@ impl PodClass<'_, '_> {
 
     /// How many extra nodes run on average because each unevictable pod may keep a node. The estimate assumes that for
     /// a quarter of the time, the other pods need only a quarter of the nodes.
+    ///
+    /// With 20 nodes and 13 unevictable pods, 13 nodes stay while 5 would do, which is 8 / 4 = 2 extra on average.
+    /// `nodes` and the result are in units of [`WHOLE_NODE`].
     fn nodes_kept_by_unevictable_pods(&self, nodes: u128) -> u128 {
-        (self.unevictable * WHOLE_NODE).min(nodes).saturating_sub(nodes / 4) / 4
+        let kept = (self.unevictable * WHOLE_NODE).min(nodes);
+        let needed_at_low_load = nodes / 4;
+        kept.saturating_sub(needed_at_low_load) / 4
     }
 
     /// Adds the offerings of one zone to the mix. `best` has the best size for the current load, and `base` for the
@@ -355,6 +364,7 @@ impl PodClass<'_, '_> {
         let permille = (cost_on_base * 1000 / cost_on_best.max(1)).min(1000);
         mix.base_cost_permille = mix.base_cost_permille.max(permille as u64);
 
+        // Go through the offerings from small to large. `price` is that of one machine, and `cost` that of all pods.
         let mut by_price: Vec<_> = offerings
             .iter()
             .map(|&offering| (self.price(offering), cost_when_full(offering), offering))
@@ -380,16 +390,23 @@ impl PodClass<'_, '_> {
             {
                 lowest_competing_cost = lowest_competing_cost.min(competing_cost);
             }
-            let is_peak_size = mix.peak_sizes.contains(offering);
-            if is_peak_size || (is_as_good_as(lowest_competing_cost) && price <= self.price(base) * 3 / 2) {
+
+            // A peak size belongs to both other sets. Any other offering must be about the best of its size, and at
+            // most 1.5 times as large as `base`. For the base load, it must also be about as cheap as `best`, and at
+            // most 1.25 times as large as `base`.
+            if mix.peak_sizes.contains(offering) {
                 mix.all_sizes.insert(offering);
-                if is_peak_size || (is_as_good_as(cost_on_best) && price <= self.price(base) * 5 / 4) {
+                mix.base_sizes.insert(offering);
+            } else if is_as_good_as(lowest_competing_cost) && price <= self.price(base) * 3 / 2 {
+                mix.all_sizes.insert(offering);
+                if is_as_good_as(cost_on_best) && price <= self.price(base) * 5 / 4 {
                     mix.base_sizes.insert(offering);
                 }
             }
 
             // Scale-down compares the price of each existing node with this target price, to find the nodes whose
-            // instance type wastes money.
+            // instance type wastes money. If the pods cost 100 on this offering and 80 on `base`, the target is 80 % of
+            // the price. An offering within `SMALL_SAVING_PERCENT` of `best` is its own target.
             if self.sim.machine_count(offering) > 0 {
                 let is_good_enough = cost * u128::from(100 - SMALL_SAVING_PERCENT) <= cost_on_best * 100;
                 let target_price = if is_good_enough { price } else { price * cost_on_base / cost };

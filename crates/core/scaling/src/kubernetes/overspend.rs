@@ -13,9 +13,9 @@ use serde::{Deserialize, Serialize};
 const HOUR: Millis = Millis::secs(3600);
 
 /// The total is capped at this multiple of the move cost, so that it soon returns to zero once a node is well used.
-const MOVE_COSTS_MAX: i64 = 2;
+const TOTAL_MAX_IN_MOVE_COSTS: i64 = 2;
 
-/// The accumulated overspend of one node. Amounts are in millionths, as in a price.
+/// The accumulated overspend of one node. Amounts are in millionths of the currency unit.
 ///
 /// The total is stored with its rate of change, so the value needs an update only when the pods or the prices change.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -59,18 +59,22 @@ impl Overspend {
 
         let previous =
             info.overspend.filter(|previous| previous.per_hour > 0 || previous.total_at(input.now) > 0);
+        // The setting `move_cost` is a duration: moving pods costs as much as running them for that long.
+        let move_cost_duration = input.policy.move_cost;
         let mut current = Self {
             since: previous.map_or(input.now, |previous| previous.since),
             at: input.now,
             total: previous.map_or(0, |previous| previous.total_at(input.now)),
             per_hour,
-            move_cost: amount_over(target_price.min(price), input.policy.move_cost),
+            move_cost: amount_over(target_price.min(price), move_cost_duration),
         };
 
-        // The planner saves each new value in Ostler's state store, so ignore small changes to avoid writes.
+        // The planner saves each new value in Ostler's state store, so ignore small changes to avoid writes: up to 1 %
+        // of the price in the rate, and up to 5 % in the move cost.
+        let five_percent_of_move_cost = current.move_cost.unsigned_abs() / 20;
         if let Some(previous) = previous
             && previous.per_hour.abs_diff(per_hour) <= one_percent.unsigned_abs()
-            && previous.move_cost.abs_diff(current.move_cost) <= current.move_cost.unsigned_abs() / 20
+            && previous.move_cost.abs_diff(current.move_cost) <= five_percent_of_move_cost
         {
             current = previous;
         }
@@ -81,7 +85,7 @@ impl Overspend {
     /// The total at the given time, between zero and twice the move cost.
     pub fn total_at(self, now: Timestamp) -> i64 {
         let total = self.total.saturating_add(amount_over(self.per_hour, now.since(self.at)));
-        total.min(self.move_cost.saturating_mul(MOVE_COSTS_MAX)).max(0)
+        total.min(self.move_cost.saturating_mul(TOTAL_MAX_IN_MOVE_COSTS)).max(0)
     }
 
     /// Whether the node still overspends, and its total has reached this percentage of the move cost.

@@ -25,7 +25,8 @@ struct StrictCluster<'p> {
     strictest: Vec<SpecIx>,
 }
 
-/// Runs `decide` with preferences turned into requirements. Returns `None` if no pod has a preference that counts.
+/// Runs `decide` with preferences turned into requirements. Returns `None` if no pod has a preference that counts. `T`
+/// is passed through from the last run of `decide`, which uses it for statistics.
 pub(super) fn decide<T>(
     input: &ScalingInput<'_>,
     decide: impl Fn(&ScalingInput<'_>) -> (Decision, T),
@@ -36,8 +37,9 @@ pub(super) fn decide<T>(
 
     let (mut decision, mut stats) = decide(&strict.scaling_input());
 
-    // A preference must not keep a node that has to be removed. That may be the case if an evicted or preempted pod
-    // fits nowhere, or if a pod on a node that must be removed does (`Due`).
+    // A preference must not keep a node that has to be removed. So decide again without the preferences of the pods on
+    // such nodes, if either of these fits nowhere: an evicted or preempted pod (`has_displaced_pods`), or a pod on a
+    // node that must be removed (`Due`).
     if decision.has_displaced_pods
         || decision.kept.iter().any(|(_, reason)| matches!(reason, KeepReason::Due { .. }))
     {

@@ -32,8 +32,8 @@ pub(super) struct Simulation<'a> {
     pub(super) is_lost: Vec<bool>,
     /// Whether so many nodes are NotReady that none of them counts as lost.
     pub(super) too_many_unready: bool,
-    /// Whether scale-up lets a drain continue that has already caused launches or evicted all pods, instead of
-    /// cancelling it to make room for pods.
+    /// Scale-up may cancel a drain to make room for pods. If this is set, it spares the drains that have already caused
+    /// launches or evicted all their pods.
     pub(super) finishes_drains: bool,
     /// For each machine, whether pods may be placed on it: it is running and ready, or starting.
     pub(super) accepts_pods: Vec<bool>,

@@ -50,7 +50,7 @@ pub(super) struct Candidate {
     /// Whether the machine wastes more money than empty nodes for `headroom: auto` would cost. Its free room then does
     /// not count as that headroom, so that it can become empty.
     pub(super) costs_more_than_spares: bool,
-    /// The possible saving and the end of the wait, if the machine could be removed or replaced.
+    /// The possible saving per hour and the end of the wait, if the machine could be removed or replaced.
     pub(super) waste: Option<Waste>,
     /// What the machine has cost so far beyond the best new nodes for its pods.
     pub(super) overspend: Option<Overspend>,
@@ -88,7 +88,9 @@ pub(super) struct RemovalOrder<'a> {
     has_blocking_pod: bool,
     /// The priority of the machine's pool.
     priority: Option<i32>,
+    /// The [ranked efficiency](Candidates::ranked_efficiency). The machine that wastes the largest share comes first.
     efficiency: u64,
+    /// The start of the unneeded timer. `None`, which sorts first, if it was not running before this plan.
     unneeded_since: Option<Timestamp>,
     /// Which soft constraints of its pods the node meets. `None` if the machine has no node.
     preference_loss: Option<PreferenceLoss>,
@@ -119,14 +121,14 @@ pub(super) struct Candidates<'a> {
     pub(super) global_delay: Option<KeepReason>,
     /// The groups of pools that can affect each other, with the launches and drains in progress in each.
     pub(super) groups: PoolGroups,
-    /// Tells which nodes to taint while a pod moves to which other pods have a required affinity.
+    /// Tells which nodes to taint during the move of a pod that other pods must share a host with.
     pub(super) steering: Rc<AffinitySteering>,
     /// What the drain budgets and PodDisruptionBudgets allow after the accepted drains.
     pub(super) budgets: DrainBudgets<'a>,
     pub(super) removals: Vec<Removal>,
     pub(super) replacements: Vec<Change>,
-    /// The input for the decision's only quote (the price of launches, with a lower bound), which is for the last
-    /// replacement that has one.
+    /// The data from which the price of a replacement's new machines, and a lower bound on it, are reported. A decision
+    /// has room for only one such quote, so the last replacement wins.
     pub(super) last_quote_input: Option<Box<QuoteInput>>,
     /// Where the next plan resumes, if this one cannot examine all machines.
     pub(super) scan_cursor: ScanCursor,
@@ -295,7 +297,8 @@ fn efficiency(sim: &Simulation<'_>, pod_costs: &PodCosts, machine: MachineIx) ->
     let price = u128::from(sim.machine(machine).price.0);
     match pod_costs.total_on_machine(sim, machine) {
         Some(cost) if price > 0 => {
-            // The cost never counts as zero, so that a prepaid machine is removed last even when it is empty.
+            // The cost counts as at least 10 millionths. A prepaid machine, whose price is next to nothing, then has a
+            // high efficiency even when it is empty, and is removed last.
             let cost = u128::from(cost.max(10));
             u64::try_from((cost * utilization::HUNDRED_PERCENT).div_ceil(price)).unwrap_or(u64::MAX)
         }

@@ -12,7 +12,8 @@
 //! 4. Close the empty spare nodes of `headroom: auto`.
 //!
 //! A *dependent* is a pod with a required affinity to another pod, its *affinity target*. *Headroom* is room that is
-//! kept free for future pods, and a *spare* node is one that is kept only for headroom.
+//! kept free for future pods, and a *spare* node is one that is kept only for headroom. `CLOSED_TAINTS` lists the three
+//! taints, and the setting `policy.close` allows Ostler to set them.
 
 use super::candidates::Candidates;
 use super::drain_simulator::DrainSimulator;
@@ -111,19 +112,22 @@ pub(super) fn closed_for_headroom(
         let info = sim.machine(machine);
 
         // A starting node may become ready in the middle of a drain, so it is closed if it holds nothing but headroom.
-        // One that pending pods wait for is ranked for those instead.
-        let is_starting_spare = info.stage.is_starting()
-            && info.keep_reason.is_none()
-            && sim.cluster.pods_on(node).count()
-                == sim.initial_pod_count[machine] + headroom.reservations_on(node).len();
-        if !(is_starting_spare || may_close_to_steer(candidates, selected, machine)) || info.is_replacement()
-        {
+        // A starting node with planned pods is ranked by `rank_starting_machines` instead.
+        let got_only_headroom = || {
+            let placeholder_pods = headroom.reservations_on(node).len();
+            sim.cluster.pods_on(node).count() == sim.initial_pod_count[machine] + placeholder_pods
+        };
+        let is_starting_spare = info.stage.is_starting() && info.keep_reason.is_none() && got_only_headroom();
+        let may_close = is_starting_spare || may_close_to_steer(candidates, selected, machine);
+        if !may_close || info.is_replacement() {
             continue;
         }
 
-        // Only the difference between all taints and none reliably outweighs the scheduler's preference for an empty
-        // node without replicas. So a node that should receive pods stays open, unless it is so empty that it would
-        // attract too many.
+        // The scheduler favours empty nodes, and only three taints against none reliably outweigh that. So:
+        //
+        // - A node that should receive no evicted pods gets all three taints.
+        // - A node that should receive some (`receivers`) stays open.
+        // - But if headroom fills most of such a node, it looks so empty that it would attract too many. It gets one.
         if !tight_drains.receivers.contains(&machine) {
             closed.insert(machine, CloseReason::Spare { rank: CLOSED_TAINTS.len() });
         } else if headroom.fills_most_of(sim, node) && !has_soft_spread(sim, node) {
@@ -218,7 +222,8 @@ fn rank_spare_machines(sim: &Simulation<'_>, candidates: &Candidates<'_>) -> Vec
     let prices: BTreeSet<_> = spares.iter().map(|&machine| sim.machine(machine).price).collect();
 
     // The cheapest spares get one taint, and the others two. The highest rank is left for overpriced nodes.
-    let rank = |machine| prices.range(..=sim.machine(machine).price).count().min(CLOSED_TAINTS.len() - 1);
+    let max_rank = CLOSED_TAINTS.len() - 1;
+    let rank = |machine| prices.range(..=sim.machine(machine).price).count().min(max_rank);
     spares.into_iter().map(|machine| (machine, CloseReason::Spare { rank: rank(machine) })).collect()
 }
 
@@ -232,11 +237,16 @@ fn reason_to_close_for_removal(
     let input = sim.input;
     let candidate = &candidates.machines[machine];
 
-    // A machine that a rule keeps stays open, unless only a pod blocks its drain, or its replacement continues.
-    let is_blocked = matches!(candidate.verdict.reason()?, KeepReason::Blocked { .. });
-    let is_being_replaced = sim.machine(machine).is_being_replaced()
-        && !matches!(&candidate.verdict, Verdict::KeptByRule(reason) if !reason.only_delays_a_replacement());
-    if matches!(candidate.verdict, Verdict::KeptByRule(_)) && !is_blocked && !is_being_replaced {
+    // A machine has no reason to be kept if it is undecided, or its drain begins now.
+    let keep_reason = candidate.verdict.reason()?;
+    let is_blocked = matches!(keep_reason, KeepReason::Blocked { .. });
+
+    // A keep rule protects a machine outright, for example because of an annotation. Most rules also end a replacement
+    // in progress. A protected machine stays open, unless only a pod blocks its drain, or its replacement continues.
+    let is_kept_by_rule = matches!(candidate.verdict, Verdict::KeptByRule(_));
+    let ends_replacement = is_kept_by_rule && !keep_reason.only_delays_a_replacement();
+    let is_being_replaced = sim.machine(machine).is_being_replaced() && !ends_replacement;
+    if is_kept_by_rule && !is_blocked && !is_being_replaced {
         return None;
     }
 
@@ -257,11 +267,14 @@ fn reason_to_close_for_removal(
         && input.tuning.closes_overpriced_nodes
         && candidates.pod_costs.total_if_overpriced(sim, machine).is_some()
     {
+        // `efficiency` is the pods' cost on the cheapest new nodes, in thousandths of a percent of this node's price.
+        // If the node wastes more than spare nodes cost, it gets all taints (`last`), so that spares are filled first.
         let cost_percent = u32::try_from(candidate.efficiency / 1_000).unwrap_or(u32::MAX);
         return Some(CloseReason::Overpriced { cost_percent, last: candidate.costs_more_than_spares });
     }
 
     // Drains are simulated with all unneeded nodes closed, so during a drain these are closed before their wait ends.
+    // `waste.until` is the end of that wait.
     let is_unneeded = matches!(candidate.verdict, Verdict::Unneeded(_));
     let has_waited = candidate.waste.is_some_and(|waste| waste.until <= input.now);
     (has_waited || (is_unneeded && pods_are_moving)).then_some(CloseReason::Unneeded)
@@ -287,7 +300,8 @@ fn emptiest_per_zone(
         return BTreeMap::new();
     }
 
-    // Only nodes with the same mix compete for pods, so group them by the offerings of their mix, and then by zone.
+    // Only nodes with the same mix compete for pods, so group them by mix, and then by zone. A mix is identified by
+    // `peak_sizes`, the machine types that suit it. If a node's pods have several, `max` just picks one consistently.
     let mut zones_by_mix: BTreeMap<_, BTreeMap<_, Vec<_>>> = BTreeMap::new();
     for machine in input.machine_indices() {
         if !input.may_consolidate(machine) || !may_close_to_steer(candidates, selected, machine) {
@@ -372,7 +386,8 @@ fn rank_starting_machines(sim: &Simulation<'_>, decision: &Decision) -> BTreeMap
     closed
 }
 
-/// Splits a set of prices into tiers at the largest relative gaps, with at most one gap for each taint.
+/// Splits a set of prices into tiers at the largest relative gaps, with at most one gap for each taint. For example,
+/// 10, 11, 20 and 40 have the ranks 0, 0, 1 and 2.
 struct PriceTiers {
     gaps: Vec<PriceGap>,
 }

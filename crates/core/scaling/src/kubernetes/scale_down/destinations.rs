@@ -49,9 +49,11 @@ pub(super) enum Accepts {
     /// The node was launched to replace other machines, so its room is only for the pods of machines that are being
     /// replaced.
     ReplacedPods,
-    /// Only pods that [finish soon or must move regardless of cost](MovingPod::allows_short_lived_node). The node is
-    /// likely to be removed soon, because only a few unevictable pods keep it and it wastes money, or it runs only
-    /// recently created Jobs. A pod that moved there to save money would have to move again.
+    /// Only pods that [finish soon or must move regardless of cost](MovingPod::allows_short_lived_node). Any other pod
+    /// would have to move again, because the node is likely to be removed soon. There are two such kinds of node:
+    ///
+    /// - One that wastes money, and is kept only by a few unevictable pods.
+    /// - One that runs only recently created Jobs.
     ShortLivedOrForcedPods,
     /// The node is being removed, or is no destination for another reason.
     Nothing,
@@ -115,8 +117,8 @@ pub(super) struct Destinations {
     pub(super) new_nodes: Vec<NodeIx>,
     /// How many `PreferNoSchedule` taints each node will have during the drains. The scheduler prefers the fewest.
     pub(super) taint_counts: BTreeMap<NodeIx, usize>,
-    /// Tells which nodes are tainted while a pod moves to which other pods have a required affinity. The taints direct
-    /// that pod to a node with room for those pods too.
+    /// Tells which nodes are tainted during the move of a pod that other pods must share a host with. If a cache has a
+    /// required affinity to a web pod, the nodes with room for the web pod but not for both are tainted.
     steering: Rc<AffinitySteering>,
     /// For each spec, the id of its shape. Specs have the same shape if their requests and node constraints are equal.
     shape_of_spec: Vec<usize>,
@@ -291,8 +293,9 @@ impl Destinations {
 
         let mut nodes: BTreeSet<NodeIx> = self.new_nodes.iter().copied().collect();
         for group in claims.iter().flat_map(|claim| &claim.groups) {
-            // If the pods do not depend on other pods, one node for each is enough to decide whether they fit.
-            let enough = if sim.has_simple_constraints(group.spec) {
+            // If the pods do not depend on other pods, one node for each is enough to decide whether they fit, and a
+            // few more give a choice. Otherwise any node could be the only one that fits, so all are needed.
+            let nodes_max = if sim.has_simple_constraints(group.spec) {
                 pod_count + SCORED_NODES_MAX
             } else {
                 usize::MAX
@@ -305,7 +308,7 @@ impl Destinations {
 
             let Some(shortlist) = self.shortlists.get(&self.shape_of_spec[group.spec]) else { continue };
             let mut unchecked = shortlist.nodes.iter().copied();
-            nodes.extend(unchecked.by_ref().filter(can_hold).take(enough));
+            nodes.extend(unchecked.by_ref().filter(can_hold).take(nodes_max));
             self.spend_work(shortlist.nodes.len() - unchecked.len())?;
         }
         Ok(nodes.into_iter().collect())
@@ -346,9 +349,11 @@ impl Destinations {
         let existing_nodes = shortlist.into_iter().flat_map(|shortlist| &shortlist.nodes);
 
         for &node in new_nodes.chain(existing_nodes) {
+            if feasible.len() == self.nodes_to_score {
+                break;
+            }
             // Nodes that must be replaced come last, and get only the pods that fit nowhere else.
-            if feasible.len() == self.nodes_to_score || (!feasible.is_empty() && must_be_replaced(sim, node))
-            {
+            if !feasible.is_empty() && must_be_replaced(sim, node) {
                 break;
             }
 
@@ -368,8 +373,7 @@ impl Destinations {
                 }
             }
 
-            // If other pods have a required affinity to a pod of the drained machine, the usual taints are replaced by
-            // ones on the nodes that have room for that pod, but not for the others too.
+            // If the drained machine has a pod that others must share a host with, `steering` alone decides the taints.
             let taints = if is_steered {
                 usize::from(self.steering.should_taint(sim, pod.from, node))
             } else {

@@ -155,8 +155,8 @@ impl DrainSimulator {
         tight
     }
 
-    /// Applies the change to the simulation. If one of its machines cannot be drained, the simulation is left
-    /// unchanged.
+    /// Applies the change to the simulation. Fails, and leaves the simulation unchanged, if a pod or the drained nodes'
+    /// headroom has no room elsewhere, or the work limit is reached.
     pub(super) fn try_change(
         &mut self,
         sim: &mut Simulation<'_>,
@@ -167,8 +167,9 @@ impl DrainSimulator {
             return Ok(likely);
         }
 
-        // The scheduler will probably put pods into room that is meant for headroom, but no node is launched on a mere
-        // prediction. Until the pods have really taken that room, they must also fit next to the headroom.
+        // The scheduler will probably put pods into room meant for headroom. But scale-up restores headroom only
+        // after that has happened. So simulate again with the other nodes' headroom in place, and require the pods to
+        // fit then too. The caller gets that second trial, with the headroom that the first one displaced.
         let displaced_headroom = core::mem::take(&mut likely.displaced_headroom);
         self.undo(sim, likely);
         let trial = self.try_with_scope(sim, change, ReleaseScope::DrainedNodes)?;
@@ -446,8 +447,10 @@ impl DrainSimulator {
         let has_spread = sim
             .movable_specs(machine)
             .any(|spec| sim.cluster.spec(spec).is_some_and(|spec| !spec.spread.is_empty()));
-        // Replicas with a required affinity to each other cannot start elsewhere while the last one waits here for one
-        // of them to be ready. So their node must stay in the simulation, unless it is broken.
+
+        // A drain evicts an app's last replica only once another is ready elsewhere. If the replicas have a required
+        // affinity to each other, that last one ties the evicted ones to this node's domain. Removing the node from the
+        // simulation would hide that deadlock, so it stays unless it is broken.
         let has_self_affinity =
             |spec: SpecIx| self.eviction_order.replicas(spec) > 1 && sim.cluster.has_affinity_to(spec, spec);
         let may_remove_node = sim.machine(machine).forced_replacement == Some(RemovalCause::Broken)
@@ -478,8 +481,8 @@ impl DrainSimulator {
         node: NodeIx,
         remove_node: bool,
     ) -> Result<Vec<(u32, NodeIx)>, DrainError> {
-        // A Job's pod does not move, but the next one will need room elsewhere. So it is placed like any other pod,
-        // unless a machine has already been launched to replace this one.
+        // A Job's pod is not evicted, but later Jobs will need room elsewhere. So it is placed like any other pod,
+        // unless a replacement for the machine has already been launched.
         let is_being_replaced = sim.machine(machine).is_being_replaced();
         let pods =
             sim.movable_pods(machine).filter(|pod| !(is_being_replaced && pod.must_complete())).collect();

@@ -121,7 +121,8 @@ impl HeadroomTracker {
             costlier_than_spares: &self.costlier_than_spares,
         };
 
-        // Take the drained nodes out while the headroom is placed. Those that were out already must not be restored.
+        // Take the drained nodes out while the headroom is placed. `remove_node` returns false for those that were out
+        // already, which must not be restored. The empty callback launches nothing for headroom that is left over.
         hidden_nodes.retain(|&node| sim.cluster.remove_node(node));
         let placement = headroom::place(sim, claims, &hosts, |_, _| {});
         for node in hidden_nodes {
@@ -131,8 +132,9 @@ impl HeadroomTracker {
     }
 }
 
-/// Whether the change still saves enough after launching nodes for the headroom that it displaces. Leaves the
-/// simulation unchanged.
+/// Whether the change still saves `min_saving` after launching nodes for the headroom that it displaces. True if it
+/// displaces none. False if new nodes cannot restore all of it, or if the work limit is reached. Leaves the simulation
+/// unchanged.
 pub(super) fn is_worthwhile_after_restoring(
     sim: &mut Simulation<'_>,
     templates: &mut TemplateNodes,

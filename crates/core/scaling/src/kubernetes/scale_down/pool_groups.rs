@@ -37,7 +37,7 @@ pub(super) struct PoolGroup {
 
 impl PoolGroup {
     /// Whether a removal for this cause should wait, because the nodes and pods that justify it are about to change.
-    /// Only removals that save money wait.
+    /// Only removals that save money wait. An idle node moves no pods, so it waits only for a drain in transition.
     pub(super) const fn is_about_to_change(&self, cause: RemovalCause) -> bool {
         match cause {
             RemovalCause::Underused | RemovalCause::Consolidated => {

@@ -82,7 +82,8 @@ fn confirm_removals(
     drains: &mut DrainSimulator,
     selected: Vec<Removal>,
 ) -> Vec<Proposal> {
-    // No pod may move to a machine that is drained later, so rule them all out first.
+    // No pod may move to a machine that is drained later, so rule them all out first. Remember which pods each node
+    // accepted, in case it is kept after all.
     let mut accepted_before = Vec::with_capacity(selected.len());
     for removal in &selected {
         let mut before = None;
@@ -144,6 +145,7 @@ struct Selection<'s, 'a> {
     candidates: &'s Candidates<'a>,
     /// The machine counts without the selected machines.
     counts: &'s mut MachineCounts,
+    /// Simulates drains with best-fit packing. Its `receivers` are the machines to which those drains move pods.
     tight_drains: DrainSimulator,
     /// For each machine, whether it has yet to be selected or rejected.
     is_undecided: Vec<bool>,
@@ -153,8 +155,8 @@ struct Selection<'s, 'a> {
 }
 
 impl Selection<'_, '_> {
-    /// Selects the machine if its pods and headroom fit elsewhere, and rejects it otherwise. Returns whether it was
-    /// selected.
+    /// Selects the machine if its pods and headroom fit elsewhere, if its replacement has been launched, or if it is
+    /// removed for having been NotReady for too long. Rejects it otherwise. Returns whether it was selected.
     fn try_select(&mut self, machine: MachineIx, offering: OfferingIx, cause: RemovalCause) -> bool {
         match self.tight_drains.try_change(self.sim, &Change::removal(machine)) {
             Ok(trial) => {
@@ -208,7 +210,8 @@ impl Selection<'_, '_> {
         }
     }
 
-    /// Selects machines until no maximum is exceeded.
+    /// Selects machines until no maximum is exceeded, skipping those that receive pods or that a minimum needs. Each
+    /// machine that is tried gets an `AboveMaximum` proposal, so that it can be replaced if its pods fit nowhere.
     fn select_above_maximum(&mut self) {
         // Count only the machines that remain after the removals so far.
         let input = self.sim.input;
@@ -220,16 +223,18 @@ impl Selection<'_, '_> {
             return;
         }
 
-        // Minimums are respected, unless they add up to more than the cluster-wide maximum.
+        // Minimums are respected, unless they add up to more than the cluster-wide maximum. With minimums of 3 and 4
+        // and a maximum of 5, the maximum wins.
         let total_minimum: u64 =
             input.offerings.iter().map(|offering| u64::from(offering.min.min(offering.max))).sum();
         let minimums_fit = input.max_machines.is_none_or(|max| total_minimum <= max);
         for machine in self.undecided_machines() {
             let Some(offering) = self.sim.machine(machine).offering else { continue };
             let Some(cause) = limits.exceeded_maximum(offering) else { continue };
-            if self.tight_drains.receivers.contains(&machine)
-                || (minimums_fit && self.counts.is_at_minimum(offering))
-            {
+            if self.tight_drains.receivers.contains(&machine) {
+                continue;
+            }
+            if minimums_fit && self.counts.is_at_minimum(offering) {
                 continue;
             }
 
@@ -264,7 +269,12 @@ impl Selection<'_, '_> {
             machines.sort_by_cached_key(|&machine| {
                 let info = self.sim.machine(machine);
                 let is_in_progress = info.is_being_replaced() || info.unneeded_since.is_some();
-                if is_in_progress { None } else { Some((info.name < *cursor, info.name.clone())) }
+                if is_in_progress {
+                    // `None` sorts first, and the stable sort keeps the order of these machines.
+                    return None;
+                }
+                let is_before_cursor = info.name < *cursor;
+                Some((is_before_cursor, info.name.clone()))
             });
         }
 
@@ -289,12 +299,14 @@ impl Selection<'_, '_> {
         let sim = &*self.sim;
         let info = sim.machine(machine);
 
+        // The cause is `Consolidated` if the machine is not below its utilization threshold.
         if cause == RemovalCause::Consolidated && !sim.input.may_consolidate(machine) {
             return Some(Obstacle::AboveThreshold);
         }
         if self.tight_drains.receivers.contains(&machine) {
             return Some(Obstacle::ReceivesPods);
         }
+        // A lost machine, which has been NotReady for too long, does not count toward a minimum.
         if self.counts.is_at_minimum(offering) && !sim.is_lost[machine] {
             return Some(Obstacle::Minimum);
         }

@@ -58,6 +58,9 @@ impl TargetPrices<'_, '_> {
     /// unknown.
     fn for_current_pods(&mut self, pod_costs: &PodCosts, machine: MachineIx) -> Option<u64> {
         let specs: Vec<SpecIx> = self.sim.movable_specs(machine).collect();
+
+        // Large nodes lose less room to DaemonSet pods, so the pods cost less there: 950 means 95 % of their usual
+        // cost. Use the smallest discount among the pods' mixes, and none (1000) if no pod has a mix.
         let base_cost_permille = specs
             .iter()
             .filter_map(|&spec| Some(self.templates.mix(self.sim, spec)?.base_cost_permille))
@@ -74,6 +77,7 @@ impl TargetPrices<'_, '_> {
             return None;
         }
 
+        // Each mix has a target price for a full node of this offering. The highest is the most cautious.
         let prices_from_mixes = specs.iter().filter_map(|&spec| {
             self.templates.mix(self.sim, spec)?.target_price_when_full.get(&offering).copied()
         });

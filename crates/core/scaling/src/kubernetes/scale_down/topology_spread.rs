@@ -78,6 +78,9 @@ pub(super) fn has_zonal_spread(sim: &Simulation<'_>, machine: MachineIx) -> bool
 
 /// Whether the machine's evicted pods may stay pending until its node is deleted. Until then the node is an empty
 /// domain, which can keep pods with a topology spread constraint from being scheduled elsewhere.
+///
+/// The drain must finish while they are pending, so all pods must be evictable at once. Deleting the node may
+/// also give up a zone, so pods that spread over zones may wait only if the machine must be removed.
 pub(super) fn pods_may_wait_for_node_deletion(sim: &Simulation<'_>, machine: MachineIx) -> bool {
     (must_be_removed(sim, machine) || !has_zonal_spread(sim, machine)) && can_evict_all_at_once(sim, machine)
 }

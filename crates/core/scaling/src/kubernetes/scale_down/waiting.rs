@@ -13,6 +13,9 @@ use ostler_model::{Millis, Price, RemovalCause, Timestamp};
 
 /// Computes since when a machine has been unneeded, and until when it must wait. `per_hour` is what removing or
 /// replacing the machine would save.
+///
+/// A NotReady node waits for the setting `unready`. Any other waits for the setting `unneeded`, or for its
+/// [`extended_wait`] if that is longer, unless a recent drain of the same apps has already waited.
 pub(super) fn waste(
     sim: &Simulation<'_>,
     candidates: &Candidates<'_>,
@@ -33,8 +36,9 @@ pub(super) fn waste(
     let unneeded_time = input.unneeded_time(machine, is_empty);
     let mut until = since + unneeded_time.max(extended_wait(sim, candidates, machine, per_hour));
 
-    // The wait is for pods that may come back. If pods of the same apps (such as Deployments) were just moved after
-    // such a wait, and the load has not changed since, that wait covers this machine too.
+    // The wait shows that the load stays low. `apps_moved_at` is set if drains have just moved pods of all apps (such
+    // as Deployments) on this machine, and the load has not changed since. Those drains have already waited, so this
+    // machine does not wait again.
     if let Some(moved_at) = info.apps_moved_at
         && !is_empty
         && input.tuning.waits_once_at_a_steady_load
@@ -73,6 +77,7 @@ fn extended_wait(
         return Millis(0);
     }
 
+    // The pods' cost is what they would cost on the cheapest new nodes. It counts for at most 100 % of the saving.
     let cost_of_pods = candidates.pod_costs.total_on_machine(sim, machine).unwrap_or(0).min(saving.0);
     let percent = cost_of_pods.saturating_mul(100) / saving.0.max(1);
     Millis(unneeded_time.0.saturating_mul(input.tuning.wait_factor_max * percent) / 100)
@@ -98,13 +103,15 @@ pub(super) fn reason_to_delay_drain(
     {
         return Some(KeepReason::AwaitsReplacement);
     }
+
+    // Wait for a pod that may not be evicted now, but is likely to finish or become evictable soon.
     if candidate.temporary_blocker.is_some() {
         return candidate.temporary_blocker.clone();
     }
 
-    // A forced removal, such as that of an expired node, has no unneeded wait. But of the nodes that are replaced
-    // together, one may have room for its pods only once another is draining. So wait until the cluster shows the
-    // drains that have been requested or cancelled.
+    // A forced removal, such as that of an expired node, has no unneeded wait. But if nodes A and B are replaced
+    // together, B's pods may fit only once A is draining. So B waits while a drain in the group has been requested or
+    // cancelled, and the cluster does not show that yet. `AwaitsTurn` means waiting for other launches or drains.
     if candidate.forced_removal.is_some() {
         if info.is_being_replaced() && group.has_drain_in_transition {
             return Some(KeepReason::AwaitsTurn { cause });
@@ -119,13 +126,16 @@ pub(super) fn reason_to_delay_drain(
     {
         return Some(reason.clone());
     }
+
+    // Wait while a pending pod could still be scheduled on the machine.
     if candidate.pending_pod_hold.is_some() {
         return candidate.pending_pod_hold.clone();
     }
 
-    // A NotReady node is removed without a drain, so it gets its full time to recover even if it has a replacement.
-    let has_waited =
-        waste.until <= sim.input.now || (info.is_being_replaced() && cause != RemovalCause::Unready);
+    // A replaced machine has waited before its replacement was launched. But a NotReady node is removed without a
+    // drain, so it gets its full time to recover even then.
+    let waited_before_launch = info.is_being_replaced() && cause != RemovalCause::Unready;
+    let has_waited = waste.until <= sim.input.now || waited_before_launch;
     if !has_waited {
         return Some(KeepReason::NotLongEnough);
     }

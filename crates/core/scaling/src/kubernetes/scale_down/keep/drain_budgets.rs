@@ -2,6 +2,9 @@
 //!
 //! There are two kinds of limit. Ostler's drain budgets, like Karpenter's disruption budgets, count nodes.
 //! PodDisruptionBudgets (PDBs) count pods. A drain may begin only if every budget that applies to it has room.
+//!
+//! `policy.budgets` lists the drain budgets, and `cluster.budgets` the PDBs. In a drain budget, `within` is the period
+//! over which it counts drains, if any, and `per` is a label for whose values it counts separately.
 
 use super::blocked::PdbIndex;
 use crate::fleet::{MachineIx, Stage};
@@ -24,8 +27,8 @@ pub(in crate::kubernetes) struct DrainBudgets<'a> {
     pub(in crate::kubernetes) pdbs: PdbIndex,
     /// For each PDB, how many disruptions it allows after deducting the pods on draining machines.
     pdb_disruptions_left: Vec<u32>,
-    /// Whether a node with the [default budget](Self::has_default_budget) is being drained or terminated.
-    is_default_budget_used: bool,
+    /// Whether one of the nodes that are [drained one at a time](Self::is_unconfigured_without_budget) is draining.
+    has_one_at_a_time_drain: bool,
 }
 
 /// A drain budget, and how many more drains it allows.
@@ -54,33 +57,33 @@ impl<'a> DrainBudgets<'a> {
             budgets: active.map(|config| ActiveBudget::new(sim, config)).collect(),
             pdbs,
             pdb_disruptions_left: input.cluster.budgets.iter().map(|pdb| pdb.allowed).collect(),
-            is_default_budget_used: false,
+            has_one_at_a_time_drain: false,
         };
         for machine in input.machine_indices().filter(|&machine| sim.machine(machine).stage.is_draining()) {
             budgets.deduct_from_pdbs(sim, machine);
         }
 
-        let is_drained = |machine: MachineIx| {
+        let is_draining = |machine: MachineIx| {
             sim.machine(machine).stage.is_draining() || input.node(machine).is_some_and(|node| node.draining)
         };
-        budgets.is_default_budget_used = input
+        budgets.has_one_at_a_time_drain = input
             .machine_indices()
-            .any(|machine| is_drained(machine) && budgets.has_default_budget(sim, machine));
+            .any(|machine| is_draining(machine) && budgets.is_unconfigured_without_budget(sim, machine));
         budgets
     }
 
     /// Whether the machine's offering (its kind of machine in a pool) is no longer configured, and no budget limits
     /// concurrent drains of it. The budget of a removed or renamed pool may have been removed with it, so its nodes are
     /// drained one at a time by default.
-    fn has_default_budget(&self, sim: &Simulation<'a>, machine: MachineIx) -> bool {
+    fn is_unconfigured_without_budget(&self, sim: &Simulation<'a>, machine: MachineIx) -> bool {
         let offering = sim.machine(machine).offering.and_then(|offering| sim.input.offerings.get(offering.0));
         offering.is_some_and(|offering| offering.removed_from_config)
             && !self.has_concurrency_budget(sim, machine, RemovalCause::PoolGone)
     }
 
-    /// Whether a drain of the machine uses the default budget. That of an empty node does not.
-    fn needs_default_budget(&self, sim: &Simulation<'a>, machine: MachineIx) -> bool {
-        self.has_default_budget(sim, machine) && sim.workload_pods(machine).next().is_some()
+    /// Whether the limit of one drain at a time applies to the machine. Empty nodes are exempt.
+    fn must_drain_one_at_a_time(&self, sim: &Simulation<'a>, machine: MachineIx) -> bool {
+        self.is_unconfigured_without_budget(sim, machine) && sim.workload_pods(machine).next().is_some()
     }
 
     /// Whether an active budget limits how many drains like this one may be in progress at once.
@@ -97,7 +100,7 @@ impl<'a> DrainBudgets<'a> {
 
     /// Returns what the budgets leave for further replacements. An old node counts as disrupted from the launch of its
     /// replacement, and the new nodes do not raise the total to which a percentage refers.
-    pub(in crate::kubernetes) fn counting_replacements(&self, sim: &Simulation<'a>) -> Self {
+    pub(in crate::kubernetes) fn remaining_for_replacements(&self, sim: &Simulation<'a>) -> Self {
         let mut budgets = self.clone();
         for ActiveBudget { config, drains_left } in &mut budgets.budgets {
             let mut domains: BTreeMap<Domain<'a>, NodeCounts> = BTreeMap::new();
@@ -128,6 +131,7 @@ impl<'a> DrainBudgets<'a> {
         cause: RemovalCause,
     ) -> Result<(), KeepReason> {
         self.check_with_pdbs(sim, machine, cause)?;
+        // The reservation cannot fail after that check.
         self.try_reserve(sim, machine, cause);
         self.deduct_from_pdbs(sim, machine);
         Ok(())
@@ -140,7 +144,7 @@ impl<'a> DrainBudgets<'a> {
         machine: MachineIx,
         cause: RemovalCause,
     ) -> Result<(), KeepReason> {
-        // Drains that need the same PDB run one after the other, or the last ones would time out. The pods of a
+        // A drain waits while earlier drains have used up a PDB of its pods, or it could time out. The pods of a
         // NotReady node are not evicted, so PDBs do not delay its removal. A pod that `surges` is not evicted either:
         // the drain starts its replacement first.
         let is_exhausted = |&pdb: &usize| self.pdb_disruptions_left[pdb] == 0;
@@ -174,7 +178,7 @@ impl<'a> DrainBudgets<'a> {
         machine: MachineIx,
         cause: RemovalCause,
     ) -> bool {
-        if self.is_default_budget_used && self.needs_default_budget(sim, machine) {
+        if self.has_one_at_a_time_drain && self.must_drain_one_at_a_time(sim, machine) {
             return false;
         }
 
@@ -194,7 +198,7 @@ impl<'a> DrainBudgets<'a> {
             return false;
         }
 
-        self.is_default_budget_used |= self.needs_default_budget(sim, machine);
+        self.has_one_at_a_time_drain |= self.must_drain_one_at_a_time(sim, machine);
         for budget in self.budgets.iter_mut().filter(|budget| budget.applies_to(sim, machine, cause)) {
             if let Some(left) = budget.drains_left.get_mut(&domain_of(sim, budget.config, machine)) {
                 *left -= 1;
@@ -207,7 +211,8 @@ impl<'a> DrainBudgets<'a> {
 impl<'a> ActiveBudget<'a> {
     /// Computes how many more drains the budget allows in each domain.
     fn new(sim: &Simulation<'a>, config: &'a DrainBudget) -> Self {
-        // A budget without a period counts the drains in progress, but those of empty nodes only if it covers them.
+        // A budget without a period counts the drains in progress. Drains of empty nodes count only if the budget's
+        // reasons include `Empty`.
         let mut domains: BTreeMap<Domain<'a>, NodeCounts> = BTreeMap::new();
         for machine in counted_machines(sim, config) {
             let counts = domains.entry(domain_of(sim, config, machine)).or_default();

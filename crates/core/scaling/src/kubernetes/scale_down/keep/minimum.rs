@@ -33,11 +33,12 @@ impl MachineCounts {
                 continue;
             };
 
-            // While too many nodes are NotReady, the cause is probably elsewhere, so none of them was filtered out
-            // above. But they must not justify removing a ready node either.
+            // A machine is *lost*, and skipped above, if it has been NotReady for too long. While too many nodes are
+            // NotReady, the cause is probably elsewhere, and none is lost. They still do not count as running, or they
+            // could justify removing a ready node.
             let is_unready = sim.input.node(machine).is_some_and(|node| !node.ready);
-            running[offering] +=
-                u64::from(info.stage == Stage::Running && !(sim.too_many_unready && is_unready));
+            let is_part_of_outage = sim.too_many_unready && is_unready;
+            running[offering] += u64::from(info.stage == Stage::Running && !is_part_of_outage);
             running_or_starting[offering] +=
                 u64::from(info.stage == Stage::Running || info.stage.is_starting());
         }

@@ -78,7 +78,8 @@ fn drain_only_waits_for_termination(sim: &Simulation<'_>, machine: MachineIx) ->
 }
 
 impl ReplacementSearch<'_, '_> {
-    /// Whether the machine's offering is busy, or one on which any of its pods could run.
+    /// Whether the machine's offering is busy, or one on which any of its pods could run. Offerings that are only
+    /// moving pods do not count for a machine that may be replaced in parallel with other drains.
     pub(super) fn depends_on_busy_offering(&mut self, machine: MachineIx, cause: RemovalCause) -> bool {
         let info = self.sim.machine(machine);
 

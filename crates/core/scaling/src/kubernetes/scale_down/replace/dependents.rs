@@ -74,7 +74,8 @@ impl ReplacementSearch<'_, '_> {
         let full_machines = self.full_machines_with_target(pending.spec, counts);
 
         // Replacing one machine may be enough for all pods. But dependents that avoid each other need a machine each,
-        // so also try several machines, both for all pods and for one pod each.
+        // so also try several machines, both for all pods and for one pod each. An attempt is a list of old machines
+        // and a number of pending pods. With 3 full machines and 5 pods, that is 1 for 5, 3 for 5, and 3 for 3.
         let first = full_machines.get(..1)?;
         let several = &full_machines[..full_machines.len().min(pending.count).min(SINGLE_MACHINES_MAX)];
         let mut attempts =

@@ -28,6 +28,10 @@ use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 use ostler_model::{LaunchCause, Millis, OfferingIx, Price, SpecIx};
 
+/// A [`SearchOptions::search_time`] that runs the bin packer's heuristics, but grants no time for a further search.
+/// That is still more thorough than `None`, which runs only one greedy heuristic.
+pub(super) const ZERO_SEARCH_TIME: Option<Millis> = Some(Millis(0));
+
 /// A possible replacement, and the options with which it was found.
 #[derive(Clone)]
 pub(super) struct Replacement {
@@ -75,6 +79,7 @@ impl SearchOptions {
 /// Searches for replacements, and checks them. Each search or check leaves the simulation as it found it.
 pub(super) struct Finder<'m> {
     pub(super) drains: &'m mut DrainSimulator,
+    /// What a new node of each offering would look like, and which pods it could run.
     pub(super) templates: &'m mut TemplateNodes,
 }
 
@@ -170,6 +175,7 @@ impl Finder<'_> {
         let mut change = replacement.change.clone();
         change.remove.sort_by_cached_key(|&machine| candidates.removal_order(sim, machine));
 
+        // A replacement need not save money if it makes room for pending pods, or its machines must be removed anyway.
         let first = *change.remove.first()?;
         let must_save_money =
             replacement.options.pending.is_none() && candidates.machines[first].forced_removal.is_none();
@@ -191,16 +197,21 @@ impl Finder<'_> {
     /// Adds one machine to the replacement, for a pod of `spec` that could not leave the machine `old`. Returns `None`
     /// if no offering is suitable.
     ///
-    /// The new machine is in the same topology domains as `old`. Its price is as close as possible to the lowest of
-    /// three: that of the largest machine in the replacement, that of the cheapest node of about the best size for the
-    /// current load, and half of `budget`.
+    /// The new machine is in the same topology domains as `old`. Its hourly price is as close as possible to the lowest
+    /// of these:
+    ///
+    /// - The price of the largest machine in the replacement.
+    /// - The price of the cheapest node that has about the best size for the current load.
+    /// - Half of `spare_saving`, if given, which is what the replacement saves beyond the required minimum.
+    ///
+    /// For example, with 0.80, 0.40 and a spare saving of 0.20, the machine closest to 0.10 is added.
     pub(super) fn with_extra_machine(
         &mut self,
         sim: &mut Simulation<'_>,
         replacement: &Replacement,
         old: MachineIx,
         spec: SpecIx,
-        budget: Price,
+        spare_saving: Option<Price>,
     ) -> Option<Replacement> {
         let offerings = &sim.input.offerings;
         let price = |offering: OfferingIx| offerings[offering].price.0;
@@ -223,10 +234,13 @@ impl Finder<'_> {
 
         // The price serves as the measure of a machine's size.
         let highest_planned_price = planned.iter().map(|&(offering, _)| price(offering)).max().unwrap_or(0);
-        let ideal_price = highest_planned_price.min(peak_node_price.unwrap_or(u64::MAX)).min(budget.0 / 2);
+        let affordable_price = spare_saving.map_or(u64::MAX, |saving| saving.0) / 2;
+        let ideal_price =
+            highest_planned_price.min(peak_node_price.unwrap_or(u64::MAX)).min(affordable_price);
 
         // For a replacement on spot, two things matter more than the size: staying on spot, and keeping each spot
-        // market (one instance type in one zone) within its share of the pool.
+        // market (one instance type in one zone) within its share of the pool. `has_limit` holds for the offerings
+        // in such markets.
         let markets = replacement.change.markets_after(sim);
         let is_on_spot = planned.iter().any(|&(offering, _)| markets.has_limit(offering));
         let extra = can_hold_pod.iter().filter(is_suitable).min_by_key(|&offering| {
@@ -300,6 +314,7 @@ impl Finder<'_> {
         let Some(largest) = with_mix.iter().max_by_key(|group| group.unplaced_count()) else { return };
         let Some(mix) = self.templates.mix(sim, largest.spec) else { return };
 
+        // Allow every size up to the largest that the mix may use. The price serves as the measure of the size.
         let price = |offering: OfferingIx| sim.input.offerings[offering].price;
         let highest_price = mix.offerings_for(sizes).iter().map(price).max();
         for group in without_mix {

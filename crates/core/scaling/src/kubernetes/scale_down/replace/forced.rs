@@ -4,7 +4,7 @@
 //! By default they are replaced one at a time. If the user has set a drain budget, machines that are outdated, expired
 //! or no longer configured are replaced in batches as large as that budget allows.
 
-use super::finder::{Replacement, SearchOptions};
+use super::finder::{Replacement, SearchOptions, ZERO_SEARCH_TIME};
 use super::{BATCH_SIZE_MAX, ReplacementSearch, SINGLE_MACHINES_MAX};
 use crate::decision::Removal;
 use crate::fleet::MachineIx;
@@ -13,7 +13,7 @@ use crate::kubernetes::scale_down::proposal::{Obstacle, Proposal};
 use crate::kubernetes::scheduler::predict::score::{self, ScoreFn};
 use crate::kubernetes::types::KeepReason;
 use alloc::vec::Vec;
-use ostler_model::{Millis, Price, RemovalCause};
+use ostler_model::RemovalCause;
 
 impl ReplacementSearch<'_, '_> {
     /// Returns a replacement for some of the machines that must be removed, and adds a proposal with the reason for
@@ -37,7 +37,7 @@ impl ReplacementSearch<'_, '_> {
         }
 
         // Replacements in progress use up the budgets too, although their drains have not begun.
-        let mut budgets = self.candidates.budgets.counting_replacements(self.sim);
+        let mut budgets = self.candidates.budgets.remaining_for_replacements(self.sim);
         let mut allowed = Vec::new();
         for Removal { machine, cause } in ready {
             if self.may_replace_in_parallel(machine, cause) && !budgets.allows(self.sim, machine, cause) {
@@ -64,7 +64,11 @@ impl ReplacementSearch<'_, '_> {
         allowed.into_iter().take(SINGLE_MACHINES_MAX).find_map(|removal| self.replace_single(removal))
     }
 
-    /// Whether the machine may be replaced while other drains are in progress. That takes a configured drain budget.
+    /// Whether the machine may be replaced while other drains are in progress. All of these must hold:
+    ///
+    /// - The machine is outdated, expired or no longer configured (`PoolGone`).
+    /// - Its pool does not have `drain_first`, the setting that allows draining a node before its replacement exists.
+    /// - A configured drain budget limits how many such drains run at once.
     pub(super) fn may_replace_in_parallel(&self, machine: MachineIx, cause: RemovalCause) -> bool {
         matches!(cause, RemovalCause::Outdated | RemovalCause::Expired | RemovalCause::PoolGone)
             && !self.sim.input.pool_rules(machine).is_some_and(|rules| rules.drain_first)
@@ -77,7 +81,7 @@ impl ReplacementSearch<'_, '_> {
         batch.truncate(BATCH_SIZE_MAX);
         while batch.len() > 1 {
             let options = SearchOptions {
-                search_time: Some(Millis(0)),
+                search_time: ZERO_SEARCH_TIME,
                 ..SearchOptions::keeping_priority(self.sim, &batch)
             };
             let mut replacements = Vec::new();
@@ -120,12 +124,13 @@ impl ReplacementSearch<'_, '_> {
             let DrainError::Unschedulable { pod, .. } = failure.error else { return None };
 
             let spec = self.sim.input.cluster.pods[pod as usize].spec;
+            let spare_saving = None;
             replacement = self.finder.with_extra_machine(
                 self.sim,
                 &replacement,
                 failure.machine,
                 spec,
-                Price(u64::MAX),
+                spare_saving,
             )?;
         }
         None
@@ -142,7 +147,7 @@ impl ReplacementSearch<'_, '_> {
         } else {
             SearchOptions::default()
         };
-        options.search_time = Some(Millis(0));
+        options.search_time = ZERO_SEARCH_TIME;
         let drain_first = keeps_priority && self.may_drain_first(machine);
 
         // The options that leave pods pending for a while are tried last: waiting until the old node is deleted and no

@@ -36,8 +36,8 @@ use crate::kubernetes::types::{KeepReason, UnplacedPods};
 use alloc::boxed::Box;
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
-use finder::{Finder, Replacement, SearchOptions};
-use ostler_model::{Millis, OfferingIx, RemovalCause};
+use finder::{Finder, Replacement, SearchOptions, ZERO_SEARCH_TIME};
+use ostler_model::{OfferingIx, RemovalCause};
 
 pub(super) use busy_offerings::BusyOfferings;
 
@@ -91,7 +91,9 @@ pub(super) fn propose<'a>(
 struct ReplacementSearch<'s, 'a> {
     sim: &'s mut Simulation<'a>,
     candidates: &'s Candidates<'a>,
+    /// Chooses new machines for a set of old ones, and simulates the drains.
     finder: Finder<'s>,
+    /// The offerings (kinds of machine) in which nodes are starting or pods are moving, which delays replacements.
     busy: &'s mut BusyOfferings,
 }
 
@@ -122,7 +124,8 @@ impl ReplacementSearch<'_, '_> {
         chosen
     }
 
-    /// Counts the new machines against the launch limits, and returns the proposal that begins the replacement.
+    /// Returns the proposal that begins the replacement. With `drain_first`, that is the drain of the old machine.
+    /// Otherwise it is the launch of the new ones, which are counted against the limits and make their offerings busy.
     fn commit(&mut self, replacement: Replacement) -> Proposal {
         // Nothing is launched yet. The evicted pods will be pending, so scale-up launches machines in a later plan.
         if replacement.options.drain_first {
@@ -144,17 +147,19 @@ impl ReplacementSearch<'_, '_> {
 
     /// Why the replacement of a machine cannot be launched yet. `None` if it can be launched now.
     fn reason_to_delay_launch(&mut self, machine: MachineIx, cause: RemovalCause) -> Option<KeepReason> {
-        // The new machine would be idle while a pod blocks the drain. But if Jobs keep arriving on a tainted node, only
-        // a new node can empty it. On a node that stays untainted, arriving Jobs prove nothing.
+        // Wait while a pod blocks the drain, since the new machine would be idle. The exception is a node that keeps
+        // receiving Jobs despite its `PreferNoSchedule` taint: only a new node can empty it. A node that is to receive
+        // the pods of other nodes may stay untainted, so Jobs that arrive there do not show a lack of room elsewhere.
         let candidate = &self.candidates.machines[machine];
-        let stays_open =
+        let stays_untainted =
             self.finder.drains.receivers.contains(&machine) && candidate.stays_open_as_destination();
         if let Some(blocker) = &candidate.temporary_blocker
-            && (stays_open || !keeps_receiving_jobs(self.sim, machine))
+            && (stays_untainted || !keeps_receiving_jobs(self.sim, machine))
         {
             return Some(blocker.clone());
         }
 
+        // Some reasons, such as the cooldown after a scale-up, delay all replacements in the cluster.
         if let Some(global_delay) = &self.candidates.global_delay {
             return Some(global_delay.clone());
         }
@@ -205,7 +210,7 @@ impl ReplacementSearch<'_, '_> {
             let options = SearchOptions {
                 drain_first: true,
                 pending: Some(PendingPods { spec, count: 1 }),
-                search_time: Some(Millis(0)),
+                search_time: ZERO_SEARCH_TIME,
                 ..SearchOptions::default()
             };
             let Some(replacement) = self.find_feasible_replacement(machine, options) else { continue };
@@ -236,8 +241,11 @@ impl ReplacementSearch<'_, '_> {
         failure.is_none().then_some(replacement)
     }
 
-    /// Whether the machine may be drained before its replacement is launched. Its pool must have `drain_first` and be
-    /// at its limit. The pods are pending in between, so their PodDisruptionBudgets must allow evicting all of them.
+    /// Whether the machine may be drained before its replacement is launched. All of these must hold:
+    ///
+    /// - Its pool has `drain_first`, and the limits allow exactly the machines that exist.
+    /// - No machine is terminating, and none in the same pool group is draining.
+    /// - No pod blocks the drain, and all pods can be evicted at once, because they stay pending until the launch.
     fn may_drain_first(&self, machine: MachineIx) -> bool {
         let sim = &*self.sim;
         // If a maximum or a limit on resources or prices is exceeded, removing the machine would not make room for a

@@ -33,7 +33,8 @@ impl ReplacementSearch<'_, '_> {
     }
 
     /// Whether the machines have overspent as a set: one of them fully, and those that have nearly overspent make up at
-    /// least half of the total price.
+    /// least half of the total price. For example, three machines of one price qualify at 100 %, 60 % and 0 % of their
+    /// move costs, but not at 100 %, 40 % and 0 %.
     pub(super) fn have_overspent(&self, machines: &[MachineIx]) -> bool {
         if !machines.iter().any(|&machine| self.overspend_has_reached(machine, 100)) {
             return false;
@@ -52,7 +53,8 @@ impl ReplacementSearch<'_, '_> {
         price_of_overspent >= price_of_others
     }
 
-    /// Selects the machines that have nearly overspent, or none unless one has done so fully.
+    /// Selects the machines to replace together for their overspend. Empty unless one has overspent fully. Otherwise,
+    /// all that have nearly overspent, and at a steady load some of the others too.
     pub(super) fn select_overspent(&self, machines: &[MachineIx]) -> Vec<MachineIx> {
         let (mut selected, others): (Vec<_>, Vec<_>) =
             machines.iter().partition(|&&machine| self.has_nearly_overspent(machine));
@@ -102,7 +104,8 @@ impl ReplacementSearch<'_, '_> {
         change.saving(self.sim) - Price(change.old_price(self.sim).0 / 100).times(percent.into())
     }
 
-    /// Whether the change would save [`SMALL_SAVING_PERCENT`] even if both the old and the new machines were full.
+    /// Whether the change would save [`SMALL_SAVING_PERCENT`] even if both the old and the new machines were full. The
+    /// saving then comes from the instance types, and not just from giving up free room.
     fn has_better_types(&self, change: &Change) -> bool {
         let sim = &*self.sim;
         let specs = change.remove.iter().flat_map(|&machine| sim.movable_specs(machine));

@@ -60,7 +60,7 @@ impl ReplacementSearch<'_, '_> {
     }
 
     /// Keeps each old machine that would be replaced by one of its own offering, unless the other pods need the room on
-    /// that new machine.
+    /// that new machine. For example, replacing `[large, large]` by `[large, small]` becomes `[large]` by `[small]`.
     fn without_like_for_like_swaps(&mut self, mut replacement: Replacement) -> Replacement {
         for machine in replacement.change.remove.clone().into_iter().rev() {
             let offering = self.sim.machine(machine).offering;
@@ -73,14 +73,16 @@ impl ReplacementSearch<'_, '_> {
             smaller.change.remove.retain(|&other| other != machine);
             smaller.change.add[index].1 -= 1;
             smaller.change.add.retain(|&(_, count)| count > 0);
-            if !smaller.change.add.is_empty() && self.first_failure_with_deviations(&smaller).is_none() {
+            if !smaller.change.add.is_empty() && self.first_failure_with_any_scoring(&smaller).is_none() {
                 replacement = smaller;
             }
         }
         replacement
     }
 
-    /// Replaces the full hosts that, through a `maxSkew`, keep the pods of the `wasteful` machines from being packed.
+    /// Replaces the full hosts among `all` that keep the pods of the `wasteful` machines from being packed. If replicas
+    /// spread over hosts with a `maxSkew` of 1, one full host without a replica limits every other host to one.
+    ///
     /// Includes only as many wasteful machines as it takes to save enough, since later plans can remove the rest.
     fn replace_skew_limiting_machines(
         &mut self,
@@ -152,20 +154,23 @@ impl ReplacementSearch<'_, '_> {
 
     /// Whether the machine's pods could run for at least `min_saving` less than its price, or their cost is unknown.
     fn is_wasteful(&self, machine: MachineIx) -> bool {
-        // The efficiency is in thousandths of a percent.
+        // The efficiency is what the pods would cost on the cheapest new nodes, in thousandths of a percent of the
+        // machine's price. With a `min_saving` of 10 %, a machine is wasteful up to 90,000.
         let have_overspent = false;
         let max_efficiency = u64::from(100 - self.min_saving_percent(have_overspent)) * 1_000;
 
-        // The cost of pods is unknown while their pools are full, although `drain_first` can make room there.
+        // Pods have no known cost while their pools are at their limits. Such a machine still counts, because a pool
+        // with `drain_first` can remove it first, and launch a cheaper one in its place.
         self.candidates.machines[machine].efficiency <= max_efficiency
             || self.candidates.pod_costs.total_on_machine(self.sim, machine).is_none()
     }
 
-    /// Whether the machine may be considered for a replacement that is not forced. Any unevictable pods on it must be
-    /// younger than `cost.lifetime`, because older ones are unlikely to leave soon.
+    /// Whether the machine may be considered for a replacement that is not forced. All of these must hold:
     ///
-    /// A machine to which a drain is moving pods waits until they have arrived. One that merely could receive the pods
-    /// of an unneeded machine is considered, or else each unneeded machine would interrupt its wait.
+    /// - Consolidation is on for its pool, and it is not already being replaced or due for a forced removal.
+    /// - Its unevictable pods are younger than `cost.lifetime`, because older ones are unlikely to leave soon.
+    /// - No drain is moving pods to it (`expects_pods`). Drains that have not begun do not count, or each machine that
+    ///   becomes unneeded would interrupt the wait of the machines that could take its pods.
     pub(super) fn is_replaceable(&self, machine: MachineIx) -> bool {
         let sim = &*self.sim;
         let candidate = &self.candidates.machines[machine];
@@ -183,7 +188,8 @@ impl ReplacementSearch<'_, '_> {
         let saving = u128::from(change.saving(self.sim).0);
         let mut budgets = self.candidates.budgets.clone();
 
-        // Machines that have overspent wait only until the first of them has been unneeded for the `unneeded` time.
+        // Machines that have overspent share one wait, so that they are replaced together. If `unneeded` is 10 minutes,
+        // and two of them have been unneeded for 8 and 3 minutes, both are ready in 2 minutes at the latest.
         let mut overspent = change.remove.clone();
         overspent.retain(|&machine| self.has_nearly_overspent(machine));
         let first_end =
@@ -202,6 +208,7 @@ impl ReplacementSearch<'_, '_> {
                 waste.until = waste.until.min(end);
             }
 
+            // `waste.until` is the end of the machine's wait.
             let reason = if self.sim.input.now < waste.until {
                 self.candidates.machines[machine]
                     .temporary_blocker
@@ -238,8 +245,9 @@ impl ReplacementSearch<'_, '_> {
             ..SearchOptions::keeping_priority(self.sim, old)
         };
 
-        // Skip the search if the pods' own costs already rule out the saving. That test does not apply to several
-        // machines that have overspent, since they may get larger nodes than those costs assume.
+        // Skip the search if the pods that need new machines would cost more than `max_new_price` even at their
+        // estimated cost per pod. That test does not apply to several machines that have overspent, since they may get
+        // larger nodes than the estimates assume.
         let cost = |demand: &Demand| {
             u128::from(self.candidates.pod_costs.pod_cost(demand.spec, options.min_priority).unwrap_or(0))
         };
@@ -295,11 +303,13 @@ impl ReplacementSearch<'_, '_> {
     ) -> Option<Replacement> {
         for _ in 0..=self.sim.input.tuning.added_machines_max {
             let change = &replacement.change;
-            if !self.saves_enough(change) || Some(change.saving(self.sim)) <= saving_to_beat {
+            if !self.saves_enough(change)
+                || saving_to_beat.is_some_and(|best| change.saving(self.sim) <= best)
+            {
                 return None;
             }
 
-            let Some(failure) = self.first_failure_with_deviations(&replacement) else {
+            let Some(failure) = self.first_failure_with_any_scoring(&replacement) else {
                 return Some(replacement);
             };
             let DrainError::Unschedulable { pod, .. } = failure.error else { return None };
@@ -307,16 +317,23 @@ impl ReplacementSearch<'_, '_> {
             // Only where all sizes are allowed may the extra machine be made smaller to preserve the saving.
             let spec = self.sim.input.cluster.pods[pod as usize].spec;
             let allows_small_nodes = replacement.options.sizes == NodeSizes::All;
-            let budget = if allows_small_nodes { self.saving_above_minimum(change) } else { Price(u64::MAX) };
-            replacement =
-                self.finder.with_extra_machine(self.sim, &replacement, failure.machine, spec, budget)?;
+            let spare_saving =
+                if allows_small_nodes { Some(self.saving_above_minimum(change)) } else { None };
+            replacement = self.finder.with_extra_machine(
+                self.sim,
+                &replacement,
+                failure.machine,
+                spec,
+                spare_saving,
+            )?;
         }
         None
     }
 
-    /// Simulates the drains with the model of the scheduler, and with deviations from that model. A replacement must
-    /// not depend on luck, since one that fails has still cost a launch.
-    fn first_failure_with_deviations(&mut self, replacement: &Replacement) -> Option<DrainFailure> {
+    /// Simulates the drains with kube-scheduler's default scoring, and then with the other scoring functions in
+    /// `score::DEVIATIONS`, since the real scheduler may choose other nodes. A replacement must work with each of them,
+    /// because one that fails has still cost a launch.
+    fn first_failure_with_any_scoring(&mut self, replacement: &Replacement) -> Option<DrainFailure> {
         let deviations: &[ScoreFn] =
             if self.sim.input.tuning.allows_for_deviations { &score::DEVIATIONS } else { &[] };
         let scores = core::iter::once(score::default_scheduler as ScoreFn).chain(deviations.iter().copied());

@@ -37,10 +37,14 @@ impl Change {
             .any(|&(new, _)| after.is_above_share(new) && after.market_cores(new) > largest_old_market)
     }
 
-    /// Whether the change only exchanges spot types, removes less than `percent` of the cores, and has an old price
-    /// within the [price ceiling](markets::price_ceiling) of the new machines. Up to that price, a provider may launch
-    /// another type than the planned one. It may have chosen the old types because they are interrupted less often, and
-    /// could choose them again for the new launch.
+    /// Whether the change merely trades spot machines for slightly cheaper ones. All of these must hold:
+    ///
+    /// - Both the old and the new machines are in spot markets.
+    /// - The change removes less than `percent` of the cores.
+    /// - The old price is within the [price ceiling](markets::price_ceiling) of the new machines.
+    ///
+    /// Up to that ceiling, a provider may launch another type than the planned one, such as one that is interrupted
+    /// less often. So the launch could return the old types again, and save nothing.
     pub(super) fn only_chases_spot_prices(&self, sim: &Simulation<'_>, percent: u32) -> bool {
         let markets = &sim.input.markets;
         let new_offerings = self.add.iter().map(|&(offering, _)| offering);
@@ -51,7 +55,7 @@ impl Change {
         let old_cores: Cores = self.old_offerings(sim).map(|old| markets.machine_cores(old)).sum();
         let new_cores: Cores =
             self.add.iter().map(|&(new, count)| markets.machine_cores(new) * Cores::from(count)).sum();
-        new_cores * 100 > old_cores * Cores::from(100 - percent)
-            && self.old_price(sim) <= markets::price_ceiling(sim.input.total_price(&self.add))
+        let keeps_most_cores = new_cores * 100 > old_cores * Cores::from(100 - percent);
+        keeps_most_cores && self.old_price(sim) <= markets::price_ceiling(sim.input.total_price(&self.add))
     }
 }

@@ -5,15 +5,16 @@
 //! cannot be drained, usually because its pods fit on no other node.
 
 use super::ReplacementSearch;
-use super::finder::{Replacement, SearchOptions};
+use super::finder::{Replacement, SearchOptions, ZERO_SEARCH_TIME};
 use crate::fleet::MachineIx;
 use crate::kubernetes::types::Change;
 use alloc::vec::Vec;
-use ostler_model::{ChangeIx, Millis, Price, RemovalCause};
+use ostler_model::{ChangeIx, Price, RemovalCause};
 
 impl ReplacementSearch<'_, '_> {
     /// Finds further machines for the first replacement in progress that has `stuck` old machines, if it still saves
-    /// money with them.
+    /// money with them. Returns `None` while that replacement can make progress without them, or a drain budget is used
+    /// up. In the result, `change.add` holds only the further machines.
     pub(super) fn find_top_up(&mut self, stuck: &[MachineIx]) -> Option<Replacement> {
         let change = stuck.iter().find_map(|&machine| self.unforced_replacement_of(machine))?;
         let old: Vec<MachineIx> = stuck
@@ -30,8 +31,10 @@ impl ReplacementSearch<'_, '_> {
 
         // Tight packing may find room for all pods where the scheduler does not. In that case, start with no new
         // machine, and add one for each pod that the scheduler leaves over.
-        let options =
-            SearchOptions { search_time: Some(Millis(0)), ..SearchOptions::keeping_priority(self.sim, &old) };
+        let options = SearchOptions {
+            search_time: ZERO_SEARCH_TIME,
+            ..SearchOptions::keeping_priority(self.sim, &old)
+        };
         let cheapest = self.finder.cheapest(self.sim, &old, options, |_| true).unwrap_or(Replacement {
             change: Change { remove: old, add: Vec::new() },
             options,
