@@ -34,6 +34,8 @@ pub(super) fn spread_over_types(packer: &Packer<'_>, limits: &mut LaunchLimits, 
     for batch in movable {
         let mut remaining = batch.count;
         while remaining > 0 {
+            // A type qualifies if it is below its limits, and needs no more of a limit on CPUs, memory or cost than
+            // the original type.
             let mut candidates = packer.types[batch.machine_type].interchangeable.clone();
             candidates.retain(|&type_ix| {
                 limits.remaining(type_ix) > 0 && limits.weighs_no_more(type_ix, batch.machine_type)
@@ -43,10 +45,14 @@ pub(super) fn spread_over_types(packer: &Packer<'_>, limits: &mut LaunchLimits, 
             // type.
             let rarest = candidates.first().copied().unwrap_or(batch.machine_type);
 
-            // Catch up with the second rarest type in one step. After that, the types take turns.
+            // Catch up with the second rarest type in one step. After that, the types take turns. For example, if two
+            // types have 1 and 4 machines, the first gets 3 at once, and then each gets one at a time.
             let gap =
                 candidates.get(1).map_or(remaining, |&next| machine_counts[next] - machine_counts[rarest]);
-            let count = gap.clamp(1, remaining).min(limits.remaining(rarest).max(1));
+            let wanted = gap.clamp(1, remaining);
+            // The fallback may be at its limit, and must still take a machine for the loop to end.
+            let allowed = limits.remaining(rarest).max(1);
+            let count = wanted.min(allowed);
             limits.reserve(rarest, count);
             machine_counts[rarest] += count;
             remaining -= count;

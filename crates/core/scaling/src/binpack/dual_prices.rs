@@ -4,9 +4,13 @@
 //! finds resource prices that maximize the value of the demand, while no machine's resources are worth more than its
 //! price.
 //!
+//! For example, if 4 CPUs with 8 GiB cost 6, and 4 CPUs with 16 GiB cost 8, then for a demand between those two
+//! proportions a CPU costs 1 and a GiB 0.25.
+//!
 //! The search is a coordinate ascent over the *weights* of the resources, which are their prices up to a common factor.
 //! It is exact if only two resources matter, and with more it is close enough for comparing how well machines are used.
 
+use super::packer::PRICE_MAX;
 use alloc::vec::Vec;
 use ostler_model::{Offering, Price, Quantity, Resources};
 
@@ -15,6 +19,10 @@ pub(super) const VALUE_FRACTION_BITS: u32 = 12;
 
 /// The initial weight of a resource.
 const FULL_WEIGHT: u64 = 1 << 16;
+/// A smaller weight is raised to this before a factor is applied, so that a weight of zero can grow again.
+const SEED_WEIGHT: u64 = FULL_WEIGHT / 256;
+/// No weight grows beyond this.
+const WEIGHT_MAX: u64 = FULL_WEIGHT << 12;
 /// The maximum number of passes over the resources. Most searches stop improving after six.
 const ROUNDS_MAX: usize = 24;
 /// The factors that are tried on each weight, in 64ths.
@@ -41,10 +49,11 @@ pub fn price_floor<'p>(offerings: impl Iterator<Item = &'p Offering>, requests: 
     let mut machine_prices = Vec::new();
     for offering in offerings {
         capacities.push(relative_to_requests(&offering.resources, requests));
-        machine_prices.push(offering.price.0.clamp(1, 1 << 36));
+        machine_prices.push(offering.price.0.clamp(1, PRICE_MAX));
     }
     let demand = relative_to_requests(requests, requests);
 
+    // `resource_prices` expects all amounts as fractions of the largest capacity of their resource.
     let largest: Vec<i64> = (0..demand.len())
         .map(|resource| capacities.iter().map(|capacity| capacity[resource]).max().unwrap_or(0).max(1))
         .collect();
@@ -62,6 +71,7 @@ pub fn price_floor<'p>(offerings: impl Iterator<Item = &'p Offering>, requests: 
         .collect();
     let prices = resource_prices(&machines, &scaled_demand);
 
+    // Value the demand at those prices, and drop the fractional bits of the amounts (20) and of the prices.
     let value: i128 = scale(&demand, &largest)
         .iter()
         .zip(&prices)
@@ -75,6 +85,7 @@ fn relative_to_requests(amounts: &Resources, requests: &Resources) -> Vec<i64> {
     requests.0.iter().map(|(name, &requested)| ratio(amounts.get(name), requested)).collect()
 }
 
+/// `amount / requested`, with 24 fractional bits.
 fn ratio(amount: Quantity, requested: Quantity) -> i64 {
     i64::try_from((amount.as_ten_thousandths() << 24) / requested.as_ten_thousandths().max(1))
         .unwrap_or(i64::MAX)
@@ -114,7 +125,7 @@ pub(super) fn resource_prices(machines: &[Machine<'_>], demand: &[i128]) -> Vec<
         for resource in 0..weights.len() {
             for factor in FACTORS {
                 let previous = weights[resource];
-                weights[resource] = (previous.max(FULL_WEIGHT / 256) * factor / 64).min(FULL_WEIGHT << 12);
+                weights[resource] = (previous.max(SEED_WEIGHT) * factor / 64).min(WEIGHT_MAX);
                 let value = demand_value(machines, demand, &weights);
                 if value > best_value {
                     best_value = value;
@@ -168,6 +179,7 @@ fn weights_to_prices(machines: &[Machine<'_>], weights: &[u64]) -> Vec<i64> {
     for &weight in weights {
         let price = (u128::from(weight) << (VALUE_FRACTION_BITS + 20)).saturating_mul(offer.price.into())
             / offer.weighted_capacity.max(1);
+        // The cap leaves 16 spare bits for the caller's products and sums.
         prices.push(i64::try_from(price).unwrap_or(i64::MAX >> 16).min(i64::MAX >> 16));
     }
     prices

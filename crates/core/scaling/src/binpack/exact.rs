@@ -1,5 +1,5 @@
-//! Finds the cheapest packing of a few requests by branch and bound. Most scale-ups are this small, so they get the
-//! lowest possible price.
+//! Finds the cheapest packing of a few resource requests, such as pods, by branch and bound. Most scale-ups are this
+//! small, so they get the lowest possible price.
 //!
 //! Each request in turn is tried on every machine that is already in use, then on a new machine of each type, and
 //! finally left unplaced. A branch ends as soon as it cannot beat the best packing so far.
@@ -32,7 +32,9 @@ pub(super) struct Solution {
 /// A machine of the current branch.
 #[derive(Clone)]
 struct Machine {
+    /// The machine's type. Each offering (kind of machine that a pool can launch) is one type, with the same index.
     type_ix: OfferingIx,
+    /// The free capacity, by resource index.
     free: Vec<i64>,
     /// The group of each request on the machine.
     groups: Vec<usize>,
@@ -73,7 +75,8 @@ pub(super) fn search(packer: &Packer<'_>, limits: &LaunchLimits, packing: &Packi
         .iter()
         .flat_map(|&group| core::iter::repeat_n(group, packing.unplaced[group] as usize))
         .collect();
-    requests.sort_by_key(|&group| (Reverse(packer.values[group]), group));
+    let estimated_costs = &packer.values;
+    requests.sort_by_key(|&group| (Reverse(estimated_costs[group]), group));
     let by_price = packer.active_types_by_price();
     let types_by_request = requests
         .iter()
@@ -141,6 +144,7 @@ impl Search<'_, '_> {
                 machine.groups.push(group);
                 self.place_from(request + 1, limits, cost, first_for_next(index));
 
+                // Backtrack: a count of -1 gives the room back.
                 let machine = &mut self.machines[index];
                 self.packer.subtract_requests(group, -1, &mut machine.free);
                 machine.groups.pop();
@@ -152,7 +156,8 @@ impl Search<'_, '_> {
             let type_ix = self.types_by_request[request][position];
             let machine_type = &self.packer.types[type_ix];
             let cost = Cost { price: cost.price + u128::from(machine_type.price), ..cost };
-            // Hundreds of more expensive types may follow, and trying them would not count against the steps.
+            // The types are sorted by price, so no later one can improve either. There may be hundreds, and
+            // `STEPS_MAX` would not limit the time to try them.
             if !self.could_improve(cost) {
                 break;
             }

@@ -44,11 +44,13 @@ pub(crate) fn fill_existing(
             continue;
         }
         free.clone_from(&machine.free);
-        candidates.clone_from(&groups_by_class[machine.class]);
+        candidates.clear();
+        candidates
+            .extend(groups_by_class[machine.class].iter().copied().filter(|&group| unplaced[group] > 0));
 
         loop {
-            candidates.retain(|&group| unplaced[group] > 0 && fits(&groups[group].request, &free));
-            let Some(group) = best_match(groups, &candidates, &free, &machine.free) else { break };
+            let best = prune_and_choose(&mut candidates, groups, unplaced, &free, &machine.free);
+            let Some(group) = best else { break };
             let request = &groups[group].request;
 
             // Take only an eighth of what fits, because each addition shifts the proportions of the free room.
@@ -89,17 +91,28 @@ fn how_many_fit(request: &[i64], free: &[i64]) -> u64 {
     requested.map(|(request, free)| (free / request).unsigned_abs()).min().unwrap_or(u64::MAX)
 }
 
-/// The first of the candidates with the highest [`dot_product`].
-fn best_match(
+/// Removes the candidates that have no unplaced request or no longer fit into `free`. Of the others, returns the first
+/// with the highest [`dot_product`]. Both happen in one pass, because this is the innermost loop.
+fn prune_and_choose(
+    candidates: &mut Vec<usize>,
     groups: &[RequestGroup],
-    candidates: &[usize],
+    unplaced: &[u64],
     free: &[i64],
     initially_free: &[i64],
 ) -> Option<usize> {
-    candidates
-        .iter()
-        .copied()
-        .min_by_key(|&group| core::cmp::Reverse(dot_product(&groups[group].request, free, initially_free)))
+    let mut best: Option<(u64, usize)> = None;
+    candidates.retain(|&group| {
+        let request = &groups[group].request;
+        if unplaced[group] == 0 || !fits(request, free) {
+            return false;
+        }
+        let score = dot_product(request, free, initially_free);
+        if best.is_none_or(|(best_score, _)| score > best_score) {
+            best = Some((score, group));
+        }
+        true
+    });
+    best.map(|(_, group)| group)
 }
 
 /// High for a large request that has the proportions of the free room. Amounts count as shares of `initially_free`.

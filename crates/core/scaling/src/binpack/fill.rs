@@ -38,7 +38,9 @@ pub(super) struct FilledMachine {
 pub(super) struct Scratch {
     /// The groups of which a request may still fit.
     candidates: Vec<usize>,
+    /// The machine's free amount of each resource.
     free: Vec<i64>,
+    /// The same amounts, scaled.
     scaled_free: Vec<i64>,
     /// For each resource, the factor that makes amounts relative to the room that was free at the start.
     weights: Vec<i64>,
@@ -92,42 +94,62 @@ impl Packer<'_> {
 
     /// Adds requests to the room in `scratch` until none fits.
     fn fill(&self, unplaced: &[u64], rule: FillRule, scratch: &mut Scratch) -> FilledMachine {
-        // The dot product multiplies two amounts, so its weight is `1 / free²`. The balance needs only `1 / free`.
-        scratch.weights.clear();
-        for &free in &scratch.scaled_free {
-            let weight = if free > 0 { (1_i64 << 40) / free / free } else { 0 };
-            scratch.weights.push(if rule == FillRule::Balanced { weight.isqrt() } else { weight });
+        let Scratch { candidates, free, scaled_free, weights } = scratch;
+
+        // The dot product multiplies two amounts, so its weight is `1 / free²`, with 40 fractional bits. The balance
+        // needs only `1 / free`.
+        weights.clear();
+        weights
+            .extend(scaled_free.iter().map(|&free| if free > 0 { (1_i64 << 40) / free / free } else { 0 }));
+        if rule == FillRule::Balanced {
+            for weight in weights.iter_mut() {
+                *weight = weight.isqrt();
+            }
         }
-        scratch.candidates.retain(|&group| unplaced[group] > 0 && self.fits(group, &scratch.free));
+        candidates.retain(|&group| unplaced[group] > 0 && self.fits(group, free));
 
         let mut filled = FilledMachine::default();
-        while let Some(group) = self.next_group(rule, scratch) {
+        while let Some(group) = self.next_group(rule, candidates, free, scaled_free, weights) {
             let already_taken =
                 filled.load.iter().find(|(other, _)| *other == group).map_or(0, |(_, count)| *count);
             let available = unplaced[group] - already_taken;
 
             // Take only an eighth of what fits, because each addition shifts the proportions of the free room.
-            let count = (self.how_many_fit(group, available, &scratch.free) / 8).max(1);
-            self.subtract_requests(group, count as i64, &mut scratch.free);
-            for (free, request) in scratch.scaled_free.iter_mut().zip(self.scaled_request(group)) {
-                *free = (*free - request * count as i64).max(0);
-            }
+            let count = (self.how_many_fit(group, available, free) / 8).max(1);
+            self.take_room(group, count as i64, free, scaled_free);
 
             add_to_load(&mut filled.load, group, count);
             filled.value = filled.value.saturating_add(self.values[group].saturating_mul(count as i64));
             filled.request_count += count;
             if count == available {
-                scratch.candidates.retain(|&other| other != group);
+                candidates.retain(|&other| other != group);
             }
         }
-        filled.unused = scratch.scaled_free.iter().take(2).map(|&free| free.max(0)).sum();
+        filled.unused = scaled_free.iter().take(2).map(|&free| free.max(0)).sum();
         filled.load.sort_unstable();
         filled
     }
 
-    /// The group that the rule prefers, among those of which a request still fits.
-    fn next_group(&self, rule: FillRule, scratch: &mut Scratch) -> Option<usize> {
-        let Scratch { candidates, free, scaled_free, weights } = scratch;
+    /// Subtracts `count` requests of a group from the exact and the scaled free room, in one pass over the resources.
+    fn take_room(&self, group: usize, count: i64, free: &mut [i64], scaled_free: &mut [i64]) {
+        let request = self.request(group);
+        let scaled_request = self.scaled_request(group);
+        for resource in 0..self.resource_count {
+            free[resource] -= request[resource] * count;
+            scaled_free[resource] = (scaled_free[resource] - scaled_request[resource] * count).max(0);
+        }
+    }
+
+    /// The group that the rule prefers, among the `candidates` of which a request still fits. May remove candidates
+    /// that no longer fit. The arguments are the fields of [`Scratch`].
+    fn next_group(
+        &self,
+        rule: FillRule,
+        candidates: &mut Vec<usize>,
+        free: &[i64],
+        scaled_free: &[i64],
+        weights: &[i64],
+    ) -> Option<usize> {
         match rule {
             FillRule::DotProduct => self.best_fitting(candidates, free, |group| {
                 weighted_dot_product(self.scaled_request(group), scaled_free, weights)
@@ -179,7 +201,7 @@ fn weighted_dot_product(request: &[i64], free: &[i64], weights: &[i64]) -> i64 {
 }
 
 /// The difference between the shares of CPU and of memory that stay free after the request. Zero if the machine had
-/// none of either to begin with.
+/// no free CPU, or no free memory, to begin with.
 fn imbalance_after(request: [i64; 2], free: [i64; 2], weights: [i64; 2]) -> i64 {
     let share_left = |resource: usize| (free[resource] - request[resource]).max(0) * weights[resource];
     if weights[0] > 0 && weights[1] > 0 { (share_left(0) - share_left(1)).abs() } else { 0 }

@@ -100,6 +100,7 @@ impl Score {
         let machine_type = &packer.types[type_ix];
         let efficiency = value_per_price(filled.value, machine_type);
         let unused_share = (i128::from(filled.unused) << 20) / i128::from(machine_type.size().max(1));
+        // The used share of the machine's CPU and memory, where `1 << 20` is a full machine.
         let utilization = (1 << 20) - unused_share as i64;
 
         // Values are only estimates, so machines of nearly the same efficiency may count as equal.
@@ -126,7 +127,8 @@ impl Score {
     }
 }
 
-/// The value of a load divided by the price of its machine, with 20 fractional bits. The value already has 12 of those.
+/// The value of a load divided by the price of its machine, with 20 fractional bits. A value has 12 fractional bits,
+/// so the shift adds 8.
 fn value_per_price(value: i64, machine_type: &PreparedType) -> i64 {
     ((i128::from(value) << 8) / i128::from(machine_type.price)) as i64
 }

@@ -12,7 +12,8 @@ use crate::limits::LaunchLimits;
 use alloc::vec::Vec;
 use core::cmp::Ordering;
 
-/// The competing heuristics. If the caller gives no search time, only the first is run.
+/// The competing heuristics. If the caller gives no search time, or the objective ignores prices, only the first is
+/// run. `ignored_bits` rounds the efficiency: with 14, machines within about 1.6 % may tie, and with 0 it is exact.
 pub(super) const HEURISTICS: [Heuristic; 5] = [
     Heuristic { rules: &[FillRule::Balanced], ignored_bits: 14, prefers_large: true },
     Heuristic { rules: &[FillRule::MostValuable, FillRule::Balanced], ignored_bits: 14, prefers_large: true },
@@ -105,7 +106,8 @@ pub(super) fn add_machines(packer: &Packer<'_>, limits: &mut LaunchLimits, packi
 fn is_better(packer: &Packer<'_>, a: &Packing, b: &Packing) -> bool {
     let price_a = a.price(packer.input.machine_types);
     let price_b = b.price(packer.input.machine_types);
-    let by_cost = if price_a.abs_diff(price_b) * 1000 <= price_a.max(price_b) {
+    let are_prices_close = price_a.abs_diff(price_b) * 1000 <= price_a.max(price_b);
+    let by_cost = if are_prices_close {
         (a.machine_count(), price_a).cmp(&(b.machine_count(), price_b))
     } else {
         price_a.cmp(&price_b)
@@ -150,7 +152,8 @@ pub(super) fn remove_worst_machines(
     removed
 }
 
-/// Places the unplaced requests in the free room of the packing's machines, and then on additional machines.
+/// Places the unplaced requests in the free room of the packing's machines, and then on additional machines. Finally
+/// switches each machine of an active type to the cheapest type that holds its requests.
 pub(super) fn complete(
     packer: &Packer<'_>,
     limits: &mut LaunchLimits,

@@ -146,7 +146,8 @@ impl<'a> Packer<'a> {
         }
     }
 
-    /// Finds the types among `same_price` that can replace this one, and lowers its capacity to their minimum.
+    /// Finds the types among `same_price` that can replace this one, and lowers its capacity to their minimum. Changes
+    /// nothing if a request that the type accepts would not fit into that minimum.
     fn link_interchangeable(&mut self, type_ix: OfferingIx, same_price: &[OfferingIx]) {
         let originals = self.input.machine_types;
         let accepted_groups = &self.types[type_ix].accepted_groups;
@@ -359,15 +360,18 @@ pub(super) fn cpu_and_memory(amounts: &[i64]) -> [i64; 2] {
     [0, 1].map(|resource| amounts.get(resource).copied().unwrap_or(0))
 }
 
-/// Whether both types can be launched, have the same price and priority, and differ by at most 5 % in each resource.
+/// Whether two amounts differ by at most 5 % (a twentieth) of the larger one.
+fn are_nearly_equal(a: i64, b: i64) -> bool {
+    (i128::from(a) - i128::from(b)).abs() * 20 <= i128::from(a.max(b))
+}
+
+/// Whether both types can be launched, are both a last resort or both not, have the same price and priority, and
+/// differ by at most 5 % in each resource.
 pub(crate) fn are_interchangeable(a: &MachineType, b: &MachineType) -> bool {
     a.price == b.price
         && a.priority == b.priority
         && a.is_last_resort == b.is_last_resort
         && a.max_new > 0
         && b.max_new > 0
-        && a.capacity
-            .iter()
-            .zip(&b.capacity)
-            .all(|(&a, &b)| (i128::from(a) - i128::from(b)).abs() * 20 <= i128::from(a.max(b)))
+        && a.capacity.iter().zip(&b.capacity).all(|(&a, &b)| are_nearly_equal(a, b))
 }

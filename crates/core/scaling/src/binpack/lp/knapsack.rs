@@ -22,8 +22,12 @@ const RESOURCES: usize = 4;
 const MIN_IMPROVEMENT: f64 = 1.0002;
 /// The maximum number of pivots for one branch. Its bound is valid after any number of them.
 const PIVOTS_MAX: usize = 20;
+/// Counts and rates that differ by less than this are equal, apart from rounding errors.
 const EPSILON: f64 = 1e-7;
+/// A reduced value that is closer to zero than this counts as zero.
+const REDUCED_VALUE_EPSILON: f64 = 1e-13;
 
+/// One amount for each resource of the relaxation.
 type Vector = [f64; RESOURCES];
 
 /// A variable of the relaxation: the requests of one group. The first [`RESOURCES`] items are slack variables instead.
@@ -44,6 +48,15 @@ struct Item {
     row: Option<u8>,
 }
 
+impl Item {
+    /// Whether a nonbasic item belongs at `max_count` instead of at zero. With a reduced value of zero, both are
+    /// equally good, so the item stays where it is.
+    fn belongs_at_maximum(&self) -> bool {
+        self.reduced_value > REDUCED_VALUE_EPSILON
+            || (self.reduced_value > -REDUCED_VALUE_EPSILON && self.count > 0.0)
+    }
+}
+
 /// A node of the search tree: a partial load, and the relaxation for the rest of the machine.
 #[derive(Clone)]
 struct Branch {
@@ -57,6 +70,7 @@ struct Branch {
     items: Vec<Item>,
     /// The inverse of the basis matrix, row by row.
     inverse: [Vector; RESOURCES],
+    /// The value of a whole machine's capacity of each resource, under the current basis.
     duals: Vector,
 }
 
@@ -87,7 +101,8 @@ impl<'a> Knapsack<'a> {
     }
 
     /// Searches for a load that is worth more than `min_value`. Returns the best one, which is empty if none was found,
-    /// and an upper bound on the value of any load. No new dive begins after `max_branches` branches.
+    /// and an upper bound on the value of any load, which is infinite if the budget ran out. No new dive begins after
+    /// `max_branches` branches.
     pub(super) fn solve(
         &self,
         type_ix: OfferingIx,
@@ -215,6 +230,7 @@ impl<'a> Knapsack<'a> {
     /// on.
     fn split(&self, branch: &mut Branch, margin: f64) -> Option<Box<Branch>> {
         // Each request with a negative reduced value lowers the bound by that much, so the margin limits their number.
+        // For example, a margin of 0.5 allows two requests with a reduced value of -0.2.
         for item in branch.items[RESOURCES..].iter_mut().filter(|item| item.reduced_value < 0.0) {
             item.max_count = item.max_count.min((margin / -item.reduced_value) as i64).max(0);
         }
@@ -279,7 +295,7 @@ impl Branch {
                 bound += item.reduced_value.max(0.0) * item.max_count as f64;
                 if let Some(row) = item.row {
                     basis[usize::from(row)] = index;
-                } else if item.reduced_value > 1e-13 || (item.reduced_value > -1e-13 && item.count > 0.0) {
+                } else if item.belongs_at_maximum() {
                     item.count = item.max_count as f64;
                     add_multiple(&mut left_for_basis, &item.size, -item.count);
                 } else {
@@ -322,13 +338,19 @@ impl Branch {
             self.items.iter().enumerate().filter(|(_, item)| item.row.is_none() && item.max_count > 0)
         {
             let rate = dot(&direction, &item.size);
-            if rate.abs() > EPSILON && (rate * violation > 0.0) == (item.count == 0.0) {
+            // An item at zero can only rise, and one at its maximum can only fall. It is a candidate if that move
+            // reduces the violation.
+            let helps_by_rising = rate * violation > 0.0;
+            let can_rise = item.count == 0.0;
+            if rate.abs() > EPSILON && helps_by_rising == can_rise {
                 // The ratio and the index are packed into one integer, which the heap compares without branching.
                 let ratio = (item.reduced_value / rate).abs();
                 candidates.push(Reverse(u128::from(ratio.to_bits()) << 64 | index as u128));
             }
         }
 
+        // Flip the candidates to their other limit, the lowest ratio first. The one that absorbs the rest of the
+        // violation enters the basis.
         let mut candidates = BinaryHeap::from(candidates);
         let mut remaining = violation.abs();
         while let Some(Reverse(ratio_and_index)) = candidates.pop() {

@@ -49,7 +49,8 @@ impl WorkBudget {
     }
 }
 
-/// Why the linear program cannot be used for this input, or `None` if it can.
+/// Why the linear program cannot be used for this input, or `None` if it can. A [`Caveat`] tells the user why a
+/// [`Quote`], the price of a launch with a lower bound on it, has a weak bound or none.
 fn reason_to_skip(packer: &Packer<'_>) -> Option<Caveat> {
     for type_ix in packer.usable_types() {
         if packer.input.machine_types[type_ix].price == 0 {
@@ -88,7 +89,8 @@ pub(crate) fn quote(input: &PackingInput<'_>, batches: Vec<Batch>) -> (Quote, Ve
     let fee_per_machine = 0.0;
     let mut lp = Relaxation::new(&packer, &limits, &packing.batches, fee_per_machine, &mut budget);
 
-    // The real price that a cost of 1 in the linear program stands for.
+    // The real price that a cost of 1 in the linear program stands for. The packer has rescaled the prices, and the
+    // lowest rate for converting them back keeps the bound valid.
     let rates = packer
         .usable_types()
         .map(|type_ix| input.machine_types[type_ix].price as f64 / packer.types[type_ix].price as f64);
@@ -97,7 +99,8 @@ pub(crate) fn quote(input: &PackingInput<'_>, batches: Vec<Batch>) -> (Quote, Ve
     // With too many groups, the weaker initial bound is used.
     if quote.caveat.is_none() {
         lp.reset(&all_unplaced.unplaced, &limits, &packing.batches);
-        let finished = lp.solve(cost.0 as f64 / price_unit * GAP / 2.0, u64::MAX, &mut budget);
+        let target_gap = cost.0 as f64 / price_unit * GAP / 2.0;
+        let finished = lp.solve(target_gap, u64::MAX, &mut budget);
         if !finished {
             quote.caveat = Some(Caveat::OutOfTime);
         }
@@ -105,6 +108,7 @@ pub(crate) fn quote(input: &PackingInput<'_>, batches: Vec<Batch>) -> (Quote, Ve
 
     // Every packing costs a multiple of the prices' greatest common divisor, so the bound can be rounded up to one.
     let divisor = packer.usable_types().map(|type_ix| input.machine_types[type_ix].price).fold(0, gcd).max(1);
+    // The factor just below 1 keeps a rounding error from raising the bound to the next multiple.
     let fractional_bound = (lp.lower_bound() * price_unit * (1.0 - 1e-9)) as u64;
     quote.bound = Price(divisor).times(fractional_bound.div_ceil(divisor));
 

@@ -22,6 +22,11 @@ const INITIAL_BRANCHES: u32 = 8;
 /// Column generation gives up if it stalls with more branches than this.
 const BRANCHES_MAX: u32 = 2000;
 
+/// The initial weight of the feasible duals in [`Relaxation::smoothed_duals`].
+const INITIAL_DAMPING: f64 = 0.8;
+/// After each search of all types, the types that the solution uses get up to this many further searches.
+const EXTRA_SEARCHES_MAX: usize = 3;
+
 /// A machine type with a load. Each pattern is one column of the master problem.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Pattern {
@@ -92,6 +97,7 @@ impl<'a> Relaxation<'a> {
         // The values of the greedy algorithm are a good first guess for the duals.
         let one = f64::from(1 << dual_prices::VALUE_FRACTION_BITS);
         let initial_duals = packer.values.iter().map(|&value| value as f64 / one / price_unit).collect();
+        // With no branches, the knapsack search returns only a bound, which is enough to make the duals feasible.
         let branches = 0;
         relaxation.price_all_types(initial_duals, branches, budget);
         relaxation
@@ -162,7 +168,7 @@ impl<'a> Relaxation<'a> {
     pub(super) fn solve(&mut self, target_gap: f64, max_steps: u64, budget: &mut WorkBudget) -> bool {
         let reserved_steps = budget.remaining().saturating_sub(max_steps);
         let mut branches = INITIAL_BRANCHES;
-        let mut damping = 0.8;
+        let mut damping = INITIAL_DAMPING;
         self.solve_master(budget);
         while self.gap() > target_gap {
             if budget.remaining() <= reserved_steps {
@@ -175,7 +181,7 @@ impl<'a> Relaxation<'a> {
             let has_improved = self.add_patterns(patterns, budget);
 
             // Most progress comes from the few types that the solution uses, so those get further searches.
-            for _ in 0..3 {
+            for _ in 0..EXTRA_SEARCHES_MAX {
                 for type_ix in core::mem::take(&mut promising_types) {
                     if self.improve_used_type(type_ix, damping, branches, budget) {
                         promising_types.push(type_ix);
@@ -183,8 +189,10 @@ impl<'a> Relaxation<'a> {
                 }
             }
 
-            // If the search has stalled, look deeper, and stay closer to the master's own duals.
-            if !has_improved && self.gap() > gap_before * 0.9 {
+            // The search has stalled if the search of all types found no improving pattern, and the gap shrank by less
+            // than 10 %. Then look deeper, and stay closer to the master's own duals.
+            let has_stalled = !has_improved && self.gap() > gap_before * 0.9;
+            if has_stalled {
                 if branches > BRANCHES_MAX {
                     break;
                 }
@@ -222,6 +230,7 @@ impl<'a> Relaxation<'a> {
     /// any.
     fn add_patterns(&mut self, patterns: Vec<Pattern>, budget: &mut WorkBudget) -> bool {
         let mut columns: Vec<_> = patterns.into_iter().map(|pattern| self.column(pattern)).collect();
+        // The relative and the absolute tolerance keep rounding errors from counting as an improvement.
         columns.retain(|column| column.reduced_cost(&self.master.duals) < -1e-5 * column.cost - 1e-9);
         let improves = !columns.is_empty();
         self.master.nonbasic.append(&mut columns);
@@ -324,8 +333,10 @@ fn undominated_types(packer: &Packer<'_>, limits: &LaunchLimits, batches: &[Batc
         let candidate = &packer.types[type_ix];
         let is_dominated = kept.iter().any(|&other_ix| {
             let other = &packer.types[other_ix];
-            // A cheaper packing cannot have more machines of a type than the current total price pays for.
-            limits.can_replace(type_ix, other_ix, total_price / other.price)
+            // A cheaper packing cannot have more machines of a type than the current total price pays for. So `other`
+            // dominates if the limits allow that many, it is at least as large, and it may run the same groups.
+            let machines_max = total_price / other.price;
+            limits.can_replace(type_ix, other_ix, machines_max)
                 && candidate.capacity.iter().zip(&other.capacity).all(|(candidate, other)| candidate <= other)
                 && candidate
                     .accepted_groups

@@ -10,6 +10,7 @@
 
 use super::relaxation::{Relaxation, clip_load};
 use super::{GAP, WorkBudget, reason_to_skip};
+use crate::binpack::greedy::Heuristic;
 use crate::binpack::packer::Packer;
 use crate::binpack::{Batch, Packing, local_search};
 use crate::limits::LaunchLimits;
@@ -20,6 +21,9 @@ const REMOVED_PERCENT: [u64; 8] = [100, 10, 30, 5, 60, 20, 100, 10];
 /// Each machine is charged this fraction of the average machine's price, so that many small machines are not chosen for
 /// a negligible saving.
 const FEE_PER_MACHINE: f64 = 0.002;
+
+/// The greedy heuristic that completes a partial packing. It compares machines by their exact efficiency.
+const COMPLETION_HEURISTIC: &Heuristic = &local_search::HEURISTICS[2];
 
 /// Replaces the machines of the active types in `best` with cheaper ones, if it finds any, and updates `limits` to
 /// match.
@@ -33,14 +37,17 @@ pub(in crate::binpack) fn improve(
         return;
     }
     let original_price = best.price(packer.input.machine_types);
-    let fee = cost_with_fee(packer, best, 0.0) * FEE_PER_MACHINE / best.machine_count().max(1) as f64;
+    let cost_without_fee = cost_with_fee(packer, best, 0.0);
+    let fee = cost_without_fee * FEE_PER_MACHINE / best.machine_count().max(1) as f64;
     let cost = |packing: &Packing| cost_with_fee(packer, packing, fee);
+    // No packing has a lower `cost` than this. It is zero until the first round has computed it.
     let mut lower_bound = 0.0;
     let mut values = packer.values.clone();
 
     // A small packing gets fewer rounds, because further ones would remove the same machines.
     for percent in REMOVED_PERCENT.into_iter().take(best.batches.len()) {
-        if budget.remaining() == 0 || cost(best) <= lower_bound * (1.0 + 2.0 * GAP) {
+        let near_optimal_cost = lower_bound * (1.0 + 2.0 * GAP);
+        if budget.remaining() == 0 || cost(best) <= near_optimal_cost {
             return;
         }
 
@@ -61,14 +68,17 @@ pub(in crate::binpack) fn improve(
         // cost of each request better than the greedy values do, so later rounds rank machines by them.
         if lower_bound == 0.0 {
             lower_bound = lp.lower_bound() * lp.price_unit;
+            // Only the ratios of the values matter. The factor keeps their precision as integers.
             values = lp.feasible_duals.iter().map(|dual| (dual * 1e12) as i64).collect();
         }
 
         // Dive: fix some machines of the fractional solution at a time, while the bound leaves room for a saving.
         loop {
-            let reachable =
-                (cost(&partial) + lp.lower_bound() * lp.price_unit).max(lower_bound * (1.0 + GAP));
-            let can_improve = cost(best) > reachable;
+            // The dive can at best reach the cost of the fixed machines plus the bound for the other requests. A cost
+            // within `GAP` of the overall bound is not worth improving.
+            let best_case = cost(&partial) + lp.lower_bound() * lp.price_unit;
+            let good_enough = lower_bound * (1.0 + GAP);
+            let can_improve = cost(best) > best_case.max(good_enough);
             if !can_improve || !fix_machines(&lp, &mut partial_limits, &mut partial) {
                 break;
             }
@@ -79,12 +89,7 @@ pub(in crate::binpack) fn improve(
             for (unplaced, unplaceable) in completed.unplaced.iter_mut().zip(&unplaceable) {
                 *unplaced += unplaceable;
             }
-            local_search::complete(
-                packer,
-                &mut completed_limits,
-                &mut completed,
-                &local_search::HEURISTICS[2],
-            );
+            local_search::complete(packer, &mut completed_limits, &mut completed, COMPLETION_HEURISTIC);
             let greedy_batches = completed.batches[partial.batches.len()..].to_vec();
             // The greedy algorithm counts no steps, so charge an estimate.
             budget.spend(
@@ -116,7 +121,11 @@ fn cost_with_fee(packer: &Packer<'_>, packing: &Packing, fee: f64) -> f64 {
 }
 
 /// Adds the whole machines of the fractional solution to `packing`. If those are few, also rounds up the largest
-/// fractions, about a quarter of their sum. Returns whether any machine was added.
+/// fractions. Returns whether any machine was added.
+///
+/// The patterns (a type with a load) are taken by their number of machines, the largest first. A number below 1 is
+/// rounded up until one batch has been added, plus one for every 4 in the sum of the fractions. For example, of ten
+/// patterns with 0.5 machines each, two get a machine.
 fn fix_machines(lp: &Relaxation<'_>, limits: &mut LaunchLimits, packing: &mut Packing) -> bool {
     let mut solution: Vec<_> = lp.master.solution().collect();
     solution.sort_by(|a, b| b.1.total_cmp(&a.1));
@@ -129,12 +138,13 @@ fn fix_machines(lp: &Relaxation<'_>, limits: &mut LaunchLimits, packing: &mut Pa
         let is_first = packing.batches.len() == batches_before;
         let load = if is_first { clip_load(&pattern.load, &packing.unplaced) } else { pattern.load.clone() };
 
+        // Round down, but let 2.99999 count as 3.
         let mut count = (machines + 1e-4) as u64;
         if packing.batches.len() < batches_wanted {
             count = count.max(1);
         }
-        count =
-            count.min(packing.copies_available(&load).unwrap_or(0)).min(limits.remaining(pattern.type_ix));
+        let copies_of_load = packing.copies_available(&load).unwrap_or(0);
+        count = count.min(copies_of_load).min(limits.remaining(pattern.type_ix));
         if count > 0 {
             limits.reserve(pattern.type_ix, count);
             packing.mark_placed(&load, count);

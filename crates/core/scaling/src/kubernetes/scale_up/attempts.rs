@@ -5,6 +5,9 @@
 //! CPUs, which are the cheapest per CPU, and leaves four pods over. `try_larger_machines` then rules out that size, and
 //! the next attempt places all eight pods on two nodes of 8 CPUs.
 //!
+//! After the first attempt, the search tries in this order: other orders of the pods if they compete for a limit,
+//! repairs of topology spread constraints, larger machines, caps for `cost.max_share`, and cheaper machines.
+//!
 //! The simulation always holds the most recent attempt. To return to an earlier one, that attempt is run again.
 //!
 //! An *offering* is one kind of machine that a pool can launch. The setting `cost.max_share` limits the percentage of
@@ -100,7 +103,8 @@ struct Score {
     unplaced_by_priority: Vec<u64>,
     /// By how many machines the offerings exceed `max_share`.
     above_max_share: u64,
-    /// Whether the scheduler might leave a pod pending for which the limits allow no further machine.
+    /// Whether all pods are placed, but with so little slack that the scheduler might leave one pending, for which the
+    /// limits allow no further machine.
     is_tight: bool,
     /// The price of the new machines.
     price: Price,
@@ -150,7 +154,8 @@ impl LaunchSearch {
     }
 
     /// Cheap small machines may use up a maximum within which larger ones would hold all pods. In that case, doubles
-    /// the smallest preferred size until the pods fit.
+    /// the smallest preferred size until the pods fit with some slack, and keeps the best set of offerings in
+    /// `self.preferred_offerings`.
     fn try_larger_machines(
         &mut self,
         sim: &mut Simulation<'_>,
@@ -202,6 +207,7 @@ impl LaunchSearch {
                 break;
             }
             let score = self.rerun(sim, templates, &current).score;
+            // Comparing the caps only breaks ties. No caps at all sort first.
             if (&score, &self.caps) < (&best_score, &best_caps) {
                 best_score = score;
                 best_caps = self.caps.clone();
@@ -217,7 +223,7 @@ impl LaunchSearch {
     }
 
     /// Runs the best attempt again, with time to search for cheaper machines. That search is too slow for every
-    /// attempt.
+    /// attempt. If the result scores worse, returns to `current`.
     fn search_cheaper(
         &mut self,
         sim: &mut Simulation<'_>,
@@ -228,6 +234,7 @@ impl LaunchSearch {
         let simple_groups =
             self.by_priority.iter().flatten().filter(|group| sim.has_simple_constraints(group.spec));
         let simple_pods = simple_groups.map(PendingGroup::unplaced_count).sum();
+        // The steps share the configured search time equally.
         self.search_time = Millis(launch_quote::search_time(sim.input).0 / current.steps.len() as u64);
         if self.search_time.0 == 0
             || !binpack::is_worth_searching(sim.input.policy.expander.into(), simple_pods)
@@ -273,6 +280,7 @@ impl LaunchSearch {
             for (offering, max) in original_maximums {
                 sim.limits.set_max(offering, max);
             }
+            // A search time of zero packs in full, but skips the linear program. `None` would only estimate.
             new_nodes::add_for_pods(sim, templates, &mut unplaced, self.cause, Some(Millis(0)));
         }
         self.retry_dependent_pods(sim, templates, &mut unplaced);
@@ -370,7 +378,8 @@ impl LaunchSearch {
 
     /// Makes the topology spread constraints hold on the final set of nodes. A pod may have been placed before a later
     /// machine added a domain, whereas the scheduler will see all nodes at once. So the pods are placed again with the
-    /// machines there from the start, until the constraints hold and no machine is empty.
+    /// used machines there from the start, until the constraints hold and no machine is empty. If the constraints
+    /// still fail after [`SPREAD_ROUNDS`], [`Self::break_cycle`] takes over.
     fn repair_spreads(
         &self,
         sim: &mut Simulation<'_>,
@@ -413,6 +422,9 @@ impl LaunchSearch {
 
     /// Ends an oscillation in [`Self::repair_spreads`]. A machine for other pods adds a domain, so fewer of the pods
     /// with a topology spread constraint fit, so the other pods take their room, and the machine is empty again.
+    ///
+    /// `caps` has, for each offering that had an empty machine, the number of its machines that were used. The result
+    /// may still violate a constraint.
     fn break_cycle(
         &self,
         sim: &mut Simulation<'_>,

@@ -15,7 +15,10 @@ use alloc::collections::BTreeSet;
 use ostler_model::SpecIx;
 
 /// The machines that only unevictable pods keep, and that waste more than one spare node for each pod of `headroom`
-/// would cost. `headroom` has pairs of a spec and a count.
+/// would cost. `headroom` has pairs of a spec and a count. Machines that a minimum size needs are left out.
+///
+/// For example, a node costs 10 an hour, and its pods would cost 3 on new nodes, so it wastes 7. It is returned if the
+/// headroom is two pods whose cheapest nodes cost 2 each, but not if it is four of them.
 pub(super) fn costlier_than_spares(
     sim: &mut Simulation<'_>,
     templates: &mut TemplateNodes,
@@ -34,15 +37,19 @@ pub(super) fn costlier_than_spares(
 
     // A costly node becomes empty and is removed only if Ostler may both taint nodes and scale down.
     let mut machines = BTreeSet::new();
-    if price_of_spares == 0 || !input.policy.close || !input.policy.scale_down {
+    let may_taint_nodes = input.policy.close;
+    if price_of_spares == 0 || !may_taint_nodes || !input.policy.scale_down {
         return machines;
     }
 
     let pod_costs = PodCosts::new(sim, templates);
-    let rules = RuleContext::new(sim, BTreeSet::new());
+    let machines_awaiting_pods = BTreeSet::new();
+    let rules = RuleContext::new(sim, machines_awaiting_pods);
     let counts = MachineCounts::new(sim);
     for index in input.machine_indices() {
         let machine = sim.machine(index);
+        // Ask scale-down's rules why the machine stays. `Blocked` means that one of its pods cannot be evicted,
+        // whether for good or only for now.
         let keep_reason = rules.keep_reason(index).or_else(|| rules.temporary_blocker(index));
         let is_kept_by_pods = matches!(keep_reason, Some(KeepReason::Blocked { .. }));
         let is_above_minimum =

@@ -3,6 +3,10 @@
 //! Each draining node is removed from the simulation, and its pods are placed on other nodes. A drain is cancelled if
 //! its own pods no longer fit elsewhere, or if a pending pod needs the room. If the drain cannot be cancelled, its pods
 //! are treated like pending pods, and may cause launches.
+//!
+//! Two kinds of earlier planning guide an evicted pod. Its *planned move* is the node that scale-down chose for it when
+//! the drain began. The [`UnclaimedPlacements`] are the room that the previous plan assigned to pods on starting
+//! machines.
 
 use super::existing_nodes::{self, place_one_by_one};
 use super::pending::{PendingGroup, PendingQueue};
@@ -187,7 +191,9 @@ impl Drains {
         }
     }
 
-    /// Cancels one drain if the node, with its own pods back on it, has room for a pod of the group.
+    /// Cancels one drain if the node, with its own pods back on it, has room for a pod of the group, and then fills the
+    /// node with the group's pods. Does nothing if [`can_cancel`] forbids it, or if the drain began because the node
+    /// was NotReady.
     fn cancel_if_pod_fits(&mut self, sim: &mut Simulation<'_>, machine: MachineIx, group: &mut PendingGroup) {
         if sim.machine(machine).drain_cause == Some(RemovalCause::Unready) || !can_cancel(sim, machine) {
             return;
@@ -209,7 +215,7 @@ impl Drains {
         place_one_by_one(sim, group, &[node]);
     }
 
-    /// Records that the machine stays, and lets it accept pods again.
+    /// Records that the machine stays, and lets it accept pods again if its node is ready.
     fn record_cancellation(&mut self, sim: &mut Simulation<'_>, machine: MachineIx) {
         self.cancelled.push(machine);
         sim.accepts_pods[machine] = sim.input.node(machine).is_some_and(|node| node.ready);
@@ -246,6 +252,7 @@ impl NodeChoice<'_> {
 }
 
 /// Whether cancelling the drain would waste work: replacements were launched for it, or all of its pods were evicted.
+/// A node that is removed for being idle had no pods to evict.
 pub(super) fn is_worth_finishing(sim: &Simulation<'_>, index: MachineIx) -> bool {
     let machine = sim.machine(index);
     // Once its pods only have to terminate, a machine no longer counts as being replaced, so test that separately.
@@ -261,6 +268,7 @@ fn can_cancel(sim: &Simulation<'_>, index: MachineIx) -> bool {
     if sim.input.node(index).is_some_and(|node| !node.ready) {
         return false;
     }
+    // Scale-up may run a second time with `finishes_drains`, to see whether launching for the pods is cheaper.
     if sim.finishes_drains && is_worth_finishing(sim, index) {
         return false;
     }
@@ -280,7 +288,9 @@ fn can_cancel(sim: &Simulation<'_>, index: MachineIx) -> bool {
         // expected.
         Some(RemovalCause::Consolidated) => {
             let drains_first = sim.input.pool_rules(index).is_some_and(|rules| rules.drain_first);
-            !(drains_first && machine.offering.is_some_and(|offering| sim.limits.remaining(offering) == 0))
+            let makes_room_for_replacement =
+                drains_first && machine.offering.is_some_and(|offering| sim.limits.remaining(offering) == 0);
+            !makes_room_for_replacement
         }
         Some(_) => true,
     }
@@ -303,7 +313,12 @@ const DESTINATION_ORDER: [fn(&Machine) -> bool; 4] = [
     |machine| machine.stage.is_starting(),
 ];
 
-/// Finds a node for an evicted pod, by [`DESTINATION_ORDER`] and then by name.
+/// Finds a node for an evicted pod: the first on which it fits, by [`DESTINATION_ORDER`] and then by name. There are
+/// two exceptions:
+///
+/// - If that node is starting, the pod claims room from `planned` instead, if any is meant for it.
+/// - A node is passed over if all replicas of a soft topology spread constraint would share its domain, unless that is
+///   so for every node.
 fn find_destination(sim: &Simulation<'_>, spec: SpecIx, planned: &mut UnclaimedPlacements) -> Option<NodeIx> {
     let machines = DESTINATION_ORDER.into_iter().flat_map(|is_wanted| {
         sim.machines_by_name
@@ -326,11 +341,9 @@ fn find_destination(sim: &Simulation<'_>, spec: SpecIx, planned: &mut UnclaimedP
 
     // The scheduler avoids putting all replicas with a soft topology spread constraint into one domain.
     for node in core::iter::once(first).chain(fitting) {
-        if !sim
-            .cluster
-            .soft_spread_counters(spec)
-            .any(|counter| sim.cluster.would_share_one_domain(counter, node))
-        {
+        let mut soft_spreads = sim.cluster.soft_spread_counters(spec);
+        let shares_one_domain = soft_spreads.any(|counter| sim.cluster.would_share_one_domain(counter, node));
+        if !shares_one_domain {
             return Some(node);
         }
     }

@@ -229,6 +229,8 @@ impl MergedGroup {
 pub(super) fn merge_simple(sim: &Simulation<'_>, groups: &[PendingGroup]) -> Vec<MergedGroup> {
     let rank_of = |index: usize| sim.spec_rank[groups[index].spec.index()];
     let mut order: Vec<usize> = (0..groups.len()).collect();
+    // `spec_rank` orders specs regardless of the order of the input. Within a spec, the pods that are old enough to
+    // cause a launch get room before those that are younger than `new_pod_delay`.
     order.sort_by_key(|&index| (rank_of(index), !groups[index].triggers_scale_up, index));
 
     let mut by_key: BTreeMap<MergeKey, MergedGroup> = BTreeMap::new();

@@ -76,6 +76,7 @@ pub(super) fn explain_offering(
             Unfit::TakenByDaemons {
                 daemons: list_daemon_sets(sim, node, &resource),
                 asked,
+                // `asked` is the pod's request, `has` the node's allocatable, and `taken` the DaemonSets' requests.
                 has: allocatable,
                 taken: allocatable - free,
                 resource,
@@ -114,6 +115,7 @@ fn launch_blocker(sim: &Simulation<'_>, offering: OfferingIx) -> Unfit {
     if sim.input.offerings[offering].unavailable {
         return Unfit::BackingOff;
     }
-    // If no limit is reached either, fall back to `Strategy`: the pod fits on its own, but not with the other pods.
+    // If no limit is reached either, the pod fits on its own, but not together with the other pods. `Strategy` is
+    // reused for that, although it is named after the same problem with the strategy of a Ray placement group.
     sim.limits.blocking_limit(offering).unwrap_or(Unfit::Strategy)
 }

@@ -133,7 +133,8 @@ fn exclude_gangs(
 
 /// Runs scale-up with each pending pod on the starting machine that the previous plan assigned to it. Whether pods with
 /// a topology spread constraint fit depends on their order, so if that run launches machines, those pods are also
-/// placed from scratch, and the better run is returned.
+/// placed from scratch. The second run is returned if it places as many pods without any launch, or if the first run
+/// violates a constraint.
 fn run_with_best_placements<'a>(
     input: &'a ScalingInput<'a>,
     specs_for_headroom: &'a [PodSpec],
@@ -158,7 +159,8 @@ fn run_with_best_placements<'a>(
     let avoids_launches =
         fresh.sim.new_machines.is_empty() && fresh.sim.placed.len() >= reused.sim.placed.len();
     // A new machine can add a domain, after which the previous placements exceed the maximum skew.
-    if avoids_launches || !spreads_hold(&mut reused.sim, 0) { fresh } else { reused }
+    let first_placed_pod = 0;
+    if avoids_launches || !spreads_hold(&mut reused.sim, first_placed_pod) { fresh } else { reused }
 }
 
 /// Runs scale-up in a new simulation.

@@ -26,7 +26,8 @@ use ostler_model::{Quantity, SpecIx};
 pub(super) struct ReservedHeadroom {
     pub(super) reservations: Vec<Reservation>,
     /// Pairs of a position and a number of missing pods. Positions count the cluster's buffers first, and then the
-    /// pools' settings. Missing `headroom: auto` is not reported.
+    /// pools' settings. For example, with two CapacityBuffers, position 2 is the first pool setting. Missing
+    /// `headroom: auto` is not reported.
     pub(super) missing: Vec<(usize, u32)>,
 }
 
@@ -107,7 +108,8 @@ pub(super) fn launch_for_headroom(
     *groups = attempts::launch_for_pending(sim, templates, &[core::mem::take(groups)], LaunchCause::Headroom);
 }
 
-/// One claim for each pool setting, each buffer, and each spec of `headroom: auto`.
+/// One claim for each setting of a configured pool, each CapacityBuffer with a known spec, and each spec of
+/// `headroom: auto`. The last kind is left out while a shared limit blocks one of the `unplaceable` pods.
 fn collect_claims(
     sim: &mut Simulation<'_>,
     templates: &mut TemplateNodes,
@@ -123,7 +125,8 @@ fn collect_claims(
         claims.push(Claim { source: ClaimSource::Pool(index), groups: alloc::vec![group] });
     }
 
-    for (index, buffer) in input.cluster.headroom.iter().enumerate() {
+    let capacity_buffers = &input.cluster.headroom;
+    for (index, buffer) in capacity_buffers.iter().enumerate() {
         if buffer.spec.index() < input.cluster.specs.len() {
             let group = PendingGroup::from_count(buffer.spec, buffer.count.into());
             claims.push(Claim { source: ClaimSource::Buffer(index), groups: alloc::vec![group] });
@@ -197,8 +200,8 @@ pub(super) fn candidate_nodes<'c>(
     sim: &Simulation<'_>,
     costlier_than_spares: &'c BTreeSet<MachineIx>,
 ) -> HeadroomNodes<'c> {
-    // Until the old nodes of a replacement begin to drain, the simulation has not moved their pods. The new nodes then
-    // look empty although their room is needed, so they are used last.
+    // A replacement launches new nodes first, and then drains the old ones. Until that drain begins, the simulation has
+    // not moved the pods. The new nodes then look empty although their room is needed, so they are used last.
     let awaits_drain = sim
         .input
         .machines

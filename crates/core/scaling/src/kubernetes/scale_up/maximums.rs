@@ -32,11 +32,12 @@ pub(super) fn is_tight(
         return false;
     }
 
+    let spare_pods_needed = machines.len() as u64 - 1;
     let has_enough_slack = requests.iter().all(|request| {
         let room = machines
             .iter()
             .map(|machine| how_many_fit(request, sim.cluster.free(machine.node)).unwrap_or(u64::MAX));
-        room.fold(0, u64::saturating_add) >= machines.len() as u64 - 1
+        room.fold(0, u64::saturating_add) >= spare_pods_needed
     });
     if has_enough_slack {
         return false;
@@ -49,7 +50,10 @@ pub(super) fn is_tight(
 }
 
 /// Sets of offerings with an increasing minimum size. The first minimum is twice the size of the smallest machine that
-/// was added since `start`. It doubles from set to set, until only the largest offerings remain.
+/// was added since `start`. It doubles from set to set, until only the largest offerings remain. For example, if
+/// the sizes are 1, 2, 3 and 8, and a machine of size 1 was added, the sets are {2, 3, 8} and {8}.
+///
+/// Offerings that cannot be launched, have failed recently, or are otherwise a last resort are in no set.
 pub(super) fn larger_offering_sets(
     sim: &Simulation<'_>,
     templates: &TemplateNodes,

@@ -28,7 +28,8 @@ pub(super) fn add_for_minimums(sim: &mut Simulation<'_>) {
     }
 }
 
-/// Adds machines for the groups, and places their pods. Pods that fit nowhere stay in their groups.
+/// Adds machines for the groups, and places their pods. Pods that fit nowhere stay in their groups. The groups'
+/// preferred offerings are tried first, and are cleared afterwards.
 ///
 /// `search_time` limits the search for cheaper machines beyond the first packing. `None` asks only for a quick
 /// estimate.
@@ -39,6 +40,8 @@ pub(in crate::kubernetes) fn add_for_pods(
     cause: LaunchCause,
     search_time: Option<Millis>,
 ) {
+    // `tuning` has the planner's own parameters. `input.is_growing` says that pending pods have needed a new machine
+    // within the last `cost.lifetime`.
     let tuning = &sim.input.tuning;
     // In a growing cluster, pods that arrive a few at a time should not each get the smallest machine.
     let is_growing = cause == LaunchCause::Demand && sim.input.is_growing && tuning.expects_growth;
@@ -52,7 +55,8 @@ pub(in crate::kubernetes) fn add_for_pods(
         && cause == LaunchCause::Demand
         && groups.iter().map(PendingGroup::unplaced_count).sum::<u64>() <= binpack::EXACT_REQUESTS_MAX;
 
-    if is_growing || !(has_constraints || has_few_pods) {
+    let uses_mix = is_growing || (!has_constraints && !has_few_pods);
+    if uses_mix {
         for group in groups.iter_mut().filter(|group| group.preferred_offerings.is_none()) {
             if let Some(mix) = templates.mix(sim, group.spec) {
                 // `peak_sizes` has all suitable offerings up to the best size for the current load, and
@@ -126,6 +130,7 @@ fn higher_priority_tiers(sim: &Simulation<'_>) -> Vec<BitSet> {
     for offering in sim.input.offering_indices().filter(|&offering| sim.can_launch(offering)) {
         by_priority.entry(sim.input.priority(offering)).or_default().insert(offering);
     }
+    // The map is in ascending order, so its first entry is the lowest priority.
     by_priority.into_values().skip(1).rev().collect()
 }
 

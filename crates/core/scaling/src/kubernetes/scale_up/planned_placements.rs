@@ -68,9 +68,9 @@ impl UnclaimedPlacements {
         sim: &mut Simulation<'_>,
         groups: &mut [impl BorrowMut<PendingGroup>],
     ) -> bool {
-        // A term of `PodSpec::one_way_anti_affinity` applies only while its own pod is scheduled, so it depends on the
-        // order in which pods are placed. That order is not recorded. So those terms are checked only once, before any
-        // of these pods is placed.
+        // A one-way anti-affinity keeps its own pod away from others, but not later pods away from it. For example, if
+        // A avoids B, both can share a node if A was placed first. The previous plan has not recorded that order. So
+        // the terms are checked only once, before any pod of `groups` is placed, and the rooms that fail are dropped.
         for group in groups.iter().map(Borrow::<PendingGroup>::borrow) {
             if sim.cluster.spec(group.spec).is_some_and(|spec| !spec.one_way_anti_affinity.is_empty())
                 && let Some(rooms) = self.by_spec_hash.get_mut(&spec_hash(sim, group.spec))
@@ -82,8 +82,8 @@ impl UnclaimedPlacements {
             return false;
         }
 
-        // Each round places at most one pod of a group on each node, because topology spread constraints need an even
-        // growth.
+        // Each round places at most one pod of a group on each node. With `maxSkew: 1`, a node in one zone can take its
+        // second pod only after the other zones have their first.
         let mut placed_any = false;
         loop {
             let mut placed_in_round = false;

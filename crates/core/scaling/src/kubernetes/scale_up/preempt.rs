@@ -29,14 +29,15 @@ impl Preemption {
 }
 
 /// Places the remaining pods of `groups` by preempting pods of lower priority. Adds the victims to `queue`, unless
-/// Ostler launches no nodes for them.
+/// Ostler launches no nodes for them. Groups that are restricted to one pool, or have `preemptionPolicy: Never`, do not
+/// preempt.
 pub(super) fn place_by_preemption(
     sim: &mut Simulation<'_>,
     groups: &mut [PendingGroup],
     queue: &mut PendingQueue,
 ) {
     let Some(lowest_priority) = lowest_running_priority(sim) else { return };
-    let protected = node_bound_specs(sim);
+    let node_bound = node_bound_specs(sim);
 
     for group in groups.iter_mut().filter(|group| group.unplaced_count() > 0 && group.required_pool.is_none())
     {
@@ -46,7 +47,7 @@ pub(super) fn place_by_preemption(
         }
 
         while group.unplaced_count() > 0 {
-            let Some(preemption) = best_preemption(sim, group.spec, &protected) else { break };
+            let Some(preemption) = best_preemption(sim, group.spec, &node_bound) else { break };
             for &victim in &preemption.victims {
                 sim.cluster.unplace(victim, preemption.node);
                 if sim.cluster.spec(victim).is_some_and(|spec| may_scale_up_for(sim.input, spec)) {
@@ -76,7 +77,7 @@ fn node_bound_specs(sim: &Simulation<'_>) -> BTreeSet<SpecIx> {
 fn best_preemption(
     sim: &mut Simulation<'_>,
     spec: SpecIx,
-    protected: &BTreeSet<SpecIx>,
+    node_bound: &BTreeSet<SpecIx>,
 ) -> Option<Preemption> {
     let mut best: Option<Preemption> = None;
     for machine in sim.machines_by_name.clone() {
@@ -88,7 +89,7 @@ fn best_preemption(
             continue;
         }
 
-        let Some(preemption) = preempt_on_node(sim, spec, node, protected) else { continue };
+        let Some(preemption) = preempt_on_node(sim, spec, node, node_bound) else { continue };
         if best.as_ref().is_none_or(|best| preemption.is_better_than(best)) {
             best = Some(preemption);
         }
@@ -102,12 +103,12 @@ fn preempt_on_node(
     sim: &mut Simulation<'_>,
     preemptor: SpecIx,
     node: NodeIx,
-    protected: &BTreeSet<SpecIx>,
+    node_bound: &BTreeSet<SpecIx>,
 ) -> Option<Preemption> {
     let priority = sim.cluster.priority(preemptor);
     let mut candidates = Vec::new();
     for (spec, terminating) in sim.cluster.pods_on(node) {
-        if !terminating && !protected.contains(&spec) && sim.cluster.priority(spec) < priority {
+        if !terminating && !node_bound.contains(&spec) && sim.cluster.priority(spec) < priority {
             candidates.push(spec);
         }
     }

@@ -47,7 +47,12 @@ pub(super) fn reserve(
 }
 
 /// Places the placeholder pods of one request, which are in `claim`, and appends the room that it keeps to
-/// `reservations`.
+/// `reservations`. The result depends on the request's `stage`:
+///
+/// - An expired request reserves nothing.
+/// - A booked request, which has already been reported as provisioned, keeps whatever room the running nodes have.
+/// - Any other request gets room for all of its pods, or is reverted with `NoCapacity`. Only at the stage `ScaleUp` may
+///   it use starting and new nodes, and its status is then `Launching`.
 fn reserve_one(
     sim: &mut Simulation<'_>,
     templates: &mut TemplateNodes,
@@ -62,8 +67,8 @@ fn reserve_one(
 
     let checkpoint = sim.checkpoint();
     // Unlike `headroom: auto`, a request may use any machine, however much money that machine wastes.
-    let no_machines = BTreeSet::new();
-    let nodes = candidate_nodes(sim, &no_machines);
+    let excluded_machines = BTreeSet::new();
+    let nodes = candidate_nodes(sim, &excluded_machines);
     let mut status = ProvisioningStatus::Provisioned;
     let placement = headroom::place(sim, alloc::vec![claim], &nodes, |sim, overflow| {
         // The running nodes are not enough. Only a request that asks for a scale-up may use starting and new nodes.
@@ -73,8 +78,6 @@ fn reserve_one(
         }
     });
 
-    // A request that is booked, because it has already been reported as provisioned, keeps whatever room is left for
-    // it.
     if !placement.missing.is_empty() && stage != RequestStage::Booked {
         sim.revert(&checkpoint);
         return ProvisioningStatus::NoCapacity;
@@ -123,15 +126,11 @@ fn max_pods(sim: &mut Simulation<'_>, templates: &mut TemplateNodes, spec: SpecI
             .saturating_add(pods_per_node(request, &templates.free[offering]).saturating_mul(additional));
     }
 
-    // Count the existing nodes. One that is unready, cordoned or draining may only reject the pod for now, so it counts
-    // too.
+    // Count the existing nodes whose labels and taints allow the pod, or might allow it later.
     for node in &input.cluster.nodes {
         let Some(index) = sim.cluster.node_by_name(node.id.as_str()) else { continue };
-        if !node.ready
-            || node.unschedulable
-            || node.draining
-            || sim.cluster.passes_static_filters(spec, index)
-        {
+        let may_reject_only_for_now = !node.ready || node.unschedulable || node.draining;
+        if may_reject_only_for_now || sim.cluster.passes_static_filters(spec, index) {
             total = total.saturating_add(pods_per_node(request, sim.cluster.capacity(index)));
         }
     }

@@ -59,11 +59,11 @@ pub(super) fn diversify<'a>(
 
         // If the pool turned out smaller than estimated, the caps were too high, so try again with its new size.
         let markets = sim.markets();
-        if cheapest
+        let were_targets_within_share = cheapest
             .machines
             .keys()
-            .all(|&offering| cheapest.markets.target(offering) <= markets.share(offering))
-        {
+            .all(|&offering| cheapest.markets.target(offering) <= markets.share(offering));
+        if were_targets_within_share {
             return;
         }
         cheapest.markets = markets;
@@ -115,13 +115,14 @@ impl CheapestPlan {
                 return true;
             }
 
-            // Raise the caps to the full share first, and then double their excess over it. Always allow one more
-            // machine.
+            // Raise the caps to the full share first, and then double their excess over it, but always by enough for
+            // one more machine. For example, with a target of 12 cores, a share of 16 and machines of 4 cores, the caps
+            // are 12, 16, 20, 24 and 32.
             let Some(needed) = self.next_useful_extra_cores(sim, templates, groups, extra_cores) else {
                 break;
             };
-            let doubled =
-                gap_to_share.saturating_add(extra_cores.saturating_sub(gap_to_share).saturating_mul(2));
+            let excess_over_share = extra_cores.saturating_sub(gap_to_share);
+            let doubled = gap_to_share.saturating_add(excess_over_share.saturating_mul(2));
             extra_cores = needed.max(doubled);
         }
         false
@@ -129,15 +130,20 @@ impl CheapestPlan {
 
     /// Whether the additional machines of the repacked plan take more than half of the machines that the pool's maximum
     /// would otherwise leave for later pods.
+    ///
+    /// For example, a pool has a maximum of 10, and the cheapest plan brings it to 4 machines, which leaves 6. The
+    /// repacked plan may add 3 more. With 4 more, only 2 would remain.
     fn repacking_exhausts_maximum(&self, sim: &Simulation<'_>, first_new: usize) -> bool {
         let additional =
             ((sim.new_machines.len() - first_new) as u64).saturating_sub(self.machines.values().sum());
         self.machines.keys().any(|&offering| {
-            self.markets.has_limit(offering) && additional > sim.limits.remaining_in_pool(offering)
+            let is_limited_spot_market = self.markets.has_limit(offering);
+            is_limited_spot_market && additional > sim.limits.remaining_in_pool(offering)
         })
     }
 
-    /// Caps every offering in the simulation's limits, and returns the original maximums by offering.
+    /// Caps every offering in the simulation's limits, and returns the original maximums by offering. A spot market may
+    /// grow to its target plus `extra_cores`.
     fn apply_caps(&self, sim: &mut Simulation<'_>, first_new: usize, extra_cores: Cores) -> Vec<u64> {
         let markets = sim.markets();
         let added_so_far = sim.count_new_machines_from(first_new);
@@ -156,7 +162,8 @@ impl CheapestPlan {
         original_maximums
     }
 
-    /// Whether the offering is a launchable spot market that may take over machines of the cheapest plan.
+    /// Whether the offering is a launchable spot market that may take over machines of the cheapest plan: it is in the
+    /// same pool as one of that plan's markets, and not far more expensive per core.
     fn is_alternative_market(&self, sim: &Simulation<'_>, offering: OfferingIx) -> bool {
         self.machines.keys().any(|&planned| self.markets.may_spread(planned, offering))
             && sim.can_launch(offering)

@@ -158,8 +158,8 @@ impl Demand {
         demand
     }
 
-    /// Removes the offerings that an app cannot use, because its volume is in another zone or a DaemonSet has its host
-    /// port.
+    /// Removes the offerings that an app cannot use, for example because its volume is in another zone or a DaemonSet
+    /// has its host port. The results are cached in `templates`.
     fn filter_by_volumes_and_ports(&mut self, sim: &mut Simulation<'_>, templates: &mut TemplateNodes) {
         let mut uncached = Vec::new();
         for app in &mut self.apps {
@@ -197,7 +197,8 @@ impl Demand {
         }
     }
 
-    /// Fills in [`App::dependents`] and [`App::affinity_targets`].
+    /// Fills in [`App::dependents`] and [`App::affinity_targets`]. A target is no longer simple, because it must be
+    /// placed together with its dependents.
     fn link_affinities(&mut self, sim: &Simulation<'_>) {
         for dependent in 0..self.apps.len() {
             let App { spec, count, may_fit_later, .. } = self.apps[dependent];
@@ -219,7 +220,7 @@ impl Demand {
     /// Fills in [`App::possible_domains`]. The scheduler counts only domains that have a node. Scale-up also counts
     /// those in which it could launch one, so that replicas are spread over all zones.
     fn count_possible_domains(&mut self, sim: &mut Simulation<'_>, cause: LaunchCause) {
-        // A replacement keeps the domains that its pods have, and adds none.
+        // Nodes that replace others, as in a consolidation, only keep the existing domains. So no site counts for them.
         let sites = if cause == LaunchCause::Replacement { &[] } else { &self.sites[..] };
         let checkpoint = sim.cluster.checkpoint();
         for app in &mut self.apps {
@@ -292,6 +293,7 @@ fn offering_costs(sim: &Simulation<'_>, templates: &TemplateNodes) -> Vec<u64> {
         return offerings.iter().map(|offering| offering.price.0).collect();
     }
 
-    // The size is millicores plus memory in units of 4 MiB, so one core counts about as much as 4 GiB.
+    // The first two resources are CPU in millicores and memory in bytes. The size counts memory in units of 4 MiB, so
+    // that one core weighs about as much as 4 GiB.
     templates.free.iter().map(|free| (free[0] + (free[1] >> 22)).max(1).unsigned_abs()).collect()
 }

@@ -22,7 +22,8 @@ pub(super) struct DraftNode {
     pub(super) site: usize,
     /// The offerings that all of the node's pods accept, whether or not they are large enough for all pods together.
     pub(super) allowed_offerings: BitSet,
-    /// The node's current offering, as an index into the offerings of its site. A higher index costs at least as much.
+    /// The node's current offering, as an index into the offerings of its site. Those are sorted by cost, so in this
+    /// file a larger *size* is an offering that costs at least as much, and not a count of CPUs.
     pub(super) size: usize,
     /// Represents the node in the simulated cluster, for topology spread constraints, affinities and ports. It keeps
     /// the node's first offering, so its free resources mean nothing.
@@ -303,6 +304,7 @@ impl NodePlan {
         let mut remaining = Vec::with_capacity(self.pods.len());
         for &(app, node) in &self.pods {
             match self.nodes.binary_search_by_key(&node, |(_, draft_node)| draft_node.node) {
+                // A pod on a node of the draft goes to the machine that was added for that node.
                 Ok(index) => remaining.push((app, added_nodes[index])),
                 Err(_) => remaining.push((app, node)),
             }

@@ -101,7 +101,8 @@ struct NewNode {
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 struct NewNodeRank {
     lacks_preferred_offering: bool,
-    /// Whether the offering is used only if no other can run the pod, and then its pool's priority.
+    /// Offerings that are a last resort, such as those that failed recently, come last. Then a higher pool priority
+    /// comes first.
     tier: Tier,
     cost_per_pod: u128,
     preference_penalty: PreferencePenalty,
@@ -166,7 +167,8 @@ impl<'f, 'a> Filler<'f, 'a> {
     }
 
     /// Places one pod at `first_choice`. If some of its dependents do not fit, moves it to the destination where the
-    /// most of them do. Returns whether all dependents were placed.
+    /// most of them do, unless the backtracking is too deep or no work is left. Returns whether all dependents were
+    /// placed.
     fn place_with_backtracking(&mut self, app: usize, first_choice: Destination) -> bool {
         let before = self.draft.placed_count();
         let placed_all = self.place_with_dependents(app, first_choice);
@@ -190,8 +192,9 @@ impl<'f, 'a> Filler<'f, 'a> {
         self.place_with_dependents(app, best_destination)
     }
 
-    /// Places one pod, and then its share of the pods that have an affinity to it. Returns whether all of those were
-    /// placed.
+    /// Places one pod, and then its share of the pods that have an affinity to it. If it is the first pod of an app
+    /// whose required affinity no pod matches yet, also places the app's other replicas. Returns whether all of those
+    /// pods were placed.
     fn place_with_dependents(&mut self, app_index: usize, destination: Destination) -> bool {
         let app = &self.demand.apps[app_index];
         let is_first_replica = awaits_first_affinity_match(self.sim, app.spec);
@@ -206,7 +209,9 @@ impl<'f, 'a> Filler<'f, 'a> {
         for &dependent in &app.dependents {
             // Apps with an affinity to each other are all placed together with their very first pod.
             let is_mutual = self.sim.cluster.has_affinity_to(app.spec, self.demand.apps[dependent].spec);
-            if !self.target_stack.contains(&dependent) && (is_first_replica || !is_mutual) {
+            let follows_this_pod = is_first_replica || !is_mutual;
+            // An app on the stack is already being placed, further up in a cycle of affinities.
+            if follows_this_pod && !self.target_stack.contains(&dependent) {
                 placed_all &= self.place_pods(dependent, self.share_per_target(dependent));
             }
         }
@@ -305,7 +310,10 @@ impl<'f, 'a> Filler<'f, 'a> {
             (cursor.drafted..self.draft.nodes.len()).chain(cursor.first_usable_drafted..cursor.drafted)
         {
             let cost = self.demand.costs[self.draft.offering_of(&self.draft.nodes[index])];
-            let max_cost = cost_cap.clamp(cost, cost.saturating_add(max_increase));
+            // A node that is already above the cap may keep its size. For example, with a cap of 8 and a `max_increase`
+            // of 2, a node that costs 4 may grow to 6, and one that costs 10 stays at 10.
+            let highest_useful_cost = cost.saturating_add(max_increase);
+            let max_cost = cost_cap.clamp(cost, highest_useful_cost);
             let Some(growth) = self.growth_for_pod(app, index, max_cost) else { continue };
             if growth.cost == cost {
                 cursor.drafted = index;
@@ -316,6 +324,7 @@ impl<'f, 'a> Filler<'f, 'a> {
             let rank = if self.options.grows_largest_node { u64::MAX - cost } else { growth.cost - cost };
             if best.is_none_or(|(best_rank, _)| rank < best_rank) {
                 best = Some((rank, growth.destination));
+                // With `grows_largest_node`, the rank is so high that this prunes nothing.
                 max_increase = rank - 1;
             }
         }
@@ -428,9 +437,13 @@ fn assume_domains(app: &App, skipped_domains: u32, host_spread: HostSpread) -> V
     let assumed_hosts = if host_spread == HostSpread::AssumeEmptyHost { u32::MAX } else { ASSUMED_HOSTS };
     app.possible_domains
         .iter()
-        .map(|possible| AssumedDomains {
-            min_domains: possible.unwrap_or(assumed_hosts).saturating_sub(skipped_domains),
-            defers_skew: possible.is_none() && host_spread == HostSpread::Deferred,
+        .map(|possible| {
+            // A constraint over hosts has no fixed number of domains.
+            let is_over_hosts = possible.is_none();
+            AssumedDomains {
+                min_domains: possible.unwrap_or(assumed_hosts).saturating_sub(skipped_domains),
+                defers_skew: is_over_hosts && host_spread == HostSpread::Deferred,
+            }
         })
         .collect()
 }

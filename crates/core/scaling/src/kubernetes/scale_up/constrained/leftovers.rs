@@ -46,6 +46,7 @@ pub(super) fn predict_leftovers(
     let pods: Vec<_> = app_of_pod.iter().map(|app| PodMove { spec: app.spec, from: None }).collect();
     let list_feasible = |sim: &Simulation<'_>, pod: usize, feasible: &mut Vec<FeasibleNode>| {
         let app = app_of_pod[pod];
+        // The first node wins a tie. Taints with `PreferNoSchedule` are not simulated here.
         let nodes = app.existing_nodes.iter().chain(&new_nodes).rev();
         feasible.extend(
             nodes

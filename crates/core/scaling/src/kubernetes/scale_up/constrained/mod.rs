@@ -42,7 +42,8 @@ const RETRIES: [HostSpread; 3] = [HostSpread::Enforced, HostSpread::Enforced, Ho
 const FINALISTS_MAX: usize = 12;
 
 /// Adds machines for the groups with constraints, and places their pods. Simple pods are placed too if that is cheaper
-/// than bin-packing them afterwards. Without a `search_time`, the result is only a quick estimate.
+/// than bin-packing them afterwards. Without a `search_time`, the result is only a quick estimate. The length of that
+/// time is ignored. The search is also shorter if `cause` is a replacement of existing nodes.
 pub(super) fn add_nodes(
     sim: &mut Simulation<'_>,
     templates: &mut TemplateNodes,
@@ -114,13 +115,14 @@ impl Score {
         self.cost_by_tier.first().map(|&(tier, _)| tier)
     }
 
+    /// Whether both scores agree in `is_rejected`, in the number of unplaced pods, and in the worst tier that they use.
     fn differs_only_in_cost(&self, other: &Self) -> bool {
         self.is_rejected == other.is_rejected
             && self.unplaced_pods == other.unplaced_pods
             && self.worst_tier() == other.worst_tier()
     }
 
-    /// Whether this score's cost is more than `percent` above that of `other`.
+    /// Whether this score's total cost is more than `percent` above that of `other`.
     fn exceeds_cost(&self, other: &Self, percent: u128) -> bool {
         self.total_cost() * 100 > other.total_cost() * (100 + percent)
     }
@@ -239,7 +241,9 @@ impl Search<'_, '_> {
         let mut best = FinalistRank { strands_pod: true, cost: u128::MAX, index: 0 };
         for (index, candidate) in candidates[..finalists].iter().enumerate() {
             // A small premium may be paid for fewer leftover pods. A larger one is paid only to avoid stranding a pod,
-            // which happens if the pod to which it has a required affinity is on a full node.
+            // which happens if the pod to which it has a required affinity is on a full node. For example, with
+            // premiums of 3 % and 20 % and a cheapest cost of 100, a candidate at 102 always competes. One at 110 wins
+            // only if it strands no pod and all cheaper ones do.
             let is_expensive = candidate.score.exceeds_cost(cheapest, tuning.premium_percent);
             let is_too_expensive = candidate.score.exceeds_cost(cheapest, tuning.dependent_premium_percent);
             if is_too_expensive || (is_expensive && !best.strands_pod) {
@@ -268,7 +272,9 @@ impl Search<'_, '_> {
     /// enough, their topology spread constraints stop expecting nodes in one of the possible domains, and then in all
     /// of them.
     fn retry_unplaced_apps(&mut self, mut best: Candidate) -> Candidate {
-        for skipped_domains in [0, 1, self.demand.sites.len() as u32] {
+        // Each site, such as a zone, adds at most one domain to a constraint.
+        let all_new_domains = self.demand.sites.len() as u32;
+        for skipped_domains in [0, 1, all_new_domains] {
             if best.score.unplaced_pods == 0 {
                 break;
             }
@@ -294,8 +300,11 @@ impl Search<'_, '_> {
         best
     }
 
-    /// Three quarters of the cost of the most expensive node that has a cheaper alternative. `None` if no node has one,
-    /// or if the expander wants large nodes.
+    /// Three quarters of the cost of the most expensive node whose pods allow a cheaper offering. `None` if there is no
+    /// such node, or if the expander wants large nodes.
+    ///
+    /// A node above the current cap counts as costing the cap, so that the caps always fall. For example, nodes that
+    /// cost 40 and 80 give a cap of 60. If the node at 80 remains, the next cap is 45.
     fn next_lower_cap(&self, candidate: &Candidate) -> Option<u64> {
         if self.sim.input.policy.expander == Expander::MostPods {
             return None;
@@ -341,6 +350,7 @@ impl Search<'_, '_> {
         let placed = plan.apply(self.sim, &mut groups, self.cause);
         new_nodes::add_for_simple_pods(self.sim, self.templates, &mut groups, self.cause, None);
 
+        // `apply` skips a pod that fails a filter. A pod that passed may still exceed its maximum skew by now.
         let is_rejected = placed.len() < plan.pods.len()
             || placed.iter().any(|&(spec, node)| {
                 self.sim.cluster.has_required_spread(spec) && !self.sim.cluster.still_fits(spec, node)

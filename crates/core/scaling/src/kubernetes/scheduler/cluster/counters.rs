@@ -92,9 +92,13 @@ impl SpreadCounter {
     }
 
     /// The smallest number of pods in any domain of the scope, assuming that `domain` had `extra` more pods.
+    ///
+    /// For example, zones with 1, 3 and 4 pods have a minimum of 1. With one extra pod in the first zone it is 2, and
+    /// with five it is 3.
     pub(crate) fn global_minimum(&self, scope: &SpreadScope, domain: u32, extra: u32) -> u32 {
         let in_domain = self.pods_by_domain.get(domain);
 
+        // Empty domains are not in the histogram. The minimum is zero unless the extra pods fill the only one.
         let mut empty_domains = (scope.domain_count() as usize).saturating_sub(self.pods_by_domain.len());
         if extra > 0 && in_domain == 0 && empty_domains > 0 {
             empty_domains -= 1;

@@ -224,7 +224,7 @@ impl<'a> SimulatedCluster<'a> {
     }
 
     /// An id that specs share if they have the same node selector, node affinity and tolerations, and require the same
-    /// features in a node's `status.declaredFeatures`.
+    /// features in a node's `status.declaredFeatures`. An unknown spec gets `u32::MAX`.
     pub(in crate::kubernetes) fn constraint_class(&self, spec: SpecIx) -> u32 {
         self.spec_info(spec).map_or(u32::MAX, |info| info.constraint_class)
     }
@@ -235,6 +235,7 @@ impl<'a> SimulatedCluster<'a> {
     }
 
     /// An id that nodes share if no node selector, toleration or required feature can distinguish them, except by name.
+    /// An unknown node gets `u32::MAX`.
     pub(in crate::kubernetes) fn node_class(&self, node: NodeIx) -> u32 {
         self.nodes.get(node.index()).map_or(u32::MAX, |node| node.class)
     }

@@ -176,7 +176,7 @@ impl<'a> SpecTables<'a> {
             let rule = ScopeRule {
                 key: topology.key_id(&constraint.topology),
                 required_keys: required_keys.clone(),
-                constraint_class: if honors_affinity || honors_taints {
+                affinity_and_tolerations_id: if honors_affinity || honors_taints {
                     Some(constraint_class)
                 } else {
                     None

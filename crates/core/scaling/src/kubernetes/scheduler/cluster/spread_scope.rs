@@ -2,6 +2,9 @@
 //!
 //! A node is eligible if it has all topology keys of the pod's constraints, and passes the constraint's
 //! `nodeAffinityPolicy` and `nodeTaintsPolicy`. Only pods on eligible nodes count toward the skew.
+//!
+//! The simulation *deactivates* a node to try out its removal, and *activates* it again to undo that. A deactivated
+//! node keeps its index, but does not count in its domain.
 
 use super::node::Node;
 use super::static_filters::StaticFilters;
@@ -12,9 +15,9 @@ use alloc::vec::Vec;
 #[derive(Debug)]
 pub(crate) struct SpreadScope {
     rule: ScopeRule,
-    /// By node index. Removing a node does not change its entry.
+    /// By node index. Deactivating a node does not change its entry.
     is_eligible: Vec<bool>,
-    /// The number of eligible nodes in each domain, without removed nodes.
+    /// The number of eligible nodes in each domain, without deactivated nodes.
     nodes_by_domain: Vec<u32>,
     /// The number of entries of `nodes_by_domain` that are above zero.
     domain_count: u32,
@@ -27,8 +30,9 @@ pub(crate) struct ScopeRule {
     pub(crate) key: u32,
     /// The topology keys that a node must have, including `key`, sorted.
     pub(crate) required_keys: Vec<u32>,
-    /// Identifies the pod's node affinity and tolerations. `None` if the constraint honors neither.
-    pub(crate) constraint_class: Option<u32>,
+    /// An id that pods share if they have the same node selector, node affinity, tolerations and required features.
+    /// `None` if the topology spread constraint honors neither the node affinity nor taints.
+    pub(crate) affinity_and_tolerations_id: Option<u32>,
     /// Whether the node must match the pod's node selector and required node affinity.
     pub(crate) honors_affinity: bool,
     /// Whether the pod must tolerate the node's taints.
@@ -38,8 +42,8 @@ pub(crate) struct ScopeRule {
 impl ScopeRule {
     /// Whether the node passes the constraint's `nodeAffinityPolicy` and `nodeTaintsPolicy`.
     fn passes_policies(&self, node: &Node<'_>, filters: &StaticFilters<'_>) -> bool {
-        let Some(constraint_class) = self.constraint_class else { return true };
-        let results = filters.results(constraint_class, node);
+        let Some(affinity_and_tolerations_id) = self.affinity_and_tolerations_id else { return true };
+        let results = filters.results(affinity_and_tolerations_id, node);
         (!self.honors_affinity || results.matches_node_affinity())
             && (!self.honors_taints || results.tolerates_taints())
     }
@@ -65,7 +69,7 @@ impl SpreadScope {
         self.includes(node).then(|| topology.domain(node, self.rule.key))
     }
 
-    /// Whether the node is eligible, even if it has been removed.
+    /// Whether the node is eligible, even if it is deactivated.
     pub(crate) fn includes(&self, node: usize) -> bool {
         self.is_eligible.get(node).copied().unwrap_or(false)
     }
@@ -89,7 +93,7 @@ impl SpreadScope {
         self.is_eligible.pop();
     }
 
-    /// Counts an added or restored node in its domain.
+    /// Counts a new or deactivated node in its domain, if it is eligible.
     pub(crate) fn activate_node(&mut self, node: usize, topology: &Topology) {
         let Some(domain) = self.domain_of(node, topology) else { return };
         let domain = domain as usize;
@@ -102,7 +106,7 @@ impl SpreadScope {
         }
     }
 
-    /// Stops counting a removed node in its domain.
+    /// Stops counting an active node in its domain.
     pub(crate) fn deactivate_node(&mut self, node: usize, topology: &Topology) {
         let Some(domain) = self.domain_of(node, topology) else { return };
         let nodes = &mut self.nodes_by_domain[domain as usize];

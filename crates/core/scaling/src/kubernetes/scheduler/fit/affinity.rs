@@ -28,6 +28,7 @@ fn check_affinity(context: &FilterContext<'_, '_>) -> FilterResult {
     let has_nominated_match =
         context.nominated().any(|(_, info)| info.matched_affinities.binary_search(&counter_id).is_ok());
 
+    // A node without a term's topology label is always rejected. A domain without a matching pod may be excused below.
     let mut first_unmet = None;
     for (index, term) in context.spec.affinity.iter().enumerate() {
         let key = context.cluster.topology.key_id(&term.topology);
@@ -75,6 +76,7 @@ fn check_existing_anti_affinity(context: &FilterContext<'_, '_>) -> FilterResult
         if domain == NO_DOMAIN {
             continue;
         }
+        // The owners of a term are the placed pods that have it in their spec.
         if counter.owners.get(domain) > 0
             || (scheduler_runs_filter(context)
                 && context.nominated().any(|(_, info)| info.anti_affinity.contains(&counter_id)))

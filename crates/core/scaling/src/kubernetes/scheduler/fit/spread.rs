@@ -59,7 +59,9 @@ fn is_within_max_skew(
         if scope.domain_count() < min_domains { 0 } else { counter.global_minimum(scope, domain, nominated) };
     let in_domain =
         i64::from(counter.pods_in(domain)) + i64::from(nominated) + i64::from(spread.matches_self);
-    in_domain - i64::from(minimum) <= i64::from(constraint.max_skew)
+    // For example, with 2 pods in this zone and 1 in the emptiest, a third gives a skew of 2.
+    let skew = in_domain - i64::from(minimum);
+    skew <= i64::from(constraint.max_skew)
 }
 
 /// The number of pods that are nominated to the node and match the constraint's selector.

@@ -43,7 +43,9 @@ pub(in crate::kubernetes) fn best_fit(cluster: &SimulatedCluster<'_>, spec: Spec
     let capacity = cluster.capacity(node);
     let request = Fractions::new(cluster.request(spec), capacity);
     let free = Fractions::new(cluster.free(node), capacity);
-    (((request.dot(free).pow(2) / free.dot(free).max(1)) << 20) / request.dot(request).max(1)) as i64
+    let squared_projection = request.dot(free).pow(2) / free.dot(free).max(1);
+    let squared_length = request.dot(request).max(1);
+    ((squared_projection << 20) / squared_length) as i64
 }
 
 /// Models kube-scheduler's default profile: prefers the node with the fewest replicas of the pod, and then the
@@ -58,6 +60,7 @@ pub(in crate::kubernetes) fn default_scheduler(
     } else {
         0
     };
+    // Each replica on the node weighs as much as a whole node of free room.
     least_allocated(cluster, spec, node) - (replicas << 20)
 }
 
@@ -81,6 +84,7 @@ fn with_noise<const SEED: i64>(cluster: &SimulatedCluster<'_>, spec: SpecIx, nod
     for &amount in cluster.request(spec).iter().take(2).chain(cluster.free(node).iter().take(2)) {
         hash = (hash.rotate_left(29) ^ amount).wrapping_mul(0x5851_f42d_4c95_7f2d);
     }
+    // The top 20 bits, as a signed number, lie within half of `1 << 20` on either side of zero.
     least_allocated(cluster, spec, node) + (hash >> 44)
 }
 
@@ -90,7 +94,9 @@ fn least_allocated(cluster: &SimulatedCluster<'_>, spec: SpecIx, node: NodeIx) -
     let request = Fractions::new(cluster.request(spec), capacity);
     let before = Fractions::new(cluster.free(node), capacity);
     let after = Fractions { cpu: before.cpu - request.cpu, memory: before.memory - request.memory };
-    (after.cpu + after.memory) / 2 + (before.imbalance() - after.imbalance()) / 4
+    let average_free = (after.cpu + after.memory) / 2;
+    let balance_bonus = (before.imbalance() - after.imbalance()) / 4;
+    average_free + balance_bonus
 }
 
 #[cfg(test)]
