@@ -222,7 +222,9 @@ impl LaunchLimits {
             bound = bound.min(largest.saturating_mul(self.total.remaining().into()));
         }
 
-        // At best, a weighted limit is spent entirely on the offering with the most capacity for its weight.
+        // At best, a weighted limit is spent entirely on the offering with the most capacity for its weight. For
+        // example, 10 remaining CPUs add at most 80 GiB if the best offering has 16 GiB for 2 CPUs. An offering that
+        // uses none of the limit is unbounded.
         for limit in &self.weighted_limits {
             let if_spent_on = |(offering, capacity): (OfferingIx, i128)| {
                 let product = capacity.checked_mul(limit.remaining);
@@ -283,6 +285,7 @@ impl LaunchLimits {
 
     /// Whether the limits always allow replacing up to `count` planned machines of `offering` with machines of `other`.
     pub(crate) fn can_replace(&self, offering: OfferingIx, other: OfferingIx, count: u64) -> bool {
+        // The replacement must not add machines to another pool that has a maximum.
         let other_pool = self.offerings[other].pool;
         self.remaining_in_offering(other) >= count
             && (other_pool.is_none() || other_pool == self.offerings[offering].pool)
@@ -314,6 +317,7 @@ impl LaunchLimits {
         maximums
     }
 
+    /// The count and the maximum that the offering shares with its pool. `None` for a plain pool.
     fn pool_counter(&self, offering: OfferingIx) -> Option<Counter> {
         self.pools[self.offerings[offering].pool?]
     }
@@ -321,6 +325,7 @@ impl LaunchLimits {
     /// The cause for removing a machine of the offering, if it counts toward a maximum that is exceeded.
     pub(crate) fn exceeded_maximum(&self, offering: OfferingIx) -> Option<RemovalCause> {
         let exceeds_pool = self.pool_counter(offering).is_some_and(|pool| pool.excess() > 0);
+        // `MaxPerPool` stands for the maximum of the offering as well as for that of its pool.
         if self.excess_in_offering(offering) > 0 || exceeds_pool {
             return Some(RemovalCause::MaxPerPool);
         }

@@ -56,7 +56,8 @@ pub fn price_ceiling(planned: Price) -> Price {
 impl SpotMarkets {
     /// Groups the offerings by market. No machine is counted yet.
     pub fn new(offerings: &[Offering], share_percent: Option<u32>) -> Self {
-        if share_percent >= Some(100) || offerings.iter().all(|offering| offering.spot_market().is_none()) {
+        let is_share_unlimited = share_percent.is_some_and(|percent| percent >= 100);
+        if is_share_unlimited || offerings.iter().all(|offering| offering.spot_market().is_none()) {
             return Self::default();
         }
 

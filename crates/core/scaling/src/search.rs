@@ -198,6 +198,7 @@ impl<'a> Search<'a> {
             (0..groups.len()).map(|group| u128::from(max_requests(groups, &bins[bin], group))).sum()
         };
         let mut bin_order: Vec<usize> = (0..bins.len()).filter(|&bin| request_capacity(bin) > 0).collect();
+        // `None` sorts first. The shift keeps 32 bits of the fraction in the integer division.
         bin_order.sort_by_cached_key(|&bin| match bins[bin].source {
             BinSource::Existing { .. } => None,
             BinSource::Offering { price, .. } => Some((u128::from(price) << 32) / request_capacity(bin)),
@@ -242,10 +243,12 @@ impl<'a> Search<'a> {
     /// Fills the branch's next machine with `counts`, after pushing the next way to fill that machine on the stack.
     fn expand(&mut self, mut branch: Branch, mut counts: Vec<u64>) {
         let bin = self.bin_order[branch.state.bin_position];
+        // No group is refilled here, so this only tests whether `counts` leaves room.
         let is_full = self.fill(bin, &branch.state.pending, &mut counts, self.groups.len());
 
         // The next way has one request less of the last group that can be reduced, and refills the groups after it.
-        // The very last group is never reduced, because nothing could use the freed room.
+        // The very last group is never reduced, because nothing could use the freed room. For example, a machine with 4
+        // CPUs is filled with requests of 2 CPUs and of 1 CPU as [2, 0], then [1, 2], then [0, 4].
         let mut next_counts = counts.clone();
         if let Some(group) = next_counts[..next_counts.len() - 1].iter().rposition(|&count| count > 0) {
             next_counts[group] -= 1;
@@ -311,7 +314,7 @@ impl<'a> Search<'a> {
                 needed = needed.saturating_add(per_request.saturating_mul(count.into()));
             }
 
-            // Offerings share limits, so their capacity is bounded together. That of existing machines adds up.
+            // Offerings share limits, so their capacity is bounded together. Existing machines add all of theirs.
             let per_offering = remaining_bins.iter().filter_map(|&bin| match self.bins[bin].source {
                 BinSource::Existing { .. } => None,
                 BinSource::Offering { offering, .. } => Some((offering, bound.per_machine[bin])),

@@ -45,16 +45,18 @@ fn max_within_weighted_limits(input: &ScalingInput) -> u32 {
     let mut total = saturating_u32(input.workers.len());
 
     for (index, offering) in OfferingIx::enumerate(&input.offerings) {
-        // Workers that are being removed will free their share of the limits.
+        // Workers that are being removed are not in `workers`, but still use up the limits. Each can be replaced once
+        // it is gone.
         total = total.saturating_add(offering.terminating);
 
-        // Scale-up keeps no room for the minimum of an offering whose launches are paused, so the bound must not
-        // either.
+        // As in a real scale-up, minimums use the limits first, except those of offerings whose launches are paused.
         if !offering.unavailable {
             let missing = offering.min.saturating_sub(existing[index]);
             total = total.saturating_add(limits.reserve_up_to(index, missing.into()) as u32);
         }
     }
+
+    // Spend the rest on the offerings that use the least of the limits, which gives the most workers.
     for offering in offerings_by_limit_usage(input) {
         total = total.saturating_add(limits.reserve_up_to(offering, u32::MAX.into()) as u32);
     }

@@ -70,7 +70,8 @@ pub struct Worker {
     pub may_be_busy: bool,
     /// Whether the scheduler asked to delete the worker. It is replaced if the cluster would otherwise be too small.
     pub delete_requested: bool,
-    /// Whether the worker's provider cannot be reached. If so, the worker is not removed.
+    /// Whether the worker cannot be terminated at the moment, because its provider is unreachable or termination is
+    /// blocked. If so, the worker is not removed.
     pub provider_unreachable: bool,
 }
 
@@ -103,7 +104,10 @@ pub fn decide(input: &ScalingInput) -> Decision {
 fn goal(input: &ScalingInput, decision: &Decision) -> u32 {
     let Bounds { min, max } = Bounds::from_input(input);
     let protected = saturating_u32(input.workers.iter().filter(|worker| worker.protected).count());
-    input.requested.unwrap_or(retained_count(input, decision)).clamp(min, max).max(protected)
+
+    // Before the scheduler's first request, the cluster keeps its current size.
+    let requested = input.requested.unwrap_or(retained_count(input, decision));
+    requested.clamp(min, max).max(protected)
 }
 
 /// The launch limits, in which the workers that the decision does not remove are reserved.

@@ -13,7 +13,7 @@ use core::cmp::Reverse;
 use ostler_model::{OfferingIx, RemovalCause};
 
 /// Removes the workers that the scheduler asked to delete, those whose offering is no longer configured, and those
-/// above the maximum of their offering.
+/// above the maximum of their offering. All must pass [`is_removable`], and the last two kinds also [`try_remove`].
 pub(super) fn remove_regardless_of_goal(input: &ScalingInput, decision: &mut Decision) {
     for (index, worker) in input.workers.iter().enumerate() {
         // A provider that chooses the machine itself might terminate another worker than the one to delete.
@@ -24,7 +24,8 @@ pub(super) fn remove_regardless_of_goal(input: &ScalingInput, decision: &mut Dec
     }
 
     for index in removal_order(input, decision) {
-        // A launch in flight cannot be cancelled, so its replacement would be one worker too many.
+        // A worker without an offering is one whose offering is no longer configured. Skip it while its launch request
+        // is in flight: the request cannot be cancelled, so a replacement would be one worker too many.
         let worker = &input.workers[index];
         if worker.offering.is_none() && worker.stage != Stage::Requested {
             try_remove(input, decision, index, RemovalCause::PoolGone);
@@ -66,6 +67,7 @@ pub(super) fn remove_surplus(input: &ScalingInput, decision: &mut Decision) {
 fn try_remove(input: &ScalingInput, decision: &mut Decision, index: usize, cause: RemovalCause) -> bool {
     let worker = &input.workers[index];
     if worker.stage == Stage::Running {
+        // For example, with a request for 2 workers and a minimum of 3, the cluster must have at least 4.
         let is_above_request = input
             .requested
             .is_some_and(|requested| retained_count(input, decision) > requested.max(min_workers(input)));
@@ -99,13 +101,16 @@ const fn startup_progress(stage: Stage) -> u8 {
     }
 }
 
-/// Whether the worker may be removed: the scheduler has not asked to keep (protect) it, and its provider is reachable.
+/// Whether the worker may be removed: the scheduler has not asked to keep (protect) it, its provider is reachable, and
+/// the removal cannot hit a protected worker instead.
 fn is_removable(input: &ScalingInput, worker: &Worker) -> bool {
     if worker.protected || worker.provider_unreachable {
         return false;
     }
-    // A provider that chooses the machine itself might terminate a protected worker instead.
-    !(provider_chooses_machine(input, worker) && input.workers.iter().any(|other| other.protected))
+    // A provider that chooses the machine itself might terminate any worker.
+    let may_hit_protected_worker =
+        provider_chooses_machine(input, worker) && input.workers.iter().any(|other| other.protected);
+    !may_hit_protected_worker
 }
 
 /// Whether the worker's provider can only reduce a count, and picks the machine to terminate itself.

@@ -75,9 +75,10 @@ fn plan_launches(input: &ScalingInput, decision: &Decision, mut order: Vec<Offer
         }
     }
 
-    // Use the room that is free now.
+    // Use the room that is free now. `LaunchCause::Target` marks launches toward the goal.
     order.retain(|&offering| !input.offerings[offering].unavailable);
     for &offering in &order {
+        // `None` means that no worker is terminating, so that all room is free now.
         let free_now =
             plan.limits.without_last_resort().map_or(u64::MAX, |limits| limits.remaining(offering));
         plan.launch_up_to(offering, LaunchCause::Target, free_now);

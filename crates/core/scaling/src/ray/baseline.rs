@@ -123,7 +123,7 @@ fn run_ray_scheduler(ctx: &Context<'_>, fleet: &Rc<RetainedFleet>, priorities: P
     ray_input.pending_idle = None;
     ray_input.disable_launch_config_check = true;
 
-    let (decision, _) = ray_exact::decide(&ray_input, &ray_exact::Memory::default());
+    let (decision, _timers) = ray_exact::decide(&ray_input, &ray_exact::Memory::default());
     let mut plan = Plan::new(ctx, fleet, Vec::new());
     let new_nodes = record_placements(ctx, &mut plan, &decision, &instances)?;
     record_launches(ctx, &mut plan, new_nodes)?;
@@ -146,6 +146,8 @@ fn queued_instance<'a>(ctx: &Context<'a>, offering: OfferingIx) -> Instance<'a> 
 
 /// Copies Ray's placements into `plan`, and returns the new nodes by their number in Ray's decision. Returns `None` if
 /// Ray uses an instance that is reserved for other work.
+///
+/// In Ray's decision, a `Request` is a task or an actor, and a `Constraint` is one request of `request_resources`.
 fn record_placements(
     ctx: &Context<'_>,
     plan: &mut Plan,
@@ -168,6 +170,7 @@ fn record_placements(
         }
 
         // Ray's decision does not say which bundle of a placement group (gang) was placed, so all of them count.
+        // `first_alternative` gives the requests of a task, or the bundles of a gang without its fallbacks.
         let (cause, pending) = match placed.demand {
             Demand::Request(task) => (LaunchCause::Demand, ctx.first_alternative(DemandId::task(task))),
             Demand::Gang(gang) => (LaunchCause::Gang, ctx.first_alternative(DemandId::gang(gang))),
@@ -192,12 +195,14 @@ fn record_placements(
                 ctx.templates[offering].label_class
             }
             NodeRef::Instance(index) => {
+                // The launches for minimums come first among the instances, followed by the retained machines.
                 let label_class = match index.checked_sub(instances.for_minimums.len()) {
                     None => ctx.templates[instances.for_minimums[index]].label_class,
                     Some(position) => {
                         let machine = instances.retained[position];
                         plan.needed_by[machine] = plan.needed_by[machine].max(NeededBy::from_cause(cause));
                         let capacity = ctx.capacities[machine].as_ref();
+                        // Ray places demand only on machines that have a capacity, so the default is not used.
                         capacity.map_or(0, |capacity| ctx.existing_specs[capacity.spec].label_class)
                     }
                 };
@@ -208,7 +213,8 @@ fn record_placements(
             }
         };
 
-        // Count the preferred label selectors that the node does not match.
+        // Count the preferred label selectors that the node does not match. A rank of 2 means that it matches only the
+        // third selector.
         let skipped =
             requests.iter().filter_map(|&request| ctx.selector_rank(request, label_class)).max().unwrap_or(0);
         plan.skipped_selectors =

@@ -28,7 +28,7 @@ pub(super) enum AllowedPlans {
     Repeatable,
 }
 
-/// The best plan for the machines that remain after [`Context::assumed_removals`].
+/// The best plan, in which the machines in [`Context::assumed_removals`] are treated as already removed.
 pub(super) fn find(ctx: &Context<'_>, allowed: AllowedPlans) -> Plan {
     let fleet = Rc::new(RetainedFleet::new(ctx));
     let groups = group_machines(ctx, &fleet.is_retained, CapacityView::Free);
@@ -44,7 +44,7 @@ pub(super) fn find(ctx: &Context<'_>, allowed: AllowedPlans) -> Plan {
     let ray_plan = if use_ray { baseline::plan(ctx, &fleet) } else { None };
     let baseline = ray_plan.unwrap_or_else(|| scored.clone());
 
-    // Collect the candidates, and drop those that are worse than the baseline.
+    // Collect the candidates, and drop those that place less than the baseline, or only add machines to it.
     let starting = starting::machines_by_offering(ctx, &fleet);
     let has_starting = starting.iter().any(|machines| !machines.is_empty());
     let mut plans: Vec<Plan> = Vec::new();
@@ -97,8 +97,9 @@ fn plans_ignoring_starting(
 
 /// The wasted accelerator cost of the plan that spends least on machines with accelerators.
 ///
-/// Less waste than this earns a plan nothing. Such a plan has saved no accelerators: it has only spread the work that
-/// needs them over more expensive machines.
+/// Only the plans with the least pending demand count. When plans are compared, lower waste is raised to this value. A
+/// plan with less waste has saved no accelerators: it has only spread the work that needs them over more expensive
+/// machines.
 fn unavoidable_accelerator_waste(ctx: &Context<'_>, plans: &[Plan]) -> u128 {
     let accelerator_spend = |plan: &Plan| {
         plan.launches
@@ -177,8 +178,8 @@ impl Objectives {
     ) -> Self {
         let ignored_priorities = count_ignored_priorities(ctx, plan, baseline, priority_offerings);
 
-        // The user's priorities and selectors come first, so a plan gains nothing by ignoring them to save
-        // accelerators.
+        // Waste is compared before priorities and selectors, but must not override those choices of the user. So a plan
+        // that follows them less than the baseline does is charged at least the baseline's waste.
         let mut wasted_accelerator_cost = plan.wasted_accelerator_cost.max(unavoidable_waste);
         if ignored_priorities > 0 || plan.skipped_selectors > baseline.skipped_selectors {
             wasted_accelerator_cost = wasted_accelerator_cost.max(baseline.wasted_accelerator_cost);
@@ -214,6 +215,7 @@ impl Objectives {
 }
 
 /// How many of the baseline's machines of `priority_offerings` the plan replaces with ones of a lower priority.
+/// `priority_offerings` are those of which Ray launches more because of their pool's `priority`.
 fn count_ignored_priorities(
     ctx: &Context<'_>,
     plan: &Plan,
@@ -225,6 +227,7 @@ fn count_ignored_priorities(
 
     let mut ignored = 0;
     for &offering in priority_offerings {
+        // For example, a plan with 3 fewer machines of this offering and 2 more of a lower priority has replaced 2.
         let dropped = baseline_counts[offering].saturating_sub(plan_counts[offering]);
         let added_at_lower_priority = ctx
             .offerings()

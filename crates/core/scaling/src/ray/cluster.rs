@@ -60,11 +60,15 @@ pub(super) enum Origin {
 /// The order in which groups receive requests. All groups of one value are filled before those of the next.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum FillOrder {
+    /// Running machines, apart from those in `PastIdleTimeout`.
     Running,
-    /// Idle machines that are removed unless a `request_resources` call (a floor) needs them. A floor keeps the
-    /// cheapest first and, at the same price, those whose offering is still configured.
+    /// Machines that have run nothing for longer than their idle timeout, and are removed unless a `request_resources`
+    /// call (a floor) needs them. Used only with [`CapacityView::Total`]. A floor keeps the cheapest first and, at the
+    /// same price, those whose offering is still configured.
     PastIdleTimeout {
+        /// The hourly price of one machine, or 0 if it is unknown.
         price: u64,
+        /// Whether the machines' offering has been removed from the configuration.
         is_former_offering: bool,
     },
     /// Machines that are starting, or that the plan launches.
@@ -228,18 +232,18 @@ pub(super) fn group_machines(
     ranked_groups.into_iter().map(|(_, group)| group).collect()
 }
 
+/// The [`FillOrder`] of a running or starting machine.
 fn fill_order(ctx: &Context<'_>, machine: usize, view: CapacityView) -> FillOrder {
     if ctx.is_starting(machine) {
         return FillOrder::Starting;
     }
 
-    // Only floors distinguish idle machines, and only by a price or by an offering that is no longer configured.
+    // Floors, which are placed on the total capacity, avoid machines that would otherwise be removed. That gains
+    // something only if the machine has a price, or its offering is no longer configured.
     let price = ctx.offering_of[machine].map_or(0, |offering| ctx.prices[offering]);
     let is_former_offering = ctx.offering_of[machine].is_some() && !ctx.is_configured(machine);
-    if view == CapacityView::Total
-        && (price > 0 || is_former_offering)
-        && is_unused_past_timeout(ctx, machine)
-    {
+    let is_worth_removing = price > 0 || is_former_offering;
+    if view == CapacityView::Total && is_worth_removing && is_unused_past_timeout(ctx, machine) {
         FillOrder::PastIdleTimeout { price, is_former_offering }
     } else {
         FillOrder::Running
@@ -253,6 +257,8 @@ pub(super) struct MemberOrder {
     pub(super) is_unprotected: bool,
     /// From 0 for a running machine to 4 for a queued launch.
     pub(super) stages_until_running: u8,
+    /// For how long the node has been idle, or 0 if it is busy or starting. The longest idle receives requests last, so
+    /// that it can reach its idle timeout.
     idle_millis: u64,
 }
 

@@ -5,7 +5,8 @@
 //! the new ones are running, because a floor guarantees capacity.
 //!
 //! An *offering* is a kind of machine that can be launched. A plan's `needed_by` says which kind of demand, if any, the
-//! plan has placed on each existing machine.
+//! plan has placed on each existing machine. A machine is *unused* if it has run no work for longer than its idle
+//! timeout, whether or not a floor needs it.
 
 use super::best_plan::{self, AllowedPlans};
 use super::context::Context;
@@ -50,7 +51,8 @@ pub(super) fn move_floors_to_cheaper_machines(
             continue;
         }
 
-        // Moving a floor from one spot market (an instance type in a zone) to another saves nothing in the end.
+        // Skip a plan that only moves a floor between spot markets (instance types in zones). Its launches may later be
+        // spread back to the old markets.
         let replaced = expensive
             .iter()
             .filter(|&&machine| {
@@ -146,6 +148,8 @@ fn restore_machines(ctx: &Context<'_>, current: &Plan, plan: &mut Plan, machines
 /// must also add no last-resort launch, which is one that waits for a terminating machine or uses an offering that is
 /// sold out or failed recently.
 fn is_cheaper_and_feasible(ctx: &Context<'_>, plan: &Plan, current: &Plan) -> bool {
+    // `current`'s fleet still counts the old machines. Its launches for minimums are released, because `plan` has them
+    // too.
     plan.places_all_of(current)
         && avoidable_cost(ctx, plan) < avoidable_cost(ctx, current)
         && plan.last_resort_launches() <= current.last_resort_launches()
@@ -161,6 +165,8 @@ fn avoidable_cost(ctx: &Context<'_>, plan: &Plan) -> u128 {
     for (&(offering, _), &count) in &plan.launches {
         cost += u128::from(ctx.cost(offering)) * u128::from(count);
     }
+
+    // Busy machines, and those that may not be removed, cost the same in every plan.
     for (machine, &need) in plan.needed_by.iter().enumerate() {
         if need != NeededBy::Nothing
             && !ctx.is_busy(machine)

@@ -4,7 +4,8 @@
 //! are integers in ten-thousandths of a unit. A set of resources is a *mask*, with one [bit](resource_bit) for each.
 //! Every step of the policy reads the resulting [`Context`]. A *gang* is a placement group, and a *floor* is a
 //! `request_resources` call. An *offering* is a kind of machine that a pool can launch, and *headroom* is spare
-//! capacity that is kept free.
+//! capacity that is kept free. With the setting `conserve_gpu`, machines with accelerators are the last choice for work
+//! that requests none.
 
 use super::demand::{self, DemandId};
 use super::fit::{PendingRequest, fits};
@@ -19,6 +20,13 @@ use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 use core::cell::Cell;
 use ostler_model::{LaunchCause, NodeKind, OfferingId, OfferingIx, Strategy};
+
+/// A machine's size is a fixed-point number of ten-thousandths of a CPU, with this many bits after the point.
+const SIZE_FRACTION_BITS: u32 = 20;
+/// The weight of a resource is a fixed-point number of CPUs, with this many bits after the point.
+const WEIGHT_FRACTION_BITS: u32 = 40;
+/// The highest cost that is derived from a size, about 7 million CPUs. It keeps sums of costs from overflowing.
+const COST_FROM_SIZE_MAX: i128 = 1 << 36;
 
 /// The properties of a machine that placing requests does not change.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -38,7 +46,7 @@ pub(super) struct MachineSpec {
     pub(super) offering_rank: u32,
 }
 
-/// What an existing or starting machine has to offer to pending requests.
+/// The spec and the free resources of a running or starting machine.
 pub(super) struct Capacity {
     /// An index into [`Context::existing_specs`].
     pub(super) spec: usize,
@@ -50,7 +58,9 @@ pub(super) struct Capacity {
 /// waiting for the room of a terminating machine.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum SoftPreferences {
+    /// Avoid both, even at a higher price.
     Honour,
+    /// Avoid neither. The resulting decision shows what the preferences cost.
     Ignore,
 }
 
@@ -80,6 +90,7 @@ pub(super) struct Context<'a> {
     /// For each offering, the [size](machine_size) of one machine. It stands in for missing or equal prices.
     pub(super) sizes: Vec<i128>,
 
+    /// The distinct label classes. Machines are in the same class if the same requests may run on them.
     pub(super) label_classes: Vec<LabelClass>,
     /// The distinct specs of the running and starting machines.
     pub(super) existing_specs: Vec<MachineSpec>,
@@ -225,9 +236,9 @@ impl<'a> Context<'a> {
         let free = self.resources.amounts(&node.available);
         let resource_mask = positive_mask(&total);
 
-        // A reserved pool launches machines only for work that requests its special resources, but Ray runs any work on
-        // the nodes. So a node counts as reserved only once its idle timeout has passed, so that other work does not
-        // keep it.
+        // A reserved pool launches machines only for work that requests its accelerators or custom resources. But Ray
+        // runs any work on an existing node, so plans may use the node for any request at first. Once the node has run
+        // nothing for its idle timeout, it counts as reserved, so that unrelated requests do not prevent its removal.
         let reserved_mask =
             if is_unused_past_timeout(self, index) { self.reserved_mask(offering, resource_mask) } else { 0 };
         let template = offering.map(|offering| &self.templates[offering]);
@@ -258,14 +269,17 @@ impl<'a> Context<'a> {
         self.wastes_accelerators(offering, requested_mask)
     }
 
-    /// The resources whose machines should be left to the work that requests them.
+    /// The resources whose machines should be left to the work that requests them: the custom resources and, with
+    /// `conserve_gpu`, the accelerators.
     fn conserved_mask(&self) -> u128 {
         let accelerators = if self.input.conserve_gpu { self.resources.accelerator_mask } else { 0 };
         self.resources.custom_mask | accelerators
     }
 
     /// Whether the request fits a *plain* offering: one with no [conserved](Self::conserved_mask) resource beyond those
-    /// that it requests. Always false with [`SoftPreferences::Ignore`], so that no custom resource counts as wasted.
+    /// that it requests. The offering must also be configured, allow workers, and match the request's label selectors.
+    ///
+    /// Always false with [`SoftPreferences::Ignore`], so that no custom resource counts as wasted.
     fn has_plain_offering(&self, request: &Request) -> bool {
         if self.soft_preferences == SoftPreferences::Ignore {
             return false;
@@ -326,7 +340,7 @@ impl<'a> Context<'a> {
         if self.has_prices {
             self.prices[offering]
         } else {
-            (self.sizes[offering] >> 20).clamp(1, 1 << 36) as u64
+            (self.sizes[offering] >> SIZE_FRACTION_BITS).clamp(1, COST_FROM_SIZE_MAX) as u64
         }
     }
 
@@ -370,6 +384,7 @@ impl<'a> Context<'a> {
 
     /// Whether the machine's offering is still in the configuration.
     pub(super) fn is_configured(&self, machine: usize) -> bool {
+        // The input lists the configured offerings first, followed by removed ones that still have machines.
         self.offering_of[machine].is_some_and(|offering| offering.0 < self.input.configured_offerings().len())
     }
 
@@ -387,7 +402,8 @@ impl<'a> Context<'a> {
         self.input.machines[machine].node.as_ref().is_some_and(|node| node.busy)
     }
 
-    /// Whether the machine is a worker that is not protected, and has no actors or bundles.
+    /// Whether the machine is a worker that has no actors or bundles (is not `stateful`), and is not `protected`. A
+    /// machine is protected if Ostler does not manage it, or cannot reach its provider.
     pub(super) fn is_removable(&self, machine: usize) -> bool {
         let machine = &self.input.machines[machine];
         machine.kind == NodeKind::Worker
@@ -417,9 +433,13 @@ impl<'a> Context<'a> {
 /// The size of a machine, in 2⁻²⁰ ten-thousandths of a CPU. The machine itself counts as two CPUs, for its system
 /// processes and because more machines fragment the free capacity.
 fn machine_size(total: &[i128], weights: &[i128]) -> i128 {
-    let mut size: i128 = 20_000 << 20;
+    /// Two CPUs, in ten-thousandths.
+    const OVERHEAD: i128 = 20_000;
+
+    let mut size = OVERHEAD << SIZE_FRACTION_BITS;
     for (amount, &weight) in total.iter().zip(weights) {
-        size = size.saturating_add(amount.saturating_mul(weight) >> 20);
+        size =
+            size.saturating_add(amount.saturating_mul(weight) >> (WEIGHT_FRACTION_BITS - SIZE_FRACTION_BITS));
     }
     size
 }
@@ -427,16 +447,20 @@ fn machine_size(total: &[i128], weights: &[i128]) -> i128 {
 /// What one unit of each resource adds to a machine's size, in 2⁻⁴⁰ CPUs. 8 GiB of memory count as one CPU and an
 /// accelerator as 16, which is about what clouds charge. Other resources mark a machine, and cost nothing.
 fn size_weights(resources: &ResourceIndex<'_>) -> Vec<i128> {
+    const ONE_CPU: i128 = 1 << WEIGHT_FRACTION_BITS;
+    const MEMORY_BYTES_PER_CPU: i128 = 8 << 30;
+    const CPUS_PER_ACCELERATOR: i128 = 16;
+
     let mut weights = alloc::vec![0; resources.len()];
     if let Some(cpu) = resources.get("CPU") {
-        weights[cpu] = 1 << 40;
+        weights[cpu] = ONE_CPU;
     }
     if let Some(memory) = resources.get("memory") {
-        weights[memory] = (1 << 40) >> 33;
+        weights[memory] = ONE_CPU / MEMORY_BYTES_PER_CPU;
     }
     for (resource, weight) in weights.iter_mut().enumerate() {
         if resources.accelerator_mask & resource_bit(resource) != 0 {
-            *weight = 16 << 40;
+            *weight = CPUS_PER_ACCELERATOR * ONE_CPU;
         }
     }
     weights

@@ -71,6 +71,7 @@ pub(super) fn better_offering(
         }
     }
 
+    // A sort key in the order of the criteria above. Less is better.
     let cost = |offering: OfferingIx| {
         (
             ctx.wastes_accelerators(offering, usage.resource_mask),
@@ -122,10 +123,11 @@ fn wins_by_priority(ctx: &Context<'_>, offering: OfferingIx, cheapest: OfferingI
     let spec = &ctx.templates[offering];
     let cheapest_spec = &ctx.templates[cheapest];
     let special_mask = ctx.resources.custom_mask | ctx.resources.accelerator_mask;
+    let added_special_resources = spec.resource_mask & !cheapest_spec.resource_mask & special_mask;
 
     ctx.priority(offering) > ctx.priority(cheapest)
         && spec.offering_rank > cheapest_spec.offering_rank
-        && spec.resource_mask & !cheapest_spec.resource_mask & special_mask == 0
+        && added_special_resources == 0
         && (0..needed.len())
             .all(|resource| needed[resource] == 0 || spec.total[resource] == cheapest_spec.total[resource])
 }

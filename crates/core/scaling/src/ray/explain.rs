@@ -16,6 +16,7 @@ use ostler_model::{LaunchCause, OfferingId, OfferingIx, Quantity};
 pub(super) fn report_unplaced(ctx: &Context<'_>, plan: &Plan, decision: &mut Decision) {
     let awaiting_probe = plan.gangs_awaiting_probe.iter().map(|&gang| (DemandId::gang(gang), 1));
     for (demand, shortfall) in plan.shortfalls().chain(awaiting_probe) {
+        // Unmet minimums are not demand. A floor or a gang counts as one, and tasks by their number.
         let (list, count) = match demand.cause {
             LaunchCause::Min => continue,
             LaunchCause::Floor => (&mut decision.unmet_floors, 1),
@@ -45,7 +46,8 @@ fn reasons_by_offering(ctx: &Context<'_>, plan: &Plan, demand: DemandId) -> Vec<
             .filter(|pending| pending.count > 0)
             .find_map(|pending| why_not_on_offering(ctx, &limits, offering, pending.request));
 
-        // If the provider has refused machines of the offering, that is why a gang waits, even at a maximum.
+        // If the provider has refused machines of the offering (a shortage), report that for a gang, unless there is
+        // another reason than the offering's own maximum. `PoolAtMax` is the released name for that maximum.
         let has_shortage = ctx.input.shortages.contains_key(&offering);
         if is_gang && has_shortage && matches!(reason, None | Some(Unfit::PoolAtMax { .. })) {
             reason = Some(Unfit::BackingOff);
@@ -54,9 +56,12 @@ fn reasons_by_offering(ctx: &Context<'_>, plan: &Plan, demand: DemandId) -> Vec<
             // is reached before every bundle has a machine. The gang could combine all offerings that get here, so
             // their machines stay reserved. For example, 5 bundles, two offerings with a maximum of 3, and a cluster
             // with a maximum of 4: the second offering reports the cluster's maximum, which is the real obstacle.
-            limits.reserve_up_to(offering, ctx.input.gangs[demand.index].size().saturating_sub(1));
+            let all_bundles_but_one = ctx.input.gangs[demand.index].size().saturating_sub(1);
+            limits.reserve_up_to(offering, all_bundles_but_one);
             reason = blocking_limit(ctx, &limits, offering);
         }
+
+        // If nothing else stands in the way, the bundles cannot be arranged as the group's strategy requires.
         reasons.push((state.offering.id.clone(), reason.unwrap_or(Unfit::Strategy)));
     }
     reasons

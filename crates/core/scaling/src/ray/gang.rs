@@ -4,9 +4,13 @@
 //! are tried in order, and the first one that fits is committed to the plan.
 //!
 //! A provider may launch fewer machines than a gang needs. The gang's other machines would then sit idle, be removed,
-//! and be launched again. [`Shortage`] describes how a gang avoids that. An *offering* (a kind of machine) has a
-//! *shortage* if the provider has refused to launch it. A *probe* is a launch that tests whether that offering is
-//! available again.
+//! and be launched again. To avoid that, an *offering* (a kind of machine) that the provider has refused has a
+//! [`Shortage`], in one of three states:
+//!
+//! - `Hold`: the launch will soon be retried. Until then, the gang keeps the nodes that it has.
+//! - `Probe`: the refused machines are launched first, as a *probe* of the provider's capacity. The gang's other
+//!   launches wait for them.
+//! - `Only(n)`: the gang must be planned with at most `n` machines of the offering.
 
 use super::builder::{Heuristic, PlanBuilder};
 use super::cluster::{CapacityView, FillOrder, group_machines};
@@ -46,7 +50,8 @@ fn difficulty(gang: &Gang) -> (u64, u64) {
     (if is_strict { gang.size() } else { 0 }, gang.size())
 }
 
-/// Commits the gang to the plan if all of its bundles fit, and otherwise records it as unplaced.
+/// Commits the gang to the plan if all of its bundles fit, and otherwise records it as unplaced. An unplaced gang
+/// that only waits for a retry of refused launches still marks its existing nodes as needed.
 fn place_gang(builder: &mut PlanBuilder<'_, '_>, gang: usize) {
     let ctx = builder.ctx;
     let mut limits = limits_for_gangs(builder);
@@ -60,10 +65,8 @@ fn place_gang(builder: &mut PlanBuilder<'_, '_>, gang: usize) {
                 .filter(|assignment| builder.plan.cluster.groups[assignment.target].launch_cause.is_none())
                 .map(|assignment| assignment.count)
                 .sum();
-            builder
-                .plan
-                .pack_group_nodes
-                .insert(gang, placement.machine_count().saturating_sub(existing_nodes));
+            let new_nodes = placement.machine_count().saturating_sub(existing_nodes);
+            builder.plan.pack_group_nodes.insert(gang, new_nodes);
         }
         commit_gangs(builder, &batch, placement, &[gang]);
         return;
@@ -73,6 +76,7 @@ fn place_gang(builder: &mut PlanBuilder<'_, '_>, gang: usize) {
     builder.plan.unplaced.insert(demand, ctx.first_alternative(demand).to_vec());
 
     // If the gang would fit once the refused machines are requested again, it keeps the nodes that it has until then.
+    // The refusal has lowered the offering's maximum to stop launches, so test that with the configured maximum.
     let mut will_retry = false;
     for (&offering, &shortage) in &ctx.input.shortages {
         if shortage == Shortage::Hold {
@@ -98,8 +102,9 @@ pub(super) fn limits_for_gangs(builder: &PlanBuilder<'_, '_>) -> LaunchLimits {
     }
     for (&offering, &shortage) in &ctx.input.shortages {
         if let Shortage::Only(max) = shortage {
-            let current = ctx.max_machines(offering).saturating_sub(limits.remaining_in_offering(offering));
-            limits.cap(offering, max.saturating_sub(current));
+            // For example, with `Only(5)` and 3 machines that exist or are planned, the gang may launch 2 more.
+            let used = ctx.max_machines(offering).saturating_sub(limits.remaining_in_offering(offering));
+            limits.cap(offering, max.saturating_sub(used));
         }
     }
     limits
@@ -126,6 +131,8 @@ pub(super) fn commit_gangs(
         if !withheld.is_empty() {
             plan.gangs_awaiting_probe.extend(gangs);
         }
+
+        // Withheld launches count toward the plan's cost and limits, but are subtracted from the final decision.
         for Assignment { target: offering, count, .. } in withheld {
             *plan.launches.entry((offering, LaunchCause::Gang)).or_default() += count;
             *plan.withheld_launches.entry(offering).or_default() += count;
@@ -145,7 +152,7 @@ fn depends_on_probe(ctx: &Context<'_>, plan: &Plan, placement: &Placement) -> bo
 
 /// Whether the machine is queued or requested, and its offering has a shortage.
 fn is_probe_in_flight(ctx: &Context<'_>, machine: usize) -> bool {
-    ctx.input.machines[machine].stage <= Stage::Requested
+    matches!(ctx.input.machines[machine].stage, Stage::Queued | Stage::Requested)
         && ctx.offering_of[machine].is_some_and(|offering| ctx.input.shortages.contains_key(&offering))
 }
 
@@ -154,7 +161,8 @@ fn launch_is_probe(ctx: &Context<'_>, offering: OfferingIx) -> bool {
     match ctx.input.shortages.get(&offering) {
         None => false,
         Some(Shortage::Probe) => true,
-        // In a plan that is built as if no machine were starting, a probe in flight appears as a launch again.
+        // Some candidate plans ignore the starting machines, to reproduce the previous decision. In those, a probe that
+        // is already in flight appears as a launch again.
         Some(Shortage::Hold | Shortage::Only(_)) => ctx
             .machines_by_id
             .iter()
@@ -173,7 +181,8 @@ pub(super) fn startable_gangs(ctx: &Context<'_>, plan: &Plan) -> Vec<usize> {
     (0..ctx.input.gangs.len()).filter(|&gang| try_place_gang(&builder, gang, None).is_some()).collect()
 }
 
-/// Places the first alternative of the gang that fits completely. Without `limits`, nothing is launched.
+/// Places the first alternative of the gang that fits completely, or the cheapest if the gang has a topology strategy.
+/// Without `limits`, nothing is launched.
 fn try_place_gang(
     builder: &PlanBuilder<'_, '_>,
     gang: usize,
@@ -188,7 +197,7 @@ fn try_place_gang(
     }
 
     // With Ray's `topology_strategy`, there is one alternative for each value of the label, such as each rack. They are
-    // equally good, so the cheapest one wins.
+    // equally good, so one that launches nothing wins, and otherwise the cheapest.
     feasible.min_by_key(|found| (!found.placement.on_new.is_empty(), found.placement.launch_cost(ctx)))
 }
 
@@ -249,8 +258,8 @@ fn reduce_node_count(
     };
 
     let mut prefer_larger = limits.clone();
-    let machine_sizes: BTreeSet<i128> = ctx.offerings().map(accelerators).collect();
-    for too_small in machine_sizes {
+    let accelerator_counts: BTreeSet<i128> = ctx.offerings().map(accelerators).collect();
+    for avoided_count in accelerator_counts {
         // A placement with at most one new machine cannot be improved.
         if matches!(best.placement.on_new[..], [] | [Assignment { count: 1, .. }]) {
             break;
@@ -258,7 +267,7 @@ fn reduce_node_count(
 
         // Mark the offerings with this many accelerators as a last resort, like the smaller ones before, so that
         // placement uses them only if the larger ones are not enough.
-        for offering in ctx.offerings().filter(|&offering| accelerators(offering) == too_small) {
+        for offering in ctx.offerings().filter(|&offering| accelerators(offering) == avoided_count) {
             prefer_larger.mark_last_resort(offering, u64::MAX);
         }
         let Some(GangPlacement { batch, mut placement }) =

@@ -170,7 +170,8 @@ impl Ranking<'_, '_> {
         }
 
         // For new machines, all unused accelerators and custom resources count as waste. For existing machines only
-        // GPUs do, as in Ray.
+        // GPUs do, as in Ray. In both cases, `gpu_ok` below excuses a machine whose load requests a GPU. Without the
+        // setting `conserve_gpu`, accelerators never count as waste.
         let usage = group.usage.with_load(ctx, spec, batch, &candidate.load);
         let (wastes_accelerators, wastes_custom_resource) = match group.origin {
             Origin::New(offering) => (

@@ -5,7 +5,7 @@
 //! rest, within what the limits leave.
 //!
 //! An *offering* is a kind of machine that a pool can launch. A machine is *retained* if it is running or starting, and
-//! is not being removed.
+//! is not being removed. A plan's `needed_by` says which kind of demand, if any, keeps each machine.
 
 use super::builder::Heuristic;
 use super::cluster::MemberOrder;
@@ -38,14 +38,17 @@ pub(super) struct HeadroomBatch {
 
 /// A retained machine that may provide headroom.
 struct Host {
+    /// The machine's index in the input.
     machine: usize,
+    /// An index into [`Context::label_classes`], which says what the machine's labels allow.
     label_class: usize,
     /// The amounts that neither pending work nor earlier headroom uses, by resource index.
     free: Vec<i128>,
     is_starting: bool,
-    /// Whether nothing but headroom would keep the machine.
-    is_optional: bool,
-    /// The machine's part of the batch that is being placed. It is recorded only for optional machines.
+    /// Whether nothing but headroom would keep the machine: it is removable and not busy, no demand needs it, and its
+    /// offering is above its minimum.
+    is_otherwise_unneeded: bool,
+    /// The machine's part of the batch that is being placed. It is recorded only if `is_otherwise_unneeded`.
     load: Load,
 }
 
@@ -144,12 +147,12 @@ fn find_hosts(ctx: &Context<'_>, plan: &Plan) -> Vec<Host> {
         let Some(capacity) = &ctx.capacities[machine] else { continue };
         let is_above_minimum = ctx.offering_of[machine]
             .is_none_or(|offering| counts[&offering] > u64::from(ctx.input.offerings[offering].offering.min));
-        let is_optional = plan.needed_by[machine] == NeededBy::Nothing
+        let is_otherwise_unneeded = plan.needed_by[machine] == NeededBy::Nothing
             && ctx.is_removable(machine)
             && !ctx.is_busy(machine)
             && is_above_minimum;
         // Headroom does not keep an idle machine whose offering is no longer configured.
-        if is_optional && !ctx.is_configured(machine) {
+        if is_otherwise_unneeded && !ctx.is_configured(machine) {
             continue;
         }
         hosts.push(Host {
@@ -157,7 +160,7 @@ fn find_hosts(ctx: &Context<'_>, plan: &Plan) -> Vec<Host> {
             label_class: ctx.existing_specs[capacity.spec].label_class,
             free: capacity.free.clone(),
             is_starting: ctx.is_starting(machine),
-            is_optional,
+            is_otherwise_unneeded,
             load: Vec::new(),
         });
     }
@@ -165,8 +168,9 @@ fn find_hosts(ctx: &Context<'_>, plan: &Plan) -> Vec<Host> {
     hosts.sort_by_key(|host| {
         let cost = ctx.offering_of[host.machine].map(|offering| ctx.cost(offering));
         let order = MemberOrder::new(ctx, host.machine);
-        // Sort by how long the node has run nothing (`unused`). Its `idle` time restarts whenever headroom needs the
-        // node, so sorting by that would choose other machines in the next decision.
+        // At equal cost, prefer machines that Ostler may not remove anyway, then those closest to running, then those
+        // that ran work most recently (`unused`). A node's `idle` time also restarts whenever headroom needs the node,
+        // so sorting by that would choose other machines in the next decision.
         let node = ctx.input.machines[host.machine].node.as_ref();
         let unused = node.filter(|node| !node.busy).map(|node| node.unused);
         (cost, order.is_unprotected, order.stages_until_running, unused)
@@ -202,23 +206,23 @@ impl HeadroomBatch {
         self.offering.is_none() || offering.map(pool_name) == self.offering.map(pool_name)
     }
 
-    /// Places as much headroom as fits, and marks the optional hosts that receive some as needed.
+    /// Places as much headroom as fits, and marks the hosts that only this headroom keeps as needed.
     fn place_on_hosts(&mut self, ctx: &Context<'_>, plan: &mut Plan, hosts: &mut [Host], stage: HostStage) {
         for position in 0..self.requests.pending.len() {
-            // The first pass uses machines that stay in any case, or for earlier headroom. The second keeps more.
-            for keep_more in [false, true] {
+            // The first pass uses machines that stay in any case, or for earlier headroom. The second uses those that
+            // would otherwise be removed.
+            for is_second_pass in [false, true] {
                 for host in hosts.iter_mut() {
                     let would_be_removed =
-                        host.is_optional && plan.needed_by[host.machine] == NeededBy::Nothing;
-                    if host.is_starting != (stage == HostStage::Starting)
-                        || would_be_removed != keep_more
-                        || !self.accepts(ctx, ctx.offering_of[host.machine])
-                    {
+                        host.is_otherwise_unneeded && plan.needed_by[host.machine] == NeededBy::Nothing;
+                    let is_at_stage = host.is_starting == (stage == HostStage::Starting);
+                    let is_in_this_pass = would_be_removed == is_second_pass;
+                    if !is_at_stage || !is_in_this_pass || !self.accepts(ctx, ctx.offering_of[host.machine]) {
                         continue;
                     }
 
                     let count = host.place(ctx, &mut self.requests.pending[position]);
-                    if count > 0 && host.is_optional {
+                    if count > 0 && host.is_otherwise_unneeded {
                         plan.needed_by[host.machine] = NeededBy::Headroom;
                         host.load.push((position, count));
                     }
@@ -267,6 +271,7 @@ impl Host {
             return 0;
         }
         let request = &ctx.requests.all[pending.request];
+        // A machine holds at most one bundle of a STRICT_SPREAD placement group.
         let wanted = if pending.spread_gang.is_some() { 1 } else { pending.count };
         let count = wanted.min(count_fitting(request, &self.free));
         request.subtract_from(&mut self.free, count);
@@ -274,7 +279,8 @@ impl Host {
         count
     }
 
-    /// Whether a much cheaper machine could provide this host's headroom.
+    /// Whether only headroom keeps this host beyond its idle timeout, and a much cheaper machine could provide that
+    /// headroom.
     fn has_cheaper_replacement(
         &self,
         ctx: &Context<'_>,
@@ -289,8 +295,11 @@ impl Host {
         let assignment = Assignment { target: offering, count: 1, load: self.load.clone() };
         let Some(replacement) = better_offering(ctx, limits, batch, &assignment) else { return false };
 
-        !only_changes_spot_markets(ctx, [(offering, 1)], &[(replacement, 1)])
-            && u128::from(ctx.cost(replacement)) * 100
-                < u128::from(ctx.cost(offering)) * REPLACEMENT_PRICE_PERCENT
+        // Exchanging a spot machine for one with at least as many cores gains nothing, because the launch may be spread
+        // back to the old instance type and zone.
+        if only_changes_spot_markets(ctx, [(offering, 1)], &[(replacement, 1)]) {
+            return false;
+        }
+        u128::from(ctx.cost(replacement)) * 100 < u128::from(ctx.cost(offering)) * REPLACEMENT_PRICE_PERCENT
     }
 }

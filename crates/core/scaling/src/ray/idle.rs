@@ -2,6 +2,15 @@
 //!
 //! For each offering (kind of machine), unneeded starting machines are cancelled first. Then running machines whose
 //! idle timeout has passed are removed, the longest idle first. Neither step takes an offering below its minimum.
+//!
+//! A machine is *starting* until its node runs. It is first *queued* (the launch is not sent to the provider yet), then
+//! *requested* (sent, but the provider lists no machine), and then exists and boots. Names with `pending` refer to all
+//! of these stages, as in Ray.
+//!
+//! A running node has two clocks. `unused` is the time since it last ran work. `idle` also restarts whenever the node
+//! is needed for a `request_resources` call (a *floor*) or for spare capacity (*headroom*). For example, a node that
+//! ran its last task an hour ago, and held a floor until a minute ago, is unused for an hour and idle for a minute.
+//! Removal depends on `idle`. Other steps use `unused` to find the nodes that only a floor or headroom keeps.
 
 use super::context::Context;
 use super::plan::{NeededBy, Plan};
@@ -20,9 +29,9 @@ pub(super) struct IdleMachines {
     pub(super) removals: Vec<Removal>,
     /// For each machine that is not removed, the reason to keep it.
     pub(super) kept: Vec<(MachineIx, KeepReason)>,
-    /// The offerings with unneeded starting machines. The caller times how long that lasts, and passes the duration to
-    /// the next decision.
-    pub(super) pending_unneeded: Vec<OfferingId>,
+    /// The offerings with unneeded starting machines. The planner keeps one timer for each of these offerings, and
+    /// passes its duration to the next decision.
+    pub(super) offerings_with_unneeded_launches: Vec<OfferingId>,
 }
 
 /// Decides for every machine whether it is removed as idle, given what `plan` needs.
@@ -30,6 +39,9 @@ pub(super) fn find_removals(ctx: &Context<'_>, plan: &Plan) -> IdleMachines {
     // The entry of a machine becomes `None` when the machine is removed.
     let mut keep_reasons: Vec<Option<KeepReason>> =
         (0..ctx.input.machines.len()).map(|machine| Some(keep_reason(ctx, plan, machine))).collect();
+
+    // Skip the machines that are outdated or above a limit (`fleet.removals`), and those that earlier rounds of this
+    // decision have chosen for removal (`assumed_removals`).
     for removal in plan.fleet.removals.iter().chain(&ctx.assumed_removals) {
         keep_reasons[removal.machine] = None;
     }
@@ -78,11 +90,12 @@ impl IdleMachines {
                 && ctx.is_removable(machine)
         });
 
-        // Cancel starting machines once they have been unneeded for longer than their timeout.
+        // Cancel unneeded starting machines if the offering has had any for longer than `pending_idle_timeout`. All its
+        // machines share that timer. A missing timeout counts as zero, but only queued launches are cancelled then.
         let pending_timeout = ctx.input.pending_idle_timeout;
-        let unneeded_for = state.and_then(|state| state.pending_unneeded);
+        let launches_unneeded_for = state.and_then(|state| state.pending_unneeded);
         let mut cancelled = Vec::new();
-        if unneeded_for.is_some_and(|duration| duration > pending_timeout.unwrap_or_default()) {
+        if launches_unneeded_for.is_some_and(|duration| duration > pending_timeout.unwrap_or_default()) {
             cancelled.extend(
                 unneeded_starting.clone().filter(|&machine| can_cancel(ctx, machine)).take(above_minimum),
             );
@@ -92,11 +105,11 @@ impl IdleMachines {
             keep_reasons[machine] = None;
         }
 
-        // Remove running machines whose idle timeout has passed. `keep_reason` has given those `KeepReason::Min`.
+        // Remove running machines whose idle timeout has passed, as far as the minimum allows.
         let mut expired: Vec<usize> = machines
             .iter()
             .copied()
-            .filter(|&machine| keep_reasons[machine] == Some(KeepReason::Min))
+            .filter(|&machine| is_kept_only_by_minimum(keep_reasons[machine]))
             .collect();
         expired.sort_by_key(|&machine| {
             Reverse(ctx.input.machines[machine].node.as_ref().map_or(Millis(0), |node| node.idle))
@@ -104,14 +117,17 @@ impl IdleMachines {
         expired.truncate(above_minimum);
 
         // A running machine serves the minimum better than a queued launch. So if the minimum would depend on queued
-        // launches, cancel those instead of removing running machines.
+        // launches, cancel those instead of removing running machines. For example, with a minimum of 2, two expired
+        // machines and one queued launch, one expired machine would be removed. The launch is cancelled instead.
         let queued: Vec<usize> = unneeded_starting
             .clone()
             .filter(|&machine| {
                 ctx.input.machines[machine].stage == Stage::Queued && keep_reasons[machine].is_some()
             })
             .collect();
-        let swap_count = queued.len().saturating_sub(above_minimum - expired.len()).min(expired.len());
+        let spare_after_removals = above_minimum - expired.len();
+        let queued_needed_for_minimum = queued.len().saturating_sub(spare_after_removals);
+        let swap_count = queued_needed_for_minimum.min(expired.len());
         cancelled.extend(&queued[..swap_count]);
         expired.truncate(expired.len() - swap_count);
 
@@ -124,18 +140,25 @@ impl IdleMachines {
             self.removals.push(idle_removal(machine));
         }
 
-        // Without a timeout, the timer matters only if there is a queued launch that could be cancelled.
+        // Report the offering if it keeps an unneeded starting machine. Without `pending_idle_timeout`, report it only
+        // if that machine is a queued launch, and the minimum allows cancelling it.
         let needs_timer = unneeded_starting.clone().any(|machine| {
-            keep_reasons[machine].is_some()
-                && (pending_timeout.is_some() || (above_minimum > 0 && can_cancel(ctx, machine)))
+            let is_kept = keep_reasons[machine].is_some();
+            is_kept && (pending_timeout.is_some() || (above_minimum > 0 && can_cancel(ctx, machine)))
         });
         if needs_timer && let Some(state) = state {
-            self.pending_unneeded.push(state.offering.id.clone());
+            self.offerings_with_unneeded_launches.push(state.offering.id.clone());
         }
     }
 }
 
-/// Whether a starting machine can be removed at its current stage.
+/// Whether a machine with this result of [`keep_reason`] is running, unneeded and past its idle timeout.
+fn is_kept_only_by_minimum(reason: Option<KeepReason>) -> bool {
+    reason == Some(KeepReason::Min)
+}
+
+/// Whether a starting machine can be removed at its current stage. A machine that exists already is removed only if
+/// `pending_idle_timeout` is set.
 fn can_cancel(ctx: &Context<'_>, machine: usize) -> bool {
     match ctx.input.machines[machine].stage {
         Stage::Queued => true,
@@ -168,7 +191,7 @@ fn keep_reason(ctx: &Context<'_>, plan: &Plan, index: usize) -> KeepReason {
         return KeepReason::Starting;
     }
 
-    // Without a report from Ray, it is unknown whether the machine is idle.
+    // Without a report from Ray, the machine may be busy. `Protected` also covers machines whose state is unknown.
     let Some(node) = &machine.node else { return KeepReason::Protected };
     if node.busy {
         return KeepReason::Busy;
@@ -187,8 +210,9 @@ pub(super) fn idle_timeout(ctx: &Context<'_>, machine: usize) -> Option<Millis> 
     pool_timeout.or(ctx.input.idle_timeout)
 }
 
-/// Whether a removable machine has run nothing for longer than its idle timeout. `request_resources` or headroom may
-/// still need it.
+/// Whether a removable machine has run nothing for longer than its idle timeout. This reads the `unused` clock, so it
+/// is also true for a machine that `request_resources` or headroom still keeps. A machine is removable if it is a
+/// worker that Ostler may terminate, and has no actors or bundles.
 pub(super) fn is_unused_past_timeout(ctx: &Context<'_>, machine: usize) -> bool {
     let Some(node) = &ctx.input.machines[machine].node else { return false };
     !node.busy

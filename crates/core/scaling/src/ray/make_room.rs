@@ -6,6 +6,9 @@
 //!
 //! An *offering* is a kind of machine that can be launched. It is *backing off* while its launches are paused after a
 //! refusal. A *floor* is a `request_resources` call, and *headroom* is spare capacity that is kept free.
+//!
+//! A plan's `needed_by` says which kind of demand it has placed on each machine. A node *takes no work* if it is
+//! running but reports no capacity, so that it occupies room under the limits to no purpose.
 
 use super::best_plan::{self, AllowedPlans};
 use super::context::Context;
@@ -30,7 +33,8 @@ struct Proposal {
 /// The machines to remove now, so that the next round can place more than `plan`. `None` if no removal helps.
 ///
 /// If the better plan depends on an offering that the provider refused before, a single launch (a probe) tests it
-/// first. That launch may be added to `plan`, and the list may then be empty.
+/// first. That launch may be added to `plan`, and the list may then be empty. A list that is not empty also has the
+/// removals that `plan` already makes for outdated machines and exceeded limits.
 pub(super) fn find_early_removals(
     ctx: &mut Context<'_>,
     allowed: AllowedPlans,
@@ -78,7 +82,9 @@ pub(super) fn find_early_removals(
 fn may_remove_early(ctx: &Context<'_>, plan: &Plan, index: usize) -> bool {
     let machine = &ctx.input.machines[index];
     let Some(node) = &machine.node else { return false };
-    // `idle` restarts whenever a floor or headroom needs the node, while `unused` counts only real work.
+
+    // `unused` is the time since the node last ran work. `idle` also restarts whenever a floor or headroom needs the
+    // node, so it cannot be used for those nodes.
     let is_idle = match plan.needed_by[index] {
         NeededBy::Nothing => node.idle > Millis(0),
         NeededBy::Headroom | NeededBy::Floor => node.unused > Millis(0),
@@ -130,6 +136,9 @@ fn is_useful(ctx: &Context<'_>, plan: &Plan, machine: usize) -> bool {
 }
 
 /// Narrows `candidates` down to the machines that block a better plan than `current`. `None` if no such plan is found.
+///
+/// For example, a cluster is at its maximum, and a plan without five idle machines launches two GPU machines. That
+/// leaves room for three of the five, so the next round plans without only the other two.
 fn find_fewest_removals(
     ctx: &mut Context<'_>,
     allowed: AllowedPlans,
@@ -156,19 +165,20 @@ fn find_fewest_removals(
     }
     let mut best = best?;
 
-    // A plan avoids offerings whose machines are terminating, so it may have replaced useful machines with other types.
-    // Bisect for the shortest prefix of the removals that places as much.
-    let mut too_few = 0;
-    while best.removed.len() > too_few + 1
+    // A plan avoids the offerings of removed machines, because those launches wait for the termination. So it may have
+    // replaced a useful machine with one of another offering, which makes the removal look necessary. Bisect for the
+    // shortest prefix of the removals that places as much.
+    let mut insufficient_len = 0;
+    while best.removed.len() > insufficient_len + 1
         && best.removed.iter().any(|&machine| is_useful(ctx, current, machine))
     {
-        let middle = too_few.midpoint(best.removed.len());
+        let middle = insufficient_len.midpoint(best.removed.len());
         match best_plan::find_without(ctx, allowed, &best.removed[..middle]) {
             Some(plan) if plan.places_all_of(&best.plan) => {
                 best.removed.truncate(middle);
                 best.plan = plan;
             }
-            _ => too_few = middle,
+            _ => insufficient_len = middle,
         }
     }
     Some(best)
@@ -210,8 +220,8 @@ fn blocking_machines(ctx: &Context<'_>, plan: &Plan, removed: &[usize]) -> Vec<u
             continue;
         }
 
-        // It can also stay if the limits have room for it. It exists already, so a back-off of its offering does not
-        // count.
+        // The machine can also stay if the limits have room for it. A back-off has lowered its offering's maximum to
+        // stop launches, which does not concern an existing machine, so restore the configured maximum first.
         limits.set_max(offering, ctx.max_machines(offering));
         if limits.reserve_up_to(offering, 1) == 0 {
             blocking.push(machine);
@@ -224,10 +234,14 @@ fn blocking_machines(ctx: &Context<'_>, plan: &Plan, removed: &[usize]) -> Vec<u
 /// Reduces the removals to those that make room for a single probe launch, because an offering that was refused
 /// before may be refused again. Returns `None` if the proposal depends on no such offering.
 ///
-/// If there is room for the probe already, it is added to `current`.
+/// The list is empty if a probe is already planned or in flight, or if the limits have room for one. In the last case,
+/// the probe is added to `current`. Launches in flight that the proposal needs are marked as needed in `current`.
 fn limit_to_probe(ctx: &Context<'_>, current: &mut Plan, proposal: &Proposal) -> Option<Vec<usize>> {
     let current_launches = current.launches_per_offering(ctx);
     let proposed_launches = proposal.plan.launches_per_offering(ctx);
+
+    // `probed` has the offerings whose last launch was refused. `gangs_awaiting_probe` has the placement groups whose
+    // other launches wait for a probe.
     let probe = proposal.plan.launches.keys().copied().find(|&(offering, _)| {
         ctx.input.probed.contains(&offering) && proposed_launches[offering] > current_launches[offering]
     });
@@ -235,19 +249,19 @@ fn limit_to_probe(ctx: &Context<'_>, current: &mut Plan, proposal: &Proposal) ->
         return None;
     }
 
-    // Launches in flight that the proposal needs must not be cancelled as unneeded.
+    // Launches in flight (queued or requested) that the proposal needs must not be cancelled as unneeded.
     let machines = &ctx.input.machines;
-    let in_flight: Vec<usize> =
-        (0..machines.len()).filter(|&machine| machines[machine].stage <= Stage::Requested).collect();
+    let in_flight: Vec<usize> = (0..machines.len())
+        .filter(|&machine| matches!(machines[machine].stage, Stage::Queued | Stage::Requested))
+        .collect();
     for &machine in &in_flight {
         current.needed_by[machine] = current.needed_by[machine].max(proposal.plan.needed_by[machine]);
     }
 
     // While a probe is planned or in flight, nothing more is removed.
     let Some((offering, cause)) = probe else { return Some(Vec::new()) };
-    if current_launches[offering] > 0
-        || in_flight.iter().any(|&machine| ctx.offering_of[machine] == Some(offering))
-    {
+    let is_probe_planned = current_launches[offering] > 0;
+    if is_probe_planned || in_flight.iter().any(|&machine| ctx.offering_of[machine] == Some(offering)) {
         return Some(Vec::new());
     }
 

@@ -68,7 +68,8 @@ use types::{Decision, Machine, ScalingInput};
 /// If a plan launches more machines than this, the steps that handle new machines one at a time are skipped.
 const LAUNCHES_TO_EXAMINE_MAX: u64 = 100_000;
 
-/// Honouring the [`SoftPreferences`] may multiply the price of the launches by at most this factor.
+/// Avoiding unrequested custom resources and waits for terminating machines (the [`SoftPreferences`]) may multiply the
+/// price of the launches by at most this factor.
 const PREFERENCE_PRICE_FACTOR_MAX: u64 = 2;
 
 /// Decides which machines to launch and which to remove.
@@ -79,7 +80,8 @@ pub fn decide(input: &ScalingInput) -> Decision {
     let decision = decide_within_price_factor(input, AllowedPlans::All);
 
     // If a plan adds launches to machines that are still starting, the next decision may not find the same packing,
-    // and would launch even more. Simulate the next decision, and in that case fall back to a repeatable plan.
+    // and would launch even more. Simulate the next decision, and in that case fall back to a repeatable plan: one that
+    // is built as if no machine were starting, so that the next decision builds the same.
     let adds_to_starting = (1..=LAUNCHES_TO_EXAMINE_MAX).contains(&count_demand_launches(&decision))
         && input.machines.iter().any(|machine| machine.stage.is_starting());
     if adds_to_starting {
@@ -174,6 +176,7 @@ fn decide_with_context(mut ctx: Context<'_>, allowed: AllowedPlans) -> Decision 
         decision.quote = Some(plan.launch_cost.quote(&ctx));
     }
 
+    // Remove the machines that are outdated or above a limit, and the idle machines of all planning rounds.
     decision.removals.extend_from_slice(&plan.fleet.removals);
     decision.removals.append(&mut ctx.assumed_removals);
 
@@ -181,19 +184,21 @@ fn decide_with_context(mut ctx: Context<'_>, allowed: AllowedPlans) -> Decision 
     explain::report_unplaced(&ctx, &plan, &mut decision);
     decision.startable_gangs = gang::startable_gangs(&ctx, &plan);
     decision.kept = idle.kept;
-    decision.pending_unneeded = idle.pending_unneeded;
+    decision.pending_unneeded = idle.offerings_with_unneeded_launches;
     decision
 }
 
 /// A plan that leaves no further idle machine to remove.
 struct FinalPlan {
     plan: Plan,
+    /// The reasons to keep the remaining machines. Its list of removals is empty.
     idle: IdleMachines,
     /// Headroom that does not fit on the machines that stay.
     missing_headroom: Vec<HeadroomBatch>,
 }
 
-/// Plans repeatedly, and adds the idle machines of each round to [`Context::assumed_removals`].
+/// Plans repeatedly, and adds the idle machines of each round to [`Context::assumed_removals`], so that the next round
+/// treats them as gone.
 ///
 /// Removing a machine frees room under the limits, which this same decision can use for another offering. The loop
 /// ends because every round but the last removes at least one machine.

@@ -54,7 +54,9 @@ fn pack_one_round(ctx: &Context<'_>, limits: &LaunchLimits, batch: &RequestBatch
     if positions.is_empty() || offerings.is_empty() {
         return Vec::new();
     }
-    // The bin packer takes the first of equally good offerings.
+
+    // The bin packer takes the first of equally good offerings, so put those first whose launches have not timed out
+    // recently, and then those with a higher priority.
     offerings.sort_by_key(|&offering| Reverse(ctx.templates[offering].offering_rank));
 
     let dimensions = Dimensions::new(ctx, positions.iter().map(|&position| batch.pending[position].request));
@@ -80,6 +82,7 @@ fn pack_one_round(ctx: &Context<'_>, limits: &LaunchLimits, batch: &RequestBatch
         machine_types: &machine_types,
         limits: &limits.select_offerings(&offerings),
         objective: binpack::Objective::Cost,
+        // Without prices, costs are only estimated from sizes, so no time is spent on improving the packing.
         search_time: Some(if ctx.has_prices { SEARCH_BUDGET } else { Millis(0) }),
     });
 
@@ -155,6 +158,7 @@ impl Drawbacks {
 /// resources, with CPU and memory first.
 pub(super) struct Dimensions(Vec<Dimension>);
 
+/// One resource of the bin packer's vectors.
 struct Dimension {
     resource: usize,
     /// How many low bits are dropped, so that the largest capacity has at most [`AMOUNT_BITS`] bits.
@@ -192,7 +196,8 @@ impl Dimensions {
         for &Dimension { resource, shift } in &self.0 {
             let amount =
                 amounts.iter().find(|&&(other, _)| other == resource).map_or(0, |&(_, amount)| amount);
-            let rounded_up = (amount >> shift) + i128::from(amount & ((1 << shift) - 1) != 0);
+            let dropped_bits = amount & ((1 << shift) - 1);
+            let rounded_up = (amount >> shift) + i128::from(dropped_bits != 0);
             scaled.push(rounded_up.min(1 << (AMOUNT_BITS + 1)) as i64);
         }
         scaled

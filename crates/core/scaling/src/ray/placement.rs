@@ -32,6 +32,7 @@ impl Assignment<OfferingIx> {
     /// The cause that the launch is reported with. `request_resources` or a placement group takes precedence over
     /// tasks, because its machines are launched all at once.
     pub(super) fn launch_cause(&self, batch: &RequestBatch) -> LaunchCause {
+        // `LaunchCause` is ordered by that precedence, and `Demand` stands for tasks.
         batch.causes(&self.load).min().unwrap_or(LaunchCause::Demand)
     }
 }

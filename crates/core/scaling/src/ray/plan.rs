@@ -27,6 +27,7 @@ pub(super) enum NeededBy {
 }
 
 impl NeededBy {
+    /// The need of a machine that holds demand of this kind. A minimum needs no particular machine.
     pub(super) const fn from_cause(cause: LaunchCause) -> Self {
         match cause {
             LaunchCause::Min => Self::Nothing,
@@ -43,6 +44,7 @@ pub(super) struct Plan {
     pub(super) fleet: Rc<RetainedFleet>,
     /// The number of new machines, by offering and cause.
     pub(super) launches: BTreeMap<(OfferingIx, LaunchCause), u64>,
+    /// The new machines for tasks and placement groups, from which the cost is reported to the user.
     pub(super) launch_cost: LaunchCost,
     /// For each machine of the input, what the plan needs it for.
     pub(super) needed_by: Vec<NeededBy>,
@@ -102,6 +104,7 @@ impl Plan {
             self.machines_wasting_custom += count;
         }
         if ctx.wastes_accelerators(offering, usage.resource_mask) {
+            // Waste must count even on an offering whose price is zero.
             let cost = u128::from(ctx.cost(offering).max(1)) * u128::from(count);
             self.wasted_accelerator_cost = self.wasted_accelerator_cost.saturating_add(cost);
         }

@@ -3,7 +3,8 @@
 //! Launches that have no machine yet are removed first, and busy machines last. The head, machines that Ostler does not
 //! manage or cannot reach, and machines with actors or bundles are never chosen.
 //!
-//! An *offering* is one kind of machine of a pool. Both the offering and the pool can have a minimum.
+//! An *offering* is one kind of machine of a pool. Both the offering and the pool can have a minimum. A node *takes no
+//! work* if it is running but reports no capacity.
 
 use super::context::Context;
 use super::plan::Plan;
@@ -26,9 +27,11 @@ pub(super) fn sort_removable(ctx: &Context<'_>, candidates: impl Iterator<Item =
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 struct RemovalRank {
     is_busy: bool,
+    /// Earlier stages, such as a queued launch, are removed before running machines.
     stage: Stage,
     /// Among idle machines, the most expensive is removed first. The price is 0 for busy and starting machines.
     price_if_idle: Reverse<u64>,
+    /// The machine that has been idle the longest is removed first.
     idle_millis: Reverse<u64>,
     mean_utilization: i128,
 }
@@ -104,6 +107,9 @@ pub(super) fn choose_excess(
 
 /// The running machines that `is_candidate` accepts, and that can all be removed without falling below a minimum. The
 /// first to remove is in front.
+///
+/// A node that takes no work counts toward no minimum. It is also included below the minimum, unless the plan already
+/// cannot launch enough machines for its offering's minimum.
 pub(super) fn removable_above_minimum(
     ctx: &Context<'_>,
     plan: &Plan,
@@ -113,14 +119,15 @@ pub(super) fn removable_above_minimum(
         plan.fleet.is_retained[machine] && ctx.input.machines[machine].stage == Stage::Running
     });
 
-    // Count by how many nodes each minimum is exceeded. Nodes that accept no work, and so report no capacity, do not
-    // count.
+    // Count by how many working nodes each minimum is exceeded. With a minimum of 3 and 2 nodes, the surplus is -1.
     let mut surplus_by_minimum: BTreeMap<&str, i64> = BTreeMap::new();
     for machine in running.clone() {
         let Some(offering) = ctx.offering_of[machine] else { continue };
         let offering = &ctx.input.offerings[offering].offering;
-        let surplus = surplus_by_minimum.entry(minimum_owner(offering)).or_insert(-nodes_to_keep(offering));
-        *surplus += i64::from(!ctx.input.machines[machine].takes_no_work());
+        let surplus = surplus_by_minimum.entry(minimum_key(offering)).or_insert(-nodes_to_keep(offering));
+        if !ctx.input.machines[machine].takes_no_work() {
+            *surplus += 1;
+        }
     }
 
     let mut removable = Vec::new();
@@ -131,24 +138,30 @@ pub(super) fn removable_above_minimum(
         };
         let takes_no_work = ctx.input.machines[machine].takes_no_work();
         let surplus =
-            surplus_by_minimum.entry(minimum_owner(&ctx.input.offerings[offering].offering)).or_default();
-        *surplus -= i64::from(!takes_no_work);
+            surplus_by_minimum.entry(minimum_key(&ctx.input.offerings[offering].offering)).or_default();
+        if !takes_no_work {
+            *surplus -= 1;
+        }
 
-        // A node that accepts no work may be removed even below the minimum, if its replacement can be launched.
-        if *surplus >= 0 || (takes_no_work && !plan.fleet.unmet_minimums.contains_key(&offering)) {
+        // A node that takes no work may be removed even below the minimum, if its replacement can be launched.
+        let stays_at_minimum = *surplus >= 0;
+        if stays_at_minimum || (takes_no_work && !plan.fleet.unmet_minimums.contains_key(&offering)) {
             removable.push(machine);
         }
     }
     removable
 }
 
-/// The name of the offering's pool if the pool has a minimum, and otherwise the offering's own id.
-fn minimum_owner(offering: &Offering) -> &str {
+/// Identifies the minimum that the offering's nodes count toward: the name of the offering's pool if the pool has a
+/// minimum, and otherwise the offering's own id.
+fn minimum_key(offering: &Offering) -> &str {
     if offering.pool.min > 0 { offering.pool.name.as_str() } else { offering.id.as_str() }
 }
 
-/// How many nodes the offering's [`minimum_owner`] must keep. A pool whose minimum equals its maximum may give up one
-/// node, because its work could otherwise never get a machine of another offering.
+/// How many nodes must stay: the minimum of the pool or that of the offering, whichever is greater.
+///
+/// A pool whose minimum equals its maximum may give up one node. For example, a pool of exactly 4 nodes keeps 3, or
+/// else it would never have room to launch a machine of another offering for work that needs one.
 fn nodes_to_keep(offering: &Offering) -> i64 {
     let pool_minimum = i64::from(offering.pool.min) - i64::from(offering.pool.has_fixed_size());
     pool_minimum.max(offering.min.into())

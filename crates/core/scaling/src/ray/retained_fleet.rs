@@ -37,7 +37,8 @@ impl RetainedFleet {
     pub(super) fn new(ctx: &Context<'_>) -> Self {
         let input = ctx.input;
 
-        // The weighted limits already include every machine, so start by counting all of them.
+        // The input's weighted limits already count every machine. Count all of them toward the maximums too, so that
+        // `exclude` can release a machine from both.
         let mut limits =
             LaunchLimits::new(ctx.offerings().map(|offering| ctx.max_machines(offering)), input.max_machines);
         for &offering in &ctx.offering_of {
@@ -59,6 +60,8 @@ impl RetainedFleet {
                 fleet.exclude(ctx, index);
             }
         }
+
+        // Also leave out the machines that this decision has already chosen to remove, or is trying to do without.
         for removal in &ctx.assumed_removals {
             fleet.exclude(ctx, removal.machine.0);
         }
@@ -126,7 +129,8 @@ impl RetainedFleet {
         Self { unmet_minimums: self.unmet_minimums.clone(), ..fleet }
     }
 
-    /// Removes machines with an older configuration, and starting machines whose offering is no longer configured.
+    /// If `replace_outdated` is set, removes machines with an older configuration, and starting machines whose offering
+    /// is no longer configured. The head, protected machines, and those with actors or bundles stay.
     fn remove_outdated(&mut self, ctx: &Context<'_>) {
         if !ctx.input.replace_outdated {
             return;
@@ -207,7 +211,10 @@ impl RetainedFleet {
                 continue;
             }
             let missing = u64::from(state.offering.min).saturating_sub(self.count(ctx, offering));
-            if self.limits.remaining_in_total() < missing.min(self.limits.remaining_in_offering(offering)) {
+
+            // Blame the cluster's maximum only for launches that the offering's own maximum would allow.
+            let allowed_by_offering = missing.min(self.limits.remaining_in_offering(offering));
+            if self.limits.remaining_in_total() < allowed_by_offering {
                 self.minimums_exceed_total = true;
             }
 

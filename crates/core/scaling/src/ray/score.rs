@@ -8,22 +8,33 @@ use super::context::MachineSpec;
 use super::resource_index::resource_bit;
 use super::usage::Usage;
 
-/// The fixed-point value of 1. Units of 2⁻⁴⁰ are fine enough to distinguish any amounts that people configure.
-const FIXED_POINT_ONE: i128 = 1 << 40;
+/// The bits after the point of a fraction. Units of 2⁻⁴⁰ distinguish any amounts that people configure.
+const FRACTION_BITS: u32 = 40;
+
+/// The fixed-point value of 1.
+const FIXED_POINT_ONE: i128 = 1 << FRACTION_BITS;
+
+/// What [`fraction`] returns in place of a division by zero. It ranks above any realistic fraction.
+const HUGE_FRACTION: i128 = FIXED_POINT_ONE << 40;
+
+/// The cap on a numerator, so that it still fits into an `i128` after the shift to fixed point.
+const NUMERATOR_MAX: i128 = 1 << 80;
 
 /// `part / whole` in units of 2⁻⁴⁰. The result is above one if `part` is larger, and huge if `whole` is not positive.
 pub(super) fn fraction(part: i128, whole: i128) -> i128 {
     if whole <= 0 {
-        return FIXED_POINT_ONE << 40;
+        return HUGE_FRACTION;
     }
 
     // Scale `whole` down to 63 bits, so that nothing overflows. Beyond 2⁶³ (9·10¹⁴ bytes), the low bits do not matter.
-    let excess_bits = 65_u32.saturating_sub(whole.leading_zeros());
-    let part = (part.max(0) >> excess_bits).min(1 << 80);
+    let excess_bits = (i128::BITS - whole.leading_zeros()).saturating_sub(63);
+    let part = (part.max(0) >> excess_bits).min(NUMERATOR_MAX);
     let whole = (whole >> excess_bits).max(1);
+
+    // Both arms give the same result. The first is a fast path for operands of 64 bits.
     match (u64::try_from(part), u64::try_from(whole)) {
-        (Ok(part), Ok(whole)) => ((u128::from(part) << 40) / u128::from(whole)) as i128,
-        _ => (part << 40) / whole,
+        (Ok(part), Ok(whole)) => ((u128::from(part) << FRACTION_BITS) / u128::from(whole)) as i128,
+        _ => (part << FRACTION_BITS) / whole,
     }
 }
 
@@ -32,7 +43,9 @@ pub(super) fn fraction(part: i128, whole: i128) -> i128 {
 pub(super) struct Score {
     /// Higher if the machine matches an earlier label selector of its requests.
     label_preference: i32,
+    /// Whether the machine wastes no accelerators. See [`FilledMachine::gpu_ok`].
     gpu_ok: bool,
+    /// Whether the machine wastes no custom resources. See [`FilledMachine::custom_resources_ok`].
     custom_resources_ok: bool,
     /// How many of the machine's resource types are requested.
     requested_resource_types: u32,

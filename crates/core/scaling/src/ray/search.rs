@@ -30,6 +30,8 @@ pub(super) fn place_leftovers(ctx: &Context<'_>, mut plan: Plan) -> Plan {
     if plan.unplaced.is_empty() || ctx.demands.len() > REQUEST_GROUPS_MAX {
         return plan;
     }
+
+    // A full machine can still hold a floor, which counts the total capacity.
     let view = if ctx.input.floors.is_empty() { CapacityView::Free } else { CapacityView::FreeIncludingFull };
     let groups = group_machines(ctx, &plan.fleet.is_retained, view);
     let empty = PlanBuilder::new(ctx, Heuristic::Score, &plan.fleet, &groups);
@@ -38,6 +40,8 @@ pub(super) fn place_leftovers(ctx: &Context<'_>, mut plan: Plan) -> Plan {
     }
 
     ctx.search_steps_left.set(SEARCH_STEPS);
+
+    // These limits also cap the offerings of which the provider has refused to launch more.
     let limits = gang::limits_for_gangs(&empty);
     for (demand, unplaced) in plan.unplaced.clone() {
         let mut improved = replan_with(&empty, &plan, &limits, demand, None);
@@ -45,7 +49,8 @@ pub(super) fn place_leftovers(ctx: &Context<'_>, mut plan: Plan) -> Plan {
         // If none of several identical tasks is placed, placing even one of them is progress.
         if improved.is_none() && demand.cause == LaunchCause::Demand {
             let tasks = unplaced[0];
-            if tasks.count == ctx.first_alternative(demand)[0].count && tasks.count > 1 {
+            let is_none_placed = tasks.count == ctx.first_alternative(demand)[0].count;
+            if is_none_placed && tasks.count > 1 {
                 let all_but_one = PendingRequest { count: tasks.count - 1, ..tasks };
                 improved = replan_with(&empty, &plan, &limits, demand, Some(all_but_one));
             }
@@ -101,10 +106,11 @@ pub(super) fn place_all(
     let request_groups: Vec<RequestGroup> =
         active.iter().map(|(_, pending)| request_group(ctx, pending, &active)).collect();
 
-    // There is one bin for each group of existing machines, followed by one for each offering.
+    // There is one bin (kind of machine) for each group of existing machines, followed by one for each offering.
+    let spread_units = &[1; REQUEST_GROUPS_MAX][..active.len()];
     let bin = |source, spec: &MachineSpec, free: &[i128]| Bin {
         source,
-        free: [free, &spec.total, &[1; REQUEST_GROUPS_MAX][..active.len()]].concat(),
+        free: [free, &spec.total, spread_units].concat(),
         accepts: active.iter().map(|(_, pending)| labels_allow(ctx, pending, spec.label_class)).collect(),
     };
     let mut bins = Vec::with_capacity(groups.len() + ctx.templates.len());
@@ -134,7 +140,8 @@ pub(super) fn place_all(
     Some(placement)
 }
 
-/// Converts one of the `active` requests to the dimensions that [`place_all`] describes.
+/// Converts one of the `active` requests to the dimensions that [`place_all`] describes. With 3 resources, dimensions 0
+/// to 2 are the free amounts, 3 to 5 the total amounts, and those from 6 on the units of STRICT_SPREAD gangs.
 fn request_group(
     ctx: &Context<'_>,
     pending: &PendingRequest,

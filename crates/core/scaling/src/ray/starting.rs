@@ -42,8 +42,10 @@ pub(super) fn subtract_from_launches(
 ) -> Option<Plan> {
     let mut unassigned: Vec<_> = starting.iter().map(|machines| machines.iter().copied()).collect();
     for Substitution { planned, substitute } in substitutions(ctx, starting) {
-        // A launch for a minimum does not record which demand it holds. But those machines are filled before more of
-        // their offering are launched, so they are needed at least as much as any other launch of that offering.
+        // A starting machine inherits the need of the launch that it replaces, which keeps it from being cancelled. A
+        // launch for a minimum does not record which demand it holds, so it gets the strongest need among its
+        // offering's launches. For example, with 2 launches for the minimum and 1 for tasks, the first 2 hold tasks
+        // too, because they are filled first.
         let need_of_minimum = plan
             .launches
             .iter()

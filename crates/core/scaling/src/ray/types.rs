@@ -142,7 +142,9 @@ pub struct RunningNode {
     pub labels: Labels,
     /// For how long the node has neither run anything nor been needed by `request_resources` or headroom.
     pub idle: Millis,
-    /// For how long the node has run nothing, whether or not `request_resources` needs it.
+    /// For how long the node has run nothing, whether or not `request_resources` or headroom needs it. A node that ran
+    /// its last task an hour ago, and provided headroom until a minute ago, is unused for an hour and idle for a
+    /// minute.
     pub unused: Millis,
     /// Whether Ray reports that the node is running work.
     pub busy: bool,

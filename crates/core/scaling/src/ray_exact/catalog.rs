@@ -119,6 +119,11 @@ impl<'a> Catalog<'a> {
         self.resources.get(name)
     }
 
+    /// Whether every node has one unit of the resource, even if it does not list it.
+    pub(super) fn is_implicit(&self, resource_id: u32) -> bool {
+        self.default_amounts[resource_id as usize] > 0.0
+    }
+
     /// Sorts requests in Ray's order, and merges consecutive ones that have the same shape.
     fn sort_into_runs<'r>(
         &mut self,

@@ -1,4 +1,5 @@
-//! Interns node labels and label selectors for the `ray-exact` policy, and caches how well they match.
+//! Interns node labels and label selectors, and caches how well they match. This is part of the `ray-exact` policy,
+//! which reproduces the decisions of Ray's own autoscaler.
 //!
 //! A node's label set keeps only the keys that some selector or placement constraint names. Nodes that differ in other
 //! labels get the same set.
@@ -140,14 +141,14 @@ impl<'a> LabelTable<'a> {
     }
 
     /// Whether the label set with this id has any of `labels`.
-    pub(super) fn contains_any(&self, set: u32, labels: &[Label]) -> bool {
-        let set = self.sets.resolve(set);
+    pub(super) fn contains_any(&self, set_id: u32, labels: &[Label]) -> bool {
+        let set = self.sets.resolve(set_id);
         labels.iter().any(|label| set.contains(label))
     }
 
     /// Returns the id of the label set with `labels` added. `None` if the set has one of the keys with another value.
-    pub(super) fn extend_set(&mut self, set: u32, labels: &[Label]) -> Option<u32> {
-        let mut extended: BTreeMap<u32, u32> = self.sets.resolve(set).iter().copied().collect();
+    pub(super) fn extend_set(&mut self, set_id: u32, labels: &[Label]) -> Option<u32> {
+        let mut extended: BTreeMap<u32, u32> = self.sets.resolve(set_id).iter().copied().collect();
         for &(key, value) in labels {
             if *extended.entry(key).or_insert(value) != value {
                 return None;
@@ -156,18 +157,18 @@ impl<'a> LabelTable<'a> {
         Some(self.intern_set(&extended.into_iter().collect::<Vec<_>>()))
     }
 
-    /// How well a label set matches a list of selectors. With three selectors, matching the first gives 3, matching
-    /// only the last gives 1, and matching none gives 0.
-    pub(super) fn selector_score(&mut self, selector_list: u32, set: u32) -> i32 {
-        let cache = &mut self.score_cache[set as usize];
-        let index = selector_list as usize;
+    /// How well a label set matches a list of selectors, which are fallbacks with the most preferred first. With three
+    /// selectors, matching the first gives 3, matching only the last gives 1, and matching none gives 0.
+    pub(super) fn selector_score(&mut self, selector_list_id: u32, set_id: u32) -> i32 {
+        let cache = &mut self.score_cache[set_id as usize];
+        let index = selector_list_id as usize;
         if cache.len() <= index {
             cache.resize(index + 1, NOT_CACHED);
         }
 
         if cache[index] == NOT_CACHED {
-            let selectors = self.selector_lists.resolve(selector_list);
-            let labels = self.sets.resolve(set);
+            let selectors = self.selector_lists.resolve(selector_list_id);
+            let labels = self.sets.resolve(set_id);
             let first_match = selectors
                 .iter()
                 .position(|selector| selector.iter().all(|constraint| constraint.matches(labels)));

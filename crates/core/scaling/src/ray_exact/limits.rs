@@ -1,7 +1,8 @@
 //! The steps of Ray's scheduler that enforce the configuration before any demand is placed: terminating outdated nodes,
 //! `min_workers`, the maximum of each node type, and the maximum of the cluster.
 //!
-//! Each step also reorders the node list as Ray does, because that order breaks ties later.
+//! Each step also reorders the node list (`ctx.entries`) as Ray does, because that order breaks ties later. An
+//! [`Entry`] has an `id`, which for an existing node is the index of its instance, and points to a node in `ctx.nodes`.
 
 use alloc::vec::Vec;
 use core::cmp::Reverse;
@@ -11,7 +12,8 @@ use super::decision::TerminationCause;
 use super::input::{InstanceStatus, Node};
 use super::score::OrderedFloat;
 
-/// Terminates the workers whose node type is no longer configured, or has another launch configuration now.
+/// Terminates the workers whose node type is no longer configured, or has another launch configuration now. A type with
+/// an empty hash is never outdated. Does nothing if `disable_launch_config_check` is set.
 pub(super) fn terminate_outdated(ctx: &mut ScheduleContext<'_, '_>) {
     if ctx.input.disable_launch_config_check {
         return;
@@ -82,8 +84,8 @@ pub(super) fn enforce_max_per_type(ctx: &mut ScheduleContext<'_, '_>) {
     let mut kept = Vec::new();
     for node_type in type_order {
         let mut entries = core::mem::take(&mut entries_by_type[node_type as usize]);
-        // An instance or a type on which Ray would raise an exception is excluded from the decision. Nodes of an
-        // unknown type are outdated or excluded by now, so only an excluded type has no configuration here.
+        // A type has no configuration here only if it was left out of the decision because Ray would raise an exception
+        // on it. Such a type has no maximum. Nodes of unknown types are already terminated or left out.
         let max = ctx.type_config(node_type).map_or(u64::MAX, |config| ctx.input.max_nodes_of(config));
         let excess = (entries.len() as u64).saturating_sub(max);
         if excess > 0 {

@@ -41,7 +41,9 @@ pub(super) struct NodeFitter<'r> {
     pub(super) runs: &'r [RequestRun],
     /// For each run, how many requests are not placed yet.
     pub(super) pending: Vec<u64>,
+    /// Whether the requests use a node's available resources or, for `request_resources`, its total resources.
     source: RequestSource,
+    /// Whether a node with GPUs scores lower if none of its requests names a GPU.
     conserve_gpu: bool,
 
     /// The runs that had pending requests when this list was last rebuilt, in order.
@@ -59,7 +61,7 @@ pub(super) struct NodeFitter<'r> {
     /// The id of the last evaluated node's label set after receiving its load.
     pub(super) labels: u32,
     /// By resource id, the number of the last evaluation in which it was requested. This saves clearing a set.
-    requested_in: Vec<u32>,
+    last_requested_in_evaluation: Vec<u32>,
     /// The number of the current evaluation.
     evaluation: u32,
 }
@@ -82,7 +84,7 @@ impl<'r> NodeFitter<'r> {
             min_amounts: Vec::new(),
             free: alloc::vec![0.0; catalog.resource_count()],
             labels: 0,
-            requested_in: alloc::vec![0; catalog.resource_count()],
+            last_requested_in_evaluation: alloc::vec![0; catalog.resource_count()],
             evaluation: 0,
         };
         fitter.rebuild_active(catalog);
@@ -206,6 +208,8 @@ impl<'r> NodeFitter<'r> {
         {
             return 0;
         }
+
+        // With an anti-affinity (STRICT_SPREAD), a node holds one bundle of the group, which marks it with a label.
         if shape.anti_affinity.is_empty() {
             pending
         } else if catalog.labels.contains_any(self.labels, &shape.anti_affinity) {
@@ -250,13 +254,17 @@ impl<'r> NodeFitter<'r> {
         for shape_id in node.placed_shapes.iter().copied().chain(new_shapes) {
             let shape = &catalog.shapes[shape_id as usize];
             names_gpu |= shape.names_gpu;
+
+            // Count each resource of the node once, however many shapes request it.
             for &(resource, amount) in &shape.amounts {
-                let requested_in = &mut self.requested_in[resource as usize];
-                if amount > 0.0 && *requested_in != self.evaluation {
-                    *requested_in = self.evaluation;
+                let last_evaluation = &mut self.last_requested_in_evaluation[resource as usize];
+                if amount > 0.0 && *last_evaluation != self.evaluation {
+                    *last_evaluation = self.evaluation;
                     requested_resource_types += u32::from(node.class.has_resource[resource as usize]);
                 }
             }
+
+            // As in Ray, the first request with a matching selector decides.
             if selector_score == 0
                 && let Some(selectors) = shape.selectors
             {
@@ -265,10 +273,11 @@ impl<'r> NodeFitter<'r> {
         }
 
         let terms = &node.class.terms[self.source as usize];
-        let is_requested = |resource| self.requested_in[resource as usize] == self.evaluation;
+        let is_requested = |resource| self.last_requested_in_evaluation[resource as usize] == self.evaluation;
+        let wastes_gpu = self.conserve_gpu && node.class.has_gpu && !names_gpu;
         Ok(Score {
             selector_score,
-            gpu_ok: !self.conserve_gpu || !node.class.has_gpu || names_gpu,
+            gpu_ok: !wastes_gpu,
             requested_resource_types,
             utilization: utilization_score(terms, &self.free, is_requested)
                 .ok_or(FitError::UtilizationOutOfRange)?,

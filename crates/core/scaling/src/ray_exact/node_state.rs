@@ -23,6 +23,9 @@ pub(super) struct NodeState {
 /// The id of the empty list of placed shapes.
 pub(super) const NO_SHAPES: u32 = 0;
 
+/// Replaces the id of the placed shapes in an equivalence key that ignores them. No real list has this id.
+const ANY_SHAPES: u32 = u32::MAX;
+
 /// A [`NodeState`] with its ids resolved, apart from that of the labels.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct ResolvedState<'t> {
@@ -40,11 +43,14 @@ pub(super) struct NodeStateTable {
     classes: Vec<ScoreClass>,
     /// By class id, whether the class is one of running nodes.
     is_running_class: Vec<bool>,
+    /// The encoded resources and rank of running nodes. Nodes with equal keys share a score class.
     running_class_keys: SliceInterner<u64>,
     /// The class id for each id of `running_class_keys`.
     running_class_by_key: Vec<u32>,
 
+    /// The values behind [`NodeState::free`], as the bits of `f64` amounts by resource id.
     free_amounts: SliceInterner<u64>,
+    /// The values behind [`NodeState::placed_shapes`].
     shape_lists: SliceInterner<u32>,
 
     /// The states, by state id.
@@ -114,7 +120,7 @@ impl NodeStateTable {
         if id as usize == self.states.len() {
             // Nodes that are not running are equivalent whatever their placed shapes, so those are masked out.
             let placed_shapes =
-                if self.is_running_class[state.class as usize] { state.placed_shapes } else { u32::MAX };
+                if self.is_running_class[state.class as usize] { state.placed_shapes } else { ANY_SHAPES };
             self.states.push(state);
             self.equivalence_by_state.push(self.equivalence_ids.intern(NodeState { placed_shapes, ..state }));
         }

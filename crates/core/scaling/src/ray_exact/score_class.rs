@@ -81,7 +81,7 @@ impl UtilizationTerms {
             if let Some(id) = resource.id {
                 // Ray skips a resource that is missing from the available ones. Only an implicit one can appear later.
                 let is_missing = resource.free.is_none();
-                if !is_missing || catalog.default_amounts[id as usize] > 0.0 {
+                if !is_missing || catalog.is_implicit(id) {
                     terms.terms.push(Term::Variable {
                         resource: id,
                         total: resource.total,
@@ -164,6 +164,9 @@ pub(super) fn list_resources<'a>(
 /// The key omits the names of resources that no request names. So nodes that differ only in a resource such as
 /// `node:10.0.0.1` share a class.
 pub(super) fn write_class_key(resources: &[NodeResource<'_>], type_rank: u32, key: &mut Vec<u64>) {
+    /// Begins the entry of a constant term. The first word of a requested resource's entry is always smaller.
+    const CONSTANT_TERM_TAG: u64 = u64::MAX;
+
     let mut has_gpu = false;
     let mut unrequested_count = 0;
     let mut zero_term_count = 0;
@@ -172,17 +175,21 @@ pub(super) fn write_class_key(resources: &[NodeResource<'_>], type_rank: u32, ke
     for resource in resources {
         has_gpu |= resource.is_gpu();
         if let Some(id) = resource.id {
-            key.extend([u64::from(id) << 1 | u64::from(resource.free.is_some()), resource.total.to_bits()]);
+            // A requested resource is identified by its id, whether it is among the available ones, and its total.
+            let id_and_is_available = (u64::from(id) << 1) | u64::from(resource.free.is_some());
+            key.extend([id_and_is_available, resource.total.to_bits()]);
         } else if resource.total != 0.0 {
+            // Of any other resource, only the term matters. A term of 0 adds nothing to the sum, so it is only counted.
             unrequested_count += 1;
             match resource.constant_term() {
                 Some(constant) if constant.value == 0.0 => zero_term_count += 1,
                 Some(constant) => {
-                    key.extend([u64::MAX, constant.utilization.to_bits(), constant.value.to_bits()])
+                    key.extend([CONSTANT_TERM_TAG, constant.utilization.to_bits(), constant.value.to_bits()])
                 }
                 None => {}
             }
         }
     }
-    key.extend([u64::from(type_rank) << 1 | u64::from(has_gpu), unrequested_count, zero_term_count]);
+    let rank_and_has_gpu = (u64::from(type_rank) << 1) | u64::from(has_gpu);
+    key.extend([rank_and_has_gpu, unrequested_count, zero_term_count]);
 }

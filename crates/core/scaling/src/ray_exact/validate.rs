@@ -82,8 +82,11 @@ fn instance_fault(
 
     // Ray looks up the maximum of each running node's type, and fails if the type is unknown. It does not get that far
     // for a worker that it has already terminated as outdated.
-    let is_checked_first = !input.disable_launch_config_check && instance.kind == NodeKind::Worker;
-    (!is_checked_first && !valid_types.contains(instance.node_type)).then_some(FaultCode::NodeTypeUnknown)
+    let is_terminated_if_unknown = !input.disable_launch_config_check && instance.kind == NodeKind::Worker;
+    if is_terminated_if_unknown || valid_types.contains(instance.node_type) {
+        return None;
+    }
+    Some(FaultCode::NodeTypeUnknown)
 }
 
 fn request_fault(request: &Request<'_>) -> Option<FaultCode> {

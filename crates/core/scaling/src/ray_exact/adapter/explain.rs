@@ -32,7 +32,8 @@ fn limits_after_launches(input: &ScalingInput, launch_counts: &[u64]) -> LaunchL
     // The head counts only toward the cluster's maximum.
     limits.reserve(None, 1);
     for machine in &input.machines {
-        if machine.stage <= Stage::DrainRequested && machine.kind == NodeKind::Worker {
+        let is_counted_by_ray = !matches!(machine.stage, Stage::Draining | Stage::Terminating);
+        if is_counted_by_ray && machine.kind == NodeKind::Worker {
             limits.reserve(
                 OfferingIx::find(&input.offerings, |state| state.offering.id == machine.offering),
                 1,
@@ -67,6 +68,7 @@ fn why_not_on_offering(
         return Unfit::Labels;
     }
 
+    // Launches of the offering are paused after the provider refused one.
     if state.backing_off {
         return Unfit::BackingOff;
     }

@@ -28,6 +28,7 @@ pub(super) fn from_ray_decision(
         launches: launches(ray_decision),
         kept: keep_reasons(input, ray_input, ray_decision, &removals),
         removals,
+        // The offerings with starting machines that nothing needs.
         pending_unneeded: input
             .offerings
             .iter()
@@ -64,7 +65,9 @@ fn add_unplaced(input: &ScalingInput, ray_decision: &ray::Decision, decision: &m
     }
     if ray_decision.infeasible_constraint {
         let shape = input.floors.first().and_then(|floor| floor.tasks.first()).map(|task| &task.shape);
-        decision.unmet_floors.push(unplaced(0, 1, shape));
+        // Ray merges all floors into one constraint, which is reported as the first floor.
+        let first_floor = 0;
+        decision.unmet_floors.push(unplaced(first_floor, 1, shape));
     }
 }
 
@@ -180,6 +183,8 @@ fn keep_reason(ray_input: &ray::Input<'_>, machine: &Machine, need: Option<KeepR
     if let Some(need) = need {
         return need;
     }
+
+    // Without a report from Ray, the machine may be busy. `Protected` also covers machines whose state is unknown.
     let Some(node) = &machine.node else { return KeepReason::Protected };
 
     let node_type = ray_input.node_types.iter().find(|node_type| node_type.name == machine.offering.as_str());

@@ -36,7 +36,8 @@ pub(crate) fn to_ray_input<'a>(input: &'a ScalingInput, gang_labels: &'a GangLab
             .pending_idle_timeout
             .map(|timeout| ray::PendingIdle { timeout_s: to_seconds(timeout), now_s: NOW_S }),
         disable_launch_config_check: !input.replace_outdated,
-        // Ray's own behaviour would terminate every starting machine as outdated, and launch it again, forever.
+        // Ray does not know the launch configuration of a starting machine. With the check for outdated machines, it
+        // would terminate and relaunch each one forever. Ostler does know it.
         knows_launch_config: true,
         conserve_gpu_nodes: input.conserve_gpu,
         instances: input.machines.iter().map(|machine| to_instance(input, machine)).collect(),
@@ -125,7 +126,7 @@ fn task_to_request(task: &Task) -> ray::Request<'_> {
 }
 
 fn to_gang<'a>(gang: &'a Gang, label: &'a str) -> ray::Gang<'a> {
-    // Ray's autoscaler knows only the strict strategies.
+    // Ray's autoscaler knows only the strict strategies. The label's key identifies the group, and its value is empty.
     let constraints = match gang.strategy {
         Strategy::StrictPack => alloc::vec![ray::PlacementConstraint::Affinity(label, "")],
         Strategy::StrictSpread => alloc::vec![ray::PlacementConstraint::AntiAffinity(label, "")],
@@ -133,6 +134,8 @@ fn to_gang<'a>(gang: &'a Gang, label: &'a str) -> ray::Gang<'a> {
     };
     let bundles =
         gang.bundles.iter().map(|bundle| to_request(&bundle.shape, bundle.count, constraints.clone()));
+
+    // Ray sorts gangs by the bundles in a legacy field of its message, so treat that field as filled.
     ray::Gang { bundles: bundles.collect(), in_requests_field: true }
 }
 
