@@ -81,6 +81,8 @@ impl Overrides {
 
     /// Returns the offering with its maximums lowered to the caps. A cap never goes below the configured minimum,
     /// which may have been raised after the cap was set.
+    ///
+    /// For example, with a minimum of 2 and a maximum of 10, a cap of 5 gives a maximum of 5, and a cap of 1 gives 2.
     pub fn capped(&self, offering: &Offering) -> Offering {
         let mut capped = offering.clone();
         if let Some(&offering_cap) = self.caps.get(offering.id.as_str()) {
@@ -177,6 +179,7 @@ impl SnapshotView<'_> {
     fn configured_minimum(&self, name: &PoolRef) -> Result<u32, &'static str> {
         // A pool with `requirements` gets its offerings from the catalogue of instance types. Such an offering has no
         // minimum of its own, and may have been left out of `self.offerings` as not worth considering.
+        // An offering's id begins with the name of its pool, which `presumed_pool` extracts.
         let as_offering = OfferingId::from(name.as_str());
         let mut catalogue_pools = self
             .offerings

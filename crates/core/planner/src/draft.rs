@@ -204,7 +204,7 @@ impl<'a> Draft<'a> {
         self.instances.insert(serial, instance);
     }
 
-    /// Deletes a record, which must be in a final state.
+    /// Deletes a record, which must be in a final state, and forgets that its machine was counted as a failed launch.
     pub(crate) fn delete(&mut self, serial: Serial) {
         if let Some(instance) = self.instances.remove(&serial) {
             self.changed.remove(&serial);
@@ -398,7 +398,8 @@ impl<'a> Draft<'a> {
         }
     }
 
-    /// Adds each offering's backoff and last refusal to its row of the report.
+    /// Adds each offering's backoff and last refusal to its row of the report. Also logs a warning for each offering
+    /// that is in backoff because its machines fail during startup.
     fn report_backoffs(&mut self) {
         for index in 0..self.report.pools.len() {
             let offering = self.report.pools[index].pool.clone();

@@ -266,7 +266,8 @@ fn plan_shutdown(mut draft: Draft<'_>, cluster_match: &ClusterMatch) -> Plan {
     }
 
     steps::apply_effect_outcomes(&mut draft);
-    // Skip the timeouts in a disputed cluster, where working machines would look as if they had never joined.
+    // Skip the timeouts in a disputed cluster, where working machines would look as if they had never joined. If the
+    // cluster merely cannot be observed, they apply again after the deadline.
     if trusted_state.is_some() || (is_past_deadline && !draft.memory.identity.disputed) {
         steps::handle_timeouts(&mut draft);
     }

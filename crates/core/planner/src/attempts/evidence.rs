@@ -26,13 +26,15 @@ pub(crate) struct Attempt {
     /// them.
     pub(crate) round: u32,
     /// The serial number of the first machine that was planned together with the attempt. Machines are numbered in the
-    /// order of their launch, and the success of an earlier one does not disprove the failure.
+    /// order of their launch, and a machine disproves this failure only if its serial number is at least `batch`.
+    /// Unused, and 0, for a success.
     pub(crate) batch: Serial,
     /// The offerings that the refusal covers, if the provider said so.
     pub(crate) scope: Option<Box<FailureScope>>,
 }
 
 impl Attempt {
+    /// An attempt whose result became known at `at`. For a failure, the caller then sets `round`, `batch` and `scope`.
     pub(crate) fn new(offering: &Offering, at: Timestamp) -> Self {
         Self {
             offering: offering.id.clone(),
@@ -45,7 +47,8 @@ impl Attempt {
         }
     }
 
-    /// Whether the attempt was for this offering, or its scope covers it. The offering must be of the same provider.
+    /// Whether the attempt was for this offering, or its scope covers it. The caller must pass an offering of the
+    /// attempt's provider, because the scope is not checked for that.
     pub(super) fn applies_to(&self, offering: &Offering) -> bool {
         self.offering == offering.id || self.scope.as_ref().is_some_and(|scope| scope.covers(offering))
     }
@@ -53,8 +56,10 @@ impl Attempt {
 
 /// The failed and the successful launches from which a cause is inferred.
 pub(super) struct FailureEvidence<'a> {
+    /// The attributes of each offering that has failed.
     pub(super) failed: Vec<&'a Attributes>,
-    pub(super) working: &'a [Attempt],
+    /// The launches of other offerings of the pool that have succeeded since the first failure.
+    pub(super) successes: &'a [Attempt],
     /// The attributes that can cause this kind of failure.
     pub(super) possible_causes: &'static [Attribute],
 }
@@ -72,7 +77,7 @@ impl FailureEvidence<'_> {
         // Prefer the attributes that no working offering has. If there is none, only their combination can be the
         // cause.
         let is_unique_to_failures = |&attribute: &Attribute| {
-            self.working.iter().all(|success| !self.any_failure_shares(attribute, &success.attributes))
+            self.successes.iter().all(|success| !self.any_failure_shares(attribute, &success.attributes))
         };
         if shared.iter().any(is_unique_to_failures) {
             shared.retain(is_unique_to_failures);
@@ -91,11 +96,11 @@ impl FailureEvidence<'_> {
 
     /// Whether an offering has worked although it has all blamed attributes, so that the failures have no common cause.
     pub(super) fn is_refuted(&self) -> bool {
-        self.working.iter().any(|success| self.covers(&success.attributes))
+        self.successes.iter().any(|success| self.covers(&success.attributes))
     }
 
-    /// Whether the offering's instance type, zone and capacity type each occur among the failures. Trying another
-    /// offering would then reveal more.
+    /// Whether the offering's instance type, zone and capacity type each occur among the failures. If so, trying the
+    /// offering would add little evidence. Always `false` if its instance type is unknown.
     pub(super) fn resembles(&self, offering: &Attributes) -> bool {
         !offering.instance_type.is_empty()
             && [Attribute::InstanceType, Attribute::Zone, Attribute::CapacityType]
@@ -103,7 +108,8 @@ impl FailureEvidence<'_> {
                 .all(|attribute| self.any_failure_shares(attribute, offering))
     }
 
-    /// Whether the offering is like at least one of the failed ones in this attribute.
+    /// Whether the offering is like at least one of the failed ones in this attribute. For [`Attribute::Size`], that
+    /// means having more than half of the CPUs of a failed offering, so it includes all larger ones.
     pub(super) fn any_failure_shares(&self, attribute: Attribute, offering: &Attributes) -> bool {
         self.failed.iter().any(|failed| offering.shares(attribute, failed))
     }
@@ -111,7 +117,7 @@ impl FailureEvidence<'_> {
     /// Whether the failed offerings are alike enough in this attribute for it to be their cause.
     fn is_common_to_failures(&self, attribute: Attribute) -> bool {
         match attribute {
-            // Any failures can be explained by a size limit below the smallest of them.
+            // `Size` stands for "this large or larger". That is true of all failures if the smallest one is the bound.
             Attribute::Size => true,
             Attribute::Zone => {
                 self.failed.iter().map(|failed| &failed.zone).collect::<BTreeSet<_>>().len() <= ZONES_MAX

@@ -4,14 +4,16 @@
 //! are blocked until `retry_at`. Until `avoided_until` they are a *last resort*, launched only if no other suits the
 //! work. The failures are remembered until `expires_at`.
 //!
-//! A suspect is *widened* once several offerings have failed, so that it also applies to similar ones.
+//! A suspect is *widened* once several offerings have failed, so that it also applies to similar ones. Its `in_a_row`
+//! counts how often the failure has recurred. `Backoff::delay_after(n)` is zero for `n = 0`, the initial delay for 1,
+//! and twice as long for each further failure, up to a maximum.
 
 use super::Suspect;
 use ostler_model::{Backoff, FailureClass, Millis, Policy, Timestamp};
 use serde::{Deserialize, Serialize};
 
 /// The longest wait before a sold-out offering is tried again for work that fits nowhere else. A refusal costs nothing.
-pub(super) const SHORTAGE_PROBE_INTERVAL: Millis = Millis::secs(3 * 60);
+pub(super) const SHORTAGE_RETRY_INTERVAL: Millis = Millis::secs(3 * 60);
 /// The longest backoff for lasting faults where each attempt costs money.
 pub(crate) const LONG_WAIT: Millis = Millis::secs(2 * 3600);
 const DAY: Millis = Millis::secs(24 * 3600);
@@ -58,23 +60,24 @@ impl Suspect {
 
     /// When the backoff ends, and the next round of attempts may begin.
     pub(crate) fn retry_at(&self, policy: &Policy) -> Timestamp {
-        // A provider may say when to retry. Its clock may be wrong, so the time is kept within bounds.
+        // A provider may say when to retry. Its clock may be wrong, so the backoff lasts at most a day, and at least
+        // `launch_backoff`.
         if let Some(until) = self.refusal.as_ref().and_then(|refusal| refusal.scope.as_ref()?.until) {
-            return until
-                .min(self.backoff_started_at + DAY)
-                .max(self.backoff_started_at + policy.launch_backoff);
+            let earliest = self.backoff_started_at + policy.launch_backoff;
+            let latest = self.backoff_started_at + DAY;
+            return until.min(latest).max(earliest);
         }
 
         let exponential = policy.launch_retry_backoff().delay_after(self.in_a_row.max(1));
-        // Unless the user has configured the backoff, a sold-out offering is retried every few minutes. `ray-exact`,
-        // the policy that reproduces Ray's own autoscaler, never does that.
-        let is_probed_shortage = self.is_shortage() && policy.probes_shortages && !policy.is_ray_exact();
+        // Unless the user has configured the backoff (which clears `probes_shortages`), a sold-out offering is retried
+        // every few minutes. `ray-exact`, the policy that reproduces Ray's own autoscaler, never does that.
+        let retries_shortage_early = self.is_shortage() && policy.probes_shortages && !policy.is_ray_exact();
         let backoff = match self.fault {
             LaunchFault::Unusable => TRIAL_BACKOFF.delay_after(self.in_a_row),
             // These offerings are never blocked. They only become a last resort, in `avoided_until`.
             LaunchFault::Lost | LaunchFault::Reclaimed => Millis(0),
             _ if self.is_isolated_failure(policy) => Millis(0),
-            _ if is_probed_shortage => exponential.min(SHORTAGE_PROBE_INTERVAL),
+            _ if retries_shortage_early => exponential.min(SHORTAGE_RETRY_INTERVAL),
             _ => exponential,
         };
         self.backoff_started_at + backoff
@@ -90,13 +93,15 @@ impl Suspect {
         }
     }
 
-    /// Until when the suspected offerings are a last resort.
+    /// Until when the suspected offerings are a last resort. For most faults, the period starts at the setting
+    /// `availability_recovery`, and doubles as the failure recurs. A period of zero means that they are not avoided.
     pub(crate) fn avoided_until(&self, policy: &Policy) -> Timestamp {
         let recovery = Backoff {
             initial: policy.availability_recovery,
             max: LONG_WAIT.max(policy.availability_recovery),
         };
         let duration = match self.fault {
+            // A sold-out offering may be retried every few minutes, but is avoided for the full exponential backoff.
             LaunchFault::Refused if self.is_shortage() => {
                 policy.launch_retry_backoff().delay_after(self.in_a_row)
             }
@@ -104,6 +109,7 @@ impl Suspect {
             LaunchFault::Reclaimed => recovery.initial,
             // Unusable nodes may suit other work, so they are avoided only if their pool has offerings that work.
             LaunchFault::Unusable if self.is_widened() && !self.working.is_empty() => LONG_WAIT,
+            // If machines of several offerings fail to start, the period is twice that for a single late offering.
             fault if fault.is_during_startup() && self.is_widened() => {
                 recovery.delay_after(self.in_a_row.saturating_add(1))
             }

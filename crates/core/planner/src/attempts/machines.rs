@@ -5,7 +5,7 @@
 //!
 //! Failures with a common cause are grouped into a [`Suspect`], which puts offerings (kinds of machine of a pool) into
 //! backoff. A later success clears the suspect. A record is Ostler's stored state of one machine, and its `Serial`
-//! counts up in the order of the launches.
+//! counts up in the order of the launches. A failure's `batch` is the first serial number that can disprove it.
 
 use super::fault::SHORT_LIFE;
 use super::{FailedLaunch, LaunchFault, Suspect};
@@ -22,6 +22,8 @@ pub(crate) fn record_launch_outcomes(draft: &mut Draft<'_>) {
     record_early_losses(draft);
     record_spot_reclaims(draft);
     expire_failures_and_record_joins(draft);
+
+    // A node that has stayed up disproves both kinds of failure during startup.
     record_successes(draft, LaunchFault::Crashed, has_stayed_up);
     record_successes(draft, LaunchFault::SetupFailed, has_stayed_up);
 }
@@ -77,7 +79,9 @@ pub(crate) fn is_probe(draft: &Draft<'_>, suspect: &Suspect, record: &Instance) 
     let state = record.state().name();
     let is_result_pending = match suspect.fault {
         LaunchFault::Refused => state == StateName::Requested,
-        // Most startup faults are brief, so the replacements for the first failed machines are launched together.
+        // Most startup faults are brief, so the replacements for the first failed machines are launched together. Only
+        // once the failure has recurred does a machine that was launched since then, and is not overdue, act as a
+        // probe.
         fault if fault.is_during_startup() && suspect.in_a_row > 1 => {
             let is_starting = stage(state).is_starting() && !draft.memory.attempts.is_overdue(record.id());
             is_starting
@@ -110,7 +114,8 @@ fn record_crashes(draft: &mut Draft<'_>) {
     }
 }
 
-/// Records a success against `fault` for each offering that has launched a machine for which `is_success` is true.
+/// Records a success against `fault` for each offering with a machine for which `is_success` is true. Only machines
+/// count that Ostler launched itself, and that have not been recorded with this fault.
 fn record_successes(
     draft: &mut Draft<'_>,
     fault: LaunchFault,
@@ -154,7 +159,8 @@ fn record_early_losses(draft: &mut Draft<'_>) {
             .attempts
             .with_fault(LaunchFault::Lost)
             .find_map(|suspect| suspect.failure_of(offering));
-        if previous.is_some_and(|previous| lost.last() < Some(&previous.batch)) {
+        let newest_lost = lost.last();
+        if previous.is_some_and(|previous| newest_lost < Some(&previous.batch)) {
             continue;
         }
 

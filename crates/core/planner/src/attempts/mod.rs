@@ -62,6 +62,7 @@ impl<'a> FailedLaunch<'a> {
     /// A failure of the offering in general, which no existing machine can disprove, but only a future launch.
     pub(crate) const fn from_offering(draft: &Draft<'_>, offering: &'a Offering, fault: LaunchFault) -> Self {
         let now = draft.snapshot.now;
+        // The serial number that the next record will get, so that all existing machines are older than the failure.
         let batch = draft.memory.serial + 1;
         Self { offering, fault, refusal: None, batch, planned_at: now, requested_at: now, failed_at: now }
     }
@@ -100,6 +101,7 @@ pub(crate) fn record_refusal(draft: &mut Draft<'_>, serial: Serial, failure: &Fa
 }
 
 /// Records that the provider has created the machine for a record in `Requested`, which disproves earlier refusals.
+/// If the machine is a far more expensive substitute for a sold-out offering, also marks it for a [`recheck`].
 pub(crate) fn record_allocation(draft: &mut Draft<'_>, serial: Serial) {
     let record = &draft.instances[&serial];
     let Some(offering) = draft.offering(record.offering()) else { return };
@@ -146,14 +148,16 @@ impl FailedAttempts {
         self.machines.get(id) == Some(&LaunchFault::Late)
     }
 
-    /// Whether several nodes that were launched after the record `serial` have been unusable, so that its node no
-    /// longer predicts the offering's next one. Until a new node works, this holds for the whole pool.
+    /// Whether the node of the record `serial` no longer predicts the offering's next node, because several nodes that
+    /// were launched after it have been unusable. That applies to the suspected offerings, and to all offerings of
+    /// their pool until one of them has produced a usable node.
     pub(crate) fn supersedes(&self, offering: &Offering, serial: Serial) -> bool {
         self.with_fault(LaunchFault::Unusable).any(|suspect| {
             let covers_whole_pool = suspect.working.is_empty() && suspect.pool == offering.pool.name;
-            suspect.failures > 1
-                && suspect.failed.iter().all(|attempt| serial < attempt.batch)
-                && (suspect.implicates(offering) || covers_whole_pool)
+            // `batch` is the serial number of the first record that was planned together with the failed launch.
+            let has_several_later_failures =
+                suspect.failures > 1 && suspect.failed.iter().all(|attempt| serial < attempt.batch);
+            has_several_later_failures && (suspect.implicates(offering) || covers_whole_pool)
         })
     }
 

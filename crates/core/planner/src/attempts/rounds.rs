@@ -8,11 +8,14 @@
 //! next round.
 //!
 //! A *shortage* is a suspect whose provider is out of capacity. A suspect is *widened* once several offerings have
-//! failed, so that it also applies to similar ones. A *search for capacity* is a round of a shortage that tries up to
-//! ten offerings instead of three.
+//! failed, so that it also applies to similar ones. An *exploring* round spends its attempts on offerings that have not
+//! failed yet. In a shortage, such a round is a *search for capacity*, and tries up to ten offerings instead of three.
+//!
+//! A suspect has three counters: `round` numbers the rounds from 1, `tries` counts the attempts used in the current
+//! round, and `in_a_row` sets the length of the backoff, which doubles with each increment.
 
 use super::evidence::{Attempt, FailureEvidence};
-use super::fault::SHORTAGE_PROBE_INTERVAL;
+use super::fault::SHORTAGE_RETRY_INTERVAL;
 use super::{FailedLaunch, LaunchFault, Suspect};
 use crate::attempts::attributes::{Attribute, Attributes};
 use ostler_model::{Millis, Offering, Policy, Timestamp};
@@ -46,17 +49,22 @@ impl Suspect {
         let begins_round = self.begins_new_round(launch, policy);
         let is_refusal = self.fault == LaunchFault::Refused;
 
-        // Count the attempt. Asking the same offering again uses one up only for a refusal that is not a shortage.
+        // Count the attempt. An offering's second failure in a round counts only if it is a refusal for another
+        // reason than a lack of capacity, such as an exceeded quota.
+        let counts_repetitions = is_refusal && !self.is_shortage();
         if begins_round {
             self.round = self.next_round(launch);
             self.tries = 1;
         } else if self.ends_capacity_search(launch) {
+            // Mark all attempts of the round as used.
             self.tries = self.tries.max(self.tries_per_round());
-        } else if is_new_attempt && (!is_repeated || (is_refusal && !self.is_shortage())) {
+        } else if is_new_attempt && (!is_repeated || counts_repetitions) {
             self.tries = self.tries.saturating_add(1);
         }
 
-        // Double the backoff. A widened refusal starts from the shortest one again after a long time without launches.
+        // Double the backoff: once per round for refusals, and once per attempt for machines that fail later. A widened
+        // refusal starts from the shortest backoff again if nothing was launched for `launch_backoff_max` after its
+        // end.
         let should_double = match self.fault {
             LaunchFault::Refused => begins_round,
             // The backoff for unusable nodes grows only with trials (single test launches), which `record_trial`
@@ -72,13 +80,15 @@ impl Suspect {
         }
 
         // Restart the backoff, unless an offering has only been refused once more in the same round.
-        if begins_round || !is_repeated || !is_refusal {
+        let is_repeated_refusal = is_refusal && is_repeated;
+        if begins_round || !is_repeated_refusal {
             self.backoff_started_at = self.backoff_started_at.max(launch.failed_at);
         }
     }
 
     /// Whether the failure ends a search for capacity early. A long search pays only while the provider responds
-    /// quickly and the prices are similar.
+    /// quickly and the prices are similar. So the search ends with a slow refusal from the third attempt on, and with
+    /// the refusal of a far more expensive offering from the fourth on. `tries` does not include `launch` yet.
     fn ends_capacity_search(&self, launch: &FailedLaunch<'_>) -> bool {
         if !self.is_shortage() {
             return false;
@@ -99,12 +109,12 @@ impl Suspect {
         had_backoff && retry_at <= attempted_at
     }
 
-    /// The number of the round that the launch begins. After a long wait in a shortage, the count skips ahead to the
-    /// next search for capacity, so that rounds which are far apart always search.
+    /// The number of the round that the launch begins. After a wait of 12 minutes or more in a shortage, the count
+    /// skips ahead to the next search for capacity (from round 5 to 8, say), so that rounds far apart always search.
     fn next_round(&self, launch: &FailedLaunch<'_>) -> u32 {
         let next = self.round.saturating_add(1);
         let was_long_wait = launch.requested_at.since(self.backoff_started_at).0
-            >= SHORTAGE_PROBE_INTERVAL.0 * u64::from(ROUNDS_PER_SEARCH);
+            >= SHORTAGE_RETRY_INTERVAL.0 * u64::from(ROUNDS_PER_SEARCH);
         if self.is_shortage() && was_long_wait {
             next.checked_next_multiple_of(ROUNDS_PER_SEARCH).unwrap_or(next)
         } else {
@@ -112,8 +122,8 @@ impl Suspect {
         }
     }
 
-    /// Whether the current round looks for offerings that have not been tried. Other rounds only retry the cheapest
-    /// ones.
+    /// Whether the current round looks for offerings that have not been tried. That is so in rounds 1, 2, 4, 6 and so
+    /// on, or in a shortage in rounds 1, 2, 4, 8, 12 and so on. Other rounds only retry the cheapest offerings.
     fn is_exploring_round(&self) -> bool {
         let interval = if self.is_shortage() { ROUNDS_PER_SEARCH } else { 2 };
         self.round <= 2 || self.round.is_multiple_of(interval)
@@ -154,6 +164,7 @@ impl Suspect {
         self.failures_of_this_round().rev().min_by_key(|attempt| attempt.price)
     }
 
+    /// Whether the offering costs more than [`PRICE_FACTOR`] times as much as the cheapest failure of this round.
     pub(super) fn is_far_more_expensive(&self, offering: &Offering) -> bool {
         self.cheapest_failure()
             .is_some_and(|cheapest| offering.price.0 > cheapest.price.0.saturating_mul(PRICE_FACTOR))
@@ -166,16 +177,20 @@ impl Suspect {
             && !self.has_alternative()
     }
 
-    /// Whether the offering is the cheapest of the round, and may be retried because another one was refused after it.
+    /// Whether the offering is the cheapest failure of the round, and may be retried because a fallback has just been
+    /// refused too. Outside a shortage, the round must also have attempts left.
     ///
-    /// It is then a last resort, as far more expensive offerings are. So it is retried just before any of those would
-    /// be launched.
+    /// The offering is then a last resort, as far more expensive offerings are. Being cheaper, it is retried just
+    /// before any of those would be launched.
     fn may_retry_cheapest(&self, offering: &Offering, policy: &Policy, now: Timestamp) -> bool {
-        self.is_seeking_fallback(policy, now)
-            && (self.is_shortage() || self.tries < self.tries_per_round())
-            && self.cheapest_failure().is_some_and(|cheapest| {
-                cheapest.offering == offering.id && cheapest.at < self.last_failure_at()
-            })
+        if !self.is_seeking_fallback(policy, now) {
+            return false;
+        }
+        if !self.is_shortage() && self.tries >= self.tries_per_round() {
+            return false;
+        }
+        self.cheapest_failure()
+            .is_some_and(|cheapest| cheapest.offering == offering.id && cheapest.at < self.last_failure_at())
     }
 
     /// Whether the offering must not be launched before the next round.
@@ -184,6 +199,7 @@ impl Suspect {
         if self.fault == LaunchFault::Unusable || now >= self.retry_at(policy) {
             return false;
         }
+        // If the suspect is not widened, or belongs to another pool, it blocks only the offerings that have failed.
         if !self.extends_to_pool_of(offering) {
             return self.has_failed(offering);
         }
@@ -202,18 +218,27 @@ impl Suspect {
             return false;
         }
         if self.is_shortage() {
+            // Capacity may have returned, so the first three attempts may still go to offerings that failed earlier.
             return self.tries >= TRIES
                 && self.has_failed(offering)
                 && self.current_evidence().covers(&attributes);
         }
-        self.has_failed(offering) || (self.round > 1 && self.evidence(&self.failed).resembles(&attributes))
+        if self.has_failed(offering) {
+            return true;
+        }
+        // From the second round on, also skip an offering whose type, zone and capacity type have each failed before.
+        self.round > 1 && self.evidence(&self.failed).resembles(&attributes)
     }
 
     /// Whether the offering is a last resort, which is launched only if no other suits the work.
     pub(crate) fn makes_last_resort(&self, offering: &Offering, policy: &Policy, now: Timestamp) -> bool {
+        // During the backoff after a refusal, only the choice of the fallback matters.
         if self.fault == LaunchFault::Refused && now < self.retry_at(policy) {
             return self.extends_to_pool_of(offering) && self.is_poor_fallback(offering, policy, now);
         }
+
+        // Otherwise, the suspected offerings are avoided for a time that depends on the fault. A widened suspect also
+        // avoids the offerings of its pool that would be a poor substitute for them.
         if now >= self.avoided_until(policy) {
             return false;
         }
@@ -224,7 +249,8 @@ impl Suspect {
             && (self.adds_accelerators(offering) || self.is_uninformative_retry(offering))
     }
 
-    /// Whether the offering is likely to be refused too, or is far more expensive than the refused ones.
+    /// Whether a fallback is being sought, and the offering is likely to be refused too, or is far more expensive than
+    /// the refused ones.
     fn is_poor_fallback(&self, offering: &Offering, policy: &Policy, now: Timestamp) -> bool {
         self.is_seeking_fallback(policy, now)
             && (self.has_failed_in_this_round(offering)

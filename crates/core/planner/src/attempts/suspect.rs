@@ -116,16 +116,18 @@ impl Suspect {
         };
         const ALL: &[Attribute] =
             &[Size, InstanceType, Family, Category, Architecture, Accelerators, CapacityType, Zone];
+        const ALL_BUT_SIZE: &[Attribute] = ALL.split_at(1).1;
 
         let possible_causes = match &self.refusal {
             // A transient error is reported only after several calls, and rarely depends on the kind of machine.
             Some(refusal) if refusal.class == FailureClass::Transient => &[],
             Some(_) => ALL,
-            // These failures cost a machine each, so ruling out one size after the other would be too expensive.
-            None => &ALL[1..],
+            // The provider created the machines, and they failed later. Each such failure costs a machine, so ruling
+            // out one size after the other would be too expensive.
+            None => ALL_BUT_SIZE,
         };
         let failed = failed.into_iter().map(|attempt| &attempt.attributes).collect();
-        FailureEvidence { failed, working: &self.working, possible_causes }
+        FailureEvidence { failed, successes: &self.working, possible_causes }
     }
 
     pub(super) fn last_failure_at(&self) -> Timestamp {
@@ -138,16 +140,16 @@ impl Suspect {
         let is_same_kind = self.fault == launch.fault
             && self.pool == launch.offering.pool.name
             && class(self.refusal.as_ref()) == class(launch.refusal.as_ref());
-        if !is_same_kind
-            || !self.may_widen()
-            || launch.refusal.as_ref().is_some_and(has_explicit_scope)
-            // `ray-exact` reproduces Ray's own autoscaler, which treats each node type on its own.
-            || policy.is_ray_exact()
-        {
+        if !is_same_kind || !self.may_widen() || launch.refusal.as_ref().is_some_and(has_explicit_scope) {
+            return false;
+        }
+        // `ray-exact` reproduces Ray's own autoscaler, which treats each node type on its own.
+        if policy.is_ray_exact() {
             return false;
         }
 
-        // Some spot market is always sold out, so the refusals of unrelated launches are not grouped.
+        // Some spot market is always sold out, so two refusals can be a coincidence. A refusal joins the group only if
+        // its launch was the fallback for the group's last failure, or if its offering is already suspected.
         let is_fallback = launch.planned_at <= self.last_failure_at() + FALLBACK_WITHIN;
         if self.fault == LaunchFault::Refused && !is_fallback && !self.implicates(launch.offering) {
             return false;
@@ -164,7 +166,8 @@ impl Suspect {
         self.provider = Some(launch.offering.pool.provider.clone());
         self.refusal.clone_from(&launch.refusal);
 
-        // Only the last failure of each offering is kept. Capacity changes quickly, so old shortages expire too.
+        // Only the last failure of each offering is kept. Capacity changes quickly, so if the provider is out of
+        // capacity (a shortage), old failures expire too.
         self.failed.retain(|attempt| attempt.offering != launch.offering.id);
         if self.is_shortage() {
             let oldest = launch.failed_at - self.retention();
@@ -202,7 +205,12 @@ impl Suspect {
             && self.may_widen()
             && self.failed.iter().any(precedes_success)
             && self.working.iter().all(|success| success.offering != offering.id);
-        if is_new_evidence && (self.working.len() < ATTEMPTS_MAX || self.implicates(offering)) {
+        if !is_new_evidence {
+            return alloc::vec![self];
+        }
+
+        // A full list of successes accepts only those that contradict the suspicion.
+        if self.working.len() < ATTEMPTS_MAX || self.implicates(offering) {
             self.working.push(Attempt::new(offering, now));
             if self.evidence(&self.failed).is_refuted() {
                 return self.split();

@@ -72,7 +72,8 @@ pub(crate) fn may_be_other_cluster(draft: &Draft<'_>) -> bool {
     draft.memory.identity.disputed || (is_unobserved_kubernetes && !draft.memory.session.is_empty())
 }
 
-/// Compares the observed cluster with the one that the store remembers.
+/// Compares the observed cluster with the one that the store remembers. If they may differ, Ostler switches to the
+/// observed one unless a machine would be left behind, or [`must_not_switch`] forbids it.
 fn compare_with_store(snapshot: &Snapshot, state: &WorkloadState) -> ClusterMatch {
     let memory = &snapshot.memory;
     // The host on which Ostler runs, and the endpoint through which it reaches the cluster.
@@ -133,31 +134,39 @@ fn is_launch_in_flight(snapshot: &Snapshot, record: &Instance) -> bool {
 
 /// Whether there is evidence that the Ray head of the former session is gone, and the observed head replaces it.
 /// `observer` is the host on which Ostler now runs, and the endpoint through which it reaches the cluster.
+/// `identity` holds the same for the former session, and that session's head.
 fn is_head_restart(identity: &Identity, observer: Option<&ObserverLocation>, state: &WorkloadState) -> bool {
-    // Earlier releases did not record where the head was, and upgrading them often restarts it.
+    // Without both locations, assume a restart. Earlier releases recorded none, and upgrading often restarts the head.
     let Some((former_observer, observer)) = identity.observer.as_ref().zip(observer) else { return true };
     let is_same_host = former_observer.host == observer.host;
-    let is_same_route = is_same_host && former_observer.endpoint == observer.endpoint;
+    let is_same_host_and_endpoint = is_same_host && former_observer.endpoint == observer.endpoint;
 
-    let Some(former_head) = &identity.head else { return is_same_route };
+    // If the former head was never observed, Ostler's own location is all that can be compared.
+    let Some(former_head) = &identity.head else { return is_same_host_and_endpoint };
     let Some(head) = &state.head else { return false };
-    if is_same_route && host_of(&former_head.raylet) == host_of(&head.raylet) {
+
+    // The same endpoint leads to a head on the same machine. `raylet` is a head's `HOST:PORT`, whose port may change.
+    if is_same_host_and_endpoint && host_of(&former_head.raylet) == host_of(&head.raylet) {
         return true;
     }
     // From another host, a loopback address does not lead to the former head, so its port proves nothing.
     if !is_same_host && is_loopback(&former_head.raylet) {
         return false;
     }
+    // Two heads cannot listen on one address and port, so the former one has stopped.
     if former_head.raylet == head.raylet {
         return true;
     }
 
+    // The head has moved. While observing the cluster, Ostler also tries to connect to the former head's raylet.
     match former_head_port(&former_head.raylet, state) {
         Some(PortState::Closed) => true,
-        // The former host does not respond. The same DNS name may well lead to its replacement, but a loopback endpoint
-        // may be a tunnel to any cluster.
+        // The former head's machine does not respond. An unchanged endpoint such as `ray.example.com:6379` may well
+        // lead to its replacement. But `localhost:6379` may be a tunnel to any cluster, so it counts only if both heads
+        // have an address of Ostler's own host.
         Some(PortState::Silent) => {
-            is_same_route && (!is_loopback(&observer.endpoint) || (former_head.is_local && head.is_local))
+            let are_both_heads_local = former_head.is_local && head.is_local;
+            is_same_host_and_endpoint && (!is_loopback(&observer.endpoint) || are_both_heads_local)
         }
         Some(PortState::Open) | None => false,
     }
@@ -168,16 +177,19 @@ fn former_head_port(raylet: &str, state: &WorkloadState) -> Option<PortState> {
     state.former_head.as_ref().filter(|former| former.raylet == raylet).map(|former| former.port)
 }
 
-/// Whether a Polars store is a copy that runs in another place, for a scheduler that has named none of its workers.
+/// Whether a Polars store is a copy that is used from another host or endpoint than the original. `false` during a
+/// shutdown, and once the scheduler has named one of the recorded workers.
 fn is_copied_store(snapshot: &Snapshot) -> bool {
     let Some(former) = &snapshot.memory.identity.observer else { return false };
     let Some(current) = &snapshot.policy.ownership.observer else { return false };
     let has_moved = former.host != current.host || former.endpoint != current.endpoint;
+    // `store` is a hash that differs between the store's file and any copy of it. It is `None` if there is no file.
     let is_copy = former.store.zip(current.store).is_some_and(|(former, current)| former != current);
     has_moved && is_copy && snapshot.policy.shutdown.is_none() && !has_scheduler_named_a_worker(snapshot)
 }
 
-/// Whether the Polars scheduler has named a recorded worker during the dispute, which shows that it is the right one.
+/// Whether the Polars scheduler has named a recorded worker during the dispute, in a request to keep or to delete it.
+/// That shows that the workers serve this scheduler.
 fn has_scheduler_named_a_worker(snapshot: &Snapshot) -> bool {
     // Before the dispute, the stored request is the one that was copied. It is dropped when the dispute begins.
     if !snapshot.memory.identity.disputed {
@@ -208,6 +220,7 @@ fn machines_left_behind(snapshot: &Snapshot) -> BTreeSet<(CloudId, OfferingId)> 
     };
 
     let mut left_behind = BTreeSet::new();
+    // Check the machines with a record, except for those that were never tied to the former cluster (`unconfirmed`).
     for record in &snapshot.instances {
         let is_being_terminated = fleet::stage(record.state().name()) == Stage::Terminating;
         if is_being_terminated || memory.identity.unconfirmed.contains(record.id()) {
@@ -216,6 +229,7 @@ fn machines_left_behind(snapshot: &Snapshot) -> BTreeSet<(CloudId, OfferingId)> 
         let node = members.node_on(record);
         let may_work = match members.machine(record) {
             Some(machine) => may_be_working(machine),
+            // An unlisted machine may still work, until a listing is recent enough to show that it is gone.
             None => {
                 let node_is_up =
                     node.is_some_and(|node| node.status.is_up() && record.state().node() == Some(&node.id));
@@ -233,6 +247,7 @@ fn machines_left_behind(snapshot: &Snapshot) -> BTreeSet<(CloudId, OfferingId)> 
     for (provider, machine) in snapshot.listed_machines_with_provider() {
         let has_own_seed =
             machine.launched_for.as_ref().is_some_and(|(name, _)| memory.serial_of(name).is_some());
+        // For Polars, any machine that needs no proof of ownership would get a record too.
         let would_be_adopted =
             has_own_seed || (is_polars && !snapshot.policy.ownership.needs_proof(provider, machine));
         if would_be_adopted && may_be_working(machine) && (is_polars || !members.has_node(machine)) {

@@ -86,12 +86,22 @@ impl<'a> ClusterMembers<'a> {
         self.possible_occupants.get(&(record.state().cloud()?, record.offering())).copied()
     }
 
-    /// Whether the record's machine, or another one of the same origin, has a node in the observed cluster.
+    /// Whether a node in the observed cluster shows that the record's machine belongs there. The node can be that of:
+    ///
+    /// - the machine itself;
+    /// - another machine of its offering, if Ostler launched the machine and the offering decides which cluster it
+    ///   joins;
+    /// - another machine of the same [`Origin`].
     pub(crate) fn is_confirmed(&self, record: &Instance) -> bool {
-        let follows_its_offering = record.launch_cause().is_some() && self.joins_by_itself(record);
-        self.node_on(record).is_some()
-            || (follows_its_offering && self.offering_has_node(record.offering()))
-            || self.machine(record).is_some_and(|machine| self.confirmed_origins.contains(&origin(machine)))
+        if self.node_on(record).is_some() {
+            return true;
+        }
+        let is_launched_by_ostler = record.launch_cause().is_some();
+        if is_launched_by_ostler && self.joins_by_itself(record) && self.offering_has_node(record.offering())
+        {
+            return true;
+        }
+        self.machine(record).is_some_and(|machine| self.confirmed_origins.contains(&origin(machine)))
     }
 
     /// Whether the machine's node group or template decides which cluster it joins. Otherwise, Ostler decides that.
@@ -139,16 +149,17 @@ pub(crate) fn needs_confirmation(
     let is_checked_by_proof = ownership.needs_proof(provider, machine);
     let Some((name, _)) = &machine.launched_for else { return !is_checked_by_proof };
 
-    // The launch token shows whether this store launched the machine, and for which cluster.
+    // The launch token shows whether this store launched the machine: `serial_of` accepts only this store's ids.
     if memory.serial_of(name).is_some() {
         return false;
     }
+    // Ostler changes the seed of its ids when it switches to another cluster, so this machine is from the former one.
     if IdParts::parse(name).is_some_and(|parts| Some(parts.seed) == memory.identity.former_seed) {
         return true;
     }
 
-    // Another store launched the machine. That store may still be in use if another Ostler can reach the provider.
-    // The mark is a short hash of a cluster's identity, at the end of the record id.
+    // Another store launched the machine. That store may still be in use if another cluster's Ostler can reach the
+    // provider (`reachable`), unless the record id ends with this cluster's mark, a short hash of its identity.
     let mark = IdParts::parse(name).and_then(|parts| parts.mark);
     let has_cluster_mark = mark.is_some() && mark == memory.mark.map(|mark| mark.to_string()).as_deref();
     ownership.reachable.contains(provider) && !is_checked_by_proof && !has_cluster_mark

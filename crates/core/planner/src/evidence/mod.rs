@@ -44,6 +44,8 @@ impl Intent {
     pub(crate) const fn from_event(event: &Event) -> Option<Self> {
         match event {
             Event::TerminationRequested { cause }
+            // `starting` names the Kubernetes node of a machine that has not finished its startup. That drain only
+            // precedes the machine's termination, so it needs the same evidence.
             | Event::DrainRequested { cause, starting: Some(_), .. }
             | Event::NodeGone { cause: cause @ (RemovalCause::NodeLost | RemovalCause::Unready) } => {
                 Some(Self::Terminate(*cause))
@@ -124,6 +126,7 @@ pub(crate) fn find_evidence(draft: &Draft<'_>, serial: Serial, intent: Intent) -
     let snapshot = draft.snapshot;
     let record = &draft.instances[&serial];
     if let Intent::Drain(cause) = intent {
+        // A drain is refused only if it is voluntary, and the Ray node has actors or placement groups.
         let may_drain =
             draft.node_of(record).is_none_or(|node| DrainMotive::from_cause(cause).may_drain(node));
         return if may_drain { Ok(Evidence::MayDrain) } else { Err(Hold::MayBeBusy) };
@@ -142,6 +145,7 @@ pub(crate) fn find_evidence(draft: &Draft<'_>, serial: Serial, intent: Intent) -
         return Ok(Evidence::TerminationNotice);
     }
 
+    // The Polars scheduler's last request may list the worker as one to keep.
     if draft.is_kept_by_scheduler(serial) && intent != Intent::SetUp {
         return Err(Hold::KeptByScheduler);
     }

@@ -33,7 +33,9 @@ pub(super) fn find<'a>(draft: &Draft<'a>) -> Vec<&'a KubeNode> {
         let Some(&object) = unready.get(&node.id) else { continue };
         let Some(machine) = &node.cloud else { continue };
 
-        // A pool label alone is not enough: a booting node has one too, and its machine may not be listed yet.
+        // Ostler managed the node if it was draining the node, has released it, or if the node has a pool's label and
+        // was ready once (`is_lost`). The label alone is not enough: a booting node has one too, and its machine may
+        // not be listed yet.
         let was_released = draft.memory.kube.nodes.get(&node.id).released_at.is_some();
         let was_managed = object.draining || was_released || (node.offering.is_some() && object.is_lost());
         if was_managed && !machines.contains(machine) {
@@ -77,7 +79,8 @@ pub(crate) fn prune_and_warn(draft: &mut Draft<'_>, cluster: &Cluster) {
         });
     }
 
-    // A cloud controller manager deletes an unready Node within seconds, so warn only about older ones.
+    // A cloud controller manager deletes an unready Node within seconds, so warn only about older ones. `ready_since`
+    // is the last change of the Ready condition, so here it is when the node became unready.
     let cutoff = draft.snapshot.now - draft.snapshot.policy.timeouts.node_missing;
     let left_over: BTreeSet<&NodeId> =
         find(draft).into_iter().filter(|node| node.ready_since <= cutoff).map(|node| &node.id).collect();

@@ -82,6 +82,7 @@ pub(crate) fn cluster_mark(
     if policy.ownership.shared.is_empty() {
         return None;
     }
+    // The settings supply the mark for a workload whose cluster reports no identity.
     if policy.ownership.mark.is_some() {
         return policy.ownership.mark;
     }
@@ -126,7 +127,7 @@ impl<'a> SnapshotView<'a> {
         let mut machines = Vec::new();
         for (provider, machine) in self.machines() {
             let needs_other_proof = self.policy.ownership.needs_proof(provider, machine)
-                && !self.is_proven_by_name(machine, mark.as_deref());
+                && !self.is_proven_by_record_id(machine, mark.as_deref());
             // A Polars worker from before the store was copied always needs other proof, even if its id has the right
             // mark.
             if needs_other_proof
@@ -144,13 +145,13 @@ impl<'a> SnapshotView<'a> {
             .iter()
             .filter_map(|record| Some((record.state().cloud()?, record.offering())))
             .collect();
-        let proven_names = self.proven_names();
+        let proven_record_ids = self.proven_record_ids();
         let with_node = self.machines_with_node(state);
         machines.retain(|(_, machine)| {
             let key = (&machine.id, &machine.offering);
             let is_proven = recorded.contains(&key)
                 || with_node.contains(&key)
-                || launching_record_id(machine).is_some_and(|name| proven_names.contains(name))
+                || launching_record_id(machine).is_some_and(|name| proven_record_ids.contains(name))
                 || self.memory.overrides.adopted.contains(&machine.id);
             !is_proven
         });
@@ -158,7 +159,7 @@ impl<'a> SnapshotView<'a> {
     }
 
     /// Whether the record id in the machine's tags contains the seed of this store, or the mark of this cluster.
-    fn is_proven_by_name(&self, machine: &CloudInstance, mark: Option<&str>) -> bool {
+    fn is_proven_by_record_id(&self, machine: &CloudInstance, mark: Option<&str>) -> bool {
         let Some(parts) = launching_record_id(machine).and_then(IdParts::parse) else { return false };
         parts.seed == self.memory.seed as u32 || (parts.mark.is_some() && parts.mark == mark)
     }
@@ -166,7 +167,7 @@ impl<'a> SnapshotView<'a> {
     /// The record ids that prove ownership if a machine is tagged with one: the `name` of each record (the id under
     /// which its machine was launched), and the workers in the last request of the Polars scheduler. Records in a
     /// terminal state count too, because a machine that one listing left out may reappear.
-    fn proven_names(&self) -> BTreeSet<&'a InstanceId> {
+    fn proven_record_ids(&self) -> BTreeSet<&'a InstanceId> {
         let mut names: BTreeSet<&InstanceId> = self
             .instances
             .iter()

@@ -32,7 +32,8 @@ enum MissingNodes {
     Confirmed,
 }
 
-/// Updates the remembered partition, and the time at which the last one healed.
+/// Updates the remembered partition, and the time at which the last one healed. That time is forgotten once the
+/// `unready` timeout has passed since, because it no longer delays any node.
 pub(crate) fn update(draft: &mut Draft<'_>) {
     let Some((policy, cluster)) = draft.snapshot.kubernetes() else { return };
     let was_partitioned = draft.memory.kube.partition.is_some();
@@ -72,9 +73,14 @@ fn detect(
     let orphaned = orphaned_nodes::find(draft).into_iter().filter(|node| node.is_lost()).count();
     let lost = cluster.lost_node_count().saturating_sub(orphaned) + missing;
 
+    // Keep the size from the start of the partition. If 6 of 10 nodes are lost and 6 replacements join, the loss is
+    // still 6 of 10, not 6 of 16. The size follows a shrinking cluster, but is never less than the lost nodes.
     let current_size = cluster.nodes.len().saturating_sub(orphaned) + missing;
-    let previous_size = draft.memory.kube.partition.map_or(usize::MAX, |partition| partition.nodes as usize);
-    let nodes = previous_size.min(current_size).max(lost);
+    let size_without_replacements = match draft.memory.kube.partition {
+        Some(ongoing) => current_size.min(ongoing.nodes as usize),
+        None => current_size,
+    };
+    let nodes = size_without_replacements.max(lost);
     policy.is_too_many_lost(lost, nodes).then_some(Partition { lost: lost as u32, nodes: nodes as u32 })
 }
 
@@ -96,7 +102,8 @@ fn has_lost_node_object(draft: &Draft<'_>, record: &Instance, counted: MissingNo
 
 /// Whether the machine will be terminated regardless of the pods on it.
 fn is_forced_to_end(draft: &Draft<'_>, record: &Instance) -> bool {
-    // A drain that Ostler found in progress may have been a voluntary one, which waits for its pods.
+    // `NodeDraining` means that Ostler found the drain in progress. It may have been a voluntary (discretionary) one,
+    // which waits for its pods.
     let is_forced =
         |cause| cause != RemovalCause::NodeDraining && !DrainMotive::from_cause(cause).is_discretionary();
     draft.snapshot.policy.shutdown.is_some()
@@ -104,8 +111,9 @@ fn is_forced_to_end(draft: &Draft<'_>, record: &Instance) -> bool {
         || draft.members().machine(record).is_some_and(|machine| machine.phase == CloudPhase::Stopping)
 }
 
-/// Decides whether a machine may be terminated after its Node object was deleted. The machine gets as long as one with
-/// an unready node, because its pods keep running, and its kubelet may register again.
+/// Decides whether a machine may be terminated after its Node object was deleted, and returns the [`Evidence`] that
+/// this is safe, or the reason to leave it alone (a [`Hold`]). Unless the machine must end anyway, it gets as long as
+/// one with an unready node, because its pods keep running, and its kubelet may register again.
 pub(super) fn evidence_for_deleted_node(
     draft: &Draft<'_>,
     policy: &KubePolicy,

@@ -65,8 +65,10 @@ impl SpotAlternatives {
                 .entry((planned, price_ceiling))
                 .or_insert_with(|| snapshot.suitable_alternatives(all, &all[planned], price_ceiling, &needs));
 
-            // If the plan could not keep to the share, another market may have as many cores as the planned one.
+            // A market's limit is its share, in cores. If the plan has put more than that into the planned market, an
+            // alternative may have as many.
             let market_limit = planned_usage.share(planned).max(planned_usage.market_cores(planned));
+            // The remaining launches of the same pool, capacity type and zone choose from the same markets.
             let competing_launches = open_launches
                 .values()
                 .filter(|&&other| id_without_type(&all[other]) == id_without_type(&all[planned]));
@@ -86,6 +88,9 @@ impl SpotAlternatives {
 
 /// Chooses the markets for one of several `launches`, and leaves as many to each of the others. `room` says how many
 /// more machines a market may get. The markets with the most room are chosen first, and of those the cheapest.
+///
+/// For example, 2 launches choose from three markets with room for 2, 1 and 1 machines. The total room is 4, so this
+/// launch gets the first two markets, and the other launch can still get the first and the third.
 fn choose_fair_share(
     cheapest_first: &[OfferingIx],
     launches: u64,
@@ -143,7 +148,8 @@ impl Snapshot {
             return planned.price;
         }
 
-        // A launch that replaces more expensive nodes has a tighter ceiling.
+        // A launch that replaces more expensive nodes has a tighter ceiling. `changes` are the Kubernetes disruptions
+        // in progress, each with its `old` nodes and the records of the `new` machines.
         let usual_ceiling = markets::price_ceiling(planned.price);
         let Some(replacement) = self.memory.kube.changes.iter().find(|change| change.new.contains(id)) else {
             return usual_ceiling;
@@ -176,14 +182,19 @@ impl Snapshot {
     fn has_no_known_problems(&self, offering: &Offering) -> bool {
         let health = OfferingHealth { memory: &self.memory, offering, policy: &self.policy, now: self.now };
         let kube = &self.memory.kube;
-        health.is_healthy()
-            && health.active_backoff().is_none()
-            && !self.memory.overrides.caps.keys().any(|name| name.as_str() == offering.id.as_str())
-            && kube.unscheduled_pods.iter().all(|exclusion| *exclusion.exclusion_key != *offering.id.as_str())
-            && kube
-                .learned
-                .get(&offering.id)
-                .is_none_or(|learned| learned.taints.is_empty() && learned.missing_labels.is_empty())
+        if !health.is_healthy() || health.active_backoff().is_some() {
+            return false;
+        }
+        if self.memory.overrides.caps.keys().any(|name| name.as_str() == offering.id.as_str()) {
+            return false;
+        }
+        // An entry of `unscheduled_pods` means that kube-scheduler kept pods off a node on which they should fit.
+        if kube.unscheduled_pods.iter().any(|exclusion| *exclusion.exclusion_key == *offering.id.as_str()) {
+            return false;
+        }
+        // `learned` holds how the offering's real nodes differed from its configuration.
+        let learned = kube.learned.get(&offering.id);
+        learned.is_none_or(|learned| learned.taints.is_empty() && learned.missing_labels.is_empty())
     }
 }
 

@@ -114,7 +114,7 @@ fn is_worth_narrowing(offerings: &[Offering], is_droppable: fn(&Offering) -> boo
 /// Returns the offerings in their original order, without the droppable ones that are dominated.
 fn narrow(offerings: &[Offering], is_droppable: fn(&Offering) -> bool, needs: &Needs) -> Vec<Offering> {
     // An offering that is in use is always kept. It also dominates no other, because the next plan may find that it
-    // fails.
+    // fails. An offering that declares no resources cannot be compared, and is kept too.
     let mut cheapest_first: Vec<(OfferingIx, &Offering)> = OfferingIx::enumerate(offerings)
         .filter(|(_, offering)| {
             is_droppable(offering) && !needs.is_in_use(offering) && !offering.resources.0.is_empty()
@@ -160,15 +160,17 @@ impl<'p> Contender<'p> {
         Self { offering, useful_amounts: needs.useful_amounts(offering) }
     }
 
-    /// Whether enough of the `cheaper` offerings can replace this one. A spot market may hold only a share of the pool,
-    /// so it takes `spot_markets` of them to make a spot offering useless.
+    /// Whether enough of the `cheaper` offerings can replace this one. Usually one is enough. But a spot market (one
+    /// instance type in one zone) may hold only a share of the pool. If that is a third, `spot_markets` is 3, and a
+    /// spot offering is useless only if three cheaper ones can replace it.
     fn is_dominated_by(&self, cheaper: &[Self], spot_markets: usize) -> bool {
         let needed = if self.offering.spot_market().is_some() { spot_markets } else { 1 };
         // Search from the most expensive one, which is usually the largest, and so the most likely to match.
         cheaper.iter().rev().filter(|other| other.can_replace(self)).nth(needed - 1).is_some()
     }
 
-    /// Whether a machine of this offering can do all that one of `other` could.
+    /// Whether a machine of this offering can do all that one of `other` could: it has as much of each useful resource,
+    /// no maximum of its own, and the same Kubernetes taints and node settings.
     fn can_replace(&self, other: &Self) -> bool {
         if self.useful_amounts.iter().zip(&other.useful_amounts).any(|(amount, required)| amount < required) {
             return false;

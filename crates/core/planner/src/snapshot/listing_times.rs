@@ -48,11 +48,14 @@ impl<'a> ListingTimes<'a> {
         }
     }
 
-    /// Whether the record's machine, which no listing shows, can be considered gone.
+    /// Whether the record's machine, which no listing shows, can be considered gone. That needs a successful listing
+    /// that began after the record's last change. `node_is_up` says whether the workload lists the machine's node as
+    /// up.
     pub(crate) fn has_vanished(&self, record: &Instance, node_is_up: bool) -> bool {
-        // If an offering was removed from the configuration together with its provider, nothing lists its machines.
+        // Ray and Kubernetes list dead nodes as up for a while, so the listing usually prevails over the node. There
+        // are two exceptions. A removed offering may have lost its provider too, so that nothing lists its machines.
+        // And a Polars worker is up only if it responds.
         let is_unconfigured = !self.offerings.contains_key(record.offering());
-        // Ray and Kubernetes list dead nodes as up for a while, but a Polars worker is up only if it responds.
         let is_polars = self.snapshot.policy.polars().is_some();
         if node_is_up && (is_unconfigured || is_polars) {
             return false;

@@ -88,6 +88,7 @@ impl<'a> Notices<'a> {
     /// draining, so that the policies launch a replacement for its work.
     pub(crate) fn stage(&self, instance: &Instance) -> Stage {
         let stage = fleet::stage(instance.state().name());
+        // Stages are ordered along the lifecycle, so `max` keeps only `Terminating`, which comes after `Draining`.
         if self.termination_notice(instance).is_some() { stage.max(Stage::Draining) } else { stage }
     }
 }

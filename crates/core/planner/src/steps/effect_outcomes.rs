@@ -48,6 +48,7 @@ fn apply_outcome(draft: &mut Draft<'_>, serial: Serial, report: &EffectReport) {
             retry_if_machine_never_appeared(draft, serial, *listed_by);
         }
         (EffectOutcome::LaunchCancelled, StateName::Requested) => {
+            // `PendingIdle` is the cause for a launch that is no longer needed.
             let cause = RemovalCause::PendingIdle;
             draft.apply(serial, Event::Withdrawn { cause }, Reason::Removed { cause });
         }
@@ -101,7 +102,8 @@ fn retry_if_machine_never_appeared(draft: &mut Draft<'_>, serial: Serial, listed
     }
 }
 
-/// Marks the launch or the setup as failed, and starts a backoff for each offering that the failure covers.
+/// Marks the launch or the setup as failed, starts a backoff for each offering that the failure covers, and withdraws
+/// the queued launches of those offerings.
 fn fail_launch(draft: &mut Draft<'_>, serial: Serial, failure: &Failure, reason: Reason) {
     let offering = draft.instances[&serial].offering().clone();
     attempts::record_refusal(draft, serial, failure);

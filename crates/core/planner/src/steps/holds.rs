@@ -20,13 +20,15 @@ use alloc::string::ToString;
 use ostler_lifecycle::{Event, StateName};
 use ostler_model::{CloudId, Failure, FailureClass, InstanceId, OfferingId, RemovalCause, fingerprint};
 
-/// Updates the set of unconfirmed machines from the observed nodes and the operators' adoptions.
+/// Updates the set of unconfirmed machines from the observed nodes and the operators' adoptions, and holds those that
+/// are overdue. If Ostler has just accepted what may be another cluster (`Switched`), first leaves the former one.
 pub(crate) fn confirm_membership(draft: &mut Draft<'_>, cluster_match: &ClusterMatch) {
     if matches!(cluster_match, ClusterMatch::Switched) {
         leave_former_cluster(draft);
     }
     transfer_adoptions(draft);
 
+    // `awaits_a_node` is set from a switch of clusters until the first machine has a node in the new one.
     let identity = &draft.memory.identity;
     if identity.unconfirmed.is_empty() && !identity.awaits_a_node {
         return;
@@ -121,7 +123,8 @@ fn hold_overdue_machines(draft: &mut Draft<'_>) {
         // The age of the machine counts, because an adopted machine may be much older than its record.
         let record = &draft.instances[&serial];
         let created_at = draft.members().machine(record).and_then(|machine| machine.created_at);
-        let age = draft.snapshot.now.since(created_at.map_or(record.since(), |at| at.min(record.since())));
+        let existed_since = created_at.map_or(record.since(), |created_at| created_at.min(record.since()));
+        let age = draft.snapshot.now.since(existed_since);
 
         // The start timeout doubles with each machine that misses it, which must not release a machine that is already
         // held. A machine that needs a setup is held at once, because it cannot join by itself.
@@ -133,8 +136,8 @@ fn hold_overdue_machines(draft: &mut Draft<'_>) {
         }
         let Some(hold) = members::membership_hold(draft, record) else { continue };
 
-        // Let the scaling policy launch a replacement, unless the whole offering is unconfirmed and the replacement
-        // would be held too.
+        // Stop counting the machine as capacity (`written_off`), so that the scaling policy launches a replacement. Do
+        // not if the whole offering is unconfirmed, because the replacement would be held too.
         if hold == Hold::Unconfirmed && !unconfirmed_offerings.contains(record.offering()) {
             draft.written_off.insert(serial);
         }
@@ -153,7 +156,8 @@ pub(crate) fn hold_disputed_workload(draft: &mut Draft<'_>, dispute: &Dispute) {
     draft.note(Subject::Workload, Severity::Warning, Reason::WorkloadHeld { why: dispute.why.clone() });
 }
 
-/// Reports the held machines with their prices, and the offerings whose provider cannot remove machines.
+/// Reports the held machines with their prices, and the offerings whose provider cannot remove machines. Also stores in
+/// `identity.held` which of the held machines `ostler adopt` can release.
 pub(crate) fn report_holds(draft: &mut Draft<'_>) {
     let mut adoptable: BTreeSet<InstanceId> = BTreeSet::new();
     for (serial, reason) in core::mem::take(&mut draft.held) {

@@ -16,6 +16,7 @@ pub(crate) fn report_idle_cluster(draft: &mut Draft<'_>, state: &WorkloadState, 
     let previous_timer = draft.memory.ray.idle.take();
     let Some(settings) = draft.snapshot.policy.ray().and_then(|ray| ray.idle_stop) else { return };
 
+    // Never stop a cluster while scaling is on hold or paused, or while an operator protects one of its nodes.
     let overrides = &draft.memory.overrides;
     if draft.report.hold.is_some() || !overrides.protected.is_empty() || overrides.has_a_pause() {
         return;
@@ -23,12 +24,13 @@ pub(crate) fn report_idle_cluster(draft: &mut Draft<'_>, state: &WorkloadState, 
     let Some(idle_for) = cluster_idle_time(state) else { return };
 
     // Start a new timer if Ray's idle times show that work ran between two observations.
+    let last_busy_at = observed_at - idle_for;
     let mut timer = match previous_timer {
-        Some(timer) if observed_at - idle_for <= timer.since => timer,
+        Some(timer) if last_busy_at <= timer.since => timer,
         _ => Idle { since: now, warned_at: None },
     };
 
-    // The warning is due one warning period before the stop.
+    // The warning is due one warning period before the stop: after 50 minutes if `after` is 60 and `warning` is 10.
     let since = timer.since;
     if now + settings.warning >= since + settings.after {
         timer.warned_at.get_or_insert(now);
@@ -54,15 +56,16 @@ fn cluster_idle_time(state: &WorkloadState) -> Option<Millis> {
     // `floors` are calls of `request_resources`, and `gangs` are placement groups.
     let mut requests = demand.tasks.iter().chain(demand.floors.iter().flat_map(|floor| &floor.tasks));
     let has_demand = requests.any(|task| task.count > 0) || !demand.gangs.is_empty();
-    if has_demand || !state.skipped.is_empty() || !state.nodes.iter().all(is_unused) {
+    if has_demand || !state.skipped.is_empty() || !state.nodes.iter().all(allows_stop) {
         return None;
     }
     state.nodes.iter().filter(|node| node.status == NodeStatus::Idle).map(|node| node.idle).min()
 }
 
 /// Whether nothing on the node stands in the way of stopping the cluster.
-fn is_unused(node: &Node) -> bool {
+fn allows_stop(node: &Node) -> bool {
     match node.status {
+        // Users protect a node with the label `ostler.dev/keep=true`.
         NodeStatus::Idle => !node.is_marked_keep(),
         // The status of a draining node does not show whether it is busy, but its free resources do.
         NodeStatus::Draining => node.total.iter().all(|(name, amount)| node.available.get(name) >= amount),

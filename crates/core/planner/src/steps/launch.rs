@@ -20,7 +20,8 @@ use ostler_model::{LaunchCause, Offering, OfferingId, OfferingIx, Policy, Timest
 use ostler_scaling::decision::{Launch, Unfit};
 use ostler_scaling::limits::LaunchLimits;
 
-/// Moves each queued record to `Requested`, or reports what it is waiting for.
+/// Moves each queued record to `Requested`, or reports what it is waiting for. Does nothing while scaling is on hold or
+/// paused.
 pub(crate) fn request_launches(draft: &mut Draft<'_>) {
     let queued = draft.serials_where(|record| record.state().name() == StateName::Queued);
     if queued.is_empty() || draft.report.hold.is_some() || draft.memory.overrides.paused {
@@ -171,6 +172,7 @@ fn launch_blocker(
 
     // Machines count toward the limits until they are gone, so a launch may have to wait for a termination.
     match usage.limits.blocking_limit(index) {
+        // `AtLimit` is a shared limit, such as on CPUs or cost. Any other result is a maximum number of machines.
         Some(Unfit::AtLimit { limit }) => return Some(HoldReason::AtLimit { limit }),
         Some(_) => return Some(HoldReason::RoomTaken),
         None => {}
@@ -179,7 +181,8 @@ fn launch_blocker(
         return Some(HoldReason::ConcurrentLaunches { limit: policy.max_concurrent_launches });
     }
 
-    // After failures, a single launch probes the suspected offerings, and the others wait for its result.
+    // After failures, a single launch probes the suspected offerings, and the others wait for its result. So do the
+    // launches in `blocked_by_probe`, whose pods can only run together with pods that need a suspected offering.
     let suspects = &draft.memory.attempts.suspects;
     let awaits_probe = !policy.is_ray_exact()
         && usage.probed_suspects.iter().any(|&probed| suspects[probed].implicates(offering));

@@ -41,13 +41,13 @@ pub(crate) fn drain_reclaimed_machines(draft: &mut Draft<'_>, observed_at: Times
         let reason = Reason::EndAnnounced { at: notice.at, why: notice.reason.clone() };
         draft.note(Subject::Instance(id), Severity::Warning, reason.clone());
 
-        // Scaling is on hold for the whole workload, for example during a pause.
-        let is_held = draft.report.hold.is_some();
+        // Scaling may be on hold for the whole workload, for example during a pause.
+        let is_scaling_on_hold = draft.report.hold.is_some();
         let state = draft.instances[&serial].state();
         if state.removal_cause().is_some() {
             // A voluntary drain may wait for replacement pods until after the machine is gone. Cancel it, so that a
             // later plan starts a drain that respects the deadline.
-            if !is_held
+            if !is_scaling_on_hold
                 && is_urgent(draft, serial, notice.at, noticed_at)
                 && has_unfinished_voluntary_drain(draft, serial)
             {
@@ -58,7 +58,7 @@ pub(crate) fn drain_reclaimed_machines(draft: &mut Draft<'_>, observed_at: Times
 
         // The node of a starting machine may join and get work at any moment, so wait until it can be drained.
         let is_starting = fleet::stage(state.name()).is_starting();
-        let should_remove = !is_held
+        let should_remove = !is_scaling_on_hold
             && !is_starting
             && (is_urgent(draft, serial, notice.at, noticed_at)
                 || runs_only_ray_workers(draft, serial)
@@ -133,7 +133,8 @@ fn drain_lead_time(draft: &Draft<'_>, serial: Serial, notice_period: Millis) -> 
     // Evicted pods have nowhere to run until the replacement is up, so most of a short notice is spent waiting for it.
     // With a notice of 120 s, the drain begins 30 s before the deadline, or earlier if the pods need longer to stop.
     let quarter_of_notice = Millis(notice_period.0 / 4);
-    drain_grace.min(quarter_of_notice).max(time_to_stop_pods(draft, serial))
+    let usual_lead_time = drain_grace.min(quarter_of_notice);
+    usual_lead_time.max(time_to_stop_pods(draft, serial))
 }
 
 /// The time that it takes to evict the node's pods and give each its termination grace period. Zero outside Kubernetes.
@@ -150,7 +151,8 @@ fn is_replacement_ready(draft: &Draft<'_>, serial: Serial, noticed_at: Timestamp
     let record = &draft.instances[&serial];
     let node = record.state().node();
 
-    // Keep the machine if a Polars query may run on it, or if a replacement may be impossible to get.
+    // Keep the machine if a Polars query may run on it, or if a replacement may be impossible to get: some work of
+    // departing machines fits nowhere else (`has_displaced_work`), or launches of this kind of machine keep failing.
     if draft.may_be_busy(serial, noticed_at)
         || draft.has_displaced_work
         || draft.active_backoff(record.offering()).is_some()
@@ -170,13 +172,19 @@ fn is_replacement_ready(draft: &Draft<'_>, serial: Serial, noticed_at: Timestamp
         }
         _ => None,
     };
+    let could_take_work = |other: &Instance| {
+        suitable_offerings.as_ref().is_none_or(|suitable| {
+            suitable.contains(other.offering()) || other.offering() == record.offering()
+        })
+    };
+    let is_launched_since_notice =
+        |other: &Instance| other.history().first().is_some_and(|created| created.at >= noticed_at);
+    // Do not wait for a machine that has a notice itself, or for a launch that waits for a termination to free a limit.
     let is_starting_replacement = |other: &Instance| {
         fleet::stage(other.state().name()).is_starting()
-            && suitable_offerings.as_ref().is_none_or(|suitable| {
-                suitable.contains(other.offering()) || other.offering() == record.offering()
-            })
+            && could_take_work(other)
             && draft.notices.termination_notice(other).is_none()
-            && other.history().first().is_some_and(|created| created.at >= noticed_at)
+            && is_launched_since_notice(other)
             && !draft.waits_for_room(other.serial())
     };
     !draft.instances.values().any(is_starting_replacement)

@@ -101,6 +101,7 @@ pub(crate) fn discard_changes(plan: Plan, before: &Memory) -> Plan {
 
 /// Returns `before`, updated only with what later reports need: what was observed, and which notes have been logged.
 fn keep_only_observations(before: &Memory, after: Memory) -> Memory {
+    // All of the Ray memory is updated, except for the timers that lead to removals and to stopping the cluster.
     let ray =
         RayMemory { unneeded_since: before.ray.unneeded_since.clone(), idle: before.ray.idle, ..after.ray };
     Memory {

@@ -32,6 +32,7 @@ pub(crate) fn remove_all_machines(draft: &mut Draft<'_>, is_past_deadline: bool)
     for serial in draft.serials_where(|record| !record.state().name().is_final()) {
         let record = &draft.instances[&serial];
         if !is_owned(record, &owned) {
+            // The report shows a machine that somebody else launched as protected.
             draft.explain_kept(serial, KeepReason::Protected);
         } else if record.state().cloud().is_none() {
             withdraw_launch(draft, serial);
@@ -59,13 +60,15 @@ pub(crate) fn remove_all_machines(draft: &mut Draft<'_>, is_past_deadline: bool)
 
 /// Why no node can be drained at the moment. `None` if drains are possible.
 pub(super) fn drain_blocker(draft: &Draft<'_>) -> Option<HoldReason> {
-    // The observed cluster may not be the one that the machines belong to.
+    // The observed cluster may not be the one that the machines belong to (it is `disputed`). The report already says
+    // why.
     if draft.memory.identity.disputed && draft.report.hold.is_some() {
         return draft.report.hold.clone();
     }
     let Some((state, _)) = draft.snapshot.observed_state() else {
         return Some(HoldReason::Unobserved { failure: draft.snapshot.observation_failure().cloned() });
     };
+    // A Ray node can be drained only through a running head. `head_pool` is `None` if no Ray head is configured.
     let is_head_up = state.nodes.iter().any(|node| node.head && node.status.is_up());
     (draft.snapshot.policy.head_pool().is_some() && !is_head_up).then_some(HoldReason::NoHead)
 }
@@ -83,9 +86,11 @@ fn owned_machines(draft: &Draft<'_>) -> BTreeSet<(CloudId, OfferingId)> {
         let Some((name, _)) = &machine.launched_for else { return false };
         // If the listings may show a different cluster, a token from any Ostler is not enough. The id must come from
         // this installation's state store, or the machine must have been used in its cluster.
-        !may_be_other_cluster(draft)
-            || memory.serial_of(name).is_some()
-            || used_in_own_cluster.contains(&machine.id)
+        if !may_be_other_cluster(draft) {
+            return true;
+        }
+        let is_issued_by_this_store = memory.serial_of(name).is_some();
+        is_issued_by_this_store || used_in_own_cluster.contains(&machine.id)
     };
 
     draft

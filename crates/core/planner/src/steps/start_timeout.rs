@@ -34,8 +34,8 @@ pub(super) fn is_late(draft: &Draft<'_>, serial: Serial, age: Millis) -> bool {
         return false;
     }
 
-    // Once several offerings have been late, they are more likely broken than slow. The work then tries others at the
-    // usual pace, while this machine may still use the longer timeout.
+    // Once several offerings have been late (the suspect is *widened*), they are more likely broken than slow. Their
+    // timeouts then do not delay the launch of another machine, although this one may still use the longer timeout.
     let doublings = if late_suspects(draft, record).any(Suspect::is_widened) {
         doublings_of_recent_nodes(draft, record)
     } else {
@@ -74,12 +74,13 @@ pub(super) fn record_join(draft: &mut Draft<'_>, serial: Serial) {
     }
 }
 
-/// How many times the timeout is doubled for this machine.
+/// How many times the timeout is doubled for this machine: as often as recent nodes of the pool needed, or as often as
+/// its own offering or a related one has timed out, whichever is more.
 fn doublings(draft: &Draft<'_>, record: &Instance) -> u32 {
     let mut doublings = doublings_of_recent_nodes(draft, record);
 
     // One launch at a time is enough to find out whether the nodes are only slow. If they never join, giving further
-    // machines more time would only cost money.
+    // machines more time would only cost money. So of several overdue machines, only the oldest gets extra time.
     if !follows_an_overdue_launch(draft, record) {
         for offering in related_offerings(draft, record).chain([record.offering()]) {
             doublings = doublings.max(earlier_timeouts(draft, record, offering));
@@ -93,6 +94,7 @@ fn doublings_of_recent_nodes(draft: &Draft<'_>, record: &Instance) -> u32 {
     let Some(offering) = draft.offering(record.offering()) else { return 0 };
     recent_boots(draft, offering)
         .filter_map(|(joined, _)| draft.memory.offerings.get(joined.offering()))
+        // After a timeout, the doublings are only a guess that no node has confirmed.
         .filter(|memory| memory.timed_out_at.is_none())
         .map(|memory| memory.timeout_doublings)
         .max()
@@ -116,13 +118,13 @@ fn related_offerings<'d>(draft: &'d Draft<'_>, record: &Instance) -> impl Iterat
 
 /// Whether this machine is overdue, and so is an earlier one of the same offering or of a related one.
 fn follows_an_overdue_launch(draft: &Draft<'_>, record: &Instance) -> bool {
-    let is_same_suspect = |other: &Instance| {
+    let has_related_offering = |other: &Instance| {
         other.offering() == record.offering()
             || related_offerings(draft, record).any(|offering| offering == other.offering())
     };
     is_overdue(draft, record)
         && draft.instances.values().any(|other| {
-            planned_at(other) < planned_at(record) && is_overdue(draft, other) && is_same_suspect(other)
+            planned_at(other) < planned_at(record) && is_overdue(draft, other) && has_related_offering(other)
         })
 }
 

@@ -127,12 +127,18 @@ fn overdue_threshold(draft: &Draft<'_>, offering: &Offering) -> Option<Millis> {
     if slowest.0 == 0 {
         return None;
     }
+    // A Kubernetes offering can declare a boot time, which counts if it is longer than the measured one.
     let declared = offering.node.as_ref().map(|node| node.terms.boot_time).unwrap_or_default();
     let Millis(boot_time) = slowest.max(declared);
 
-    // With a short start timeout, the full margin would end only after the timeout.
-    let margin = MARGIN_MIN.0.min(draft.snapshot.policy.start_timeout(&offering.id).0 / OVERDUE_FACTOR);
-    Some(Millis(boot_time.saturating_mul(OVERDUE_FACTOR).max(boot_time.saturating_add(margin))))
+    // With a short start timeout, the full margin would end only after the timeout. So a timeout of 180 s, for example,
+    // reduces the margin to 60 s.
+    let Millis(start_timeout) = draft.snapshot.policy.start_timeout(&offering.id);
+    let margin = MARGIN_MIN.0.min(start_timeout / OVERDUE_FACTOR);
+
+    let by_factor = boot_time.saturating_mul(OVERDUE_FACTOR);
+    let by_margin = boot_time.saturating_add(margin);
+    Some(Millis(by_factor.max(by_margin)))
 }
 
 /// Whether two offerings can be measured together. Bare-metal machines, and those that load drivers for accelerators,

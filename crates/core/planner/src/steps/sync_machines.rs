@@ -93,7 +93,12 @@ fn report_failed_listings(draft: &mut Draft<'_>) {
 /// Detects that Ostler's state store was restored from an old copy, and corrects the planner's memory. Returns whether
 /// the store is outdated.
 ///
-/// The sign of an old copy is a machine whose launch token names a record that the store has never had.
+/// The sign of an old copy is a machine without a record whose launch token names no existing record, if either:
+///
+/// - the token has a serial number of this store that the store has not issued yet, or
+/// - the machine was created after the last stored request of the Polars scheduler.
+///
+/// The correction skips the serial numbers in use, may drop the Polars request, and logs a warning.
 fn catch_up_outdated_store(draft: &mut Draft<'_>, machines: &[&CloudInstance]) -> bool {
     let owners = draft.owners();
     let record_ids: BTreeSet<&InstanceId> = draft.instances.values().map(Instance::id).collect();
@@ -361,6 +366,7 @@ fn adopt_unrecorded_machines(draft: &mut Draft<'_>, machines: &[&CloudInstance])
         {
             draft.apply(
                 original,
+                // `PendingIdle` is the cause for a launch that is no longer needed.
                 Event::Withdrawn { cause: RemovalCause::PendingIdle },
                 Reason::MachineAppearedLate,
             );

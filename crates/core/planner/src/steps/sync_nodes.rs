@@ -25,6 +25,8 @@ use ostler_model::{
 /// Updates each record from the observed state of its node.
 pub(crate) fn sync_nodes(draft: &mut Draft<'_>, state: &WorkloadState, observed_at: Timestamp) {
     report_unknown_statuses(draft, state);
+
+    // The records whose node is missing or no longer up.
     let not_up = draft.serials_where(|record| {
         record.state().node().is_some() && draft.node_of(record).is_none_or(|node| !node.status.is_up())
     });
@@ -35,6 +37,7 @@ pub(crate) fn sync_nodes(draft: &mut Draft<'_>, state: &WorkloadState, observed_
     sync_draining_and_dead_nodes(draft, &not_up);
     crate::kubernetes::reconcile_drains(draft, state, observed_at);
     match_new_nodes(draft, state);
+    // Detect a network partition before acting on missing nodes, because none is given up during a partition.
     partition::update(draft);
     handle_missing_nodes(draft, &not_up, observed_at);
 }
@@ -160,7 +163,8 @@ fn is_repeated_setup(draft: &Draft<'_>, serial: Serial) -> bool {
     was_adopted || (record.state().name() == StateName::Installing && predates_head)
 }
 
-/// Whether the record's own node is no longer up, and the machine must be kept for `new_node`.
+/// Whether `new_node` should take over the machine from the record's own node. The old node must no longer be up, and
+/// Ostler must not have decided to terminate the machine regardless of what runs on it.
 fn should_replace_node(
     draft: &Draft<'_>,
     serial: Serial,
@@ -170,11 +174,12 @@ fn should_replace_node(
     let record = &draft.instances[&serial];
     let state = record.state();
     let keeps_machine = match state.removal_cause() {
+        // No removal has begun, so the workload was simply restarted on the machine.
         None => state.name() == StateName::Running,
         // Several nodes ran on the machine, and only one of them was drained.
         Some(_) if state.name() == StateName::Drained && predates_drain(draft, record, new_node) => true,
-        // A control plane that was replaced during the drain knows neither the old node nor the drain, so it may have
-        // given work to the new node.
+        // Ostler is draining the old node. A control plane that was replaced during the drain knows neither that node
+        // nor the drain, so it may have given work to the new node.
         Some(cause)
             if cause.is_idle() || matches!(cause, RemovalCause::Reclaimed | RemovalCause::Consolidated) =>
         {
@@ -280,6 +285,8 @@ pub(super) fn create_successor(draft: &mut Draft<'_>, old_serial: Serial, reason
 }
 
 /// Keeps a timer for each record whose node the workload no longer lists, and acts once `node_missing` has passed.
+/// The node is then given up, unless work may still run on the machine, or the machine can be set up for a new Ray
+/// head.
 fn handle_missing_nodes(draft: &mut Draft<'_>, not_up: &[Serial], observed_at: Timestamp) {
     let timeout = draft.snapshot.policy.timeouts.node_missing;
     let mut still_missing = BTreeMap::new();

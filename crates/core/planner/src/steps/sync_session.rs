@@ -51,6 +51,7 @@ fn begin_session(draft: &mut Draft<'_>, state: &WorkloadState) {
         draft.log_event(Subject::Workload, Severity::Warning, reason);
         // Give the existing nodes their full time to register with the new control plane.
         draft.memory.missing_since.clear();
+        // Records are numbered in order, so the newest serial number separates the machines of the two sessions.
         draft.memory.identity.session_since = draft.memory.serial;
     }
     draft.memory.session = state.session.clone();
@@ -66,6 +67,7 @@ fn remember_cluster_location(draft: &mut Draft<'_>, state: &WorkloadState) {
     }
 
     let identity = &mut draft.memory.identity;
+    // The observer is the host on which Ostler runs, and the endpoint through which it reaches the cluster.
     identity.observer.clone_from(&policy.ownership.observer);
     if state.head.is_some() {
         identity.head = state.head.clone();

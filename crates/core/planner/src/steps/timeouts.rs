@@ -34,6 +34,7 @@ enum BootStart {
     At(Timestamp),
 }
 
+/// The boot starts by the provider's id of each machine (`cloud`) and its offering, which is its kind of machine.
 type BootStarts<'a> = BTreeMap<(&'a CloudId, &'a OfferingId), BootStart>;
 
 /// Retries or gives up each operation that has timed out.
@@ -100,8 +101,11 @@ fn time_waited(draft: &Draft<'_>, record: &Instance, boot_starts: &BootStarts<'_
         // The node may have joined, or the machine may have got a new id, so the older of both observations counts.
         StateName::Allocated => {
             let listed_at = listed_at?;
-            let waited =
-                observed_at.map_or(Millis(0), |observed_at| observed_at.min(listed_at).since(called_at));
+            let known_until = observed_at.map(|observed_at| observed_at.min(listed_at));
+            let waited = known_until.map_or(Millis(0), |known_until| known_until.since(called_at));
+
+            // Time in the provider's queue does not count. If the record is 20 minutes old, but the machine began to
+            // boot 5 minutes ago, it has waited for 5.
             match record.state().cloud().and_then(|cloud| boot_starts.get(&(cloud, record.offering()))) {
                 Some(BootStart::StillQueued) => None,
                 Some(BootStart::At(started_at)) => Some(waited.min(now.since(*started_at))),
@@ -179,6 +183,7 @@ fn handle_start_timeout(draft: &mut Draft<'_>, serial: Serial, waited: Millis) {
             record_late_launch(draft, serial);
             give_up(draft, serial, waited);
         }
+        // The Polars scheduler has asked to keep the worker.
         Err(Hold::KeptByScheduler) => report_kept_unready(draft, serial, waited),
         Err(Hold::HasPods) => keep_uninitialized_node(draft, serial, waited),
         Err(_) => {}

@@ -55,10 +55,11 @@ impl Shortage {
     /// The provider may have recovered, so the first wait is short. If it again gives only a part of the machines,
     /// those were paid for in vain. By default, the waits are 4 minutes, 64 minutes, and then 2 hours.
     fn relaunch_at(&self, policy: &Policy) -> Timestamp {
+        // The first wait is `launch_backoff` (30 s) doubled three times, and each relaunch adds four doublings.
+        let backoff = Backoff { initial: policy.launch_backoff, max: LONG_WAIT };
         let doublings = self.relaunches.saturating_mul(4).saturating_add(3);
-        self.at
-            + Backoff { initial: policy.launch_backoff, max: LONG_WAIT }
-                .delay_after(doublings.saturating_add(1))
+        // `delay_after` counts failures, of which the first causes no doubling.
+        self.at + backoff.delay_after(doublings.saturating_add(1))
     }
 }
 
@@ -143,10 +144,12 @@ impl<'m> OfferingHealth<'m> {
 
     /// Whether the offering has been refused so often in a row that no placement group keeps idle nodes for it.
     pub(crate) fn is_persistently_refused(self) -> bool {
-        // Neither count is enough alone. A provider that gives a few machines in between clears the suspect, but not
-        // the shortage. In a pool of many offerings, the suspect is refused far more often than any one of them.
-        let attempts = self.recorded_shortage().map_or(0, |shortage| shortage.attempts);
-        self.refusals().any(|suspect| suspect.in_a_row.max(attempts) > Shortage::ATTEMPTS_WITH_NODES_KEPT)
+        // There are two counts of refusals in a row, and the higher one applies. A provider that gives a few machines
+        // in between resets the suspect's count, but not the shortage's. In a pool of many offerings, the suspect
+        // counts the refusals of all of them, and the shortage only those of this one.
+        let shortage_attempts = self.recorded_shortage().map_or(0, |shortage| shortage.attempts);
+        self.refusals()
+            .any(|suspect| suspect.in_a_row.max(shortage_attempts) > Shortage::ATTEMPTS_WITH_NODES_KEPT)
     }
 
     fn recorded_shortage(self) -> Option<&'m Shortage> {
@@ -177,7 +180,8 @@ impl<'m> OfferingHealth<'m> {
             return Some(PlacementGroupAdvice::Probe);
         };
 
-        // During the backoff, the group keeps its nodes only if the next attempt is near and may still succeed.
+        // During the backoff, the group keeps its nodes (`Hold`) only if the next attempt is near and may still
+        // succeed.
         let is_worth_waiting =
             !self.is_persistently_refused() && retry_at <= shortage.at + self.policy.launch_backoff_max;
         is_worth_waiting.then_some(PlacementGroupAdvice::Hold)

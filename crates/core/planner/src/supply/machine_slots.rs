@@ -51,14 +51,15 @@ fn too_small_for_maximum(draft: &Draft<'_>, members: &[OfferingIx], max: u32) ->
 /// How many CPUs each further machine needs for the expected growth to fit under `max`. `None` if the slots are enough
 /// at the current pace.
 ///
-/// For example, 4 machines with 2 CPUs were added one by one in the last hour, and 3 slots are free. The expected
-/// growth is 24 CPUs, so each slot needs 8.
+/// For example, 4 machines with 2 CPUs were added one by one in the last hour, after a first one, and 3 slots are free.
+/// The expected growth is 3 × 8 = 24 CPUs, so each slot needs 8. The result is in ten-thousandths of a CPU.
 fn cpus_needed_per_slot<'o>(
     draft: &Draft<'_>,
     offerings: impl Iterator<Item = &'o Offering>,
     max: u32,
 ) -> Option<i128> {
-    // Most maximums are far away, which saves the loop over all records.
+    // Most maximums are far away, which saves the loop over all records (one for each machine). With 10 records, at
+    // most 10 slots are used and 30 more are expected, so a maximum of 40 is enough.
     if draft.instances.len() as i128 * (1 + GROWTH_FACTOR) <= max.into() {
         return None;
     }
@@ -98,10 +99,13 @@ fn is_larger_substitute(large: &Offering, small: &Offering) -> bool {
     // The prices per CPU are compared by cross-multiplication, to avoid a division by the CPUs.
     let large_price = i128::from(large.price.0).saturating_mul(cpus(small));
     let small_price = i128::from(small.price.0).saturating_mul(cpus(large));
-    large_price / PRICE_PERCENT_MAX <= small_price / 100
-        && small.resources.iter().all(|(name, amount)| large.resources.get(name) >= amount)
-        // An offering of another pool must not have additional kinds of resource, such as GPUs.
-        && (large.pool.name == small.pool.name || large.resources.0.len() == small.resources.0.len())
+    let has_similar_price = large_price / PRICE_PERCENT_MAX <= small_price / 100;
+    if !has_similar_price || small.resources.iter().any(|(name, amount)| large.resources.get(name) < amount) {
+        return false;
+    }
+
+    // An offering of another pool must not have additional kinds of resource, such as GPUs.
+    large.pool.name == small.pool.name || large.resources.0.len() == small.resources.0.len()
 }
 
 /// The offering's CPUs, in ten-thousandths.

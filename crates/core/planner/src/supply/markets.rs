@@ -38,7 +38,9 @@ pub(super) fn market_usage(draft: &Draft<'_>, machine_counts: &[u64]) -> SpotMar
     markets
 }
 
-/// Moves each spot machine to the cheapest equivalent market that is within its share. Other launches are unchanged.
+/// Moves each spot machine to the best equivalent market, and returns a separate launch for it. Markets within their
+/// share come first, then those with a price near the planned one or else the lowest, then those with the fewest
+/// machines. Other launches are unchanged.
 ///
 /// `expected_resources` gives what a new machine will really have, which may be less than its offering declares.
 pub(crate) fn spread<'r>(
@@ -68,6 +70,8 @@ pub(crate) fn spread<'r>(
 
     for launch in spot_launches {
         let planned = &offerings[launch.offering];
+        // An alternative is of the same pool and size, and really has as much of each resource. It either has a similar
+        // price, or is needed to keep to the shares and is not far more expensive per core (`may_spread`).
         let is_alternative = |other: OfferingIx| {
             let is_affordable = is_similar_price(offerings[other].price, planned.price)
                 || final_usage.may_spread(launch.offering, other);

@@ -15,8 +15,8 @@ use ostler_scaling::decision::Launch;
 /// An idle machine that only a minimum keeps is replaced by one that costs less than this percentage of its price.
 const REPLACEMENT_PRICE_PERCENT: u128 = 75;
 
-/// The launches that the pools' minimums need in addition to the existing machines and the `planned` launches. `kept`
-/// are the machines that would be removed if there were no minimum.
+/// The launches that the pools' minimums need in addition to the existing machines and the `planned` launches, spread
+/// over spot markets. `kept` are the machines that would be removed if there were no minimum.
 pub(crate) fn launches_for_minimums(draft: &Draft<'_>, planned: &[Launch], kept: &[Serial]) -> Vec<Launch> {
     let offerings = &draft.snapshot.offerings;
     if draft.pools.iter().all(|(pool, _)| pool.min == 0) {
@@ -29,7 +29,7 @@ pub(crate) fn launches_for_minimums(draft: &Draft<'_>, planned: &[Launch], kept:
         limits.reserve(launch.offering, launch.count);
         machine_counts[launch.offering] += launch.count;
     }
-    let usage = markets::market_usage(draft, &machine_counts);
+    let market_usage = markets::market_usage(draft, &machine_counts);
     let prices = generations::ranking_prices(offerings);
 
     let mut launches = Vec::new();
@@ -48,18 +48,24 @@ pub(crate) fn launches_for_minimums(draft: &Draft<'_>, planned: &[Launch], kept:
         });
         for offering in cheapest_first {
             // Launch beyond the minimum to replace overpriced machines. Once the cheaper ones are up, the overpriced
-            // ones are removed like any other idle machine.
+            // ones are removed like any other idle machine. A spot market (one instance type in one zone) may hold only
+            // a share of the pool, which limits the replacements.
             let overpriced = kept
                 .iter()
-                .filter(|serial| is_overpriced(draft, &draft.instances[serial], &offerings[offering]));
-            let replacements =
-                (overpriced.count() as u64).min(usage.machines_allowed(offering, usage.share(offering)));
-            let missing = (min + replacements).saturating_sub(pool_size);
+                .filter(|serial| is_overpriced(draft, &draft.instances[serial], &offerings[offering]))
+                .count() as u64;
+            let room_in_market = market_usage.machines_allowed(offering, market_usage.share(offering));
+            let replacements = overpriced.min(room_in_market);
+
+            // With a minimum of 3 and 3 machines, of which 2 are overpriced, the target is 5, so 2 are missing.
+            let target_size = min + replacements;
+            let missing = target_size.saturating_sub(pool_size);
             if missing == 0 {
                 break;
             }
 
             if limits.remaining(offering) > 0 && draft.can_launch(&offerings[offering]) {
+                // Even with replacements, one offering never needs more new machines than the minimum.
                 let count = limits.reserve_up_to(offering, missing.min(min));
                 pool_size += count;
                 launches.push(Launch { offering, count, cause: LaunchCause::Min });

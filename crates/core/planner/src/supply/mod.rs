@@ -102,7 +102,8 @@ fn usage_per_machine(limit: &LimitKind, offering: &Offering) -> i128 {
         LimitKind::Resource(name) => offering.resources.get(name).as_ten_thousandths().max(0),
         LimitKind::PerHour | LimitKind::PerMonth => offering.price.0.into(),
         LimitKind::OfPool { pool, .. } if **pool != *offering.pool.name.as_str() => 0,
-        // A plain pool is configured as a single offering, whose own maximum already limits its machines.
+        // `MACHINES` is the pseudo-resource that counts machines, and `node` is `None` for Ray and Polars. A plain pool
+        // is configured as a single offering, whose own maximum already limits its machines.
         LimitKind::OfPool { resource, .. } if &**resource == MACHINES && offering.node.is_none() => {
             if offering.pool.is_plain() {
                 0
@@ -116,6 +117,9 @@ fn usage_per_machine(limit: &LimitKind, offering: &Offering) -> i128 {
 
 /// Converts the shared limits into a maximum number of machines for one offering, for the Polars scheduler and for
 /// Ray's own policy, which understand only counts. The limits never lower the maximum below the `existing` machines.
+///
+/// For example, 4 machines with 8 CPUs exist, and a limit leaves 20 CPUs. Two more fit, so the result is 6, or the
+/// offering's own maximum if that is lower.
 pub(crate) fn max_within_limits(
     limits: &[WeightedLimit],
     index: OfferingIx,
@@ -125,7 +129,8 @@ pub(crate) fn max_within_limits(
     let Some(additional) = limits.iter().map(|limit| limit.machines_allowed(index)).min() else {
         return offering.max;
     };
-    additional.saturating_add(existing() as u64).min(offering.max.into()) as u32
+    let max_by_limits = additional.saturating_add(existing() as u64);
+    max_by_limits.min(offering.max.into()) as u32
 }
 
 impl<'a> Draft<'a> {

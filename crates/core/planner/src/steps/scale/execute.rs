@@ -51,6 +51,9 @@ pub(crate) fn start_removal(
     observed_at: Timestamp,
 ) {
     let record = &draft.instances[&serial];
+
+    // An operator's protection or pause (the `overrides`) keeps the machine, unless an operator asked for this very
+    // drain. The provider's listing may also say that it would refuse the termination.
     let overrides = &draft.memory.overrides;
     let is_requested_drain = cause == RemovalCause::Asked && overrides.to_drain.contains(record.id());
     let must_stay =

@@ -112,11 +112,13 @@ impl Samples<'_, Resources> {
         let Some(first) = samples.first() else { return Resources::default() };
 
         // An estimate that is too high costs one launch, but one that is too low is never corrected. So the larger
-        // amount of the two samples counts.
+        // amount of the two samples counts. Samples of the same instance type apply as they are.
         if is_same_type(first.offering, offering) {
             let largest = |name| samples.iter().map(|sample| sample.amount(name)).max().unwrap_or_default();
             return first.observed.iter().map(|(name, _)| (name.clone(), largest(name))).collect();
         }
+
+        // Samples of other types are scaled to this one, and matter only where they predict less than it declares.
         let below_declared = offering.resources.iter().filter_map(|(name, declared)| {
             let expected = samples.iter().map(|sample| self.extrapolate(sample, name, declared)).max()?;
             (expected < declared).then(|| (name.clone(), expected))
@@ -149,6 +151,8 @@ impl Samples<'_, Resources> {
         if declared >= sample_declared {
             return declared - (sample_declared - sample_amount);
         }
+
+        // The share is rounded up to the next thousandth, so that the estimate is never too low.
         let share_in_thousandths = sample_amount.as_ten_thousandths().saturating_mul(1000)
             / sample_declared.as_ten_thousandths().max(1)
             + 1;

@@ -27,7 +27,8 @@ pub(crate) fn end_finished_trial(draft: &mut Draft<'_>) {
     let Some(record) = draft.instances.values().find(|record| *record.id() == id) else { return };
     let Some(&offering) = draft.offering_indexes().get(record.offering()) else { return };
 
-    // The trial counts as failed until its node takes work. A machine that never comes up does not count at all.
+    // Once the node has joined, the trial is recorded as failed. That is cleared again if the node takes work. A
+    // machine that never comes up is not recorded as a trial at all.
     if machines::join_time(record).is_some()
         && let Some(launch) = FailedLaunch::from_record(draft, record.serial(), LaunchFault::Unusable)
     {
@@ -35,6 +36,7 @@ pub(crate) fn end_finished_trial(draft: &mut Draft<'_>) {
         return;
     }
 
+    // The trial continues while its machine is starting, and fits within the limits that all other machines leave.
     let is_starting = fleet::stage(record.state().name()).is_starting();
     if is_starting && draft.launch_limits(|other| *other.id() != id).remaining(offering) > 0 {
         draft.memory.trial_instance = Some(id);
@@ -53,11 +55,12 @@ pub(crate) fn is_on_trial(draft: &Draft<'_>, record: &Instance) -> bool {
 
 /// Whether the observations of an offering that has had no node since `vacant_since` are too old to be trusted.
 ///
-/// Work that fits another offering causes no trial, so observations must also expire by themselves. They last one
-/// backoff step longer than the wait for a trial, so that pending work gets one trial machine instead of many.
+/// Work that fits another offering causes no trial, so observations must also expire by themselves. They last twice as
+/// long as the wait for a trial, so that pending work gets one trial machine instead of many. After one failed trial,
+/// for example, the next is due in 10 minutes, and the observations expire in 20.
 pub(crate) fn is_stale(draft: &Draft<'_>, offering: &Offering, vacant_since: Timestamp) -> bool {
-    draft.snapshot.now.since(vacant_since)
-        >= TRIAL_BACKOFF.delay_after(failed_trials(draft, offering).saturating_add(1))
+    let lifetime = TRIAL_BACKOFF.delay_after(failed_trials(draft, offering).saturating_add(1));
+    draft.snapshot.now.since(vacant_since) >= lifetime
 }
 
 /// Launches one machine of the most promising offering for which `could_help` is true, unless a trial is in progress.
