@@ -83,8 +83,8 @@ impl<R> GrowthHistory<R> {
         self.last_sample.is_none()
     }
 
-    /// Whether the size limits, and not age, may determine how far back the history reaches. Demand then grows all the
-    /// time.
+    /// Whether the history has more than half of [`PERIODS_MAX`], or one more period could exceed [`SHAPES_MAX`].
+    /// Demand then grows all the time, and periods may be dropped for these limits before they are too old.
     pub(super) const fn is_near_capacity(&self) -> bool {
         self.periods.len() > PERIODS_MAX / 2 || self.shapes.len() + SHAPES_PER_PERIOD_MAX > SHAPES_MAX
     }
@@ -120,8 +120,10 @@ impl<R> GrowthHistory<R> {
             return;
         }
 
-        // The demand that has lasted is the minimum of this sample and the previous one, for each resource.
-        let stable_demand = excess(&demand, &excess(&demand, &sample));
+        // The demand that has lasted is the minimum of this sample and the previous one, for each resource. After 4
+        // CPUs and then 10, it is 4. `excess(a, b)` is `a - b` for the resources of which `a` has more.
+        let rise_since_sample = excess(&demand, &sample);
+        let stable_demand = excess(&demand, &rise_since_sample);
         if demand != sample {
             self.last_sample = Some((at, demand));
         }
@@ -139,6 +141,7 @@ impl<R> GrowthHistory<R> {
 
         let amounts = excess(&stable_demand, &self.stable_demand);
         if let Some(last) = self.periods.last_mut() {
+            // Raise each resource of `max_demand` to the stable demand.
             last.max_demand.add(&excess(&stable_demand, &last.max_demand));
         }
         self.stable_demand = stable_demand;
@@ -189,7 +192,8 @@ impl<R> GrowthHistory<R> {
             }
         }
 
-        // A period has reached the peak if it fell short by at most a quarter of its own growth.
+        // A period has reached the peak if it fell short by at most a quarter of its own growth. With a peak of 100
+        // CPUs, a period that grew by 20 must have reached 95.
         let mut reached_at = Vec::new();
         for period in &self.periods {
             if period.arrived.is_empty() || period.max_demand.0.is_empty() {
@@ -222,6 +226,7 @@ impl<R> GrowthHistory<R> {
             }
             remaining = excess(&remaining, &multiply(request.resources(), count));
 
+            // A new shape gets the next free index, but is stored only if the period has room for it.
             let shape = self.shapes.iter().position(|known| *known == request).unwrap_or(self.shapes.len());
             if let Some((_, total)) = arrived.iter_mut().find(|(known, _)| *known == shape) {
                 *total = total.saturating_add(count);

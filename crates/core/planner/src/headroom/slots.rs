@@ -47,6 +47,7 @@ impl<R> GrowthHistory<R> {
             return Vec::new();
         }
 
+        // The requests that no chosen slot serves yet, by period and then by shape.
         let mut unserved = self.arrivals_by_period();
         let order = largest_first(&self.shapes);
         let prices: Vec<Price> =
@@ -129,9 +130,12 @@ impl<R> GrowthHistory<R> {
         counts[..counts.partition_point(is_count_recurring)].last().copied().unwrap_or(0)
     }
 
-    /// Whether the sorted `use_times` contain [`REQUIRED_USES`] bursts that are close enough together. The first burst
-    /// must still be within the horizon after one more of their longest pause, or the slot would be released just
-    /// before its next use. So evenly spaced bursts may be `used_every` apart.
+    /// Whether the sorted `use_times` contain [`REQUIRED_USES`] bursts that are close enough together. The next use is
+    /// expected after the longest pause between them. The first burst must still be within the [`horizon`] then, or the
+    /// slot would be released just before that use.
+    ///
+    /// For example, `used_every: 1h` gives a horizon of 183 minutes. Bursts at minutes 0, 60 and 120 recur, because the
+    /// next is expected at 180. Bursts at 0, 20 and 120 do not, because the next is expected at 220.
     fn is_recurring(&self, use_times: &[Timestamp], auto: AutoHeadroom) -> bool {
         let burst_duration = self.burst_duration(auto);
         let next_burst = |&start: &Timestamp| {
@@ -144,11 +148,13 @@ impl<R> GrowthHistory<R> {
             let Some(&last) = starts.get(REQUIRED_USES - 1) else { return false };
             let longest_pause =
                 starts.windows(2).map(|pair| pair[1].since(pair[0])).max().unwrap_or_default();
-            (last + longest_pause).since(first) <= horizon(auto)
+            let expected_next_use = last + longest_pause;
+            expected_next_use.since(first) <= horizon(auto)
         })
     }
 
-    /// How long one burst lasts. If demand grows all the time, every period counts as a burst of its own.
+    /// How long one burst lasts. The result is zero if the history is nearly full because demand grows all the time, so
+    /// that every period counts as a burst of its own.
     fn burst_duration(&self, auto: AutoHeadroom) -> Millis {
         if self.is_near_capacity() { Millis(0) } else { BURST_DURATION.min(Millis(auto.used_every.0 / 4)) }
     }
@@ -165,8 +171,8 @@ impl<R> GrowthHistory<R> {
     }
 }
 
-/// For how long a burst counts: [`REQUIRED_USES`] times `used_every`, plus a margin. A job that runs exactly that often
-/// is not observed at exactly the same moment each time.
+/// For how long a burst counts: [`REQUIRED_USES`] times `used_every`, plus a margin of 5 % of `used_every`. A job that
+/// runs exactly that often is not observed at exactly the same moment each time.
 const fn horizon(auto: AutoHeadroom) -> Millis {
     Millis(auto.used_every.0.saturating_mul(REQUIRED_USES as u64).saturating_add(auto.used_every.0 / 20))
 }

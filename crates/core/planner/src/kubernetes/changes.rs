@@ -58,6 +58,7 @@ impl<'d> Stages<'d> {
         let mut instances = BTreeMap::new();
         let mut nodes = BTreeMap::new();
         for instance in draft.instances.values().filter(|instance| !instance.state().name().is_final()) {
+            // `notices.stage` counts a machine with an interruption notice from its provider as draining.
             let stage = draft.notices.stage(instance);
             instances.insert(instance.id(), InstanceProgress { stage, since: instance.since() });
             if let Some(node) = instance.state().node()
@@ -115,6 +116,8 @@ impl ActiveChange {
             return Phase::Draining;
         }
 
+        // The wait counts from the latest of: the start of the change, the last removal of an old node, and the last
+        // change of state of a new machine.
         let last_progress = new_instances.map(|instance| instance.since).fold(self.progress_at, Ord::max);
         if now.since(last_progress) < stall_timeout { Phase::Waiting } else { Phase::Stalled }
     }
@@ -132,6 +135,7 @@ pub(super) fn update_changes(
     }
 
     let now = draft.snapshot.now;
+    // A replacement may wait for one drain timeout plus the time for which a node must be unneeded.
     let stall_timeout = Millis(draft.snapshot.policy.drain_grace.0.saturating_add(policy.unneeded.0));
     let previous_moves = draft.memory.kube.expected_moves();
     let previous_changes = core::mem::take(&mut draft.memory.kube.changes);

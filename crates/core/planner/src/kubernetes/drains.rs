@@ -86,11 +86,14 @@ pub(crate) fn check_accepted_drain(draft: &mut Draft<'_>, serial: Serial, accept
 /// Whether the provider could not terminate the machine after its drain. A drain before an interruption or a shutdown
 /// is useful even then.
 fn is_drain_pointless(draft: &Draft<'_>, instance: &Instance) -> bool {
+    // `notices` has what the providers report about single machines. `Reclaimed` is the cause for an interruption.
     draft.notices.cannot_terminate(instance)
         && !matches!(instance.state().removal_cause(), Some(RemovalCause::Reclaimed | RemovalCause::Shutdown))
 }
 
-/// Records that the drain of an instance has failed, so that its node backs off. Does nothing outside of Kubernetes.
+/// Records that the drain of an instance has failed, so that its node backs off. If the drain ran for at least half of
+/// its timeout, the node's pods also back off from being moved, and the node is dropped from any removal or replacement
+/// in progress. Does nothing outside of Kubernetes.
 pub(crate) fn record_failed_drain(draft: &mut Draft<'_>, serial: Serial) {
     let Some(node) = draft.instances[&serial].state().node().cloned() else { return };
     if draft.snapshot.policy.kubernetes().is_none() {

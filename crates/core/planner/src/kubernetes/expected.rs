@@ -99,6 +99,7 @@ impl<'a> NodePredictor<'a> {
 
     /// Predicts how the next node of the offering will differ from the declaration.
     pub(super) fn predict(&self, offering: &Offering) -> ExpectedNode {
+        // `own` is what was learned from the offering's own nodes. `current` is the same, unless it is superseded.
         let own = self.learned.get(&offering.id);
         let current = if self.superseded.contains(&offering.id) { None } else { own };
 
@@ -186,8 +187,8 @@ impl ExpectedNode {
     pub(super) fn as_declared(&self, offering: &Offering) -> Self {
         // The zone label of a CSI driver is only assumed and not declared, so it stays missing.
         let mut missing_labels = self.missing_labels.clone();
-        missing_labels
-            .retain(|key| is_zone_label(key) && &**key != ZONE && !offering.labels.contains_key(key));
+        let is_csi_zone_label = |key: &str| is_zone_label(key) && key != ZONE;
+        missing_labels.retain(|key| is_csi_zone_label(key) && !offering.labels.contains_key(key));
         Self { missing_labels, ..Self::default() }
     }
 
@@ -232,6 +233,8 @@ impl ExpectedNode {
         node
     }
 
+    /// The labels of the template node. Declared labels take precedence over observed ones unless nodes have turned out
+    /// not to have them, and a guessed zone replaces every zone label.
     fn template_labels(&self, offering: &Offering, zone_labels: &ZoneLabels) -> Labels {
         // The labels that nodes usually have are assumed only until a real node has been observed.
         let mut labels =

@@ -72,10 +72,12 @@ pub(super) fn expire_and_report(draft: &mut Draft<'_>, policy: &KubePolicy, clus
         let until = failed.retry_at(policy);
         let has_emptied = failed.had_pods && !occupied.contains(&node);
         let timeout_was_raised = draft.snapshot.policy.drain_grace > failed.timeout;
+        let is_cause_gone = !existing.contains(&node) || has_emptied || timeout_was_raised;
 
-        if !existing.contains(&node) || has_emptied || timeout_was_raised || now >= until + BACKOFF_MAX {
+        if is_cause_gone || now >= until + BACKOFF_MAX {
             draft.memory.kube.nodes.update(&node, |node| node.failed_drains = None);
         } else if failed.in_a_row > 1 && now < until {
+            // A drain that failed within half of its timeout was cancelled for another reason than the timeout.
             let ended_early = failed.lasted.0 < failed.timeout.0 / 2;
             let reason = Reason::DrainsKeepFailing { times: failed.in_a_row, until, ended_early };
             draft.warn(Subject::Node(node), reason);

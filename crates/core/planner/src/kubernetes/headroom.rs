@@ -63,6 +63,7 @@ fn track_demand(
         return Vec::new();
     };
 
+    // Running pods always count. A pending pod does not if it is `ignored`: it waits for something other than capacity.
     let pods =
         cluster.pods.iter().filter(|pod| pod.is_movable() && (pod.node.is_some() || pod.ignored.is_none()));
     let mut pod_counts: BTreeMap<SpecIx, u64> = BTreeMap::new();
@@ -136,7 +137,8 @@ fn newest_pods<'c>(
     let mut newest = Vec::new();
     let mut requested = Resources::default();
     for (_, shape, count) in groups {
-        if count_fitting(amounts, &requested) > 0 {
+        let is_rise_covered = count_fitting(amounts, &requested) > 0;
+        if is_rise_covered {
             break;
         }
         requested.add(&multiply(&shape.requests, count));

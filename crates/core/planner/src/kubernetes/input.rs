@@ -25,6 +25,8 @@ pub(super) struct PreparedInput<'a> {
 }
 
 impl<'a> PreparedInput<'a> {
+    /// `broken` are the nodes that need repair. `auto_headroom` has the specs and counts of the placeholder pods for
+    /// which `headroom: auto` keeps room free.
     pub(super) fn new(
         draft: &Draft<'_>,
         policy: &'a KubePolicy,
@@ -61,12 +63,14 @@ impl<'a> PreparedInput<'a> {
             // What remains of the limits that offerings share, such as total CPUs or cost, counting all machines.
             weighted_limits: draft.weighted_limits(|_| true),
             markets: SpotMarkets::new(&snapshot.offerings, snapshot.policy.max_spot_share),
+            // `partition` is set while so many nodes are unready that a network partition is likely.
             too_many_unready: memory.partition.is_some(),
             planned_moves: memory.expected_moves(),
             is_growing: has_recent_scale_up(draft, policy),
             sets_deletion_costs: policy.deletion_costs && !refuses_deletion_costs,
             auto_headroom: auto_headroom.to_vec(),
             recent_disruptions: memory.recent_drains.clone(),
+            // How many checks of a node scale-down may make in one plan.
             work_limit: WORK_LIMIT,
             scan_cursor: scan_cursor(draft),
         };

@@ -145,6 +145,7 @@ fn typical_allocatable(offering: &Offering, nodes: &[&KubeNode], overhead: &Over
     let mut typical = Resources::default();
     for name in names {
         // If the newest node has the declared amount, the cause of a shortfall is fixed. Ignore older nodes with less.
+        // For example, nodes with 7, 7 and (the newest) 8 of 8 declared GPUs give 8, although their median is 7.
         let declared = offering.resources.get(name);
         let is_fixed = nodes.last().is_some_and(|newest| newest.allocatable.get(name) >= declared);
         let usable_amounts = node_counts
@@ -181,7 +182,8 @@ fn common_labels(nodes: &[&KubeNode]) -> Labels {
     labels
 }
 
-/// Finds the undeclared taints that all settled nodes have, and the expected labels that none of them has.
+/// Stores in `learned` the undeclared taints that all settled nodes have, and the expected labels that none of them
+/// has. Without a settled node, copies both from `previous`, or marks them as unknown if nothing was learned before.
 fn learn_taints_and_missing_labels(
     draft: &Draft<'_>,
     policy: &KubePolicy,
@@ -256,6 +258,7 @@ fn mark_vacant_offerings(draft: &mut Draft<'_>) {
     let occupied: BTreeSet<&OfferingId> = draft
         .instances
         .values()
+        // `cloud` is the provider's id of the machine, and is set only while the machine exists.
         .filter(|instance| instance.state().cloud().is_some() && !is_superseded(draft, instance))
         .map(Instance::offering)
         .collect();
@@ -306,7 +309,8 @@ pub(super) fn is_settling(
     let may_appear_later = |key: &str| {
         key != HOSTNAME && declared.is_none_or(|declared| !declared.provider_labels.contains_key(key))
     };
-    let differs = node.taints.iter().any(|taint| !template.taints.contains(taint))
+    let has_extra_taint = node.taints.iter().any(|taint| !template.taints.contains(taint));
+    let differs = has_extra_taint
         || template
             .labels
             .iter()

@@ -6,7 +6,9 @@
 //!
 //! An *instance record* is Ostler's stored state of one machine, and is *live* until the machine is terminated or its
 //! launch has failed. An *offering* is one kind of machine of a pool. A [`Stage`] is the coarse lifecycle state that
-//! the policy sees, and `cloud` is the provider's id of a machine.
+//! the policy sees, and `cloud` is the provider's id of a machine. The *memory* is the state that the planner keeps
+//! between plans. `draft.notices` has what the providers report about single machines: that one will be interrupted,
+//! is outdated, or cannot be terminated.
 
 use super::move_backoff::RecentMoves;
 use super::repair::BrokenNodes;
@@ -175,7 +177,8 @@ impl MachineBuilder<'_, '_> {
             timer.effective_since(now, policy.unneeded_for(instance.offering(), is_empty))
         });
 
-        // An unready node may have recovered since the last observation, so that time does not count against it.
+        // An unready node may have recovered since the last observation, so that time does not count against it. The
+        // end of a network partition restarts the timeout too (`timeout_start`).
         let observation_age =
             draft.snapshot.observed_state().map(|(_, at)| now.since(at)).unwrap_or_default();
         let unready_since = memory
@@ -250,7 +253,8 @@ impl MachineBuilder<'_, '_> {
             }
 
             // A node cannot be older than its launch, even if the API server's clock is behind.
-            let age = self.draft.snapshot.now.since(node.created_at.max(launched_at.unwrap_or_default()));
+            let created_at = node.created_at.max(launched_at.unwrap_or_default());
+            let age = self.draft.snapshot.now.since(created_at);
             if matched.rules.and_then(|rules| rules.max_age).is_some_and(|max_age| age >= max_age) {
                 return Some(RemovalCause::Expired);
             }
@@ -295,8 +299,8 @@ fn managed_stage(draft: &Draft<'_>, instance: &Instance, node: Option<usize>) ->
     if counts_as_capacity { stage } else { Stage::Terminating }
 }
 
-/// Whether the machine has drifted: its offering has changed or is no longer configured, or its provider reports it as
-/// outdated.
+/// Whether the machine has drifted: its offering is no longer configured, its offering has changed and
+/// `replace_outdated` is on, or its provider reports it as outdated.
 fn is_outdated(draft: &Draft<'_>, instance: &Instance) -> bool {
     let Some(offering) = draft.offering(instance.offering()) else { return true };
     (draft.snapshot.policy.replace_outdated && fleet::is_outdated(instance, offering))
@@ -310,9 +314,11 @@ fn keep_reason(
     instance: &Instance,
     node: Option<&KubeNode>,
 ) -> Option<KeepReason> {
+    // The provider's last listing of its machines has failed, or the provider is no longer configured.
     if !draft.has_listing(instance.offering()) || !draft.has_provider(instance.offering()) {
         return Some(KeepReason::NotObserved);
     }
+    // An operator has protected the machine, or else has paused removals.
     if draft.memory.overrides.protected.contains(instance.id()) {
         return Some(KeepReason::Held);
     }
@@ -329,8 +335,8 @@ fn keep_reason(
         return Some(KeepReason::Starting);
     }
 
-    // A node cannot be drained until it has been observed since its record last changed. Its pods must not reserve room
-    // on other nodes before then.
+    // A node cannot be drained until it has been observed since its record last changed. The pods of an outdated node
+    // must not reserve room on other nodes before then. The wait is brief, and is reported like that for a start.
     if is_outdated(draft, instance)
         && !draft.is_observed_since_transition(instance)
         && instance.state().name() == StateName::Running

@@ -76,6 +76,7 @@ pub(crate) fn scale(draft: &mut Draft<'_>, policy: &KubePolicy, cluster: &Cluste
     failed_drains::expire_and_report(draft, policy, cluster);
     node_timers::update_unready_timers(draft, cluster);
     orphaned_nodes::prune_and_warn(draft, cluster);
+    // So many nodes are unready or missing that a network partition is likely.
     if let Some(Partition { lost, nodes }) = draft.memory.kube.partition {
         draft.warn(Subject::Workload, Reason::TooManyUnready { unready: lost, nodes });
     }
@@ -200,9 +201,10 @@ fn withdraw_surplus_launches(draft: &mut Draft<'_>, prepared: &PreparedInput<'_>
             continue;
         };
         let is_ready = machine.stage == Stage::Running && machine.unready_since.is_none();
+        let takes_room = is_ready || machine.stage.is_starting();
         match serial {
             Some(serial) if machine.stage == Stage::Queued => queued.push((offering, *serial)),
-            _ => limits.reserve(offering, (is_ready || machine.stage.is_starting()).into()),
+            _ => limits.reserve(offering, takes_room.into()),
         }
     }
 

@@ -28,6 +28,7 @@ const CONTROLLERS_MAX: usize = 2_000;
 /// The outcome of recent moves, summarized by node name. Moves of a controller that was scaled since are ignored.
 #[derive(Default)]
 pub(super) struct RecentMoves<'c> {
+    /// The nodes with a pod that must not be moved yet.
     nodes_with_pods_in_backoff: BTreeSet<&'c str>,
     /// The result of [`Self::all_apps_moved_at`] for each node.
     moved_at: BTreeMap<&'c str, Option<Timestamp>>,
@@ -48,6 +49,7 @@ impl<'c> RecentMoves<'c> {
         }
 
         let now = draft.snapshot.now;
+        // Experiments can switch single heuristics off. Normally, the backoff is on.
         let is_backoff_enabled = Tuning::without(&policy.ablated_rules).backs_off_after_failed_move;
         let counts = PodCounts::new(now, policy, cluster, stages);
         for (controller, pod) in pods_with_controller(cluster) {
@@ -59,7 +61,8 @@ impl<'c> RecentMoves<'c> {
                 recent.nodes_with_pods_in_backoff.insert(node);
             }
 
-            // `None` is less than any time, so a single pod without a move at this load makes the node's entry `None`.
+            // A move counts only if the load is exactly what it was then, and no drain distorts that number. `None` is
+            // less than any time, so a single pod without such a move makes the node's entry `None`.
             let moved_at = last_move
                 .filter(|last| counts.is_stable && last.load == Some(counts.load))
                 .map(|last| last.at);
@@ -95,6 +98,7 @@ pub(super) fn update_moves(
     let counts = PodCounts::from_input(input);
     let last_moves = &mut draft.memory.kube.last_moves;
     last_moves.retain(|_, last_move| last_move.is_recent(input.now));
+    // `load: None` marks a move after which the load has changed. Single pods can then no longer bounce.
     for last_move in last_moves.values_mut() {
         if !counts.has_same_load(last_move) {
             last_move.load = None;
@@ -175,9 +179,8 @@ fn detect_undone_moves(draft: &mut Draft<'_>, input: &ScalingInput<'_>, replacem
     let old_machines = replacement.remove.iter().map(|&machine| &input.machines[machine]);
     let new_price: Price =
         replacement.add.iter().map(|&(offering, count)| input.offerings[offering].price.times(count)).sum();
-    if old_machines.clone().any(|machine| machine.must_be_replaced())
-        || new_price <= old_machines.map(|machine| machine.price).sum()
-    {
+    let is_forced = old_machines.clone().any(|machine| machine.must_be_replaced());
+    if is_forced || new_price <= old_machines.map(|machine| machine.price).sum() {
         return;
     }
 
@@ -223,8 +226,10 @@ impl LastMove {
     /// Begins a new move of the controller's pods.
     fn start(&mut self, now: Timestamp, replicas: u32, load: u32) {
         // Earlier bounces no longer count if the controller was scaled, or if single pods bounced at another load.
-        let is_history_stale = self.replicas != replicas || (self.load.is_none() && !self.pods.is_empty());
-        if is_history_stale {
+        let was_scaled = self.replicas != replicas;
+        let has_load_changed = self.load.is_none();
+        let only_single_pods_bounced = !self.pods.is_empty();
+        if was_scaled || (has_load_changed && only_single_pods_bounced) {
             *self = Self::default();
         }
 
@@ -277,7 +282,9 @@ impl LastMove {
 
     /// Whether the entry is still needed. A move has succeeded once it has lasted as long as the next backoff would.
     fn is_recent(&self, now: Timestamp) -> bool {
-        now < self.at.max(self.backoff_until()) + MOVE_BACKOFF.delay_after(self.bounces.saturating_add(1))
+        let quiet_since = self.at.max(self.backoff_until());
+        let next_backoff = MOVE_BACKOFF.delay_after(self.bounces.saturating_add(1));
+        now < quiet_since + next_backoff
     }
 }
 
@@ -306,9 +313,10 @@ impl<'c> PodCounts<'c> {
             // A pod and its replacement count as one.
             let count = u32::from(!pod.has_replacement());
             *counts.replicas.entry(controller).or_default() += count;
-            if cluster.eviction_blocker(pod, policy, DrainMotive::Saving, now)
-                != Some(EvictionBlocker::MustComplete)
-            {
+            // Pods that a drain to save money would let finish, such as those of Jobs, are not long-running.
+            let runs_to_completion = cluster.eviction_blocker(pod, policy, DrainMotive::Saving, now)
+                == Some(EvictionBlocker::MustComplete);
+            if !runs_to_completion {
                 counts.load += count;
             }
         }
@@ -320,13 +328,15 @@ impl<'c> PodCounts<'c> {
         Self::new(input.now, input.policy, input.cluster, stages)
     }
 
-    /// Whether the load is about the same as at the time of the move.
+    /// Whether the load is within `SAME_LOAD_PERCENT` of that at the time of the move, or is lower only during a drain.
+    /// Always false once a change of the load has been recorded.
     fn has_same_load(&self, last_move: &LastMove) -> bool {
         let Some(load_at_move) = last_move.load else { return false };
         let tolerance = load_at_move.saturating_mul(SAME_LOAD_PERCENT) / 100;
 
         // Evicted pods are missing for a while, so a lower count during a drain is not a change.
-        load_at_move.abs_diff(self.load) <= tolerance || (self.load < load_at_move && !self.is_stable)
+        let is_lower_during_drain = self.load < load_at_move && !self.is_stable;
+        load_at_move.abs_diff(self.load) <= tolerance || is_lower_during_drain
     }
 }
 

@@ -28,6 +28,7 @@ pub(super) fn offering_options(
     let template_node =
         |offering: &Offering| predictor.predict(offering).into_template_node(draft, offering, &zone_labels);
 
+    // The ranking prices are the offerings' prices, adjusted to prefer newer generations of an instance type.
     let with_prices =
         draft.snapshot.offerings.iter().zip(generations::ranking_prices(&draft.snapshot.offerings));
     let mut options = Vec::new();
@@ -39,7 +40,9 @@ pub(super) fn offering_options(
             min: offering.min,
             max: offering.max,
             pool: offering.pool.clone(),
+            // Nothing is launched during a backoff, or while the provider's machines cannot be listed.
             unavailable: draft.active_backoff(&offering.id).is_some() || !draft.has_listing(&offering.id),
+            // An offering that is sold out or has failed recently is used only if no other suits the pods.
             recently_failed: draft.health(offering).is_last_resort(),
             is_too_small: too_small.contains(&index),
             removed_from_config: false,
@@ -86,8 +89,12 @@ pub(super) fn with_reserved_room(
         } else {
             rules.renewal_room.unwrap_or(0).saturating_sub(due_for_replacement)
         };
-        // Stop at the pool's current size, because a lower maximum would remove nodes.
-        let lower = |max: u32| max.saturating_sub(reserved).max(pool_size).min(max);
+        // Stop at the pool's current size, because a lower maximum would remove nodes. With `max: 10` and 2 reserved,
+        // the result is 8 for a pool of 5 nodes, 9 for a pool of 9, and 10 for a pool of 12.
+        let lower = |max: u32| {
+            let reducible_to = pool_size.min(max);
+            max.saturating_sub(reserved).max(reducible_to)
+        };
 
         // Lower the pool's maximum, which its offerings share. If it has none, lower that of each offering.
         let mut lowered_pool = None;

@@ -165,7 +165,8 @@ fn peak_devices(
         .filter(|(name, _)| is_device(name))
         .map(|(name, declared)| {
             let previous = previous_peak.map(|peak| peak.get(name)).unwrap_or_default();
-            (name.clone(), cluster.installed(node, name).max(previous).min(declared))
+            let highest = cluster.installed(node, name).max(previous);
+            (name.clone(), highest.min(declared))
         })
         .collect()
 }
@@ -199,8 +200,9 @@ impl BrokenNodes {
         since.is_some_and(|since| draft.snapshot.now.since(since) >= policy.repair.after)
     }
 
-    /// Closes the broken nodes to new pods, except for those that may not be removed. The plan's report carries the
-    /// request, and `workloads/kubernetes` sets the taint.
+    /// Closes the broken nodes to new pods, except for those that may not be removed, and moves them to the front of
+    /// the order in which nodes should become empty. The plan's report carries the request, and `workloads/kubernetes`
+    /// sets the taint. Does nothing if the setting `close` or scale-down is off.
     pub(super) fn close_all(&self, draft: &mut Draft<'_>, prepared: &PreparedInput<'_>) {
         let input = &prepared.input;
         if self.0.is_empty() || !input.policy.close || !input.policy.scale_down {

@@ -57,7 +57,8 @@ pub(super) fn check_new_nodes(draft: &mut Draft<'_>, policy: &KubePolicy, cluste
 
         let fits_node = tester.fitting_specs(node);
         let fits_template = tester.fitting_specs(&template);
-        if !fits_template.is_empty() && !fits_template.iter().any(|spec| fits_node.contains(spec)) {
+        let fits_an_expected_pod = fits_template.iter().any(|spec| fits_node.contains(spec));
+        if !fits_template.is_empty() && !fits_an_expected_pod {
             unusable.push(serial);
         }
     }
@@ -68,7 +69,7 @@ pub(super) fn check_new_nodes(draft: &mut Draft<'_>, policy: &KubePolicy, cluste
 }
 
 /// Launches one trial node if an unschedulable pod would fit an offering as declared, but not as its nodes were
-/// observed.
+/// observed. Does nothing while so many nodes are unready that a network partition is likely.
 pub(super) fn launch_trial_node(draft: &mut Draft<'_>, input: &ScalingInput<'_>, decision: &Decision) {
     if decision.unplaced.is_empty() || draft.memory.kube.partition.is_some() {
         return;
@@ -187,6 +188,7 @@ pub(super) fn forget_stale_defects(draft: &mut Draft<'_>) {
             .0
             .retain(|name, amount| !repair::is_device(name) || *amount >= offering.resources.get(name));
         if cleared != *learned {
+            // The taints and labels are unknown again, until a new node has settled.
             cleared.is_unsettled = true;
             draft.memory.kube.learned.insert(offering.id.clone(), cleared);
             // The next launch is in effect a trial. Count it, so that the wait grows if the defect is still there.

@@ -48,7 +48,8 @@ pub(crate) fn store_offerings_in_use(draft: &mut Draft<'_>) {
     known.extend(in_use.into_iter().map(|offering| (offering.id.clone(), offering.clone())));
 }
 
-/// The former offerings of the live `instances`, ordered by id.
+/// The former offerings of the live `instances`, ordered by id. An offering that is not remembered is estimated, or is
+/// left out if its only machine is a Ray head.
 pub(crate) fn former_offerings<'i>(
     configured: &[Offering],
     memory: &Memory,
@@ -98,6 +99,7 @@ fn estimate_offering(
     });
 
     let most_expensive = candidates.iter().max_by_key(|offering| offering.price);
+    // The observed size is used only if no configured offering declares it.
     let resources = if observed_size.0.is_empty() || matched_by_size {
         max_resources(candidates.iter().map(|offering| &offering.resources))
     } else {

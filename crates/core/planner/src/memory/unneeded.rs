@@ -35,7 +35,8 @@ impl UnneededTimer {
         Self { state: TimerState::Counting { since }, long_wait, is_above_threshold: false }
     }
 
-    /// The timer of a node that is needed now. `None` once no time is left.
+    /// The timer of a node that is needed now. `None` once no time is left. For example, with a wait of 600 seconds, a
+    /// timer at 580 keeps 540 (see `max_retained`), and reaches zero 135 seconds later.
     pub(crate) fn decay(self, now: Timestamp, configured_wait: Millis) -> Option<Self> {
         let until = match self.state {
             TimerState::Counting { since } => {

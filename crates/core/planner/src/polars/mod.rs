@@ -38,6 +38,7 @@ pub(crate) fn scale(draft: &mut Draft<'_>, observed_at: Timestamp) {
         let workers = decision.goal.saturating_add(decision.unremovable_surplus);
         draft.memory.polars.initial_workers = if workers > 0 { Some(workers) } else { None };
     }
+    // Work counts as displaced (without a machine to run on) while some requested workers cannot be launched.
     draft.has_displaced_work = decision.shortfall > 0;
     for (worker, serial) in input.workers.iter().zip(&serials) {
         draft.explain_kept(*serial, keep_reason(worker));
@@ -75,6 +76,9 @@ fn current_view<'d>(draft: &'d Draft<'_>) -> SnapshotView<'d> {
 }
 
 /// The reason to report for a worker that this plan does not remove.
+///
+/// The flag `protected` means that the scheduler or an operator keeps the worker. `KeepReason::Protected` is something
+/// else: the general reason for a machine that cannot be removed, here because of its provider.
 fn keep_reason(worker: &Worker) -> KeepReason {
     if worker.protected {
         KeepReason::KeptByScheduler

@@ -61,7 +61,8 @@ impl SnapshotView<'_> {
         }
 
         let request = &self.resolve_machine_ids(request);
-        // In shadow mode (a dry run), another autoscaler has launched the workers, so records are made up for them.
+        // In shadow mode (a dry run), another autoscaler has launched the workers, so `view` has a temporary record
+        // for each listed worker. Otherwise `view` is `self`.
         self.with_assumed_records(|view| match view.find_unsafe_scale_down(request) {
             Some(cause) => view.refuse(request, cause),
             None => view.store_request(request),
@@ -79,21 +80,16 @@ impl SnapshotView<'_> {
         }
     }
 
-    /// Accepts the request as the new target.
+    /// Accepts the request as the new target. The outcome has no plan if the request only repeats the target, and
+    /// storing it again would have no effect.
     fn store_request(&self, request: &ScaleRequest) -> ScaleOutcome {
         let (request, unknown_names) = self.without_unknown_names(request);
         let last = self.memory.polars.target.as_ref();
 
-        // Only a scale-down releases the workers that the request does not keep. A request is a scale-down if there are
-        // surplus or failed workers, and no query is about to start. Surplus workers do not count if the request only
-        // retries one that was no scale-down.
-        let is_retry = last.is_some_and(|last| !last.is_scale_down && self.is_retry(&request, last));
-        let has_failed_worker =
-            last.is_some_and(|last| self.has_newly_failed_worker(&request, last.accepted_at, is_retry));
-        let has_surplus = self.active_worker_count() > request.keep.len().max(request.amount as usize);
-        let is_scale_down =
-            !self.may_precede_query(&request) && (has_failed_worker || (has_surplus && !is_retry));
+        let is_scale_down = self.is_scale_down(&request, last);
 
+        // A repeated request is stored again if it releases workers, or if it must clear a stored refusal or the flag
+        // `reply_may_be_lost`.
         let is_repeated = last.is_some_and(|last| last.request == request && !last.reply_may_be_lost);
         if is_repeated && self.memory.polars.refused.is_none() && !is_scale_down {
             return ScaleOutcome { response: Ok(()), plan: None };
@@ -111,12 +107,31 @@ impl SnapshotView<'_> {
         ScaleOutcome { response: Ok(()), plan: Some(self.memory_only_plan(memory, notes)) }
     }
 
+    /// Whether the request is a scale-down, which releases the workers that it does not keep. That is so if there are
+    /// surplus or newly failed workers, and no query is about to start. `last` is the current target.
+    fn is_scale_down(&self, request: &ScaleRequest, last: Option<&Target>) -> bool {
+        // Retrying a request that was no scale-down does not turn it into one, even if there are surplus workers.
+        let is_retry = last.is_some_and(|last| !last.is_scale_down && self.is_retry(request, last));
+        let has_failed_worker =
+            last.is_some_and(|last| self.has_newly_failed_worker(request, last.accepted_at, is_retry));
+
+        // A request for 2 workers that keeps 3 needs 3, so there is a surplus from the fourth worker on.
+        let needed_workers = request.keep.len().max(request.amount as usize);
+        let has_surplus = self.active_worker_count() > needed_workers;
+
+        let has_workers_to_release = has_failed_worker || (has_surplus && !is_retry);
+        !self.may_precede_query(request) && has_workers_to_release
+    }
+
     /// Whether the request may exceed the size that the scheduler assumes. A query is then about to start, on any
     /// worker that is free.
     fn may_precede_query(&self, request: &ScaleRequest) -> bool {
         let Some(last) = &self.memory.polars.target else {
             return request.amount > self.inherited_worker_count();
         };
+
+        // `reply_may_be_lost` is set if Ostler stalled just after accepting the last request. The size that the
+        // scheduler assumes is then unknown, so any request for more workers than it keeps may be a scale-up.
         let wants_free_workers = request.delete.is_empty() && request.amount as usize > request.keep.len();
         request.amount > last.request.amount || (last.reply_may_be_lost && wants_free_workers)
     }
@@ -140,6 +155,7 @@ impl SnapshotView<'_> {
         let names = self.worker_names();
         let workers =
             self.instances.iter().filter(|instance| is_starting_or_running(instance.state().name()));
+        // `serial_of` is `None` for a name that the current store has not issued.
         let inherited =
             workers.filter(|instance| self.memory.serial_of(names.worker_name(instance)).is_none());
         u32::try_from(inherited.count()).unwrap_or(u32::MAX)
@@ -157,9 +173,9 @@ impl SnapshotView<'_> {
         self.instances.iter().any(|instance| {
             let has_timed_out = self.memory.missing_since.get(instance.id()).is_some_and(|&missing_since| {
                 let timeout_at = missing_since + self.policy.timeouts.node_missing;
-                // A retry is no news about a worker that was already missing at the original request.
-                (!is_retry || missing_since >= last_request_at)
-                    && (last_request_at..=self.now).contains(&timeout_at)
+                // A retry does not release a worker that was already missing at the original request.
+                let request_covers_failure = !is_retry || missing_since >= last_request_at;
+                request_covers_failure && (last_request_at..=self.now).contains(&timeout_at)
             });
             let has_new_notice =
                 self.memory.interruption_notices.get(instance.id()).is_some_and(|&at| at >= last_request_at);
@@ -207,6 +223,7 @@ impl SnapshotView<'_> {
         let Bounds { min, max } = Bounds::from_input(&input);
         let surplus = input.workers.len().saturating_sub(request.amount.clamp(min, max) as usize);
 
+        // A name is unknown if no worker has it, and it does not have the form of Ostler's ids (`may_have_issued`).
         // An unknown name could be any worker. Only the workers that are listed for deletion are then safe to remove.
         let existing = self.existing_names();
         let unknown = request
@@ -240,7 +257,11 @@ impl SnapshotView<'_> {
             .then(|| UnsafeScaleDown { offering: offering.clone(), unknown_worker: None })
     }
 
-    /// Returns the request without the names that no worker can have, and the names in it that no existing worker has.
+    /// Returns the cleaned request, and the names in the original that no existing worker has. Until all providers have
+    /// been listed, the request stays as it is. After that:
+    ///
+    /// - `keep` has only existing workers, and names that have the form of Ostler's ids.
+    /// - `delete` has only existing workers that are not also in `keep`.
     fn without_unknown_names(&self, request: &ScaleRequest) -> (ScaleRequest, Vec<InstanceId>) {
         if !self.are_all_providers_listed() {
             return (request.clone(), Vec::new());

@@ -1,9 +1,14 @@
-//! Builds the input of `scaling::polars` from the state of a Polars cluster. The planner, the handling of new requests
-//! and the scale that is reported to the scheduler all use this input, so that they agree.
+//! Defines [`SnapshotView`], and builds from it the input of `polars::decide`, the scaling policy for Polars clusters.
+//! The planner, the handling of new requests and the worker counts that are reported to the Polars scheduler all use
+//! this input, so that they agree.
 //!
 //! An *instance record* is Ostler's stored state of one machine, and `cloud` is the provider's id of that machine. An
-//! *offering* is one kind of machine of a pool. The *target* is the scheduler's last accepted request, which lists the
-//! workers to keep and to delete.
+//! *offering* is one kind of machine of a pool. The *target* is the scheduler's last accepted request, which has a
+//! number of workers and lists of workers to keep and to delete.
+//!
+//! A *listing* is a provider's list of its machines. [`Notices`] indexes what the listings say about single machines:
+//! that one is about to be interrupted, or that the provider would refuse to terminate it. `Notices::stage` is the
+//! lifecycle stage of a record, except that a machine with an interruption notice is at least `Draining`.
 
 use crate::fleet::is_launched;
 use crate::memory::Memory;
@@ -27,15 +32,16 @@ use ostler_scaling::polars::{self, Bounds, ScalingInput, Worker};
 pub type Listings = BTreeMap<ProviderId, Observed<Vec<CloudInstance>>>;
 
 /// A borrowed view of one workload at one moment, like a [`Snapshot`](crate::Snapshot) without the copying. Operator
-/// commands and the requests of a Polars scheduler are evaluated on it. Only Polars clusters have a scale.
+/// commands for any kind of workload are evaluated on it too, but the methods in this file are for Polars clusters.
 #[derive(Debug)]
 pub struct SnapshotView<'a> {
     pub now: Timestamp,
     pub workload: &'a WorkloadId,
+    /// The workload's configuration.
     pub policy: &'a Policy,
     /// The workload's offerings, in order of preference.
     pub offerings: &'a [Offering],
-    /// The planner's memory, which includes the last accepted request.
+    /// The state that the planner keeps between plans, which includes the last accepted request.
     pub memory: &'a Memory,
     /// The workload's instance records, oldest first.
     pub instances: Vec<&'a Instance>,
@@ -48,10 +54,12 @@ pub struct SnapshotView<'a> {
 impl SnapshotView<'_> {
     /// The desired, available, minimum and maximum numbers of workers, as reported to the scheduler.
     pub fn scale(&self) -> Scale {
-        // In shadow mode (a dry run), another autoscaler has launched the workers, so records are made up for them.
+        // In shadow mode (a dry run), another autoscaler has launched the workers, so `view` has a temporary record
+        // for each listed worker. Otherwise `view` is `self`.
         self.with_assumed_records(|view| view.scale_from_records())
     }
 
+    /// The result of [`Self::scale`], counting only the workers that have an instance record in this view.
     fn scale_from_records(&self) -> Scale {
         let (input, _) = self.scaling_input();
         let Bounds { min, max } = Bounds::from_input(&input);
@@ -61,14 +69,15 @@ impl SnapshotView<'_> {
         // scheduler would not send one if it did not know about them.
         let decision = polars::decide(&input);
         let remaining = input.workers.iter().enumerate().filter(|(index, worker)| {
-            (worker.stage == Stage::Running || !worker.provider_unreachable)
-                && !decision.removals.contains_key(index)
+            // A worker that is not running yet counts only while its provider can be reached.
+            let is_expected_to_run = worker.stage == Stage::Running || !worker.provider_unreachable;
+            is_expected_to_run && !decision.removals.contains_key(index)
         });
         let remaining = u32::try_from(remaining.count()).unwrap_or(u32::MAX);
         Scale { desired: decision.goal.max(remaining), available, min, max }
     }
 
-    /// Returns the policy's input and, by the same index as its workers, their instance records.
+    /// Returns the input of `polars::decide` and, by the same index as its workers, their instance records.
     pub(crate) fn scaling_input(&self) -> (ScalingInput, Vec<&Instance>) {
         let names = self.worker_names();
         let notices = self.notices();
@@ -82,31 +91,38 @@ impl SnapshotView<'_> {
                 Stage::Allocated | Stage::Installing => Stage::Running,
                 stage => stage,
             };
-            // Leave out workers that are terminating or presumed dead, and interrupted ones that are no longer listed.
-            if stage > Stage::Running
+            if is_shutting_down(stage)
                 || self.is_presumed_dead(instance)
-                || (self.memory.interruption_notices.contains_key(instance.id())
-                    && !names.has_machine_of(instance))
+                || self.is_gone_after_interruption(instance, &names)
             {
                 continue;
             }
 
+            // There are two levels of protection. A worker must stay if the target lists it to keep, or if an operator
+            // has protected it or paused removals. Any other worker may be busy, unless the target is a recent
+            // scale-down request.
             let name = names.worker_name(instance);
-            let protection = self.memory.worker_protection(name, None, self.now);
-            let keep =
-                protection == Some(Protection::Kept) || self.memory.overrides.forbids_removal(instance);
+            let unresponsive_since = None;
+            let protection = self.memory.worker_protection(name, unresponsive_since, self.now);
+            let must_stay =
+                protection == Some(Protection::OnKeepList) || self.memory.overrides.forbids_removal(instance);
+
+            // `polars::decide` has a single flag, `provider_unreachable`, for both obstacles to a termination.
+            let cannot_be_terminated =
+                !self.is_provider_reachable(instance) || notices.cannot_terminate(instance);
             workers.push(Worker {
                 offering: OfferingIx::find(self.offerings, |offering| offering.id == *instance.offering()),
                 stage,
-                protected: keep,
+                protected: must_stay,
                 may_be_busy: protection.is_some(),
-                delete_requested: !keep && request.is_some_and(|request| request.delete.contains(name)),
-                provider_unreachable: !self.is_provider_reachable(instance)
-                    || notices.cannot_terminate(instance),
+                delete_requested: !must_stay && request.is_some_and(|request| request.delete.contains(name)),
+                provider_unreachable: cannot_be_terminated,
             });
             records.push(*instance);
         }
 
+        // Find what remains of the limits that all offerings share, such as total CPUs or cost. The machines of
+        // former offerings, which were removed from the configuration, still count toward these limits.
         let instances = self.instances.iter().copied();
         let state = self.state.and_then(|observed| observed.result.as_ref().ok());
         let former = former_offerings(self.offerings, self.memory, state, instances.clone());
@@ -115,6 +131,7 @@ impl SnapshotView<'_> {
             .map(|index| self.describe_offering(index, &limits))
             .collect();
         let input = ScalingInput {
+            // Before the first request, maintain the number of workers that already existed.
             requested: request.map(|request| request.amount).or(self.memory.polars.initial_workers),
             max_total: self.policy.max_workers,
             weighted_limits: limits,
@@ -124,8 +141,16 @@ impl SnapshotView<'_> {
         (input, records)
     }
 
-    /// Whether the worker is overdue in starting, or had stopped responding before the last request, and that request
-    /// does not keep it. The worker is then replaced, even if it cannot be terminated yet.
+    /// Whether the worker has had an interruption notice, and its provider no longer lists its machine.
+    fn is_gone_after_interruption(&self, instance: &Instance, names: &WorkerNames<'_>) -> bool {
+        self.memory.interruption_notices.contains_key(instance.id()) && !names.has_machine_of(instance)
+    }
+
+    /// Whether the worker should be replaced, even if it cannot be terminated yet. A worker that the target lists to
+    /// keep is never presumed dead. Any other worker is, in two cases:
+    ///
+    /// - It is overdue in starting.
+    /// - It had not responded for longer than the timeout `node_missing` when the target was accepted.
     fn is_presumed_dead(&self, instance: &Instance) -> bool {
         let target = self.memory.polars.target.as_ref();
         if self.memory.attempts.is_overdue(instance.id()) {
@@ -192,7 +217,7 @@ impl SnapshotView<'_> {
         ready.count()
     }
 
-    /// The current bounds and availability of one offering.
+    /// The current bounds and availability of one offering. `limits` is what remains of the shared limits.
     fn describe_offering(&self, index: OfferingIx, limits: &[WeightedLimit]) -> polars::Offering {
         let offering = &self.offerings[index];
         let health = OfferingHealth { memory: self.memory, offering, policy: self.policy, now: self.now };
@@ -200,18 +225,25 @@ impl SnapshotView<'_> {
 
         // For Polars, the minimums of all offerings are added up. So in a pool with `requirements`, which has many
         // offerings, only the first gets the pool's minimum.
-        let follows_sibling = offering.is_from_catalogue()
+        let is_later_offering_of_pool = offering.is_from_catalogue()
             && self.offerings[..index.0].iter().rev().any(|earlier| earlier.pool.name == offering.pool.name);
-        let min = if follows_sibling { 0 } else { self.policy.min_at(offering, self.now) };
+        let min = if is_later_offering_of_pool { 0 } else { self.policy.min_at(offering, self.now) };
 
-        // Other offerings may provide the workers for this minimum, so the limits that they use up must not lower it.
+        // The scheduler understands only numbers of workers, so convert the shared limits into one. With 3 live workers
+        // and CPUs left for 2 more, the result is 5, or the configured maximum if that is lower. See
+        // `count_above_maximums` for the workers that are added to this.
         let live = self
             .instances
             .iter()
             .filter(|instance| *instance.offering() == offering.id && !instance.state().name().is_final());
-        let mut max =
-            max_within_limits(limits, index, offering, || live.clone().count() + self.count_above_maximums())
-                .max(min.min(offering.max));
+        let max_by_limits =
+            max_within_limits(limits, index, offering, || live.clone().count() + self.count_above_maximums());
+
+        // The shared limits never push the maximum below the minimum. For example, a pool's minimum of 4 may be met by
+        // workers of its second offering, which use up the limits. `max_by_limits` of its first offering is then 0, and
+        // would cancel the minimum.
+        let effective_min = min.min(offering.max);
+        let mut max = max_by_limits.max(effective_min);
 
         // After a quota error, the machines that exist are all that the quota allows.
         let refusal = backoff.as_ref().and_then(|backoff| backoff.refusal);
@@ -223,8 +255,10 @@ impl SnapshotView<'_> {
             min,
             max,
             unavailable: backoff.is_some() || !self.is_provider_listed(offering),
+            // An offering that is sold out or has failed recently is used only if no other can launch.
             recently_failed: health.is_last_resort(),
             terminating: self.count_terminating(offering),
+            // An offering is untargetable if its provider cannot be told which machine to terminate.
             provider_picks_victims: self
                 .policy
                 .polars()
@@ -234,8 +268,10 @@ impl SnapshotView<'_> {
 
     /// How many workers exceed the maximum of their offering, or belong to an offering that is no longer configured.
     ///
-    /// These workers stay while they may be busy. The maximums of the other offerings must leave room for them in the
-    /// total, or launches that the limits allow would be withdrawn as surplus.
+    /// These workers stay while they may be busy, so they are added to the maximums that the shared limits give. For
+    /// example, the limits allow 10 workers, and offering A has 4 but a maximum of 2. Offering B may launch 6. If its
+    /// maximum were 6, the maximums would add up to 8, and 2 of its launches would be withdrawn as surplus. So B gets a
+    /// maximum of 6 + 2.
     fn count_above_maximums(&self) -> usize {
         let above_maximum: usize = self
             .offerings
@@ -254,7 +290,7 @@ impl SnapshotView<'_> {
         let terminating = self.instances.iter().filter(|instance| {
             *instance.offering() == offering.id
                 && is_launched(instance)
-                && (notices.stage(instance) > Stage::Running || self.is_presumed_dead(instance))
+                && (is_shutting_down(notices.stage(instance)) || self.is_presumed_dead(instance))
         });
         u32::try_from(terminating.count()).unwrap_or(u32::MAX)
     }
@@ -267,6 +303,11 @@ impl SnapshotView<'_> {
             .filter(|instance| *instance.offering() == offering.id && is_launched(instance));
         u32::try_from(existing.count()).unwrap_or(u32::MAX)
     }
+}
+
+/// Whether a machine in this stage is draining or being terminated. Those are the stages after `Running`.
+fn is_shutting_down(stage: Stage) -> bool {
+    stage > Stage::Running
 }
 
 /// The names by which the scheduler knows its workers. A worker is named after the instance record for which its

@@ -17,45 +17,49 @@ pub(crate) const KEEP_LIST_VALIDITY: Millis = Millis::secs(15);
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Protection {
     /// The last request lists the worker as one to keep.
-    Kept,
+    OnKeepList,
     /// There is no recent scale-down request, so the scheduler may have started a query on the worker.
     MayBeBusy,
 }
 
 impl Memory {
-    /// Why the worker may not be terminated, or `None` if it may. `since` is when the worker stopped responding or got
-    /// an interruption notice, if it did. Only a request after that time can release it.
+    /// Why the worker may not be terminated. `None` if it may, which requires all of the following:
+    ///
+    /// - The target is a scale-down request, and does not list the worker to keep.
+    /// - The target is at most [`KEEP_LIST_VALIDITY`] old.
+    /// - The target was accepted after `failed_at`: the time at which the worker stopped responding or got an
+    ///   interruption notice. Callers pass `None` to skip this condition.
     pub(crate) fn worker_protection(
         &self,
         name: &InstanceId,
-        since: Option<Timestamp>,
+        failed_at: Option<Timestamp>,
         now: Timestamp,
     ) -> Option<Protection> {
         let Some(target) = &self.polars.target else { return Some(Protection::MayBeBusy) };
         if target.request.keep.contains(name) {
-            return Some(Protection::Kept);
+            return Some(Protection::OnKeepList);
         }
 
         let is_recent = now.since(target.accepted_at) <= KEEP_LIST_VALIDITY
-            && since.is_none_or(|since| since < target.accepted_at);
+            && failed_at.is_none_or(|failed_at| failed_at < target.accepted_at);
         if target.is_scale_down && is_recent { None } else { Some(Protection::MayBeBusy) }
     }
 }
 
 impl Draft<'_> {
     /// [`Memory::worker_protection`] for an instance record. Always `None` for other workloads than Polars.
-    fn worker_protection(&self, serial: Serial, since: Option<Timestamp>) -> Option<Protection> {
+    fn worker_protection(&self, serial: Serial, failed_at: Option<Timestamp>) -> Option<Protection> {
         let snapshot = self.snapshot;
         let instance = self.instances.get(&serial)?;
         snapshot.policy.polars()?;
 
         let names = WorkerNames::from_listings(&snapshot.listings, &snapshot.workload);
-        self.memory.worker_protection(names.worker_name(instance), since, snapshot.now)
+        self.memory.worker_protection(names.worker_name(instance), failed_at, snapshot.now)
     }
 
     /// Whether the last request lists the worker as one to keep.
     pub(crate) fn is_kept_by_scheduler(&self, serial: Serial) -> bool {
-        self.worker_protection(serial, None) == Some(Protection::Kept)
+        self.worker_protection(serial, None) == Some(Protection::OnKeepList)
     }
 
     /// Whether the scheduler has asked to delete the worker, or has just requested a scale-down that does not keep it.

@@ -32,7 +32,9 @@ fn without_blocked_duplicates(input: &ScalingInput, decision: &Decision) -> Vec<
         // duplicate is then dropped even from a request that is met.
         let is_refused = gang.reasons.iter().any(|(_, unfit)| *unfit == Unfit::BackingOff);
         for (index, floor) in floors.iter_mut().enumerate() {
-            if (is_refused || decision.unmet_floors.iter().any(|unmet| unmet.index == index))
+            let drops_duplicate =
+                is_refused || decision.unmet_floors.iter().any(|unmet| unmet.index == index);
+            if drops_duplicate
                 && let Some(remainder) = subtract_bundles(floor, &input.gangs[gang.index].bundles)
             {
                 *floor = remainder;

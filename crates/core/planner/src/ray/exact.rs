@@ -21,6 +21,7 @@ pub(super) fn decide(input: &ScalingInput, policy: &RayPolicy) -> Decision {
         if input.weighted_limits.is_empty() { adapter::decide(input) } else { decide_within_limits(input) };
 
     // Ray's policy would leave nodes of an unconfigured type running for ever, so remove them once they are idle.
+    // Without a configured offering, the timeout is the workload's, or 5 minutes if that is `never`.
     let timeout = idle_timeout_of(None, policy);
     for (index, machine) in input.machines.iter().enumerate() {
         let is_idle = machine.node.as_ref().zip(timeout).is_some_and(|(node, timeout)| node.idle > timeout);
@@ -97,7 +98,8 @@ fn tightest_limit(input: &ScalingInput, offering: OfferingIx) -> Option<Unfit> {
     Some(Unfit::AtLimit { limit: tightest.limit.clone() })
 }
 
-/// A decision whose placement groups get all of their nodes within the limits. `None` if none is found.
+/// A decision whose placement groups get all of their nodes within the limits. `None` if none is found, which cannot
+/// happen for an input without placement groups.
 fn decide_with_whole_gangs(input: &ScalingInput, limits: &LaunchLimits) -> Option<Decision> {
     // Launches for single tasks are left out, since they can be cut afterwards.
     let fits_limits = |decision: &Decision| {
@@ -127,7 +129,8 @@ fn with_single_growing_offering(input: &ScalingInput, growing: OfferingIx) -> Sc
     for (index, state) in OfferingIx::enumerate(&mut restricted.offerings) {
         if index != growing {
             let workers = u32::try_from(worker_count(input, index)).unwrap_or(u32::MAX);
-            state.offering.max = state.offering.max.min(workers.max(state.offering.min));
+            let size_without_growth = workers.max(state.offering.min);
+            state.offering.max = state.offering.max.min(size_without_growth);
         }
     }
     restricted

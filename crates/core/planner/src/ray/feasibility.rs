@@ -55,9 +55,10 @@ impl<'a> NodeShapes<'a> {
         }
 
         self.0.iter().any(|node| {
-            total.iter().all(|(name, requested)| {
+            let has_resources = total.iter().all(|(name, requested)| {
                 requested <= node.resources.get(name) || node.may_detect_resource(name)
-            }) && bundles.iter().all(|bundle| node.may_match_selectors(&bundle.shape))
+            });
+            has_resources && bundles.iter().all(|bundle| node.may_match_selectors(&bundle.shape))
         })
     }
 }

@@ -5,6 +5,8 @@
 //! synthetic resource, and a request takes one share for each `1/(k+1)` that it exceeds. This is exact for equal
 //! requests, and never rejects a mix that fits. It may accept a mix that does not fit. That case is detected on the
 //! node: tasks that seem to fit stay pending, and the node's free accelerators then stop counting as capacity.
+//!
+//! For example, requests of 0.4 give `k` = 2. A request of 0.3 then takes no share, 0.4 takes one, and 0.7 takes both.
 
 use super::unscheduled_tasks::fits_on_node;
 use crate::draft::Draft;
@@ -36,6 +38,7 @@ pub(super) fn with_share_resources(input: &ScalingInput) -> Cow<'_, ScalingInput
     for bundle in demand.chain(headroom) {
         for accelerator in ACCELERATORS {
             let fraction = bundle.shape.resources.get(accelerator).as_ten_thousandths();
+            // Fractions such as 0.5 or 0.25 fill an accelerator exactly, and need no shares.
             if (1..ONE).contains(&fraction) && ONE % fraction > 0 {
                 share_kinds.insert((ONE / fraction, accelerator));
             }
@@ -98,7 +101,9 @@ impl ShareResource<'_> {
     fn add_request(&self, resources: &mut Resources) {
         let amount = resources.get(self.accelerator).as_ten_thousandths();
         if amount < ONE {
-            self.insert(resources, (amount * (self.per_accelerator + 1) - 1) / ONE);
+            // Count the multiples of `1/(k+1)` that the amount exceeds. The `- 1` leaves out one that it only equals.
+            let exceeded_multiples = (amount * (self.per_accelerator + 1) - 1) / ONE;
+            self.insert(resources, exceeded_multiples);
         } else {
             self.add_capacity(resources);
         }
@@ -139,7 +144,8 @@ pub(super) fn expire_timers(draft: &mut Draft<'_>, state: &WorkloadState) {
     timers.observe(still_fragmented, draft.snapshot.now);
 }
 
-/// Runs a timer for each node on which some of the `startable` demand seems to fit. Timers that have run out are kept.
+/// Runs a timer for each node on which some of the `startable` demand (which needs no further node) seems to fit.
+/// Timers that have run out are kept, and all others are stopped.
 pub(super) fn update_timers(draft: &mut Draft<'_>, state: &WorkloadState, startable: &[&Bundle]) {
     let nodes: BTreeSet<NodeId> = state
         .nodes

@@ -69,6 +69,7 @@ fn without_transient_failures(draft: &Draft<'_>, input: &ScalingInput) -> Option
     let mut recovered = None;
     for (index, offering) in OfferingIx::enumerate(&draft.snapshot.offerings) {
         let health = draft.health(offering);
+        // A refused offering may recover if it is retried soon. So may a last resort that has no refusal or backoff.
         let may_recover = match health.refusals().max_by_key(|refusal| refusal.backoff_started_at) {
             Some(refusal) => is_retried_soon(draft, offering, refusal),
             None => !input.offerings[index].backing_off && health.is_last_resort(),
@@ -85,7 +86,11 @@ fn without_transient_failures(draft: &Draft<'_>, input: &ScalingInput) -> Option
     recovered
 }
 
-/// Whether the offering's next attempt comes within one and a half boot times of its first refusal.
+/// Whether the offering's next attempt comes within one and a half boot times of its first refusal, or within 30
+/// seconds if that is longer. The time since the first refusal is estimated in two ways, and the longer one counts.
+///
+/// For example, a boot time of 60 seconds allows 90. Backoffs of 20 and 40 seconds are within that, but a third one of
+/// 80 is not.
 fn is_retried_soon(draft: &Draft<'_>, offering: &Offering, refusal: &Suspect) -> bool {
     // Even if machines boot very fast, a short first backoff is worth waiting for.
     let boot_time = boot_time(draft).unwrap_or(DEFAULT_BOOT_TIME);
@@ -121,6 +126,7 @@ fn cap_accelerator_offerings(input: &mut ScalingInput, decision: &Decision) -> B
             continue;
         }
 
+        // The stages up to `Running` are those of starting and running machines.
         let workers = input.machines.iter().filter(|machine| {
             machine.offering == offering.id
                 && machine.kind == NodeKind::Worker

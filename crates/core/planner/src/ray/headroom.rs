@@ -26,6 +26,7 @@ impl Request for Shape {
         &self.resources
     }
 
+    /// Whether `other` has no label selectors or the same ones, so that it may run wherever `self` may.
     fn shares_nodes_with(&self, other: &Self) -> bool {
         other.selectors.iter().all(|selector| selector.0.is_empty()) || self.selectors == other.selectors
     }

@@ -5,6 +5,13 @@
 //! id of the machine. An *offering* is one node type or other kind of machine. A *gang* is a placement group, and a
 //! *floor* is a call of `request_resources`. `Scoring::Ray` is Ostler's default policy, and `Scoring::RayExact`
 //! (`ray-exact`) reproduces Ray's own autoscaler.
+//!
+//! The input has two idle times for each node. `unused` is the time since the node last ran anything, which Ray reports
+//! as `Node::idle`. `idle` is the time since it last ran anything or was needed for pending demand or headroom. A node
+//! whose last task ended 10 minutes ago, and that headroom needed until 2 minutes ago, has 10 and 2 minutes.
+//!
+//! A [`Stage`] is the coarse lifecycle state that the policies see. `draft.notices` has the providers' interruption
+//! notices, and the machines that they would refuse to terminate.
 
 use super::slices::Slices;
 use super::unscheduled_tasks::Exclusions;
@@ -91,6 +98,7 @@ impl DemandOrder {
 }
 
 impl PreparedInput {
+    /// Builds the input from the observed `state`. `headroom` is the spare capacity to keep free.
     pub(crate) fn new(
         draft: &Draft<'_>,
         policy: &RayPolicy,
@@ -125,11 +133,13 @@ impl PreparedInput {
                 || minimum::is_starting_for_minimum(draft, instance);
         }
 
-        // Tell the policy about the recent failures of each offering. `shortages` says how placement groups should
-        // treat an offering whose provider delivers only so many machines. The `probed` ones were refused, so that
-        // their next launch is only a test. A `last_resort` is launched only if no other offering suits the work.
+        // Tell the policy about the recent failures of each offering:
+        // - `shortages`: how placement groups should treat an offering whose provider delivers only so many machines.
+        // - `refused`: the provider has refused a launch, so the next one is only a probe of its availability.
+        // - `last_resort`: launched only if no other offering suits the work. While tasks are pending, this includes
+        //   small offerings that would use up the last machines below a maximum.
         let mut shortages = BTreeMap::new();
-        let mut probed = BTreeSet::new();
+        let mut refused = BTreeSet::new();
         let mut last_resort =
             if tasks.is_empty() { BTreeSet::new() } else { machine_slots::undersized_offerings(draft) };
         for (index, offering) in OfferingIx::enumerate(&snapshot.offerings) {
@@ -140,21 +150,23 @@ impl PreparedInput {
                 shortages.insert(index, shortage);
             }
             if health.refusals().next().is_some() {
-                probed.insert(index);
+                refused.insert(index);
             }
             if health.is_last_resort() {
                 last_resort.insert(index);
             }
         }
 
-        // Ray's own autoscaler knows only the configured node types.
+        // Former offerings were removed from the configuration, but still have machines. Ray's own autoscaler knows
+        // only the configured node types, so `ray-exact` gets none.
         let former = if policy.scoring == Scoring::Ray { draft.former_offerings() } else { Vec::new() };
         let input = ScalingInput {
             former_offerings: former.len(),
             offerings: offering_states(draft, policy, &machines, former),
+            // What remains of the limits that offerings share, such as total CPUs or cost, counting all machines.
             weighted_limits: draft.weighted_limits(|_| true),
             shortages,
-            probed,
+            probed: refused,
             last_resort,
             reserved: policy.reserved.clone(),
             head_offering: policy.head_pool.clone(),
@@ -280,6 +292,7 @@ fn former_offering_state(
     let offering = former.offering;
     // If the size is only a guess, demand must not wait for a starting machine that may be too small for it.
     let resources = if former.is_unknown { Resources::default() } else { offering.resources };
+    // Without a configured offering, the timeout is the workload's, or 5 minutes if that is `never`.
     let idle_timeout = former_offerings::idle_timeout_of(None, policy);
     let pool = Pool { idle_timeout, ..offering.pool.without_bounds() }.into();
     let offering = Offering { pool, resources, min: 0, max: u32::MAX, ..offering };
@@ -437,7 +450,9 @@ fn merge_usage_within_slices(
     }
 }
 
-/// For how long nothing has run on the node or needed it. The policy compares this with the idle timeout.
+/// For how long nothing has run on the node or needed it. The policy compares this with the idle timeout. There are two
+/// exceptions: `ray-exact` gets the time that Ray reports, and an unused node whose demand disappeared early in its
+/// boot gets `Millis::NEVER`, so that it is removed at once.
 fn idle_time(draft: &Draft<'_>, policy: &RayPolicy, instance: &Instance, node: &Node) -> Millis {
     if policy.scoring == Scoring::RayExact {
         return node.idle;
@@ -468,6 +483,7 @@ fn terminating_machines(draft: &Draft<'_>) -> BTreeSet<CloudId> {
         };
         let Some(cloud) = cloud else { continue };
 
+        // A machine is in service while it starts or runs, and until a requested drain has begun.
         if draft.notices.stage(instance) <= Stage::DrainRequested {
             in_service.insert(cloud.clone());
         } else {
@@ -491,6 +507,8 @@ fn managed_machine(draft: &Draft<'_>, policy: &RayPolicy, instance: &Instance) -
         kind: instance.kind(),
         stage: if awaits_setup { Stage::Installing } else { draft.stage(instance) },
         outdated: draft.offering(instance.offering()).is_some_and(|offering| is_outdated(instance, offering)),
+        // The machine also stays if its provider could not be listed or would refuse to terminate it, or if an operator
+        // has protected it or paused removals.
         protected: awaits_setup
             || !draft.has_listing(instance.offering())
             || draft.notices.cannot_terminate(instance)
@@ -508,6 +526,7 @@ fn unmanaged_machine(policy: &RayPolicy, node: &Node) -> Machine {
     let head_pool = if node.head { policy.head_pool.clone() } else { None };
     Machine {
         instance: InstanceId::new(alloc::format!("node:{}", node.id)),
+        // An empty id matches no offering, and stands for an unknown node type.
         offering: node.offering.clone().or(head_pool).unwrap_or_else(|| OfferingId::new("")),
         kind: if node.head { NodeKind::Head } else { NodeKind::Worker },
         stage: Stage::Running,

@@ -77,8 +77,8 @@ pub(super) fn scale(
         Scoring::RayExact => exact::decide(&prepared.input, policy),
     };
 
-    // After Ray's own tasks, the input has estimated ones for nodes that are about to be interrupted. Those are not
-    // reported as demand.
+    // After Ray's own tasks, the input has estimated ones for nodes that are about to be interrupted. These *displaced*
+    // tasks are not reported as demand. The draft only notes whether some of them have no node.
     let reported_tasks = prepared.demand_order.task_count();
     draft.has_displaced_work =
         decision.unplaced_tasks.iter().any(|unplaced| unplaced.index >= reported_tasks);
@@ -103,7 +103,7 @@ pub(super) fn scale(
         draft.warn(Subject::Workload, Reason::OtherAutoscaler { name: name.clone() });
     }
 
-    // The timers keep running during a pause.
+    // The timers keep running during a pause. Under `ray-exact`, only `pending_idle_timeout` needs one.
     if policy.pending_idle_timeout.is_some() || is_default_policy {
         update_unneeded_launch_timers(draft, &decision);
     }
@@ -159,7 +159,8 @@ fn apply_decision(
     launches.extend(consolidation::consolidate(draft, policy, prepared, decision, observed_at));
     launches.extend(minimum::launches_for_minimums(draft, &launches, &kept_for_minimum));
 
-    // Spread spot launches over several markets.
+    // Spread spot launches over several markets (instance types and zones). A launch may move to an offering with other
+    // labels only if no demand depends on labels.
     let expected_size = |offering: OfferingIx| &input.offerings[offering].offering.resources;
     let labels = if demand_depends_on_labels(input) { LabelRule::MustMatch } else { LabelRule::MayDiffer };
     for launch in markets::spread(draft, &launches, labels, expected_size) {
@@ -197,6 +198,7 @@ fn hold_reason(policy: &RayPolicy, state: &WorkloadState) -> Option<HoldReason> 
 fn update_unneeded_launch_timers(draft: &mut Draft<'_>, decision: &Decision) {
     let now = draft.snapshot.now;
     for offering in &draft.snapshot.offerings {
+        // `pending_unneeded` lists the offerings that have starting machines which no demand needs.
         if decision.pending_unneeded.contains(&offering.id) {
             let memory = draft.memory.offerings.entry(offering.id.clone()).or_default();
             memory.pending_unneeded_since.get_or_insert(now);

@@ -51,7 +51,9 @@ pub(super) fn update_timers(
     timers.observe(unneeded, draft.snapshot.now);
 }
 
-/// Whether the instance's node has joined, and was unneeded for long enough during its boot to be removed at once.
+/// Whether the instance's node has joined, and was unneeded for long enough during its boot to be removed at once: for
+/// more than half of the boot, and for more than [`UNNEEDED_MIN`]. With a boot of 120 seconds, that holds if the demand
+/// disappeared after 40 seconds, but not after 70. See [`follows_early_removal`] for the exception.
 pub(super) fn skips_idle_timeout(draft: &Draft<'_>, instance: &Instance) -> bool {
     let Some(&unneeded_since) = draft.memory.ray.unneeded_since.get(instance.id()) else { return false };
     let Some(queued_at) = entered_at(instance, StateName::Queued) else { return false };
@@ -62,9 +64,9 @@ pub(super) fn skips_idle_timeout(draft: &Draft<'_>, instance: &Instance) -> bool
     unneeded_for > needed_for.max(UNNEEDED_MIN) && !follows_early_removal(draft, queued_at)
 }
 
-/// Whether a node that skipped its idle timeout would otherwise still have been running at `queued_at`. The next node
-/// then stays. Without this rule, bursts that are shorter than a boot would pay for boot after boot and never get a
-/// node.
+/// Whether a node skipped its idle timeout less than one idle timeout before `queued_at`. That node could have served
+/// the demand for which a machine was queued then, so the new machine gets its full timeout. Without this rule, bursts
+/// that are shorter than a boot would pay for boot after boot and never get a node.
 fn follows_early_removal(draft: &Draft<'_>, queued_at: Timestamp) -> bool {
     let idle_timeout = draft.snapshot.policy.ray().and_then(|ray| ray.idle_timeout).unwrap_or(Millis::NEVER);
     draft

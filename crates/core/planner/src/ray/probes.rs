@@ -14,8 +14,9 @@ use ostler_model::{OfferingId, OfferingIx};
 use ostler_scaling::fleet::Stage;
 use ostler_scaling::ray::types::{Decision, KeepReason, Machine, ScalingInput};
 
-/// Calls `decide`. If a placement group in the result depends on a probe, decides again without the refused offerings,
-/// and adds only the probe itself to that decision.
+/// Calls `decide`. If a placement group in the result depends on a probe, decides again without the refused offerings.
+/// The probe itself is added to that decision only if no other probe is pending, and the decision launches nothing and
+/// removes only idle nodes.
 pub(super) fn decide(
     draft: &Draft<'_>,
     input: &ScalingInput,
@@ -33,6 +34,7 @@ pub(super) fn decide(
         .filter(|offering| draft.health(offering).is_persistently_refused())
         .map(|offering| &offering.id)
         .collect();
+    // The stages up to `Requested` are those of a launch that has no machine yet.
     let is_pending_probe =
         |machine: &Machine| machine.stage <= Stage::Requested && refused.contains(&machine.offering);
     let is_refused = |offering: OfferingIx| refused.contains(&input.offerings[offering].offering.id);

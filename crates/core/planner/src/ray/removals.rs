@@ -56,7 +56,8 @@ pub(crate) fn apply_removals(
     let mut offering_surplus = OfferingSurplus::new(draft, prepared);
     let mut pool_surplus = surplus_by_pool(draft, prepared, decision);
 
-    // In a pool with a minimum, remove the most expensive machines first, so that the cheapest ones stay.
+    // In a pool with a minimum, remove the most expensive machines first, so that the cheapest ones stay. The machines
+    // of other pools have the key `None`, so they come last and keep their order.
     idle.sort_by_cached_key(|removal| {
         let offering = draft.offering(&machines[removal.machine].offering);
         Reverse(offering.filter(|offering| offering.pool.min > 0).map(|offering| offering.price))
@@ -71,6 +72,7 @@ pub(crate) fn apply_removals(
             continue;
         }
 
+        // How many more nodes the machine's pool can spare. `None` if no shared minimum restricts this removal.
         let surplus = if counts_toward_pool_minimum(draft, machine) {
             pool_surplus.get_mut(draft.pool_name(&machine.offering))
         } else {
@@ -103,7 +105,8 @@ pub(crate) fn apply_removals(
     kept_for_minimum
 }
 
-/// The requested launches that no demand has needed for longer than `pending_idle_timeout`, newest first.
+/// The launches to cancel, newest first. They have been sent to the provider but have no machine yet, no demand has
+/// needed their offering's starting machines for longer than `pending_idle_timeout`, and no minimum needs them.
 pub(super) fn unneeded_launches(
     draft: &Draft<'_>,
     prepared: &PreparedInput,
@@ -145,7 +148,8 @@ fn is_before_idle_timeout(draft: &Draft<'_>, machine: &Machine) -> bool {
     machine.node.as_ref().is_some_and(|node| timeout.is_none_or(|timeout| node.idle <= timeout))
 }
 
-/// The cause to report for nodes that are removed to make room: the limit that the launches would exceed otherwise.
+/// The cause to report for nodes that are removed to make room: the limit that the launches would exceed otherwise. If
+/// that is neither a shared limit nor a pool's maximum, the cause is `max_workers` if set, and else the pool.
 fn early_removal_cause(draft: &Draft<'_>, decision: &Decision) -> RemovalCause {
     let mut limits = draft.launch_limits(|instance| is_starting_or_running(instance.state().name()));
     let mut blocker = None;
@@ -179,6 +183,7 @@ fn surplus_by_pool(
                 && serial
                     .is_some_and(|serial| is_starting_or_running(draft.instances[&serial].state().name()))
         });
+        // A pool with `min: 3` and `max: 3` has no surplus, but may give up one idle node to make room for a launch.
         let count = running.count() as u64 + u64::from(must_free_a_machine(draft, pool, decision));
         surplus.insert(pool.name.clone(), count.saturating_sub(pool.min.into()));
     }
@@ -270,7 +275,8 @@ fn surplus_by_offering(
     let mut surplus = BTreeMap::new();
     for offering in &draft.snapshot.offerings {
         let count = counts.get(&offering.id).copied().unwrap_or(0);
-        surplus.insert(offering.id.clone(), count.saturating_sub(u64::from(offering.min.min(offering.max))));
+        let effective_min = offering.min.min(offering.max);
+        surplus.insert(offering.id.clone(), count.saturating_sub(u64::from(effective_min)));
     }
     surplus
 }

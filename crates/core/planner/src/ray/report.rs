@@ -56,6 +56,7 @@ fn describe_unplaced_demand(
     decision: &Decision,
 ) -> Vec<DemandReport> {
     let node_shapes = NodeShapes::from_cluster(draft.snapshot, state);
+    // The three kinds of demand: tasks, placement groups (gangs) and calls of `request_resources` (floors).
     let unplaced_by_kind = [
         (LaunchCause::Demand, &decision.unplaced_tasks),
         (LaunchCause::Gang, &decision.unplaced_gangs),

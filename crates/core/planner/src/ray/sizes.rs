@@ -96,7 +96,9 @@ impl MeasuredSizes {
         snapshot
     }
 
-    /// Stores the measurements after a plan, and warns of offerings with an unknown size while demand has no node.
+    /// Finishes a plan: clears the flag `impossible` of demand that a larger machine might run, and stores the
+    /// measurements. While demand has no node, also warns of each offering whose size is unknown, and may launch one
+    /// machine to measure it.
     pub(crate) fn store_and_report(self, draft: &mut Draft<'_>) {
         // Ray cancels tasks that are reported as infeasible. But a measured size is no upper bound: the offering's next
         // machine may be large enough for any task.

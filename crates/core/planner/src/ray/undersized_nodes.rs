@@ -103,9 +103,10 @@ fn running_instances<'d>(
 fn stored_shortfall(draft: &Draft<'_>, offering: &Offering) -> Option<SizeShortfall> {
     let shortfall = draft.memory.offerings.get(&offering.id)?.size_shortfall.as_ref()?;
     let has_nodes = running_instances(draft, &offering.id).next().is_some();
-    let is_valid = shortfall.declared == offering.resources
-        && shortfall.launch_hash == offering.launch_hash
-        && (has_nodes || draft.snapshot.now.since(shortfall.at) < FORGET_AFTER);
+    let is_same_configuration =
+        shortfall.declared == offering.resources && shortfall.launch_hash == offering.launch_hash;
+    let is_valid =
+        is_same_configuration && (has_nodes || draft.snapshot.now.since(shortfall.at) < FORGET_AFTER);
     is_valid.then(|| shortfall.clone())
 }
 
@@ -174,6 +175,7 @@ pub(super) fn launch_trial_node(
         return;
     }
 
+    // The three kinds of demand: tasks, placement groups (gangs) and calls of `request_resources` (floors).
     let unplaced_by_cause = [
         (LaunchCause::Demand, &decision.unplaced_tasks),
         (LaunchCause::Gang, &decision.unplaced_gangs),

@@ -4,6 +4,9 @@
 //! After the setting `not_taken_after`, the node is suspected first: it no longer counts as capacity, so another node
 //! takes its place. If the tasks do not start on that node either, the tasks are the cause, and nothing more is
 //! launched for them until a backoff has passed.
+//!
+//! An *entry* ([`UnscheduledTasks`]) is the timer of one idle node, with the shape (resources and label selectors) and
+//! the number of the tasks that should have started on it. It has *timed out* after `not_taken_after`.
 
 use crate::draft::Draft;
 use crate::memory::{Memory, RayMemory, UnscheduledTasks};
@@ -16,8 +19,12 @@ use ostler_model::{Bundle, Millis, Node, NodeId, NodeStatus, RayPolicy, Shape, T
 /// How far the idle time that Ray reports for a node may lag behind.
 const IDLE_TIME_LAG: Millis = Millis::secs(10);
 
-/// Drops the entries (one timer for each idle node) of nodes that have run something since, and of tasks that are no
-/// longer pending or may be retried.
+/// Lowers the count of each entry to the tasks that are still pending, and drops the entries that no longer apply:
+///
+/// - While the node is up, its entry stays only if the node has run nothing since. Before the timeout, the tasks must
+///   also still be pending, and fit on the node.
+/// - Once the node is gone, its entry stays only if it has timed out and the tasks are still pending. At the end of the
+///   backoff it is dropped, and a retry is counted so that the next backoff is longer.
 pub(super) fn expire_entries(draft: &mut Draft<'_>, policy: &RayPolicy, state: &WorkloadState) {
     let RayMemory { unscheduled_tasks: entries, task_retries, .. } = &mut draft.memory.ray;
     if entries.is_empty() && task_retries.is_empty() {
@@ -37,7 +44,8 @@ pub(super) fn expire_entries(draft: &mut Draft<'_>, policy: &RayPolicy, state: &
 
         let is_still_valid = if let Some(node) = running_nodes.get(&id) {
             let has_stayed_idle = node.status == NodeStatus::Idle && node.idle.0 + IDLE_TIME_LAG.0 >= age.0;
-            has_stayed_idle && (has_timed_out || (entry.count > 0 && fits_on_node(&entry.shape, node)))
+            let tasks_could_start = || entry.count > 0 && fits_on_node(&entry.shape, node);
+            has_stayed_idle && (has_timed_out || tasks_could_start())
         } else if age >= task_retries.backoff(&entry.shape) {
             // The node is gone and the backoff is over, so the tasks may get a new node.
             retried_shapes.insert(entry.shape.clone());
@@ -73,6 +81,7 @@ pub(super) fn detect(
     });
 
     for node in state.nodes.iter().filter(|node| node.status == NodeStatus::Idle) {
+        // `needed` has the nodes that this plan keeps for pending demand or headroom.
         if !memory.needed.contains(&node.id) || memory.unscheduled_tasks.contains_key(&node.id) {
             continue;
         }
@@ -143,8 +152,9 @@ impl<'a> Exclusions<'a> {
                 continue;
             };
 
-            // Nodes that began to hang at about the same time say nothing about the tasks. Only a failure on a node
-            // that came after the first had timed out does.
+            // Nodes that began to hang at about the same time say nothing about the tasks. The tasks are blamed only if
+            // the last node's timer started after the first one's had run out. With a timeout of 5 minutes, timers from
+            // 12:00 and 12:01 exclude both nodes, and timers from 12:00 and 12:07 exclude the tasks.
             if last.since >= first.since + policy.not_taken_after {
                 let count = entries.iter().map(|(_, entry)| entry.count).min().unwrap_or(0);
                 exclusions.tasks.insert(shape, ExcludedTasks { count, first_node, last_node });

@@ -72,7 +72,8 @@ impl<'a> ZoneSearch<'a, '_> {
         let fitting_without_guess = self.fitting_specs(offerings.iter().map(|offering| (offering, None)));
         let limits = self.draft.launch_limits(|_| true);
 
-        // Find the specs that can get a node without a guess, and the offerings that help no spec without one.
+        // `served` collects the specs that can get a node without a guess. `candidates` collects the possible zones of
+        // each offering that helps no spec without one.
         let mut served = BTreeSet::new();
         let mut candidates = Vec::new();
         for ((index, offering), fitting) in OfferingIx::enumerate(offerings).zip(fitting_without_guess) {
@@ -137,7 +138,8 @@ impl<'a> ZoneSearch<'a, '_> {
         for zone in nodes.iter().copied().filter_map(zone_of) {
             *nodes_per_zone.entry(zone).or_default() += 1;
         }
-        if (nodes_per_zone.is_empty() && self.had_nodes_without_topology(offering))
+        let has_no_zones = nodes_per_zone.is_empty() && self.had_nodes_without_topology(offering);
+        if has_no_zones
             || self.keeps_landing_in_useless_zone(&nodes)
             || self.is_backing_off_after_wrong_guesses(offering)
         {
@@ -161,7 +163,8 @@ impl<'a> ZoneSearch<'a, '_> {
     fn is_backing_off_after_wrong_guesses(&self, offering: &Offering) -> bool {
         // A suspect is a group of related failed launches.
         self.draft.memory.attempts.with_fault(LaunchFault::Unusable).any(|suspect| {
-            let excess_failures = suspect.failures.saturating_sub(TYPICAL_ZONE_COUNT as u32 - 1);
+            let free_guesses = TYPICAL_ZONE_COUNT as u32 - 1;
+            let excess_failures = suspect.failures.saturating_sub(free_guesses);
             suspect.has_failed(offering)
                 && self.draft.snapshot.now
                     < suspect.backoff_started_at + TRIAL_BACKOFF.delay_after(excess_failures)

@@ -3,6 +3,9 @@
 //! offerings (kinds of machine of a pool) are still written, so that their backoffs survive a rollback.
 //!
 //! The current release groups related failures into a [`Suspect`], with one [`Attempt`] for each failed offering.
+//!
+//! Both formats separate older machines from newer ones by the serial numbers of their records. A legacy `serial` is
+//! the last number before the boundary, and `Attempt::batch` is the first one after it, so they differ by one.
 
 use super::is_default;
 use crate::attempts::attributes::Attributes;
