@@ -12,10 +12,12 @@
 //! all evicted together, except that pods that may not be evicted keep running until the end.
 //!
 //! A drain's *motive* says why the node is removed. `Saving` (to save money) and `Renewal` (an outdated or expired
-//! node, or one above a maximum) are *discretionary*: Ostler chose them, so they must not cause downtime. A drain's
-//! *roster* is the list of pods that it evicts, and its *original* pods are those that were there when it began. An
-//! *app* is the pods of one Deployment or other controller. A *surge* starts a pod's replacement before the pod is
-//! deleted.
+//! node, or one above a maximum) are *discretionary*: Ostler chose them, so they must not cause downtime. `Mandatory`
+//! is an operator's request or a broken node.
+//!
+//! A drain's *roster* is the list of pods that it evicts, and its *original* pods are those that were there when it
+//! began. An *app* is the pods of one Deployment or other controller. A *surge* starts a pod's replacement before the
+//! pod is deleted.
 
 use crate::attempt::{ApiResponse, EVICTION_BACKOFF, WRITE_BACKOFF};
 use crate::progress::Progress;
@@ -189,7 +191,8 @@ impl Evictor {
             }
             let is_queued = needs_slot && evicting_nodes > CONCURRENT_NODES_MAX;
 
-            // The timeout is meant for pods that cannot be evicted, so neither kind of waiting counts toward it.
+            // The timeout is meant for pods that cannot be evicted, so it restarts while the drain waits for a slot or
+            // for terminating pods.
             if is_only_waiting || is_queued {
                 self.progress_mut(&status).timeout_reset_at = Some(now);
             }
@@ -244,7 +247,8 @@ impl Evictor {
 
     /// Returns why the drain has failed, or `None` if it can continue.
     fn failure_reason(&self, status: &DrainStatus<'_>, now: Timestamp) -> Option<String> {
-        // Cancelling would not save the pods of an interrupted machine, so its drain can fail only by timing out.
+        // Cancelling would not save the pods of an interrupted machine, so its drain can fail only by timing out. Other
+        // drains fail at once if a pod must not be evicted.
         if !status.is_interrupted() {
             if status.blocking_reason.is_some() {
                 return status.blocking_reason.clone();
@@ -351,7 +355,7 @@ impl Evictor {
             }
         }
 
-        // Out of 40 pods, take the first three, and any others that tie with the third.
+        // Out of 40 pods, take the first three (up to index 40 / 16 = 2), and any others that tie with the third.
         regular.sort_by_cached_key(|candidate| candidate.pod.spec.eviction_order());
         if let Some(last) = regular.get(regular.len() / BATCH_DIVISOR) {
             let cutoff = last.pod.spec.eviction_order();
@@ -416,12 +420,14 @@ impl Evictor {
     fn moves_without_eviction(&self, annotations: &DrainAnnotations, pod: &DrainPod, now: Timestamp) -> bool {
         if pod.pod.eviction.worker.is_some() {
             // Wait for a Ray worker that has work. An idle one gets some time to leave, but at most half of the drain's
-            // timeout.
+            // timeout. The rules for `Saving` block the eviction of a busy worker, so they serve as the test for work.
             let move_timeout = WORKER_MOVE_TIMEOUT.min(Millis(self.settings.timeout.0 / 2));
             let has_work = self.settings.eviction_blocker(pod, DrainMotive::Saving, now).is_some();
             return has_work
                 || annotations.started_at.is_some_and(|started_at| now.since(started_at) < move_timeout);
         }
+
+        // Wait for a surge, unless the machine is about to be reclaimed.
         matches!(pod.pod.eviction.surge, Some(Surge::Possible | Surge::Begun))
             && !must_evict_now(annotations, pod, now)
     }
@@ -433,7 +439,9 @@ impl Evictor {
 /// The mark is checked here too, because the engine learns of it only with its next observation, which may be delayed
 /// by a burst of changes.
 fn is_permitted(drain: &Drain, permitted: &PermittedDrains) -> bool {
-    permitted.get(&drain.node).is_some_and(|cause| !(drain.is_held && cause.is_voluntary()))
+    let Some(cause) = permitted.get(&drain.node) else { return false };
+    let is_vetoed = drain.is_held && cause.is_voluntary();
+    !is_vetoed
 }
 
 /// Whether the drain can do nothing until some of the node's original pods have finished terminating.
@@ -451,7 +459,8 @@ fn must_evict_now(annotations: &DrainAnnotations, pod: &DrainPod, now: Timestamp
 }
 
 /// Adds a [`Step::RequestMove`] for each pod that can move without an eviction. A discretionary drain skips the Ray
-/// workers whose work would be harmed by the move.
+/// workers whose work would be harmed: `Saving` all busy ones, and `Renewal` those with actors or placement groups
+/// (`is_stateful`). A worker that has already been asked to leave (`is_draining`) is normally not asked again.
 fn request_moves(drain: &Drain, steps: &mut Vec<Step>) {
     for pod in drain.pods.iter().filter(|pod| pod.deletion_timestamp.is_none()) {
         let should_request = match (pod.pod.eviction.worker, drain.annotations.motive) {

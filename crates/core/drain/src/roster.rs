@@ -3,7 +3,8 @@
 //! A pod that tolerates the drain taint may be recreated on the same node, and evicting each replacement would never
 //! end. So a drain evicts only the pods on its roster. When an unlisted pod appears on the node, it counts as a
 //! replacement if a listed pod of the same controller has left. Otherwise it is a new arrival and is added to the
-//! roster, which can happen only a few times.
+//! roster. At most three batches of arrivals are added. Later arrivals stay unlisted, which makes the evictor cancel
+//! the drain, unless the machine is being reclaimed.
 
 use crate::state::DrainPod;
 use alloc::collections::{BTreeMap, BTreeSet};
@@ -47,7 +48,9 @@ impl Roster {
         let mut batch = BTreeMap::new();
         for pod in pods {
             // The first batch also includes pods that are already terminating, because the drain waits for them too.
-            let is_relevant = pod.pod.is_movable() || self.0.is_empty() && !pod.pod.is_daemon_or_mirror();
+            let is_first_batch = self.0.is_empty();
+            let is_relevant =
+                if is_first_batch { !pod.pod.is_daemon_or_mirror() } else { pod.pod.is_movable() };
             if is_relevant && !self.contains(pod) && !replacements.contains(&pod) {
                 batch.insert(pod_hash(pod), controller_hash(pod));
             }
@@ -61,17 +64,18 @@ impl Roster {
     /// Returns the node's unlisted pods that replace a listed pod that has left. Each listed pod has at most one
     /// replacement.
     pub(crate) fn replacements<'p>(&self, pods: &'p [DrainPod]) -> Vec<&'p DrainPod> {
-        let running = pods.iter().filter(|pod| pod.pod.is_movable());
-        let mut unlisted: Vec<&DrainPod> = running.clone().filter(|pod| !self.contains(pod)).collect();
+        // A pod is movable unless it is terminating, or is a DaemonSet or mirror pod.
+        let movable = pods.iter().filter(|pod| pod.pod.is_movable());
+        let mut unlisted: Vec<&DrainPod> = movable.clone().filter(|pod| !self.contains(pod)).collect();
         if unlisted.is_empty() {
             return unlisted;
         }
 
         // Count the listed pods of each controller that are gone or terminating.
-        let running_hashes: BTreeSet<u32> = running.map(pod_hash).collect();
+        let movable_hashes: BTreeSet<u32> = movable.map(pod_hash).collect();
         let mut departed_by_controller: BTreeMap<u32, u32> = BTreeMap::new();
         for (pod, controller) in self.0.iter().flatten() {
-            if !running_hashes.contains(pod) {
+            if !movable_hashes.contains(pod) {
                 *departed_by_controller.entry(*controller).or_default() += 1;
             }
         }

@@ -117,6 +117,9 @@ impl Settings {
 
 impl TerminationDelays {
     /// The earliest time at which the machine of an empty node may be terminated. `Timestamp(0)` means immediately.
+    ///
+    /// The delay `load_balancers` runs from the node's exclusion from load balancers, or else from `empty_since`. If
+    /// the node has volumes or DaemonSet pods to evict, the delay `detach` must also have passed since `empty_since`.
     pub fn terminate_at(
         &self,
         status: &DrainStatus<'_>,

@@ -58,8 +58,9 @@ impl EffectTracker {
 }
 
 impl WorkloadSession {
-    /// Outputs the effects that are due, and a wake-up for the next one. Shadow mode dispatches no effects, not even
-    /// those that had begun before it was enabled.
+    /// Outputs the effects that are due, a wake-up for the next one, and early polls of providers. Effects that must
+    /// wait because the cluster's identity is uncertain (`may_act_on`) are skipped. Shadow mode, a dry run, dispatches
+    /// no effects, not even those that had begun before it was enabled.
     pub(crate) fn dispatch_effects(&mut self, now: Timestamp, outputs: &mut Vec<Output>) {
         if self.setup.policy.is_shadow() {
             return;
@@ -109,7 +110,8 @@ impl WorkloadSession {
         }
 
         // Poll less often the longer the launches take: 10 seconds after the latest launch, wait another 5.
-        let next_poll_at = now + EARLY_POLL_INTERVAL_MIN.max(Millis(now.since(latest_launch_at).0 / 2));
+        let interval = Millis(now.since(latest_launch_at).0 / 2).max(EARLY_POLL_INTERVAL_MIN);
+        let next_poll_at = now + interval;
         self.next_early_poll_at = Some(next_poll_at);
         outputs.push(Output::WakeAt(next_poll_at));
     }

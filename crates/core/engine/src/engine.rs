@@ -105,12 +105,15 @@ impl Engine {
 
         let view = session.view(now, &session.memory, &self.listings);
         let scale = view.scale();
-        if session.is_reconciled || session.memory.serial > 0 || session.memory.polars.target.is_some() {
+        // `serial` counts the records that were ever created, and `target` is the scheduler's last request.
+        let has_history = session.memory.serial > 0 || session.memory.polars.target.is_some();
+        if session.is_reconciled || has_history {
             return Some(scale);
         }
 
-        // The store is new, so only the providers know how many workers exist. A scheduler keeps the first number that
-        // it reads, so count the listed workers instead of reporting too few.
+        // The store is new and no plan has run, so only the providers know how many workers exist. A scheduler keeps
+        // the first number that it reads, so count the listed workers instead of reporting too few. Leave out machines
+        // without proof that they are this cluster's, and those that are stopping or have a termination notice.
         let unowned: BTreeSet<_> =
             view.unowned_machines().into_iter().map(|machine| (machine.cloud, machine.offering)).collect();
         let machines = self.listings.values().flat_map(|listing| listing.result.iter().flatten());
@@ -196,7 +199,8 @@ impl Engine {
     /// Advances the engine's time to `now`, and returns the time to use for this input.
     ///
     /// If the clock has jumped or the host was suspended, the engine corrects its stored timestamps and discards all
-    /// observations, as after a restart.
+    /// observations, as after a restart. After a shorter stall, it only records that a Polars scheduler's requests may
+    /// have been missed, or answered too late.
     fn advance_clock(&mut self, now: Timestamp) -> Timestamp {
         let gap = now.since(self.last_input_at);
         let has_stalled = gap > STALL_THRESHOLD;
@@ -258,8 +262,9 @@ impl Engine {
         }
     }
 
-    /// Audits a finished plan and requests its commit. A plan that violates an invariant is dropped, and the next plan
-    /// waits for a new input.
+    /// Audits a finished plan, and requests its commit if it changes anything. The plan is dropped if it is for an
+    /// abandoned snapshot, if a request has overtaken it, or if it violates an invariant. After a violation, the next
+    /// plan waits for a new input.
     fn handle_plan(&mut self, now: Timestamp, workload: &WorkloadId, plan: Plan, outputs: &mut Vec<Output>) {
         let Some(session) = self.sessions.get_mut(workload) else { return };
         let snapshot = match core::mem::replace(&mut session.stage, Stage::Idle) {
@@ -371,7 +376,8 @@ impl Engine {
     /// Dispatches the effects whose backoff has ended, and marks every workload for a new plan.
     fn handle_tick(&mut self, now: Timestamp, outputs: &mut Vec<Output>) {
         for session in self.sessions.values_mut() {
-            // While the records are being reloaded, those in memory are known to be stale.
+            // Effects wait until a plan has compared the records with the cluster (`is_reconciled`). While the records
+            // are being reloaded, those in memory are known to be stale.
             if session.is_reconciled && !matches!(session.stage, Stage::Loading) {
                 session.dispatch_effects(now, outputs);
             }

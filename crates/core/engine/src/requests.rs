@@ -116,8 +116,9 @@ impl WorkloadSession {
         true
     }
 
-    /// Whether the plan terminates some worker, while a queued request keeps a worker that the last accepted request
-    /// did not.
+    /// Whether the plan may terminate a worker that the Polars scheduler has just asked to keep. The check is coarse:
+    /// the plan terminates any machine, and a queued request adds any worker to the `keep` list of the last accepted
+    /// request (`target`).
     fn may_terminate_kept_worker(&self, plan: &Plan) -> bool {
         let already_kept = self.memory.polars.target.as_ref().map(|target| &target.request.keep);
         let keeps_new_worker = |request: &Request| match &request.kind {
@@ -162,7 +163,7 @@ impl WorkloadSession {
         }
     }
 
-    /// Declines the queued requests whose clients have stopped waiting.
+    /// Declines the queued requests whose clients have stopped waiting, and records that requests were missed.
     fn decline_expired_requests(&mut self, now: Timestamp, outputs: &mut Vec<Output>) {
         let is_expired = |request: &Request| request.deadline <= now;
         if !self.requests.iter().any(is_expired) {

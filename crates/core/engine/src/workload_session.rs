@@ -32,9 +32,8 @@ use ostler_planner::{
 /// The maximum number of effect reports that wait for a plan. Beyond it the oldest is dropped, which at worst makes its
 /// record wait for a timeout.
 const REPORTS_MAX: usize = 10_000;
-/// While nothing changes, the pause after a plan is this many times as long as the plan took. A plan of a few
-/// milliseconds therefore runs after every poll. A large cluster is planned less often, which delays its timers of
-/// several minutes by some seconds.
+/// While nothing changes, the pause after a plan is this many times as long as the plan took. A plan of 5 ms is
+/// followed by a pause of 1 second, and one of 100 ms by 20 seconds, which is short next to timers of several minutes.
 const THROTTLE_FACTOR: u64 = 200;
 /// The longest pause between plans, so that one slow plan on a busy host does not delay the next by minutes.
 const THROTTLE_MAX: Millis = Millis::secs(30);
@@ -69,9 +68,9 @@ pub(crate) struct WorkloadSession {
 
     /// The latest poll of the workload.
     pub(crate) observation: Option<Observed<WorkloadState>>,
-    /// The cluster's identity in the latest successful poll: Ray's session name, or the UID of `kube-system`. This
-    /// [`WorkloadState::session`] is unrelated to the engine's session.
-    observed_session: Option<String>,
+    /// The cluster's identity in the latest successful poll: Ray's session name, or the UID of `kube-system`. Other
+    /// crates call this identity a `session`, which is unrelated to a [`WorkloadSession`].
+    observed_cluster_id: Option<String>,
     /// The results of effects, for the next plan.
     reports: Vec<EffectReport>,
     pub(crate) effects: EffectTracker,
@@ -137,7 +136,7 @@ impl WorkloadSession {
             is_loaded: false,
             is_reconciled: false,
             observation: None,
-            observed_session: None,
+            observed_cluster_id: None,
             reports: Vec::new(),
             effects: EffectTracker::default(),
             next_early_poll_at: None,
@@ -230,8 +229,8 @@ impl WorkloadSession {
         }
     }
 
-    /// Restarts the timeouts that have expired by the time of a load and that could terminate running work. They may
-    /// have expired only because the clock was set forward.
+    /// Restarts the timeouts that have expired by the time of a load and that could terminate running work, such as the
+    /// time that an `Allocated` machine has to join. They may have expired only because the clock was set forward.
     fn restart_expired_timeouts(&mut self, now: Timestamp) {
         let policy = &self.setup.policy;
         for record in self.records.values_mut() {
@@ -252,12 +251,13 @@ impl WorkloadSession {
         self.memory.record_stall(since);
     }
 
-    /// Records that a scheduler's requests may have been missed until `now`.
+    /// Records that a Polars scheduler's requests may have been missed until `now`, and abandons a plan in progress if
+    /// there is a stored request (`target`).
     pub(crate) fn record_missed_requests(&mut self, now: Timestamp) {
         self.missed_requests_until = now;
         self.memory.record_missed_requests(now);
 
-        // Abandon a plan in progress, because it may be based on an outdated request.
+        // The plan may be based on a request that the scheduler has since tried to replace.
         if self.memory.polars.target.is_some() && matches!(self.stage, Stage::Planning(_)) {
             self.stage = Stage::Idle;
             self.is_dirty = true;
@@ -275,7 +275,7 @@ impl WorkloadSession {
         self.record_missed_requests(now);
 
         self.observation = None;
-        self.observed_session = None;
+        self.observed_cluster_id = None;
         self.cluster_clock_skew = Millis(0);
         self.reports.clear();
         self.effects = EffectTracker::default();
@@ -306,7 +306,7 @@ impl WorkloadSession {
         self.record_poll(is_unchanged);
         self.correct_cluster_clock(now, &mut observation, is_unchanged);
         if let Ok(state) = &observation.result {
-            self.observed_session = Some(state.session.clone());
+            self.observed_cluster_id = Some(state.session.clone());
         }
         self.observation = Some(observation);
     }
@@ -370,7 +370,8 @@ impl WorkloadSession {
     fn skip_possibly_used_serials(&mut self, listings: &Listings) {
         let has_failed =
             |provider: &ProviderId| listings.get(provider).is_some_and(|listing| listing.result.is_err());
-        if !self.is_reconciled && self.version > 0 && self.providers().any(has_failed) {
+        let may_be_restored_backup = !self.is_reconciled && self.version > 0;
+        if may_be_restored_backup && self.providers().any(has_failed) {
             self.memory.serial += SERIALS_TO_SKIP;
         }
     }
@@ -410,7 +411,8 @@ impl WorkloadSession {
             // In another cluster, a setup would take a busy machine away from its own cluster, and a drain would hit an
             // unrelated node of the same name.
             _ => {
-                self.memory.session.is_empty() || self.observed_session.as_ref() == Some(&self.memory.session)
+                let stored_cluster_id = &self.memory.session;
+                stored_cluster_id.is_empty() || self.observed_cluster_id.as_ref() == Some(stored_cluster_id)
             }
         }
     }
@@ -536,8 +538,8 @@ impl WorkloadSession {
         }
         snapshot.offerings = self.setup.policy.offerings_at(&self.setup.offerings, now);
 
-        // A request from before `missed_requests_until` may have been stored although the Polars scheduler got an
-        // error. The scheduler then uses the workers again without sending another request.
+        // The Polars scheduler's last request may have been stored although the scheduler got an error instead of the
+        // reply. The scheduler then keeps using the workers that it asked to delete, so that list must expire.
         if let Some(target) = &self.memory.polars.target
             && target.accepted_at <= self.missed_requests_until
         {

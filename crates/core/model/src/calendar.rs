@@ -70,10 +70,15 @@ impl Window {
 
     /// Returns a window in UTC that opens as long after `to` as this window opens after `from`, to the nearest minute.
     /// The result does not follow later daylight saving changes.
+    ///
+    /// For example, if `from` is 20:00 and `to` is 03:00, the window `22:00-23:00` becomes `05:00-06:00`.
     #[must_use]
     pub fn shifted(&self, from: Timestamp, to: Timestamp) -> Self {
         let shift = i128::from(to.0) - self.zone.clone().unwrap_or_default().local_time(from);
-        let opening = (i128::from(self.from.0) + shift + MINUTE / 2).div_euclid(MINUTE) * MINUTE;
+        let exact_opening = i128::from(self.from.0) + shift;
+        let opening = (exact_opening + MINUTE / 2).div_euclid(MINUTE) * MINUTE;
+
+        // Whole days of the shift move the weekdays, and the rest is the new time of day.
         let days_later = opening.div_euclid(DAY.into());
         Self {
             days: self.days.iter().map(|&day| (i128::from(day) + days_later).rem_euclid(7) as u8).collect(),
@@ -95,8 +100,12 @@ impl Window {
     /// saving changes.
     fn openings_near(&self, time: LocalTime) -> impl Iterator<Item = LocalTime> {
         let day_length = i128::from(DAY);
+        // The earliest midnight from which an occurrence could last until `time`. Windows repeat at least weekly, so
+        // there is no need to look back further.
         let earliest = time - i128::from(self.duration.0.min(WEEK)) - i128::from(self.from.0);
-        let days = earliest.div_euclid(day_length) - 1..=time.div_euclid(day_length) + 1;
+        let first_day = earliest.div_euclid(day_length) - 1;
+        let last_day = time.div_euclid(day_length) + 1;
+        let days = first_day..=last_day;
         days.filter(|&day| self.opens_on(day)).map(move |day| day * day_length + i128::from(self.from.0))
     }
 

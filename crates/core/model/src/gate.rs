@@ -121,7 +121,7 @@ impl Pod {
             return Some(EvictionBlocker::MustComplete);
         }
         let may_lose_storage =
-            rules.evict_local_storage || rules.evict_empty_dir && self.eviction.only_empty_dir;
+            rules.evict_local_storage || (rules.evict_empty_dir && self.eviction.only_empty_dir);
         if self.eviction.local_storage && !may_lose_storage && !is_lost_anyway {
             return Some(EvictionBlocker::LocalStorage);
         }

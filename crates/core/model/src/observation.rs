@@ -108,12 +108,7 @@ impl FailureScope {
             return false;
         }
 
-        let has_label = |(key, value): (&Arc<str>, &Arc<str>)| {
-            offering.labels.get(key) == Some(value)
-                || &**key == INSTANCE_TYPE && offering.instance_type == **value
-                || &**key == CAPACITY_TYPE && offering.capacity_type.as_deref() == Some(value)
-        };
-        self.labels.iter().all(has_label)
+        self.labels.iter().all(|(key, value)| offering_has_label(offering, key, value))
             && self.covers_category_of(offering)
             && self.from_cpus.is_none_or(|cpus| offering.resources.cpus() >= cpus)
     }
@@ -130,6 +125,18 @@ impl FailureScope {
     /// The leading letters of an instance type's name: `inf` for `inf2.xlarge`.
     pub fn category(instance_type: &str) -> &str {
         instance_type.split(|c: char| !c.is_ascii_alphabetic()).next().unwrap_or_default()
+    }
+}
+
+/// Whether the offering has the label. Its instance type and capacity type count as labels too.
+fn offering_has_label(offering: &Offering, key: &Arc<str>, value: &Arc<str>) -> bool {
+    if offering.labels.get(key) == Some(value) {
+        return true;
+    }
+    match &**key {
+        INSTANCE_TYPE => offering.instance_type == **value,
+        CAPACITY_TYPE => offering.capacity_type.as_deref() == Some(value),
+        _ => false,
     }
 }
 

@@ -270,8 +270,9 @@ impl Policy {
             .max_by_key(|entry| entry.min)
     }
 
-    /// The offering's minimum at `now`, including schedules. For an offering that was selected from the instance type
-    /// catalogue by its pool's `requirements`, this is the minimum of the pool.
+    /// The offering's minimum at `now`: the highest of its own minimum, its pool's minimum, and the scheduled minimum.
+    /// A scheduled minimum is capped at the maximum. For an offering that was selected from the instance type catalogue
+    /// by its pool's `requirements`, the result applies to the whole pool, and the cap is the pool's maximum.
     pub fn min_at(&self, offering: &Offering, now: Timestamp) -> u32 {
         let max = match offering.pool.max {
             Some(pool_max) if offering.is_from_catalogue() => pool_max,

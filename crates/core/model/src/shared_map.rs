@@ -90,7 +90,7 @@ impl<V: Eq> Eq for SharedMap<V> {}
 impl<V: Eq> PartialEq for SharedMap<V> {
     #[inline]
     fn eq(&self, other: &Self) -> bool {
-        self.0 == other.0 || self.is_empty() && other.is_empty()
+        self.0 == other.0 || (self.is_empty() && other.is_empty())
     }
 }
 

@@ -26,8 +26,8 @@ pub struct Target {
     /// A sequence number that increases with each accepted request that differs from the previous one.
     pub seq: u64,
     pub accepted_at: Timestamp,
-    /// Whether there were more workers than requested at that time. Only then are workers removed that are not in
-    /// `keep`.
+    /// Whether there were more workers than requested at `accepted_at`. Only then may Ostler remove workers that are in
+    /// neither `keep` nor `delete`.
     pub is_scale_down: bool,
     /// Whether Ostler was paused for several seconds just after accepting the request. The scheduler may then have
     /// timed out waiting for the reply, and kept its previous size.

@@ -3,8 +3,9 @@
 //!
 //! Only launches are checked. If a bound was lowered below the current size, the existing machines are no violation.
 //!
-//! An *offering* is one kind of machine that a pool can launch, and a *record* is Ostler's stored state of one machine.
-//! The messages use older words: "pool" for an offering, and "group" for a pool.
+//! An *offering* is one kind of machine that a pool can launch. The messages about maximums use older words: "pool" for
+//! an offering, and "group" for a pool. `replay` holds the plan, and Ostler's stored *record* of each machine before
+//! and after the plan.
 
 use crate::replay::ReplayedPlan;
 use alloc::collections::BTreeSet;
@@ -49,7 +50,8 @@ pub(crate) fn check(replay: &ReplayedPlan<'_>) -> Vec<String> {
     let is_requested = |record: &&Instance| record.state().name() == StateName::Requested;
     let requested = replay.after.values().filter(is_requested).count() as u64;
     let requested_before = replay.before.values().copied().filter(is_requested).count() as u64;
-    if requested > u64::from(policy.max_concurrent_launches).max(requested_before) {
+    let allowed = u64::from(policy.max_concurrent_launches).max(requested_before);
+    if requested > allowed {
         violations.push(format!(
             "{requested} launches under way, at most {} may be",
             policy.max_concurrent_launches
@@ -81,8 +83,9 @@ fn check_offering_max(replay: &ReplayedPlan<'_>, id: &OfferingId) -> Option<Stri
         .then(|| format!("pool {id} has {machines} machines, at most {}", offering.max))
 }
 
-/// Checks the maximum that a launched offering shares with the other offerings of its pool. A plain pool, which has a
-/// single offering, is left out, even if it has the same name.
+/// Checks the maximum that a launched offering shares with the other offerings of its pool, including offerings that
+/// were removed from the configuration. If the pool has replaced a single-offering (plain) pool of the same name, the
+/// machines of that earlier pool do not count.
 fn check_pool_max(replay: &ReplayedPlan<'_>, id: &OfferingId) -> Option<String> {
     let pool = &replay.offering(id)?.pool;
     let max = pool.max?;
@@ -158,7 +161,12 @@ fn launch_exceeds_limit(
     limit: i128,
     per_machine: impl Fn(&Offering) -> i128,
 ) -> bool {
-    counts.iter().any(|count| launched.contains(&count.offering.id) && per_machine(count.offering) > 0)
-        && counts.iter().map(|count| per_machine(count.offering) * i128::from(count.machines)).sum::<i128>()
-            > limit
+    let launch_adds_to_total =
+        counts.iter().any(|count| launched.contains(&count.offering.id) && per_machine(count.offering) > 0);
+    if !launch_adds_to_total {
+        return false;
+    }
+    let total: i128 =
+        counts.iter().map(|count| per_machine(count.offering) * i128::from(count.machines)).sum();
+    total > limit
 }

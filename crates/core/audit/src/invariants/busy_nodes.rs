@@ -32,6 +32,7 @@ fn check_transition(replay: &ReplayedPlan<'_>, transition: Transition<'_>) -> Op
             Some(format!("{id} would be consolidated, although that could cost work"))
         }
         (Event::DrainRequested { cause, .. }, State::Running { node, .. }) => {
+            // An idle node has the status `Idle`, so `Running` means that it has work.
             let is_busy = replay.nodes.get(node).is_some_and(|node| node.status == NodeStatus::Running);
             if !is_busy || may_drain_busy_node(replay, id, *cause) {
                 return None;

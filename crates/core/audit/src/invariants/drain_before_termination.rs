@@ -10,7 +10,8 @@ use ostler_lifecycle::{Event, State};
 use ostler_model::kube::{Cluster, KubePolicy, Pod};
 use ostler_model::{NodeId, NodeStatus};
 
-/// Reports machines that the plan terminates while their node has pods.
+/// Reports machines that the plan terminates while their node has pods. A node whose drain has finished is exempt, as
+/// are all nodes once the grace period of `ostler down` is over.
 pub(crate) fn check(replay: &ReplayedPlan<'_>) -> Vec<String> {
     let Some((policy, cluster)) = replay.snapshot.kubernetes() else { return Vec::new() };
     let terminations: Vec<Transition<'_>> = replay.transitions().filter(is_new_termination).collect();

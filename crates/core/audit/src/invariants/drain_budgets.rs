@@ -29,7 +29,7 @@ struct Usage {
     new_drains: u64,
 }
 
-/// Reports each budget that the plan's new drains exceed.
+/// Reports each budget that the plan's new drains exceed. A budget with time windows applies only during those.
 pub(crate) fn check(replay: &ReplayedPlan<'_>) -> Vec<String> {
     let Some((policy, cluster)) = replay.snapshot.kubernetes() else { return Vec::new() };
     let new_drains: Vec<NewDrain<'_>> = replay.transitions().filter_map(budgeted_drain).collect();
@@ -70,8 +70,9 @@ fn check_budget(
     let selected_labels = |node: &NodeId| node_labels.get(node).filter(|labels| budget.selects(labels));
     let mut usages: BTreeMap<Option<Arc<str>>, Usage> = BTreeMap::new();
 
-    // Count the selected nodes and their drains in progress, from Ostler's record of each machine. A draining node may
-    // already be empty, so those drains are counted only for a budget that covers empty nodes.
+    // Count the selected nodes and their drains in progress, from Ostler's record of each machine. A budget with a
+    // period (`within`) does not count drains in progress. Neither does a budget that exempts empty nodes, because a
+    // draining node may already be empty.
     let counts_ongoing_drains = budget.within.is_none() && budget.covers(DrainReason::Empty);
     for record in replay.after.values() {
         let Some(labels) = record.state().node().and_then(selected_labels) else { continue };

@@ -4,9 +4,9 @@
 //!
 //! The invariant also forbids draining a machine that its provider could not terminate afterwards.
 //!
-//! A *record* is Ostler's stored state of one machine, `cloud` is the provider's id of that machine, and its *offering*
-//! is its kind of machine within a pool. `memory` is the planner's stored state. The reasons are in
-//! `docs/internals/adr/0016-evidence-before-an-end.md`.
+//! `replay` holds the plan, and Ostler's stored *record* of each machine before and after the plan. An *offering* is a
+//! kind of machine within a pool, and `memory` is the planner's stored state. Its set `unconfirmed` lists the records
+//! that still lack evidence. The reasons are in `docs/internals/adr/0016-evidence-before-an-end.md`.
 
 use super::ownership::is_own_name;
 use crate::replay::{ReplayedPlan, Transition};
@@ -17,6 +17,7 @@ use ostler_lifecycle::{Event, Instance, State};
 use ostler_model::{CloudInstance, CloudPhase, ClusterMark, RemovalCause};
 
 /// Reports steps that lack evidence, and records that the plan treats as belonging to this cluster without evidence.
+/// Nothing is checked during `ostler down`, or for Polars.
 pub(crate) fn check(replay: &ReplayedPlan<'_>) -> Vec<String> {
     if replay.snapshot.policy.shutdown.is_some() || replay.snapshot.policy.polars().is_some() {
         return Vec::new();
@@ -44,7 +45,7 @@ pub(crate) fn check(replay: &ReplayedPlan<'_>) -> Vec<String> {
 }
 
 /// Returns a message if the step drains a machine that cannot be terminated, or acts on a missing node without
-/// evidence.
+/// evidence. A machine that its provider reclaims (`Reclaimed`) is lost anyway, and is exempt from both rules.
 fn check_transition(replay: &ReplayedPlan<'_>, transition: Transition<'_>) -> Option<String> {
     let Transition { step, event, from } = transition;
     let id = &step.instance;
@@ -88,8 +89,13 @@ fn assumes_no_node(event: &Event, from: &State) -> bool {
     }
 }
 
-/// Whether anything shows that a machine belongs to the observed cluster. For example, it has a node here, Ostler
-/// launched it, an operator adopted it, or a machine of the same origin has joined.
+/// Whether a machine is known to belong to the observed cluster. Any of the following suffices:
+///
+/// - It has a node in this cluster, or a machine of the [same origin](has_same_origin) has one.
+/// - Its name has this cluster's suffix, or [is otherwise this cluster's](is_own_name).
+/// - Its [provider](is_confirmed_by_provider) cannot have listed another cluster's machine.
+/// - Ostler launched it for this record, or had another record of it before the plan.
+/// - An operator has declared it to be this cluster's with `ostler adopt`.
 fn has_evidence(replay: &ReplayedPlan<'_>, record: &Instance, machine: &CloudInstance) -> bool {
     let had_earlier_record = replay.before.values().any(|old| {
         old.state().cloud() == Some(&machine.id)
@@ -114,14 +120,18 @@ fn has_evidence(replay: &ReplayedPlan<'_>, record: &Instance, machine: &CloudIns
         || replay.machines.values().any(|other| has_same_origin(machine, other) && replay.has_node(other))
 }
 
-/// Whether the machine's provider suffices as evidence. Either its machines get a record only with proof of ownership,
-/// or an Ostler has launched the machine and no other cluster's Ostler can reach the provider.
+/// Whether being listed by its provider is evidence enough for the machine.
 fn is_confirmed_by_provider(replay: &ReplayedPlan<'_>, machine: &CloudInstance) -> bool {
     let ownership = &replay.snapshot.policy.ownership;
     for (provider, listing) in &replay.snapshot.listings {
         if listing.result.iter().flatten().any(|listed| listed == machine) {
-            return ownership.needs_proof(provider, machine)
-                || machine.launched_for.is_some() && !ownership.reachable.contains(provider);
+            // A machine that needs proof of ownership has given that proof before it got its record.
+            if ownership.needs_proof(provider, machine) {
+                return true;
+            }
+            // The machine's tags show that some Ostler launched it. That must be this Ostler, unless the provider is
+            // also `reachable` from other clusters.
+            return machine.launched_for.is_some() && !ownership.reachable.contains(provider);
         }
     }
     false

@@ -16,9 +16,11 @@ use ostler_planner::{Reason, Step};
 pub(crate) fn check(replay: &ReplayedPlan<'_>) -> Vec<String> {
     let policy = &replay.snapshot.policy;
     let is_head_up = replay.nodes.values().any(|node| node.head && node.status.is_up());
-    // After its deadline, `ostler down` no longer waits for the workload.
+    // Once its grace period is over, `ostler down` terminates machines even if the workload is unreachable.
     let needs_workload = !replay.shutdown_is_due();
+    // `head_pool` is set for a Ray cluster that must not be scaled without a running head.
     let is_head_missing = needs_workload && policy.head_pool().is_some() && !is_head_up;
+    // `replay.state` is the result of polling the workload, and `None` if that has failed.
     let is_unobserved = needs_workload && replay.state.is_none();
     // Without an observation, no step is justified, except that `ostler down` closes records whose machine is gone.
     let forbids_all_steps = is_unobserved && policy.shutdown.is_none();

@@ -8,8 +8,9 @@ use alloc::vec::Vec;
 use ostler_lifecycle::{Event, Instance};
 use ostler_model::{InstanceId, RemovalCause};
 
-/// Reports kept workers that the plan removes.
+/// Reports kept workers that the plan removes. Nothing is checked once the grace period of `ostler down` is over.
 pub(crate) fn check(replay: &ReplayedPlan<'_>) -> Vec<String> {
+    // The planner's stored state has the scheduler's last accepted request as its `target`.
     let Some(target) = &replay.snapshot.memory.polars.target else { return Vec::new() };
     if replay.shutdown_is_due() {
         return Vec::new();

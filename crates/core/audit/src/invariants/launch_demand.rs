@@ -13,9 +13,10 @@ use alloc::string::String;
 use alloc::vec::Vec;
 use core::cell::LazyCell;
 use ostler_lifecycle::Instance;
-use ostler_model::{LaunchCause, NodeId, WorkloadState};
+use ostler_model::{LaunchCause, NodeId, Policy, WorkloadState};
 
 /// Reports new records whose launch cause has no matching demand, and launches for a minimum that exceed that minimum.
+/// `replay` holds the plan, its input (the snapshot), and the records before and after the plan.
 pub(crate) fn check(replay: &ReplayedPlan<'_>) -> Vec<String> {
     let Some(state) = replay.state else { return Vec::new() };
     let policy = &replay.snapshot.policy;
@@ -31,24 +32,17 @@ pub(crate) fn check(replay: &ReplayedPlan<'_>) -> Vec<String> {
             Some(LaunchCause::Demand) => *has_pending_work,
             Some(LaunchCause::Gang) => !state.demand.gangs.is_empty(),
             Some(LaunchCause::Floor) => !state.demand.floors.is_empty(),
-            Some(LaunchCause::Headroom) => {
-                let is_configured = policy.auto_headroom.is_some() || !policy.pool_headroom().is_empty();
-                policy.kubernetes().is_some() || is_configured && !policy.is_ray_exact()
-            }
+            Some(LaunchCause::Headroom) => may_launch_headroom(policy),
+            // Only Kubernetes nodes, and Ray nodes with `consolidate`, are replaced before they are removed.
             Some(LaunchCause::Replacement) => policy.kubernetes().is_some() || policy.consolidates_tasks(),
-            Some(LaunchCause::Target) => {
-                // If an offering with a minimum is unavailable, another one is launched in its place with this cause.
-                let has_min =
-                    replay.snapshot.offerings.iter().any(|offering| offering.min.max(offering.pool.min) > 0);
-                let polars = &replay.snapshot.memory.polars;
-                has_min || polars.target.is_some() || polars.initial_workers.is_some()
-            }
+            Some(LaunchCause::Target) => has_worker_target(replay),
         };
         if !is_justified {
             violations.push(format!("{} is for demand that nobody asked", record.id()));
         }
     }
 
+    // One plan cannot need more launches for a minimum than the minimum itself, of either the offering or its pool.
     let launched_for_min: Vec<&Instance> =
         replay.new_records().filter(|record| record.launch_cause() == Some(LaunchCause::Min)).collect();
     for offering in &replay.snapshot.offerings {
@@ -61,18 +55,34 @@ pub(crate) fn check(replay: &ReplayedPlan<'_>) -> Vec<String> {
     violations
 }
 
+/// Whether the workload may launch spare capacity. On Kubernetes, such launches are not checked. Elsewhere, headroom
+/// must be configured, and the policy must not be `ray-exact`, which reproduces Ray's own autoscaler.
+fn may_launch_headroom(policy: &Policy) -> bool {
+    let is_configured = policy.auto_headroom.is_some() || !policy.pool_headroom().is_empty();
+    policy.kubernetes().is_some() || (is_configured && !policy.is_ray_exact())
+}
+
+/// Whether anything sets a number of Polars workers: a minimum, the scheduler's request, or the initial worker count.
+fn has_worker_target(replay: &ReplayedPlan<'_>) -> bool {
+    // If an offering with a minimum is unavailable, another one is launched in its place with the cause `Target`.
+    let has_min = replay.snapshot.offerings.iter().any(|offering| offering.min.max(offering.pool.min) > 0);
+    let polars = &replay.snapshot.memory.polars;
+    has_min || polars.target.is_some() || polars.initial_workers.is_some()
+}
+
 /// Whether any task or pod needs a node, because it is pending or because its node is about to be removed.
 fn has_pending_work(replay: &ReplayedPlan<'_>, state: &WorkloadState) -> bool {
     if state.demand.tasks.iter().any(|task| task.count > 0) {
         return true;
     }
 
-    // Find termination notices through the nodes, because their machines may not have records yet.
+    // Collect the nodes whose provider has announced their termination. Outside of Kubernetes, one such node suffices.
+    // Find the notices through the nodes, because their machines may not have records yet.
     let mut departing: BTreeSet<&NodeId> =
         state.nodes.iter().filter(|node| replay.node_has_notice(node)).map(|node| &node.id).collect();
     let Some(cluster) = &state.cluster else { return !departing.is_empty() };
 
-    // On Kubernetes, also count the nodes that Ostler, an operator or `ostler handover` is removing.
+    // On Kubernetes, also count the nodes that Ostler is removing, or that an operator has asked to drain.
     let to_drain = &replay.snapshot.memory.overrides.to_drain;
     for record in replay.before.values() {
         if let Some(node) = record.state().node()

@@ -1,7 +1,8 @@
 //! The invariant `minimum_kept`: removing idle or underused machines never takes a pool below its minimum.
 //!
-//! An *offering* is one kind of machine of a pool, and may have a minimum of its own. A *record* is Ostler's stored
-//! state of one machine, and a *transition* is a step of the plan that changes a record's state.
+//! An *offering* is one kind of machine of a pool, and may have a minimum of its own. The messages call both a "pool".
+//! `replay` holds the plan, and Ostler's stored *record* of each machine before and after the plan. A *transition* is a
+//! step of the plan that changes a record's state.
 
 use crate::replay::{ReplayedPlan, Transition};
 use alloc::collections::{BTreeMap, BTreeSet};
@@ -26,7 +27,9 @@ pub(crate) fn check(replay: &ReplayedPlan<'_>) -> Vec<String> {
     let mut violations = Vec::new();
     for offering in &replay.snapshot.offerings {
         let left = remaining.get(&offering.id).copied().unwrap_or(0);
-        if scaled_down.contains(&offering.id) && left < u64::from(offering.min.min(offering.max)) {
+        // A maximum that was lowered below the minimum takes precedence.
+        let effective_min = offering.min.min(offering.max);
+        if scaled_down.contains(&offering.id) && left < u64::from(effective_min) {
             violations.push(format!(
                 "pool {} would be left with {left}, its minimum is {}",
                 offering.id, offering.min
@@ -38,7 +41,7 @@ pub(crate) fn check(replay: &ReplayedPlan<'_>) -> Vec<String> {
 }
 
 /// Checks the minimums of pools that choose their instance types by `requirements`, which apply to all of a pool's
-/// offerings together.
+/// offerings together. Only pools that lose a running machine are checked.
 fn check_pool_minimums(
     replay: &ReplayedPlan<'_>,
     remaining: &BTreeMap<&OfferingId, u64>,
@@ -52,6 +55,7 @@ fn check_pool_minimums(
 
         let pool_name = offering.pool.name.as_str();
         let min = offering.pool.min;
+        // An offering's id begins with the name of its pool, which `presumed_pool` extracts.
         let left: u64 =
             remaining.iter().filter(|(id, _)| id.presumed_pool() == pool_name).map(|(_, count)| count).sum();
         // A pool whose minimum equals its maximum may drop one node below it, to make room for another offering.
@@ -63,8 +67,9 @@ fn check_pool_minimums(
     violations
 }
 
-/// Whether the transition begins to remove a machine because it is idle or underused. The later steps of a removal do
-/// not count, because they no longer reduce the pool's size. `Withdrawn` cancels a launch that has no machine yet.
+/// Whether the transition begins to remove a machine because it is idle or underused, or is no longer needed while it
+/// starts (`PendingIdle`). The later steps of a removal do not count, because they no longer reduce the pool's size.
+/// `Withdrawn` cancels a launch that has no machine yet.
 fn is_scale_down(transition: &Transition<'_>) -> bool {
     let cause = match (transition.event, transition.from) {
         (Event::DrainRequested { cause, .. } | Event::Withdrawn { cause }, _) => cause,

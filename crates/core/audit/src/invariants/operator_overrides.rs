@@ -1,8 +1,9 @@
 //! The invariant `operators_obeyed`: the plan respects an operator's pauses and protected nodes. Only `ostler down`
 //! overrides them.
 //!
-//! `paused` stops all scaling, and `disruption_paused` only removals. `protected` lists the machines that must stay,
-//! and `to_drain` those that an operator has asked to drain.
+//! The overrides are part of the planner's stored state (`memory`). `paused` stops all scaling, and `disruption_paused`
+//! only removals. `protected` lists the machines that must stay, and `to_drain` those that an operator has asked to
+//! drain.
 
 use crate::replay::ReplayedPlan;
 use alloc::format;
@@ -28,11 +29,12 @@ fn check_step(replay: &ReplayedPlan<'_>, step: &Step) -> Option<String> {
 
     // An operator can still drain a node by hand during a pause.
     let is_manual_drain = removal == Some(RemovalCause::Asked) && overrides.to_drain.contains(&step.instance);
-    if overrides.paused && (is_launch || removal.is_some() && !is_manual_drain) {
+    let is_automatic_removal = removal.is_some() && !is_manual_drain;
+    if overrides.paused && (is_launch || is_automatic_removal) {
         return Some(format!("{}: scaling is paused", step.instance));
     }
 
-    // Neither pausing disruption nor protecting a node can prevent an interruption.
+    // Neither pausing disruption nor protecting a node can prevent the provider from reclaiming a machine.
     let is_avoidable_removal = removal.is_some_and(|cause| cause != RemovalCause::Reclaimed);
     if overrides.disruption_paused && is_avoidable_removal && !is_manual_drain {
         return Some(format!("{}: disruption is paused", step.instance));

@@ -54,7 +54,7 @@ fn machine_key(record: &Instance) -> Option<MachineKey<'_>> {
     Some((record.state().cloud()?, record.offering()))
 }
 
-/// Whether the machine has a name from this cluster, was adopted by an operator, or has joined this cluster.
+/// Whether the machine has a name from this cluster, was claimed with `ostler adopt`, or has joined this cluster.
 fn has_proof(replay: &ReplayedPlan<'_>, machine: &CloudInstance) -> bool {
     machine.launched_for.as_ref().is_some_and(|(name, _)| is_own_name(replay, name))
         || replay.snapshot.memory.overrides.adopted.contains(&machine.id)
@@ -68,18 +68,23 @@ fn has_joined(replay: &ReplayedPlan<'_>, machine: &CloudInstance) -> bool {
         && live_nodes.any(|node| node.cloud.as_ref() == Some(&machine.id))
 }
 
-/// Whether the name in a machine's tags belongs to this cluster. That is the case if the name starts with the random
-/// number that identifies Ostler's state store (the seed), ends with the hash of the cluster's identity (the mark),
-/// appears in the Polars scheduler's request, or is the name of an existing record.
+/// Whether the name in a machine's tags belongs to this cluster. Names look like `i-SEED-SERIAL-MARK`, and any of the
+/// following suffices:
+///
+/// - `SEED` is the random number that identifies this Ostler's state store.
+/// - `MARK` is the hash of this cluster's identity.
+/// - The Polars scheduler's latest request names the worker.
+/// - An existing record has the name.
 pub(super) fn is_own_name(replay: &ReplayedPlan<'_>, name: &InstanceId) -> bool {
-    let memory = &replay.snapshot.memory;
-    // The session identifies the cluster: Ray's session name, or the UID of `kube-system`.
-    let session = replay.state.map_or(&memory.session, |state| &state.session);
+    let planner_state = &replay.snapshot.memory;
+    // The session identifies the cluster: Ray's session name, or the UID of `kube-system`. Prefer the observed session
+    // to the stored one. A workload without sessions has its mark in the policy instead.
+    let session = replay.state.map_or(&planner_state.session, |state| &state.session);
     let session_mark = if session.is_empty() { None } else { Some(ClusterMark::from_identity(session)) };
     let mark = replay.snapshot.policy.ownership.mark.or(session_mark);
-    let request = memory.polars.target.as_ref().map(|target| &target.request);
+    let request = planner_state.polars.target.as_ref().map(|target| &target.request);
 
-    name.as_str().starts_with(&format!("i-{:08x}-", memory.seed as u32))
+    name.as_str().starts_with(&format!("i-{:08x}-", planner_state.seed as u32))
         || mark.is_some_and(|mark| name.as_str().ends_with(&format!("-{mark}")))
         || request.is_some_and(|request| request.keep.contains(name) || request.delete.contains(name))
         || replay.before.values().any(|record| record.name() == name)

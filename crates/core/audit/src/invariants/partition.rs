@@ -1,8 +1,9 @@
 //! The invariant `lost_nodes_get_their_time`: a Kubernetes node that is not ready or missing is given up only after the
 //! `unready` timeout. That timeout is suspended while so many nodes are lost that a network partition is likely.
 //!
-//! To give a node up is to treat it as gone, after which its machine is terminated. A *record* is Ostler's stored state
-//! of one machine, `cloud` is the provider's id of that machine, and `memory` is the planner's stored state.
+//! To give a node up is to treat it as gone, after which its machine is terminated. A node is *lost* if it is not ready
+//! or is missing from the cluster. `replay` holds the plan, and Ostler's stored *record* of each machine before and
+//! after the plan. `memory` is the planner's stored state.
 
 use crate::replay::{ReplayedPlan, Transition};
 use alloc::format;
@@ -13,6 +14,7 @@ use ostler_model::kube::{Cluster, KubeNode, KubePolicy};
 use ostler_model::{CloudPhase, RemovalCause, Timestamp};
 
 /// Reports lost nodes that are given up during a partition or before their timeout, although their machine is running.
+/// Nothing is checked during `ostler down`.
 pub(crate) fn check(replay: &ReplayedPlan<'_>) -> Vec<String> {
     let Some((policy, cluster)) = replay.snapshot.kubernetes() else { return Vec::new() };
     if replay.snapshot.policy.shutdown.is_some() {
@@ -23,6 +25,7 @@ pub(crate) fn check(replay: &ReplayedPlan<'_>) -> Vec<String> {
     let now = replay.snapshot.now;
     let mut violations = Vec::new();
     for Transition { step, event, from } in replay.transitions() {
+        // `NodeGone` gives a node up. Find out since when that node has been not ready, or missing (`NodeLost`).
         let lost_at = match (event, from.node()) {
             (Event::NodeGone { cause: RemovalCause::Unready }, Some(node)) => {
                 memory.kube.nodes.get(node).unready_since.as_ref()
@@ -64,10 +67,13 @@ fn is_partitioned(replay: &ReplayedPlan<'_>, policy: &KubePolicy, cluster: &Clus
     let lost = cluster.lost_node_count().saturating_sub(leftover) + missing;
     let nodes = cluster.nodes.len().saturating_sub(leftover) + missing;
 
-    // Nodes that were added during a partition must not dilute the share of lost nodes.
-    let nodes_at_start =
-        snapshot.memory.kube.partition.map_or(usize::MAX, |partition| partition.nodes as usize);
-    policy.is_too_many_lost(lost, nodes_at_start.min(nodes).max(lost))
+    // Nodes that were added during a partition must not dilute the share of lost nodes. If 4 of 10 nodes were lost and
+    // 20 have been launched since, the share is still 4 of 10. It never exceeds 100%.
+    let nodes_at_start = match snapshot.memory.kube.partition {
+        Some(partition) => nodes.min(partition.nodes as usize),
+        None => nodes,
+    };
+    policy.is_too_many_lost(lost, nodes_at_start.max(lost))
 }
 
 /// Whether the record's machine is running, but its node has been absent from the cluster for the `node_missing`
@@ -85,20 +91,22 @@ fn is_node_missing(replay: &ReplayedPlan<'_>, record: &Instance) -> bool {
 /// Whether Ostler managed the node, and its machine has been terminated.
 fn is_leftover_node(replay: &ReplayedPlan<'_>, kube_node: &KubeNode) -> bool {
     let Some(node) = replay.nodes.get(&kube_node.id) else { return false };
-    let Some(cloud) = &node.cloud else { return false };
+    let Some(machine_id) = &node.cloud else { return false };
 
     // Ostler managed the node if it has the drain taint or a pool's label, or if its record was detached from it
     // without a drain (`released_at`).
     let was_released = replay.snapshot.memory.kube.nodes.get(&node.id).released_at.is_some();
     let was_managed = kube_node.draining || was_released || node.offering.is_some();
     let tracks_machine =
-        |record: &Instance| !record.state().name().is_final() && record.state().cloud() == Some(cloud);
+        |record: &Instance| !record.state().name().is_final() && record.state().cloud() == Some(machine_id);
+    // The machine has been terminated if no provider lists it, and no active record refers to it.
     was_managed
-        && replay.machines.keys().all(|(listed, _)| *listed != cloud)
+        && replay.machines.keys().all(|(listed_id, _)| *listed_id != machine_id)
         && !replay.snapshot.instances.iter().any(tracks_machine)
 }
 
-/// When the latest partition ended. If the previous plan still recorded a partition, it can have ended only now.
+/// When the latest partition ended, or time zero if there has been none. If the previous plan still recorded a
+/// partition, it can have ended only now.
 fn partition_ended_at(replay: &ReplayedPlan<'_>) -> Timestamp {
     let kube = &replay.snapshot.memory.kube;
     if kube.partition.is_some() { replay.snapshot.now } else { kube.healed_at.unwrap_or_default() }

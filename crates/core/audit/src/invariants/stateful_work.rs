@@ -62,8 +62,10 @@ fn is_forced(replay: &ReplayedPlan<'_>, record: Option<&Instance>, cause: Remova
     }
 }
 
-/// Whether draining the pod's node would lose work that the user has not marked as safe to evict.
+/// Whether draining the pod's node would lose work: the actors or bundles of a Ray worker or, with the setting
+/// `let_jobs_finish`, the progress of a pod that runs to completion.
 fn would_lose_work(policy: &KubePolicy, cluster: &Cluster, pod: &Pod) -> bool {
+    // DaemonSet, mirror and terminating pods are not moved. `safe` is the annotation `safe-to-evict`.
     if !pod.is_movable() || pod.eviction.safe == Some(true) {
         return false;
     }
@@ -76,5 +78,6 @@ fn would_lose_work(policy: &KubePolicy, cluster: &Cluster, pod: &Pod) -> bool {
     let is_expendable = cluster.spec(pod.spec).is_some_and(|spec| policy.is_expendable(spec));
     let is_batch =
         pod.owner.as_ref().is_some_and(|owner| owner.kind.ends_with("Job") || &*owner.kind == "RayCluster");
+    // `runs_once` means that the pod's `restartPolicy` is not `Always`.
     policy.drain.let_jobs_finish && !is_expendable && (pod.eviction.runs_once || is_batch)
 }

@@ -67,8 +67,9 @@ impl CostPolicy {
         }
         // Add the boot time, spread over the node's lifetime, and the expected hourly cost of interruptions.
         let running = price + self.per_node;
-        let risk = self.per_interruption.times(terms.interruption_rate.into()).0 / (100 * HOURS_PER_MONTH);
-        running + self.over_lifetime(running, terms.boot_time) + Price(risk)
+        let monthly_risk_of_100_nodes = self.per_interruption.times(terms.interruption_rate.into());
+        let hourly_risk = Price(monthly_risk_of_100_nodes.0 / (100 * HOURS_PER_MONTH));
+        running + self.over_lifetime(running, terms.boot_time) + hourly_risk
     }
 
     /// The hourly saving that pays for moving this many pods within a node's `lifetime`.
@@ -76,7 +77,8 @@ impl CostPolicy {
         self.over_lifetime(self.per_move.times(pods as u64), HOUR)
     }
 
-    /// Spreads the cost of paying the hourly `price` for the time `paid_for` over a node's `lifetime`.
+    /// Spreads the cost of paying the hourly `price` for the time `paid_for` over a node's `lifetime`. For example, 6
+    /// minutes at 1.00 per hour add 0.10 per hour to a node that lives for an hour.
     fn over_lifetime(&self, price: Price, paid_for: Millis) -> Price {
         Price(price.times(paid_for.0).0 / self.lifetime.0.max(1))
     }

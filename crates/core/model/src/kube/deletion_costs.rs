@@ -18,6 +18,8 @@ const FIRST_COST: i32 = -80;
 /// If the costs of all victims have drifted out of this range, they start again from [`FIRST_COST`]. That keeps them
 /// between -100 and 0, so a user who gives a pod the cost -100 just before scaling down still decides.
 const USUAL_COSTS: core::ops::Range<i32> = -95..-30;
+/// The cost of a pod without the annotation.
+const NO_COST: i32 = 0;
 /// The rate limit, in writes per 100 replicas within `scale_down.unneeded`. With the default of 15 minutes, that is one
 /// write a minute for 25 replicas. That setting is how long a node must have been unneeded before it is removed.
 const WRITES_PER_100_REPLICAS: u64 = 60;
@@ -65,8 +67,10 @@ impl WriteBudget {
         // Each write moves `spent_until` ahead by this interval. Writing pauses while it is in the future.
         let millis_per_write =
             unneeded.0.saturating_mul(100) / (WRITES_PER_100_REPLICAS * replicas.max(BURST));
-        // The burst grows with the cluster, so that the allowance that accrues between two calls is not lost.
-        let burst_millis = millis_per_write.saturating_mul(BURST.max(replicas / 25));
+        // The burst grows with the cluster, so that the allowance that accrues between two calls is not lost: it is 20
+        // writes up to 500 replicas, and 40 for 1,000. Unused allowance beyond the burst expires.
+        let burst_writes = BURST.max(replicas / 25);
+        let burst_millis = millis_per_write.saturating_mul(burst_writes);
         self.spent_until = self.spent_until.max(now - Millis(burst_millis));
 
         // Start with the ReplicaSets that would soonest delete a wrong pod, and among them with the largest.
@@ -103,38 +107,42 @@ struct Correction {
 /// The costs of one ReplicaSet that must change, the most urgent first. Costs that are already in the right order stay.
 fn corrections<P>(set: &[Replica<'_, P>], order: &NodeOrder) -> Vec<Correction> {
     let victims = choose_victims(set, order);
-    let current_cost = |replica: usize| set[replica].cost.unwrap_or(0);
+    let current_cost = |replica: usize| set[replica].cost.unwrap_or(NO_COST);
     // Continue from the lowest existing cost, so that as few annotations as possible change.
     let lowest =
         victims.iter().map(|&replica| current_cost(replica)).filter(|cost| USUAL_COSTS.contains(cost)).min();
 
-    // Give the victims ascending costs. A victim keeps its cost if that is slightly above the previous victim's.
+    // Give the victims ascending costs. A victim keeps its cost if that is at most 8 above the previous victim's, and
+    // otherwise gets the next higher one. For example, the costs [-80, none, -76] become [-80, -79, -76].
+    let max_gap = 2 * VICTIMS as i32;
     let mut corrections = Vec::new();
     let mut costs = Vec::new();
     let mut previous = lowest.unwrap_or(FIRST_COST) - VICTIMS as i32;
     for (position, &replica) in victims.iter().enumerate() {
-        let is_in_order = (previous + 1..=previous + 2 * VICTIMS as i32).contains(&current_cost(replica));
-        previous = if is_in_order { current_cost(replica) } else { previous + 1 };
-        costs.push(previous);
+        let is_in_order = (previous + 1..=previous + max_gap).contains(&current_cost(replica));
+        let cost = if is_in_order { current_cost(replica) } else { previous + 1 };
+        costs.push(cost);
+        previous = cost;
         if !is_in_order {
-            corrections.push(Correction { deletions_until_wrong: position, replica, cost: previous });
+            corrections.push(Correction { deletions_until_wrong: position, replica, cost });
         }
     }
 
     // Remove the costs of replicas that are no longer victims.
     for replica in 0..set.len() {
-        if current_cost(replica) != 0 && !victims.contains(&replica) {
+        if current_cost(replica) != NO_COST && !victims.contains(&replica) {
             let deletions_until_wrong = costs.partition_point(|&cost| cost < current_cost(replica));
-            corrections.push(Correction { deletions_until_wrong, replica, cost: 0 });
+            corrections.push(Correction { deletions_until_wrong, replica, cost: NO_COST });
         }
     }
     corrections.sort_by_key(|correction| correction.deletions_until_wrong);
     corrections
 }
 
-/// The indices of the replicas that should be deleted next, in order.
+/// The indices of the replicas that should be deleted next, in order. The last remaining replica is never chosen.
 fn choose_victims<P>(set: &[Replica<'_, P>], order: &NodeOrder) -> Vec<usize> {
-    // If somebody else has set a cost on one replica, lower costs on the others would override that choice.
+    // If somebody else has set a cost on one replica, lower costs on the others would override that choice. And costs
+    // are useless if no replica runs on a node that Ostler manages.
     if set.iter().any(|replica| replica.cost.is_none())
         || set.iter().all(|replica| !order.contains_key(replica.node))
     {

@@ -107,6 +107,7 @@ pub struct Cluster {
     pub namespaces: BTreeMap<Arc<str>, Labels>,
     #[serde(rename = "daemons")]
     pub daemon_sets: Vec<DaemonSetTemplate>,
+    /// PodDisruptionBudgets.
     pub budgets: Vec<DisruptionBudget>,
     /// CapacityBuffers, which request spare capacity.
     pub headroom: Vec<Headroom>,

@@ -1,33 +1,34 @@
 //! Pods that can be moved without downtime: Ray workers, which leave their node on request, and the pods of
 //! single-replica Deployments, whose replacement is started first (a surge).
 //!
-//! The autoscaler of the Ray workers and the autoscaler of the Kubernetes nodes may be separate processes, so they
-//! communicate through the pod annotations that are defined here. See
-//! `docs/internals/adr/0021-two-layers-talk-through-pods.md`.
+//! When Ray runs on Kubernetes, Ostler has two roles: the *worker autoscaler* scales Ray's worker pods, and the *node
+//! autoscaler* scales the Kubernetes nodes. They may be separate processes, so they communicate through the pod
+//! annotations that are defined here. See `docs/internals/adr/0021-two-layers-talk-through-pods.md`.
 
 use serde::{Deserialize, Serialize};
 
-/// Set by the worker autoscaler to [`BUSY`] or [`IDLE`]. Its presence also means that the pod honours [`LEAVE`].
+/// Pod annotation that the worker autoscaler sets to [`BUSY`] or [`IDLE`]. Its presence also means that the pod honours
+/// [`LEAVE`].
 pub const WORKER: &str = "ostler.dev/worker";
 /// The value of [`WORKER`] for a worker that may have tasks, actors or objects.
 pub const BUSY: &str = "busy";
 /// The value of [`WORKER`] for a worker that has had no tasks, actors or objects for a while.
 pub const IDLE: &str = "idle";
-/// Set by the worker autoscaler to `true` while a busy worker has actors or placement group bundles.
+/// Pod annotation that the worker autoscaler sets to `true` while a busy worker has actors or placement group bundles.
 pub const STATEFUL: &str = "ostler.dev/stateful";
 /// The annotations, with their values, that stop Karpenter and Cluster Autoscaler from removing a pod's node.
 pub const DO_NOT_DISRUPT_ANNOTATIONS: [(&str, &str); 2] =
     [("karpenter.sh/do-not-disrupt", "true"), ("cluster-autoscaler.kubernetes.io/safe-to-evict", "false")];
-/// Set by the worker autoscaler to the comma-separated keys of the [`DO_NOT_DISRUPT_ANNOTATIONS`] that it has added.
-/// Any others were set by the user.
+/// Pod annotation in which the worker autoscaler lists the keys of the [`DO_NOT_DISRUPT_ANNOTATIONS`] that it has
+/// added, separated by commas. Any others were set by the user.
 pub const MANAGED_ANNOTATIONS: &str = "ostler.dev/marks";
-/// Set by the node autoscaler to request that the worker leave its node. The value is the reason.
+/// Pod annotation with which the node autoscaler requests that the worker leave its node. The value is the reason.
 pub const LEAVE: &str = "ostler.dev/leave";
-/// Set by the node autoscaler to the time at which the node's machine will be reclaimed (RFC 3339).
+/// Pod annotation that the node autoscaler sets to the time at which the node's machine will be reclaimed (RFC 3339).
 pub const LEAVE_BY: &str = "ostler.dev/leave-by";
-/// Set by the node autoscaler on a pending worker, to the reason why no node is launched for it.
+/// Pod annotation that the node autoscaler sets on a pending worker, to the reason why no node is launched for it.
 pub const NO_NODE: &str = "ostler.dev/no-node";
-/// Set by the node autoscaler on a pending worker, to the node that is being launched for it.
+/// Pod annotation that the node autoscaler sets on a pending worker, to the node that is being launched for it.
 pub const NODE_STARTING: &str = "ostler.dev/node-coming";
 
 /// Whether the worker autoscaler set this annotation. `managed_keys` is the value of [`MANAGED_ANNOTATIONS`]. An
@@ -53,7 +54,10 @@ pub struct RayWorker {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Surge {
+    /// A drain can start the replacement.
     Possible,
+    /// The replacement cannot be started first, or the pod's Deployment has not been read yet. The pod blocks drains,
+    /// except those of machines that are being reclaimed.
     Impossible,
     /// The replacement has already been requested.
     Begun,

@@ -97,8 +97,8 @@ pub struct NodeTemplate {
 }
 
 impl KubeNode {
-    /// Whether the node was ready once and no longer is. The readiness of a booting node has not changed since its
-    /// creation.
+    /// Whether the node was ready once and no longer is. It counts as having been ready if its `Ready` condition last
+    /// changed at least a minute after its creation. That of a booting node has not changed since its creation.
     pub fn is_lost(&self) -> bool {
         !self.ready && self.ready_since.since(self.created_at) >= BOOT_CLOCK_SKEW
     }

@@ -315,8 +315,8 @@ impl KubePolicy {
     /// default scheduler, because it has the same filters.
     pub fn serves_scheduler(&self, name: &str) -> bool {
         self.schedulers.contains(name)
-            || name == "gke.io/optimize-utilization-scheduler"
-                && self.schedulers.contains("default-scheduler")
+            || (name == "gke.io/optimize-utilization-scheduler"
+                && self.schedulers.contains("default-scheduler"))
     }
 
     /// The overrides for an offering or its pool, if there are any. The offering need not be configured any more.
@@ -324,7 +324,8 @@ impl KubePolicy {
         self.pools.get(offering.as_str()).or_else(|| self.pools.get(offering.presumed_pool()))
     }
 
-    /// How long a node of the offering must have been unneeded before it is removed.
+    /// How long a node of the offering must have been unneeded before it is removed. A pool's own `unneeded` applies to
+    /// its empty nodes too.
     pub fn unneeded_for(&self, offering: &OfferingId, is_empty: bool) -> Millis {
         if let Some(unneeded) = self.rules(offering).and_then(|rules| rules.unneeded) {
             return unneeded;
@@ -337,7 +338,8 @@ impl KubePolicy {
         spec.priority < self.expendable_below
     }
 
-    /// Whether so many nodes are lost that a network partition is more likely than failures of single nodes.
+    /// Whether so many nodes are lost (not ready or missing) that a network partition is more likely than failures of
+    /// single nodes. With the defaults, that takes more than one node and more than 20%, such as 3 of 10.
     pub const fn is_too_many_lost(&self, lost: usize, nodes: usize) -> bool {
         lost > self.ok_unready as usize && lost * 100 > self.max_unready_percent as usize * nodes
     }

@@ -128,6 +128,7 @@ fn apply_scale(whole: &str, fraction: &str, scale: Scale) -> i128 {
     let mut value =
         kept.iter().fold(0i128, |value, &digit| value * 10 + i128::from(digit)) << binary_exponent;
 
+    // Apply the decimal exponent. Only one of the two loops runs.
     for _ in 0..decimal_exponent.max(0) {
         value = value.saturating_mul(10);
     }
@@ -135,7 +136,12 @@ fn apply_scale(whole: &str, fraction: &str, scale: Scale) -> i128 {
         has_remainder |= value % 10 != 0;
         value /= 10;
     }
-    (value + i128::from(has_remainder && value < i128::MAX)).min(UNITS_MAX * NANO)
+
+    // Round up if any non-zero digit was dropped.
+    if has_remainder {
+        value = value.saturating_add(1);
+    }
+    value.min(UNITS_MAX * NANO)
 }
 
 #[cfg(test)]

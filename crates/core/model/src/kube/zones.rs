@@ -11,7 +11,7 @@ const REGIONS: [&str; 2] = ["topology.kubernetes.io/region", "failure-domain.bet
 
 /// Whether a label holds the zone of a node, as `topology.ebs.csi.aws.com/zone` does.
 pub fn is_zone_label(key: &str) -> bool {
-    key == LEGACY_ZONE || key.starts_with("topology.") && key.ends_with("/zone")
+    key == LEGACY_ZONE || (key.starts_with("topology.") && key.ends_with("/zone"))
 }
 
 /// The keys of the zone and region labels that a cluster's pods depend on.
