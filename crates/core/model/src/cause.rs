@@ -110,8 +110,8 @@ impl RemovalCause {
         )
     }
 
-    /// Whether an operator can stop a drain with this cause. That includes [`Self::NodeDraining`], a drain that Ostler
-    /// found in progress without having requested it.
+    /// Whether an operator can stop a drain with this cause. That covers the drains that Ostler chose itself, those of
+    /// broken nodes, and [`Self::NodeDraining`], a drain that Ostler found in progress without having requested it.
     pub const fn is_voluntary(self) -> bool {
         crate::DrainMotive::from_cause(self).is_discretionary()
             || matches!(self, Self::Broken | Self::NodeDraining)

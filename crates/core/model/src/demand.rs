@@ -18,10 +18,10 @@ pub const ACCELERATOR_SHARES: &str = " shares above 1/";
 
 /// Whether a resource is user-defined. Ray itself sets resources such as `accelerator_type:A100` and `node:10.0.0.1`.
 pub fn is_custom(name: &str) -> bool {
-    let by_ray = ["accelerator_type:", "node:"].iter().any(|prefix| name.starts_with(prefix));
+    let is_set_by_ray = ["accelerator_type:", "node:"].iter().any(|prefix| name.starts_with(prefix));
     let is_standard =
         ["CPU", "memory", "object_store_memory"].contains(&name) || ACCELERATORS.contains(&name);
-    !by_ray && !is_standard && !name.contains(ACCELERATOR_SHARES)
+    !is_set_by_ray && !is_standard && !name.contains(ACCELERATOR_SHARES)
 }
 
 /// Whether a pool can be reserved for work that requests this resource: an accelerator or a custom resource. A reserved

@@ -190,6 +190,7 @@ impl Resources {
     /// The size of a Ray node in CPU equivalents, weighted roughly by cloud prices: 8 GiB of memory count as one CPU,
     /// and an accelerator as 16.
     pub fn ray_size(&self) -> Quantity {
+        // 8 GiB are 2³³ bytes.
         let memory = Quantity::ten_thousandths(self.get("memory").as_ten_thousandths() >> 33);
         self.get("CPU") + memory + self.accelerators().times(16)
     }

@@ -68,7 +68,8 @@ pub fn architecture(instance_type: &str) -> Option<&'static str> {
         let size = size.split('_').next()?;
         after_first_number(size)?.contains('p')
     } else if let Some((family, _)) = instance_type.split_once('.') {
-        // AWS marks Graviton with a `g`, as in `m7g.large`.
+        // AWS marks Graviton with a `g`, as in `m7g.large`. The exceptions are `a1`, the first Graviton, and families
+        // with NVIDIA's Grace processors, such as `p6e-gb200`.
         family == "a1" || family.contains("-gb") || after_first_number(family)?.starts_with('g')
     } else if GOOGLE_ARM.contains(&instance_type.split('-').next()?) {
         true
