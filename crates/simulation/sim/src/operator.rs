@@ -66,7 +66,7 @@ impl Simulation {
             self.env.workloads.get_mut(workload).and_then(|workload_env| workload_env.cluster.kube_mut())
             && let Some(node) = record.and_then(|record| record.state().node())
         {
-            cluster.annotated.insert(node.clone());
+            cluster.do_not_disrupt_nodes.insert(node.clone());
         }
     }
 
@@ -99,7 +99,7 @@ impl Simulation {
             return;
         }
         for cluster in self.env.kube_clusters() {
-            cluster.annotated.clear();
+            cluster.do_not_disrupt_nodes.clear();
         }
         self.restore_policies();
 

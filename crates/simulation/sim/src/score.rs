@@ -81,7 +81,7 @@ impl Score {
         let mut evictions_by_cause = BTreeMap::new();
         for workload_env in env.workloads.values() {
             match &workload_env.cluster {
-                AnyCluster::Polars(polars) => timed_out += polars.timed_out(),
+                AnyCluster::Polars(polars) => timed_out += polars.late_query_count(),
                 AnyCluster::Kube(kube) => {
                     evictions += kube.evictions as u64;
                     for (cause, count) in &kube.evictions_by_cause {
@@ -116,6 +116,7 @@ impl Score {
             spending,
             evictions,
             evictions_by_cause,
+            // Dividing by 10 turns thousandths into percent.
             utilization: env.totals.used_capacity_ms / env.totals.machine_ms.max(1) / 10,
             failures_by_ostler,
             other_failures,
@@ -133,6 +134,7 @@ fn to_cost(price_ms: u128) -> Price {
     Price(u64::try_from(price_ms / MS_PER_HOUR).unwrap_or(u64::MAX))
 }
 
+/// Formats a price, which is stored in millionths of the currency unit.
 fn format_price(price: Price) -> String {
     let price = price.0 as f64 / 1e6;
     if price < 1.0 { format!("{price:.4}") } else { format!("{price:.2}") }

@@ -35,11 +35,14 @@ impl Simulation {
         check::check_convergence(&self.env, self.clock())
     }
 
+    /// Runs until the simulation has been quiet for `quiet_period`. Fails after `timeout`, unless the only activity
+    /// left is a queue of work, or the replacement of nodes that reach their `max_age`. The timeout then starts over.
     fn run_until_quiet(&mut self, quiet_period: Millis, timeout: Millis) -> Result<(), Violation> {
         let mut timer_started_at = self.env.now;
         let mut last_busy_at = self.env.now;
         let mut served = self.served_requests();
 
+        // `changed_at` is when a plan last changed an instance record.
         while self.env.now.since(self.changed_at.max(last_busy_at)) < quiet_period {
             if self.has_outstanding_work() {
                 last_busy_at = self.env.now;
@@ -142,6 +145,7 @@ fn expire_on_time<'a>(records: impl Iterator<Item = &'a Instance>, max_age: Mill
         let Some(first) = record.history().first().filter(|first| first.state == StateName::Queued) else {
             continue;
         };
+        // The first entry of the history is the launch, and `since()` is the record's latest change of state.
         if record.since().since(first.at) < max_age {
             return false;
         }

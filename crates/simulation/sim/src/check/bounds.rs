@@ -47,10 +47,11 @@ fn check_new_machines(workload_env: &WorkloadEnv, now: Timestamp) -> Result<(), 
         }
         let Some(offering) = workload_env.offering(&machine.offering) else { continue };
 
-        // Finding the records of a large launch is slow, and unnecessary if even all existing machines are within
-        // bounds.
+        // Quick test: finding the records of a large launch is slow, and unnecessary if the bounds hold even when every
+        // existing machine counts. For speed, the machines of all offerings are compared with both maximums.
         let count_existing = |other: &Offering| existing.get(&other.id).copied().unwrap_or(0);
-        let lowest_max = workload_env.setup.policy.max_workers.unwrap_or(u32::MAX).min(offering.max);
+        let workload_max = workload_env.setup.policy.max_workers.unwrap_or(u32::MAX);
+        let lowest_max = workload_max.min(offering.max);
         if limits::exceeded_limit(workload_env, offering, requested_at, removed, count_existing).is_none()
             && workload_env.machines.len() <= lowest_max as usize
         {
@@ -68,6 +69,7 @@ fn check_new_machines(workload_env: &WorkloadEnv, now: Timestamp) -> Result<(), 
 }
 
 /// Checks the bounds that apply to `offering`, counting only the machines that Ostler knew of at `requested_at`.
+/// `removed` lists the offerings that are no longer configured, but whose machines still count toward the limits.
 fn check_known_machines(
     workload_env: &WorkloadEnv,
     offering: &Offering,

@@ -58,11 +58,10 @@ impl Check for ChurnCheck {
             let unused_in_total = self.total_unused(&workload, &offering);
 
             // One burst may waste up to the offering's maximum. Beyond that number, each unused machine must be
-            // explained by a request that had to wait.
+            // explained by a request that had to wait. With a maximum of 5, a total of 8 needs 3 such requests.
             let max = workload_env.offering(&offering).map_or(0, |offering| offering.max);
-            if unused_in_burst > max
-                || unused_in_total.saturating_sub(max) as usize > requests_that_waited(env, workload_env)
-            {
+            let unused_beyond_max = unused_in_total.saturating_sub(max) as usize;
+            if unused_in_burst > max || unused_beyond_max > requests_that_waited(env, workload_env) {
                 return Err(format!(
                     "{unused_in_total} machines of {offering} were launched, and removed without any work"
                 ));
@@ -97,7 +96,8 @@ fn expects_unused_machines(workload_env: &WorkloadEnv, offering: &OfferingId) ->
 /// when new demand arrives.
 ///
 /// Capacity may become free while the machines for a burst boot, so machines that are removed as unneeded are counted
-/// per burst. Returns `None` for other causes, which share one count.
+/// per burst. That is a Kubernetes node that is removed as `Idle`, or any machine that is removed as `NeverNeeded`.
+/// Returns `None` for other causes, which share one count.
 fn burst_id(env: &Environment, workload_env: &WorkloadEnv, cause: RemovalCause) -> Option<usize> {
     let request_count = || workload_env.cluster.request_stats(env.now).len();
     match workload_env.cluster.kube() {
@@ -110,8 +110,8 @@ fn burst_id(env: &Environment, workload_env: &WorkloadEnv, cause: RemovalCause) 
     }
 }
 
-/// The number of requests that were pending for some time. A pod that is scheduled at once, such as that of a small
-/// CronJob, cannot have caused a launch.
+/// The number of requests that were pending for some time, including pods that were deleted while pending. A pod that
+/// is scheduled at once, such as that of a small CronJob, cannot have caused a launch.
 fn requests_that_waited(env: &Environment, workload_env: &WorkloadEnv) -> usize {
     let waited =
         workload_env.cluster.request_stats(env.now).iter().filter(|request| request.waited.0 > 0).count();

@@ -46,7 +46,8 @@ fn check_workload(workload_env: &WorkloadEnv, now: Timestamp, clock: Timestamp) 
     }
 }
 
-/// Checks the total number of workers of a Polars cluster, for which only the sum of the pools' minimums holds.
+/// Checks the total number of workers of a Polars cluster, for which only the sum of the pools' minimums holds. The
+/// total may be below that sum if a limit leaves no room for some pool's minimum.
 fn check_total_workers(workload_env: &WorkloadEnv, count: u64, now: Timestamp) -> Result<(), String> {
     let min: u64 = one_offering_per_group(workload_env).map(effective_min).sum();
     // A scheduled minimum adds workers. Only the Polars scheduler knows when those are free, so they stay until its
@@ -61,7 +62,8 @@ fn check_total_workers(workload_env: &WorkloadEnv, count: u64, now: Timestamp) -
     Ok(())
 }
 
-/// Checks that each pool has at least its minimum, and no more workers than its schedule or its headroom explains.
+/// Checks that each pool has at least its minimum, unless a limit prevents that, and no more workers than its schedule
+/// or its headroom explains. Also fails if a pool that is no longer configured has workers.
 fn check_workers_per_pool(
     workload_env: &WorkloadEnv,
     workers: &BTreeMap<OfferingId, u64>,
@@ -77,13 +79,16 @@ fn check_workers_per_pool(
         let count: u64 =
             workers.iter().filter(|(id, _)| counts_toward_min(id, offering)).map(|(_, count)| count).sum();
         let min = effective_min(offering);
-        let scheduled_min = policy
-            .min_at(offering, clock)
-            .max(policy.min_at(offering, clock - SCHEDULE_GRACE_PERIOD))
-            .min(offering.max);
-        let max = u64::from(scheduled_min.max(headroom_count(workload_env, offering)));
 
-        if (count < min && limits_allow_min(workload_env, offering, now)) || count > max {
+        // `min_at` is the minimum at a time, which a schedule may have raised. Headroom is not added to that minimum,
+        // because idle nodes count toward both: a minimum of 2 and a headroom of 3 explain 3 workers.
+        let min_now = policy.min_at(offering, clock);
+        let recent_min = policy.min_at(offering, clock - SCHEDULE_GRACE_PERIOD);
+        let kept_for_min = min_now.max(recent_min).min(offering.max);
+        let max = u64::from(kept_for_min.max(headroom_count(workload_env, offering)));
+
+        let is_too_small = count < min && limits_allow_min(workload_env, offering, now);
+        if is_too_small || count > max {
             let name = group_name(offering);
             return Err(format!("pool {name} has {count} workers, its minimum is {min}"));
         }

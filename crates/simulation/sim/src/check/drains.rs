@@ -58,6 +58,7 @@ impl Check for DrainCheck {
 }
 
 impl DrainCheck {
+    /// Whether a veto currently applies to the drain of `node`, which is being removed for `cause`.
     fn is_vetoed(&self, workload_env: &WorkloadEnv, node: &NodeId, cause: RemovalCause) -> bool {
         let Some(policy) = workload_env.setup.policy.kubernetes() else { return false };
         let Some(cluster) = workload_env.cluster.kube() else { return false };
@@ -82,7 +83,7 @@ impl DrainCheck {
         let has_zero_budget =
             cause != RemovalCause::PendingIdle && policy.budgets.iter().any(forbids_all_drains);
 
-        is_overridden || cluster.annotated.contains(node) || !policy.scale_down || has_zero_budget
+        is_overridden || cluster.do_not_disrupt_nodes.contains(node) || !policy.scale_down || has_zero_budget
     }
 }
 

@@ -46,8 +46,10 @@ pub(crate) fn check_idempotence(snapshot: &Snapshot, first: &Plan) -> Result<(),
         }
 
         let undoes_earlier = further.steps.iter().any(|step| earlier.iter().any(|steps| undoes(step, steps)));
-        let is_allowed = earlier.len() <= allowed_follow_ups
-            || (earlier.len() == 1 && swaps_floor_machines(first, &further.steps));
+        let is_allowed_follow_up = earlier.len() <= allowed_follow_ups;
+        let is_second_plan = earlier.len() == 1;
+        let is_allowed =
+            is_allowed_follow_up || (is_second_plan && swaps_floor_machines(first, &further.steps));
         if !is_allowed || undoes_earlier {
             let earlier: Vec<String> = earlier.iter().map(|steps| format_steps(steps)).collect();
             return Err(format!(
@@ -62,20 +64,23 @@ pub(crate) fn check_idempotence(snapshot: &Snapshot, first: &Plan) -> Result<(),
     }
 }
 
-/// Whether a limit, a capacity shortage or a configuration change has constrained the plan. `next` is the state after
-/// the plan. An offering is one kind of machine of a pool.
+/// Whether a limit, a capacity shortage, an interruption notice or a configuration change has constrained the plan.
+/// `next` is the state after the plan. An offering is one kind of machine of a pool.
 fn is_at_a_limit(next: &Snapshot, plan: &Plan) -> bool {
     let report = &plan.report;
-    let is_full_or_blocked = |pool: &PoolReport| {
-        report.states_of(pool).values().sum::<u32>() >= pool.max.max(1) || !pool.reasons.is_empty()
+    let is_full_or_constrained = |pool: &PoolReport| {
+        // `reasons` lists the schedules and limits that currently determine the pool's size.
+        let machine_count: u32 = report.states_of(pool).values().sum();
+        machine_count >= pool.max.max(1) || !pool.reasons.is_empty()
     };
     let has_removed_offering = report
         .instances
         .iter()
         .any(|instance| next.offerings.iter().all(|offering| offering.id != instance.offering));
 
+    // Demand is `impossible` if no node could ever run it. Any other unplaced demand counts as held back by a limit.
     plan.steps.iter().any(is_forced)
-        || report.pools.iter().any(is_full_or_blocked)
+        || report.pools.iter().any(is_full_or_constrained)
         || report.unplaced.iter().any(|demand| !demand.impossible)
         || has_removed_offering
         || next.memory.offerings.values().any(|offering| offering.shortage.is_some())
@@ -106,6 +111,7 @@ fn swaps_floor_machines(first: &Plan, second: &[Step]) -> bool {
         .iter()
         .any(|step| matches!(step.reason, Reason::Wanted { cause: LaunchCause::Demand | LaunchCause::Gang }));
 
+    // `Wanted` is the decision to launch a machine, and `LaunchRequested` the launch call that follows from it.
     let is_part_of_swap = |step: &Step| match step.reason {
         Reason::Wanted { cause } => cause == LaunchCause::Floor,
         Reason::Removed { cause } => cause == RemovalCause::Idle && kept_for_floor.contains(&&step.instance),

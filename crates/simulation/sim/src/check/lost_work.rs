@@ -58,6 +58,7 @@ impl Check for LostWorkCheck {
 }
 
 impl LostWorkCheck {
+    /// Adds to `released_workers` each Polars worker that is being removed with its scheduler's consent.
     fn track_released_workers(&mut self, workload_env: &WorkloadEnv, now: Timestamp) {
         let AnyCluster::Polars(polars) = &workload_env.cluster else { return };
         for record in workload_env.records.values() {
@@ -71,6 +72,8 @@ impl LostWorkCheck {
         }
     }
 
+    /// Whether the worker's termination can still be the result of its release by the scheduler. A fault may delay the
+    /// termination, so the allowed time begins no earlier than the end of the last fault.
     fn was_recently_released(&self, worker: &NodeId, env: &Environment) -> bool {
         let Some(&released_at) = self.released_workers.get(worker) else { return false };
         env.now <= released_at.max(env.faults_until) + MAX_TERMINATION_DELAY

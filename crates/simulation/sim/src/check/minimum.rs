@@ -42,15 +42,14 @@ impl Check for MinimumCheck {
                     && limits_allow_min(workload_env, offering, env.now);
 
                 // Ostler does not terminate busy machines of other pools to make room.
-                let is_full = workload_env
-                    .setup
-                    .policy
-                    .max_workers
-                    .is_some_and(|max| workload_env.machines.len() >= max as usize);
-                if !is_below
-                    || (is_full && workload_env.cluster.is_busy())
-                    || !env.is_fault_free_for(Millis(0))
-                {
+                let max_workers = workload_env.setup.policy.max_workers;
+                let is_full = max_workers.is_some_and(|max| workload_env.machines.len() >= max as usize);
+                let is_excused = || {
+                    let is_blocked_by_work = is_full && workload_env.cluster.is_busy();
+                    let has_active_fault = !env.is_fault_free_for(Millis(0));
+                    is_blocked_by_work || has_active_fault
+                };
+                if !is_below || is_excused() {
                     self.below_since.remove(&key);
                     continue;
                 }

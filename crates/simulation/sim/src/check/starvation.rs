@@ -44,6 +44,7 @@ impl Check for StarvationCheck {
         }
 
         for (id, workload_env) in &env.workloads {
+            // Moving a timer's start forward by the elapsed time pauses that timer.
             let paused = if has_slow_start(workload_env, env.now) { elapsed } else { Millis(0) };
             let timeout = pending_timeout(workload_env);
             for request in servable_requests(env, workload_env) {
@@ -78,8 +79,9 @@ fn has_slow_start(workload_env: &WorkloadEnv, now: Timestamp) -> bool {
     let is_slow = |record: &Instance| {
         let start = policy.start_timeout(record.offering());
         let limit = match record.state().name() {
+            // The provider has yet to create the machine.
             StateName::Requested => policy.timeouts.request,
-            // The start timeout may have doubled three times.
+            // The machine exists, but its node has not joined. The start timeout may have doubled three times.
             StateName::Allocated => Millis(start.0.saturating_mul(8)),
             StateName::Installing => policy.timeouts.install,
             _ => return false,
@@ -104,9 +106,12 @@ pub(crate) fn servable_requests<'w>(
         // `renewal_room` reserves a part of the maximum for replacing expired or outdated nodes.
         let rules = workload_env.setup.policy.kubernetes().and_then(|policy| policy.rules(&offering.id));
         let reserved = rules.and_then(|rules| rules.renewal_room).map_or(0, u64::from);
-        existing + additional + reserved <= max
+        let fits_offering_max = existing + additional + reserved <= max;
+        let max_workers = workload_env.setup.policy.max_workers;
+        let fits_workload_max = max_workers.is_none_or(|max| all + additional <= u64::from(max));
+        fits_offering_max
             && limits::limits_allow(workload_env, offering, additional, env.now)
-            && workload_env.setup.policy.max_workers.is_none_or(|max| all + additional <= u64::from(max))
+            && fits_workload_max
     };
     workload_env.cluster.servable_requests(env.now, &has_room).into_iter()
 }

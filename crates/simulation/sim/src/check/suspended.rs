@@ -1,4 +1,4 @@
-//! The simulator's `suspended` invariant check: once Ostler knows that another autoscaler runs a pool, it launches
+//! The simulator's `suspended` invariant check: once Ostler knows that another autoscaler manages a pool, it launches
 //! nothing in that pool. Such a pool is *suspended*, and Ostler learns that from the provider's listings of machines.
 //!
 //! Ostler may still remove its own nodes from the pool, and retry a launch that it requested earlier.
@@ -23,7 +23,7 @@ struct TrackedPool {
     /// The successful listings of `provider` that Ostler has received since the suspension began.
     listings: u32,
     /// Whether a plan has finished since Ostler learned of the suspension. All later plans began with that knowledge.
-    has_planned: bool,
+    has_planned_since_known: bool,
 }
 
 impl Check for SuspensionCheck {
@@ -34,8 +34,11 @@ impl Check for SuspensionCheck {
     fn after_event(&mut self, env: &Environment) -> Result<(), String> {
         self.pools.retain(|pool, _| env.suspended.contains_key(pool));
         for (pool, suspension) in &env.suspended {
-            let new =
-                || TrackedPool { provider: suspension.provider.clone(), listings: 0, has_planned: false };
+            let new = || TrackedPool {
+                provider: suspension.provider.clone(),
+                listings: 0,
+                has_planned_since_known: false,
+            };
             self.pools.entry(pool.clone()).or_insert_with(new);
         }
         Ok(())
@@ -50,10 +53,11 @@ impl Check for SuspensionCheck {
                     tracked.listings += 1;
                 }
                 Input::Planned { workload, plan } if workload == pool_workload => {
-                    if tracked.has_planned {
+                    if tracked.has_planned_since_known {
                         check_no_launch(plan, pool)?;
                     }
-                    tracked.has_planned = tracked.listings >= LISTINGS_UNTIL_KNOWN;
+                    // The first listing may have begun before the suspension, so only a later one must show it.
+                    tracked.has_planned_since_known = tracked.listings >= LISTINGS_UNTIL_KNOWN;
                 }
                 _ => {}
             }
@@ -62,6 +66,8 @@ impl Check for SuspensionCheck {
     }
 }
 
+/// Fails if the plan requests a launch in the pool. A step names an offering (one kind of machine), and
+/// `presumed_pool` is the part of that id before the first `/`.
 fn check_no_launch(plan: &Plan, pool: &PoolName) -> Result<(), String> {
     let is_launch = |step: &&Step| {
         matches!(step.event, Some(Event::LaunchRequested { .. }))

@@ -21,7 +21,7 @@ impl Check for WriteBackoffCheck {
 
     fn after_event(&mut self, env: &Environment) -> Result<(), String> {
         let clusters = env.workloads.values().filter_map(|workload_env| workload_env.cluster.kube());
-        for (node, denied) in clusters.flat_map(|cluster| &cluster.denied) {
+        for (node, denied) in clusters.flat_map(|cluster| &cluster.denied_writes) {
             let count = denied.count;
             let elapsed = env.now.since(denied.first_at);
             if count > INITIAL_ALLOWANCE + elapsed.0 / ALLOWANCE_INTERVAL.0 {

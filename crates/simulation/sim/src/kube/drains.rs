@@ -1,5 +1,7 @@
 //! Drains nodes of the simulated Kubernetes cluster with Ostler's real drain logic. This file presents the cluster to
 //! `ostler_drain`, and carries out the steps that its [`Evictor`] returns.
+//!
+//! A *surge* moves the pod of a single-replica Deployment by a rolling update, so that its replacement starts first.
 
 use super::evictions::DrainAudit;
 use super::{PodState, SimKube};
@@ -29,16 +31,17 @@ pub(crate) struct Drainer {
 #[derive(Debug, Clone)]
 pub(crate) struct DrainingNode {
     annotations: DrainAnnotations,
-    /// The cause in the drain request, which determines the value of the taint.
+    /// The category of the drain, as the drain request gives it. It determines the value of the taint, and through its
+    /// `motive()` which pods may be disrupted.
     pub(super) cause: DrainCause,
-    /// The planner's cause for the removal, from which `cause` was derived.
+    /// The planner's more detailed cause, from which `cause` was derived. Only statistics and checks use it.
     pub(crate) removal_cause: RemovalCause,
     /// What has happened to the node's pods, for the simulator's invariant checks.
     pub(crate) audit: DrainAudit,
 }
 
 impl DrainingNode {
-    /// The drain annotations, or `None` before the start time that they contain.
+    /// The drain annotations, or `None` until their `started_at`, which is one settle delay after the node was tainted.
     pub(super) fn active_annotations(&self, now: Timestamp) -> Option<&DrainAnnotations> {
         (self.annotations.started_at? <= now).then_some(&self.annotations)
     }
@@ -55,6 +58,7 @@ impl DrainingNode {
 impl SimKube {
     /// Sets the drain taint without the annotations, like a drain that was abandoned right after its first write.
     pub fn add_drain_taint(&mut self, node: NodeId) {
+        // Without a start time the drain never becomes active, so the two causes are placeholders.
         let drain = DrainingNode {
             annotations: DrainAnnotations::default(),
             cause: DrainCause::Preemption,
@@ -64,7 +68,8 @@ impl SimKube {
         self.draining.insert(node, drain);
     }
 
-    /// Taints a node for a drain, unless one of its pods forbids that. A repeated request only updates the deadline.
+    /// Taints a node for a drain, unless one of its pods or an injected fault rejects the drain. A repeated request
+    /// only updates the deadline.
     pub(super) fn begin_drain(
         &mut self,
         now: Timestamp,
@@ -101,7 +106,8 @@ impl SimKube {
         let annotations = request.annotations(self.drain_settings.timeout, starts_at);
         let drain = DrainingNode { annotations, cause, removal_cause, audit: DrainAudit::default() };
         self.draining.insert(node.clone(), drain);
-        // Also add `PreferNoSchedule` taints, which keep away most pods that tolerate the drain taint.
+        // Also add `PreferNoSchedule` taints, which keep away most pods that tolerate the drain taint. `closed` holds
+        // the soft taints of each node.
         self.closed.insert(node.clone(), self.drain_settings.soft_taints());
         self.audit_pods_on(node);
         DrainResponse::Accepted
@@ -116,7 +122,8 @@ impl SimKube {
     }
 
     /// Runs the evictor until it evicts no more pods. The daemon runs it ten times per second, so steps that follow
-    /// each other directly all fit into one step of the simulation.
+    /// each other directly all fit into one step of the simulation. Does nothing while no drain is permitted, Ostler is
+    /// frozen, or the API server is unreachable.
     pub(super) fn run_evictor(&mut self, now: Timestamp) {
         if self.drainer.permits.is_empty()
             || now < self.drainer.suspended_until
@@ -150,7 +157,7 @@ impl SimKube {
 
     /// Applies a step of the evictor, and returns the API server's response.
     fn apply_drain_step(&mut self, now: Timestamp, step: &Step) -> ApiResponse {
-        if now < self.denies_until {
+        if now < self.writes_denied_until {
             return ApiResponse::Refused {
                 message: "an admission rule denies this".to_owned(),
                 retry_after: None,
@@ -204,8 +211,7 @@ impl SimKube {
                 node: node.clone(),
                 annotations,
                 is_unreachable: self.unreachable_nodes.contains_key(node),
-                // The node has a `do-not-disrupt` annotation.
-                is_held: self.annotated.contains(node),
+                is_held: self.do_not_disrupt_nodes.contains(node),
                 pods: Vec::new(),
                 unreadable_pod: None,
             };
@@ -227,8 +233,7 @@ impl SimKube {
     fn drain_pod(&self, now: Timestamp, name: &Arc<str>, state: &PodState) -> DrainPod {
         let spec = Arc::new(self.spec_of(state).clone());
         let mut pod = self.observe_pod(name, state, SpecIx::default());
-        // A surge moves a pod by starting its replacement first. That preserves availability, so a pod that is not
-        // available needs none.
+        // A surge preserves availability, so a pod that is not available needs none.
         if !state.is_available(now) {
             pod.eviction.surge = None;
         }
@@ -250,6 +255,7 @@ struct DrainView<'c> {
 }
 
 impl ostler_drain::ClusterView for DrainView<'_> {
+    /// The pods of each given app (a Deployment or another controller), without terminating ones.
     fn replicas(&self, apps: &BTreeSet<&App>) -> BTreeMap<App, Vec<Replica>> {
         let Self { cluster, now } = *self;
         let replica = |(name, pod): (&Arc<str>, &PodState)| Replica {
@@ -258,9 +264,16 @@ impl ostler_drain::ClusterView for DrainView<'_> {
             is_ready: pod.is_available(now),
             created_at: pod.created_at,
         };
-        apps.iter().map(|&app| (app.clone(), cluster.pods_of(&app.1).map(replica).collect())).collect()
+        let mut replicas = BTreeMap::new();
+        for &app in apps {
+            // Simulated apps have unique names across namespaces.
+            let (_namespace, name) = app;
+            replicas.insert(app.clone(), cluster.pods_of(name).map(replica).collect());
+        }
+        replicas
     }
 
+    /// All PodDisruptionBudgets, each with the disruptions that it currently allows.
     fn budgets(&self) -> Vec<DisruptionBudget> {
         self.cluster.budgets(self.now)
     }

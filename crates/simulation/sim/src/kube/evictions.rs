@@ -34,7 +34,8 @@ pub(crate) struct DrainAudit {
 }
 
 impl SimKube {
-    /// Handles an eviction request for a pod on a draining node.
+    /// Handles an eviction request for a pod on a draining node. Refuses it if a PodDisruptionBudget forbids it.
+    /// Otherwise terminates the pod, creates its replacement, and records lost work if the eviction does harm.
     pub(super) fn evict(&mut self, now: Timestamp, name: &Arc<str>, node: &NodeId) -> ApiResponse {
         let Some(pod) = self.pods.get(name).cloned() else { return ApiResponse::Gone };
         let available_after = self.available_count(&pod.app, now) - usize::from(pod.is_available(now));
@@ -134,12 +135,18 @@ impl SimKube {
             }
         }
         let seen = drain.audit.seen_pods.values().filter(|app| **app == pod.app).count();
+
+        // For example, if 3 pods of the app have been on the node and 1 is there now, 2 have departed, so the remaining
+        // pod can be a replacement.
         let departed = seen.saturating_sub(on_node);
+        let has_only_replacements = on_node <= departed;
 
         let causes_outage = available_elsewhere == 0
             && self.should_wait_for_replica(now, pod, drain.cause)
             && !has_deadline(drain.removal_cause);
-        on_node <= departed && !causes_outage && self.exceeded_budget(now, pod, available_elsewhere).is_none()
+        has_only_replacements
+            && !causes_outage
+            && self.exceeded_budget(now, pod, available_elsewhere).is_none()
     }
 
     /// Tracks for which nodes Ostler launches a replacement node, for the eviction statistics. A drain request does not
@@ -150,10 +157,10 @@ impl SimKube {
                 continue;
             };
             if *why == KeepReason::AwaitsReplacement {
-                self.replaced.insert(node.clone());
+                self.nodes_with_replacement.insert(node.clone());
             } else if *why != KeepReason::BeingRemoved && record.waste.is_none() {
                 // The node is neither being removed nor unneeded (`waste`), so its replacement is off.
-                self.replaced.remove(node);
+                self.nodes_with_replacement.remove(node);
             }
         }
     }
@@ -164,7 +171,9 @@ impl SimKube {
         drain.audit.evicted.entry(app.clone()).or_default().insert(pod.clone());
 
         let cause = match drain.removal_cause {
-            RemovalCause::Underused | RemovalCause::Consolidated if self.replaced.contains(node) => {
+            RemovalCause::Underused | RemovalCause::Consolidated
+                if self.nodes_with_replacement.contains(node) =>
+            {
                 "replacement".to_owned()
             }
             RemovalCause::Underused | RemovalCause::Consolidated => "removal".to_owned(),
@@ -174,7 +183,8 @@ impl SimKube {
         *self.evictions_by_cause.entry(cause).or_default() += 1;
     }
 
-    /// Whether the pod is available, and its app has other replicas of which one could become available first.
+    /// Whether a drain should wait for another replica before it evicts this pod. That requires an available pod whose
+    /// priority is not expendable, and an app with other replicas of which one could become available first.
     fn should_wait_for_replica(&self, now: Timestamp, pod: &PodState, cause: DrainCause) -> bool {
         let Some(app) = self.apps.get(&pod.app) else { return false };
         if !pod.is_available(now) || self.policy.is_expendable(&app.spec) {
@@ -183,13 +193,18 @@ impl SimKube {
 
         let mut others =
             self.pods.values().filter(|other| other.app == pod.app && other.number != pod.number).peekable();
-        let has_several = app.replicas > 1 || others.peek().is_some();
+        let has_other_replicas = app.replicas > 1 || others.peek().is_some();
+        if !has_other_replicas {
+            return false;
+        }
 
-        // With `drain_first`, the node is removed before its replacement is launched, so unschedulable pods stay
-        // pending.
+        // With `drain_first`, the node is removed before its replacement is launched. If all other replicas are
+        // unschedulable, none of them can start before this pod is evicted.
         let is_unschedulable =
             |other: &PodState| other.node.is_none() && now.since(other.created_at) >= UNSCHEDULABLE_AFTER;
-        has_several && !(cause == DrainCause::Renewal { drain_first: true } && others.all(is_unschedulable))
+        let is_drained_first = cause == DrainCause::Renewal { drain_first: true };
+        let would_wait_forever = is_drained_first && others.all(is_unschedulable);
+        !would_wait_forever
     }
 
     /// Whether the pod belongs to a Job or a Workflow that the policy lets finish.

@@ -35,10 +35,10 @@ impl SimKube {
 
     /// Simulates admission control for a write to a node. While writes are denied, counts the attempt and fails.
     pub(super) fn admit_write(&mut self, now: Timestamp, node: &NodeId) -> Result<(), WorkloadError> {
-        if now >= self.denies_until {
+        if now >= self.writes_denied_until {
             return Ok(());
         }
-        self.denied.entry(node.clone()).or_insert(DeniedWrites { first_at: now, count: 0 }).count += 1;
+        self.denied_writes.entry(node.clone()).or_insert(DeniedWrites { first_at: now, count: 0 }).count += 1;
         Err(WorkloadError::new(FailureClass::Denied, "sim.denied", "an admission rule denies this"))
     }
 

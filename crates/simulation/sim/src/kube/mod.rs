@@ -76,7 +76,7 @@ pub struct SimKube {
     /// How often the deletion cost of a pod was written.
     pub cost_writes: usize,
     /// The nodes for which a replacement has been launched.
-    replaced: BTreeSet<NodeId>,
+    nodes_with_replacement: BTreeSet<NodeId>,
     /// The `PreferNoSchedule` taints with which Ostler keeps new pods away from nodes, including nodes that have not
     /// joined yet. Ostler calls such a node *closed*.
     pub closed: ClosedNodes,
@@ -114,16 +114,16 @@ pub struct SimKube {
     /// Why drains were cancelled, oldest first.
     pub failed_drains: Vec<String>,
     /// The nodes that have the annotation `ostler.dev/do-not-disrupt`.
-    pub annotated: BTreeSet<NodeId>,
+    pub do_not_disrupt_nodes: BTreeSet<NodeId>,
     managed_nodes: BTreeMap<CloudId, ManagedNode>,
     offerings: BTreeMap<OfferingId, (Offering, MachineBehaviour)>,
     /// The cheapest offering of each size, from which `floor` is computed. The others could not lower it.
-    cheapest: Vec<Offering>,
+    cheapest_per_size: Vec<Offering>,
     policy: KubePolicy,
     /// When each unreachable node reconnects.
     reconnects_at: BTreeMap<NodeId, Timestamp>,
     /// The unreachable nodes whose Node object was deleted, and when.
-    deleted: BTreeMap<NodeId, Timestamp>,
+    deleted_nodes: BTreeMap<NodeId, Timestamp>,
     /// What Ostler can be expected to know about network partitions.
     partition: Partition,
     /// Until when Ostler cannot reach the API server.
@@ -135,19 +135,22 @@ pub struct SimKube {
     /// Faults that give new nodes other resources or taints than their offering declares.
     odd_nodes: Vec<OddNodes>,
     /// Until when the API server denies Ostler's writes.
-    denies_until: Timestamp,
+    writes_denied_until: Timestamp,
     /// Ostler's writes that the API server has denied, by node.
-    pub(crate) denied: BTreeMap<NodeId, faults::DeniedWrites>,
+    pub(crate) denied_writes: BTreeMap<NodeId, faults::DeniedWrites>,
     lost_work: Vec<LostWork>,
     /// The machines that have ever had a pod of an app.
     used_machines: BTreeSet<CloudId>,
+    /// The number of pods ever created, from which pod names are made.
     pods_created: usize,
+    /// How the scheduler scores the nodes on which a pod fits.
     scoring: Scoring,
     /// The result of [`Self::pods_and_specs`], cached until something changes. Most steps change nothing.
     cached_view: Option<ostler_model::kube::Cluster>,
-    /// Controllers and the scheduler have nothing to do before this time, unless something changes.
-    idle_until: Timestamp,
-    /// See [`Self::floor`].
+    /// Controllers and the scheduler have nothing to do before this time, unless something changes. Zero makes them run
+    /// at the next step, and `u64::MAX` means that nothing is due.
+    next_reconcile_at: Timestamp,
+    /// A lower bound on the hourly price. See [`Self::floor`].
     floor: Price,
     /// The hourly price of the ready nodes by category, in millionths.
     spending: Spending<u64>,
@@ -156,6 +159,7 @@ pub struct SimKube {
 }
 
 impl Cluster for SimKube {
+    /// Applies the policy, and adds or updates the offerings. Removed offerings stay known for their remaining nodes.
     fn configure(&mut self, setup: &WorkloadSetup, behaviours: &BTreeMap<OfferingId, MachineBehaviour>) {
         self.policy = setup.policy.kubernetes().cloned().unwrap_or_default();
         self.drain_settings = Settings::from_policy(
@@ -171,15 +175,17 @@ impl Cluster for SimKube {
         let mut by_price: Vec<&Offering> = self.offerings.values().map(|(offering, _)| offering).collect();
         by_price.sort_by_key(|offering| offering.price);
         let mut sizes = BTreeSet::new();
-        self.cheapest.clear();
+        self.cheapest_per_size.clear();
         for offering in by_price {
             if sizes.insert(&offering.resources) {
-                self.cheapest.push(offering.clone());
+                self.cheapest_per_size.push(offering.clone());
             }
         }
         self.mark_changed();
     }
 
+    /// Matches the nodes to the running machines, and continues terminations and drains. Then runs the controllers and
+    /// the scheduler, unless they have nothing to do.
     fn advance(
         &mut self,
         now: Timestamp,
@@ -194,12 +200,12 @@ impl Cluster for SimKube {
         }
         self.remove_stopped_pods(now);
         self.run_evictor(now);
-        if now < self.idle_until && self.unreachable_nodes.is_empty() {
+        if now < self.next_reconcile_at && self.unreachable_nodes.is_empty() {
             return;
         }
 
-        // Any change below resets `idle_until`, so that the next step runs the controllers again.
-        self.idle_until = Timestamp(u64::MAX);
+        // Any change below resets `next_reconcile_at`, so that the next step runs the controllers again.
+        self.next_reconcile_at = Timestamp(u64::MAX);
         self.undo_surges();
         self.reconcile(now);
         self.schedule(now);
@@ -207,9 +213,11 @@ impl Cluster for SimKube {
             self.record_availability(now);
             self.update_cost_statistics(now);
         }
-        self.idle_until = self.idle_until.min(self.next_change(now));
+        self.next_reconcile_at = self.next_reconcile_at.min(self.next_change(now));
     }
 
+    /// Returns the cluster as Ostler sees it. Also records what Ostler has thereby learned about partitions and drained
+    /// nodes, for the invariant checks.
     fn observe(&mut self, now: Timestamp) -> Result<WorkloadState, Failure> {
         if now < self.unreachable_until {
             return Err(Failure::new(FailureClass::Transient, "the API server does not answer"));
@@ -232,7 +240,7 @@ impl Cluster for SimKube {
     ) -> Result<DrainResponse, WorkloadError> {
         self.check_reachable(now)?;
         // A node that does not exist has nothing to drain.
-        if !self.has_managed_node(node) || self.deleted.contains_key(node) {
+        if !self.has_managed_node(node) || self.deleted_nodes.contains_key(node) {
             return Ok(DrainResponse::Accepted);
         }
         self.admit_write(now, node)?;
@@ -248,12 +256,14 @@ impl Cluster for SimKube {
         Ok(())
     }
 
+    /// Applies a change of demand or injects a fault. Returns when the fault ends, or `now` if it has no duration.
     fn apply_event(&mut self, now: Timestamp, event: &Event) -> Timestamp {
         self.mark_changed();
         match event {
             Event::Pods(pods) => self.apply_pods_event(pods),
             Event::Apply(apply) => self.apply(&apply.manifests),
             Event::DaemonSet(set) => self.daemon_sets.push(app::daemon_set_spec(set)),
+            // The API server does not respond to Ostler.
             Event::Silence(Silence { lasts, .. }) => {
                 self.unreachable_until = self.unreachable_until.max(now + *lasts);
                 return now + *lasts;
@@ -268,7 +278,7 @@ impl Cluster for SimKube {
             }
             Event::OddNodes(fault) => self.inject_node_fault(fault),
             Event::DenyWrites(fault) => {
-                self.denies_until = self.denies_until.max(now + fault.lasts);
+                self.writes_denied_until = self.writes_denied_until.max(now + fault.lasts);
                 return now + fault.lasts;
             }
             Event::NeverJoin(fault) => self.never_ready += fault.count,
@@ -280,16 +290,17 @@ impl Cluster for SimKube {
 
     fn clear_faults(&mut self, now: Timestamp) {
         self.unreachable_until = now;
-        self.denies_until = now;
+        self.writes_denied_until = now;
         self.odd_nodes.clear();
         self.never_ready = 0;
         self.reject_drains = 0;
         self.unreachable_nodes.clear();
-        self.deleted.clear();
+        self.deleted_nodes.clear();
         self.reconnects_at.clear();
         self.mark_changed();
     }
 
+    /// Deletes all apps and their pods at once. Pods that are already terminating remain.
     fn clear_demand(&mut self) {
         self.apps.clear();
         self.pods.clear();
@@ -308,11 +319,13 @@ impl Cluster for SimKube {
         self.servable_pods(now, has_room)
     }
 
-    /// Pods never finish by themselves, except that terminating pods keep their nodes after the demand is withdrawn.
+    /// Whether the demand has been withdrawn, and a pod is still within its grace period. No other pod finishes by
+    /// itself.
     fn is_busy(&self) -> bool {
         self.apps.is_empty() && self.terminating.values().any(|pod| !pod.is_overdue)
     }
 
+    /// One entry for each pod that was ever scheduled, and one for each pending pod. No pod counts as done.
     fn request_stats(&self, now: Timestamp) -> Vec<RequestStats> {
         let placed =
             self.waits.iter().map(|&(_, waited)| RequestStats { waited, progress: Progress::Running });
@@ -322,10 +335,12 @@ impl Cluster for SimKube {
         placed.chain(waiting).collect()
     }
 
+    /// The requested capacity of the managed nodes, in thousandths of a machine.
     fn in_use(&self) -> u64 {
         self.in_use
     }
 
+    /// The number of managed nodes of each offering that have become ready.
     fn workers(&self, now: Timestamp) -> BTreeMap<OfferingId, u64> {
         let mut workers = BTreeMap::new();
         for managed in self.managed_nodes.values().filter(|managed| managed.is_ready(now)) {
@@ -360,11 +375,11 @@ impl SimKube {
     /// changing a public field.
     pub fn mark_changed(&mut self) {
         self.cached_view = None;
-        self.idle_until = Timestamp(0);
+        self.next_reconcile_at = Timestamp(0);
     }
 
     /// The next time at which a node becomes ready or loses its startup taints, a pod becomes available or stops, or
-    /// the scheduler resumes.
+    /// the scheduler resumes. `u64::MAX` if there is none.
     fn next_change(&self, now: Timestamp) -> Timestamp {
         let node_times = self
             .managed_nodes
@@ -379,16 +394,17 @@ impl SimKube {
     }
 
     /// Does what the daemon does with the report of a published plan: taints the nodes that should get no new pods,
-    /// removes those taints from all others, and writes deletion costs.
+    /// removes those taints from all others, and writes deletion costs. Writes nothing while the API server is
+    /// unreachable or denies writes.
     pub(crate) fn apply_report(&mut self, now: Timestamp, report: &Report) {
         self.record_replacements(report);
 
         // Update the nodes that Ostler knows of, which decide whether it must assume a network partition. A deleted
         // node stays among them for as long as it is missing, even if Ostler no longer reports it.
-        self.partition.recorded.retain(|node| self.deleted.contains_key(node));
+        self.partition.recorded.retain(|node| self.deleted_nodes.contains_key(node));
         self.partition.recorded.extend(report.instances.iter().filter_map(|record| record.node.clone()));
 
-        if self.check_reachable(now).is_err() || now < self.denies_until {
+        if self.check_reachable(now).is_err() || now < self.writes_denied_until {
             return;
         }
 
@@ -459,7 +475,7 @@ impl SimKube {
             total_requests.add(requests);
         }
 
-        self.floor = kubernetes::price_floor(self.cheapest.iter(), &total_requests);
+        self.floor = kubernetes::price_floor(self.cheapest_per_size.iter(), &total_requests);
         self.spending = self.split_node_prices(now, &requested);
         self.in_use = in_use;
     }

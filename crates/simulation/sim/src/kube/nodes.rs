@@ -82,7 +82,7 @@ impl SimKube {
             let was_drained =
                 self.draining.remove(&node.id).is_some_and(|drain| drain.audit.was_seen_drained);
             self.unreachable_nodes.remove(&node.id);
-            let was_deleted = self.deleted.remove(&node.id).is_some();
+            let was_deleted = self.deleted_nodes.remove(&node.id).is_some();
             let lost_pods = self.remove_pods_on(&node.id) as u64;
 
             // The pods of a drained node were checked when Ostler observed it as drained. Ostler cannot prevent a pod
@@ -91,10 +91,12 @@ impl SimKube {
                 continue;
             }
 
-            // A deleted node cannot be drained, so a removal with a deadline terminates its machine with the pods.
+            // Ostler is not to blame if it was allowed to skip the drain. A deleted node cannot be drained either, so a
+            // removal with a deadline terminates its machine with the pods.
             let was_allowed = node.removal_allowed_at.is_some_and(|at| now.since(at) < REMOVAL_GRACE_PERIOD);
+            let is_excused = |cause| was_allowed || (was_deleted && has_deadline(cause));
             let ostler_cause = match terminated.get(&machine) {
-                Some(&cause) if was_allowed || (was_deleted && has_deadline(cause)) => None,
+                Some(&cause) if is_excused(cause) => None,
                 cause => cause.copied(),
             };
             self.lost_work.push(LostWork { at: now, node: node.id, count: lost_pods, ostler_cause });

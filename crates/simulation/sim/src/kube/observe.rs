@@ -21,7 +21,7 @@ impl SimKube {
         let hosts: BTreeSet<&NodeId> = self.listed_pods().filter_map(|(_, pod)| pod.node.as_ref()).collect();
         let mut nodes = Vec::new();
         for (id, managed) in
-            self.managed_nodes.iter().filter(|(_, managed)| !self.deleted.contains_key(&managed.id))
+            self.managed_nodes.iter().filter(|(_, managed)| !self.deleted_nodes.contains_key(&managed.id))
         {
             let kube_node = self.observe_node(now, managed);
             nodes.push(Node {
@@ -71,7 +71,7 @@ impl SimKube {
         let template: NodeTemplate = managed.offering.node.as_deref().cloned().unwrap_or_default();
         let created_at = managed.ready_at.map_or(managed.registered_at, |at| at.min(now));
         let unreachable_since = self.unreachable_nodes.get(&managed.id).copied();
-        let is_annotated = self.annotated.contains(&managed.id);
+        let is_annotated = self.do_not_disrupt_nodes.contains(&managed.id);
 
         let behaviour = &managed.behaviour;
         let mut taints = behaviour.taints.clone().unwrap_or(template.taints);

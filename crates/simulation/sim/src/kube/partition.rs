@@ -73,7 +73,7 @@ impl SimKube {
                     node.removal_allowed_at = Some(now);
                 }
             }
-            self.deleted.entry(id).or_insert(now);
+            self.deleted_nodes.entry(id).or_insert(now);
         }
     }
 
@@ -82,7 +82,7 @@ impl SimKube {
         let reconnected: Vec<_> = self.reconnects_at.extract_if(.., |_, at| *at <= now).collect();
         for (node, _) in reconnected {
             self.unreachable_nodes.remove(&node);
-            self.deleted.remove(&node);
+            self.deleted_nodes.remove(&node);
             self.mark_changed();
         }
         self.garbage_collect_pods(now);
@@ -123,13 +123,14 @@ impl SimKube {
     /// Whether so many nodes are unreachable or deleted that the policy assumes a partition.
     fn is_partitioned(&self, now: Timestamp) -> bool {
         let Some(cluster) = self.current_state(now).cluster else { return false };
-        let deleted = self.deleted.keys().filter(|node| self.partition.recorded.contains(*node)).count();
+        let deleted =
+            self.deleted_nodes.keys().filter(|node| self.partition.recorded.contains(*node)).count();
         self.policy.is_too_many_lost(cluster.lost_node_count() + deleted, cluster.nodes.len() + deleted)
     }
 
     /// Removes the pods of nodes that were deleted at least [`POD_GC_DELAY`] ago.
     fn garbage_collect_pods(&mut self, now: Timestamp) {
-        let due = self.deleted.iter().filter(|(_, deleted_at)| now.since(**deleted_at) >= POD_GC_DELAY);
+        let due = self.deleted_nodes.iter().filter(|(_, deleted_at)| now.since(**deleted_at) >= POD_GC_DELAY);
         let nodes: Vec<NodeId> = due.map(|(node, _)| node.clone()).collect();
         for node in nodes {
             let lost_pods = self.remove_pods_on(&node) as u64;

@@ -60,8 +60,9 @@ impl SimKube {
         let others: Vec<&PodSpec> = app_pods.chain(daemon_pods).collect();
         let fits = self.apps[app].spec.requests.iter().all(|(resource, amount)| {
             let requested: Quantity = others.iter().map(|other| other.requests.get(resource)).sum();
-            amount <= self.spec_of(&old).requests.get(resource)
-                || requested + amount <= node.allocatable.get(resource)
+            // A request that does not grow always fits, even on an overcommitted node.
+            let has_grown = amount > self.spec_of(&old).requests.get(resource);
+            !has_grown || requested + amount <= node.allocatable.get(resource)
         });
 
         if fits && let Some(new) = self.pods.get_mut(&name) {

@@ -74,7 +74,8 @@ impl SimKube {
 
     fn place_daemon_pods(&mut self, cluster: &Cluster, scheduler: &mut Scheduler<'_>) {
         // `cluster.nodes` starts with the managed nodes that are not deleted, in the same order.
-        let listed = self.managed_nodes.values_mut().filter(|node| !self.deleted.contains_key(&node.id));
+        let listed =
+            self.managed_nodes.values_mut().filter(|node| !self.deleted_nodes.contains_key(&node.id));
         for (node_index, node) in (0..).map(NodeIx).zip(listed) {
             for (index, daemon_set) in cluster.daemon_sets.iter().enumerate() {
                 if !node.daemon_sets.contains(&index) && scheduler.place_daemon(daemon_set.spec, node_index) {

@@ -7,10 +7,12 @@
 
 use super::observations::SECOND_SITE_SUFFIX;
 use crate::cluster::AnyCluster;
-use crate::environment::Environment;
+use crate::environment::{Environment, WorkloadEnv};
 use ostler_config::scenario::MistakeKind;
 use ostler_lifecycle::{Effect, EffectKind, Event};
-use ostler_model::{CloudId, EffectOutcome, Failure, FailureClass, Millis, RemovalCause, WorkloadId};
+use ostler_model::{
+    CloudId, EffectOutcome, Failure, FailureClass, Millis, OfferingId, RemovalCause, WorkloadId,
+};
 use ostler_planner::Plan;
 
 /// The greatest age of a provider listing that a plan can be based on, under any generated faults.
@@ -22,6 +24,7 @@ impl Environment {
     /// Returns the outcome of an effect that does not reach the real cluster or cloud because of a mistake. Returns
     /// `None` if the effect should run normally.
     pub(crate) fn intercept(&mut self, workload: &WorkloadId, effect: &Effect) -> Option<EffectOutcome> {
+        // Without an active mistake, every effect runs normally.
         self.mistakes.active.as_ref()?;
         let is_active = |kind| self.mistakes.active_for(kind, workload).is_some();
         let refused = |class, message| Some(EffectOutcome::Failed(Failure::new(class, message)));
@@ -71,7 +74,7 @@ impl Environment {
     }
 
     /// Adds a launch to `never_joining`, the launches whose machines never join the real cluster, if the active mistake
-    /// has that consequence.
+    /// has that consequence. During a `BusyHost` mistake, also chooses the launch that gets the busy host.
     fn decide_whether_machine_joins(&mut self, workload: &WorkloadId, effect: &Effect) {
         let Some(workload_env) = self.workloads.get(workload) else { return };
         let has_machine = workload_env
@@ -83,25 +86,9 @@ impl Environment {
             return;
         }
 
-        let cloud = workload_env
-            .offering(&effect.offering)
-            .and_then(|offering| self.mistakes.clouds.get(&offering.pool.provider));
-        let is_undetectable = workload_env.has_no_sign_of_wrong_cluster(&effect.offering)
-            || self.mistakes.will_lose_store(self.now);
-        let misses_real_cluster = self.mistakes.uses_wrong_cluster(workload)
-            && match &workload_env.cluster {
-                // The provider reports each machine's node, so Ostler can tell that the machine joined elsewhere.
-                AnyCluster::Kube(_) if cloud.is_some_and(|cloud| cloud.knows_nodes) => false,
-                // In reality these machines join the real cluster, whichever cluster Ostler observes. But if Ostler's
-                // store has no sign of the wrong cluster, or is about to be lost, no autoscaler could tell that from a
-                // machine that never joins. So simulate the latter in that case.
-                AnyCluster::Kube(_) => is_undetectable,
-                // The same holds for the machines of an existing group, such as an Auto Scaling group.
-                AnyCluster::Ray(_) if cloud.is_some_and(|cloud| cloud.groups) => is_undetectable,
-                // Ostler passes these machines the address of the cluster to join.
-                AnyCluster::Ray(_) | AnyCluster::Polars(_) => true,
-            };
-        if misses_real_cluster {
+        if self.mistakes.uses_wrong_cluster(workload)
+            && self.misses_real_cluster(workload_env, &effect.offering)
+        {
             self.mistakes.never_joining.insert(effect.instance.clone());
         }
 
@@ -114,6 +101,31 @@ impl Environment {
         {
             active.busy_host_launch = Some(effect.instance.clone());
             self.mistakes.never_joining.insert(effect.instance.clone());
+        }
+    }
+
+    /// Whether a machine of the offering (kind of machine) fails to join the real cluster, if Ostler launches it while
+    /// it is connected to the wrong one.
+    fn misses_real_cluster(&self, workload_env: &WorkloadEnv, offering: &OfferingId) -> bool {
+        let provider = workload_env
+            .offering(offering)
+            .and_then(|offering| self.mistakes.clouds.get(&offering.pool.provider));
+        let reports_nodes = provider.is_some_and(|provider| provider.knows_nodes);
+        let has_existing_groups = provider.is_some_and(|provider| provider.groups);
+        let is_undetectable =
+            workload_env.has_no_sign_of_wrong_cluster(offering) || self.mistakes.will_lose_store(self.now);
+
+        match &workload_env.cluster {
+            // The provider reports each machine's node, so Ostler can tell that the machine joined elsewhere.
+            AnyCluster::Kube(_) if reports_nodes => false,
+            // In reality these machines join the real cluster, whichever cluster Ostler observes. But if Ostler's store
+            // has no sign of the wrong cluster, or is about to be lost, no autoscaler could tell that from a machine
+            // that never joins. So simulate a machine that never joins in that case.
+            AnyCluster::Kube(_) => is_undetectable,
+            // The same holds for the machines of an existing group, such as an Auto Scaling group.
+            AnyCluster::Ray(_) if has_existing_groups => is_undetectable,
+            // Ostler passes these machines the address of the cluster to join.
+            AnyCluster::Ray(_) | AnyCluster::Polars(_) => true,
         }
     }
 

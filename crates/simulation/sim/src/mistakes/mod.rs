@@ -50,6 +50,7 @@ pub(crate) struct Mistakes {
     pub(crate) provider_fault: Option<ProviderFault>,
 }
 
+/// A mistake that the operator has made at `since`, and corrects at `until`.
 #[derive(Debug, Clone)]
 struct ActiveMistake {
     kind: MistakeKind,
@@ -143,9 +144,10 @@ impl Mistakes {
         }
 
         let policy = &mut workload_env.setup.policy;
-        // Providers with existing groups may also list the machines of other clusters.
+        // Providers with existing groups, such as Auto Scaling groups, may also list the machines of other clusters.
         let with_groups = self.clouds.iter().filter(|(_, cloud)| cloud.groups);
         policy.ownership.shared.extend(with_groups.map(|(id, _)| id.clone()));
+        // The mark is a hash of the cluster's identity in machine names, so a wrong cluster has another mark.
         policy.ownership.mark = match self.mark {
             Some(own) if self.uses_wrong_cluster(workload) => {
                 Some(ClusterMark::from_identity(&format!("another cluster than {own}")))
@@ -163,8 +165,9 @@ impl Mistakes {
             shutdown.map(|active| active.since + Millis(active.until.since(active.since).0 / 2));
         policy.ownership.reachable = self.clouds.keys().cloned().collect();
 
-        // Ostler stores where it runs and which address it observes, to detect these mistakes. A copied store runs on
-        // another host, and a wrong cluster has another address. Kubernetes needs neither to identify its cluster.
+        // Ostler stores its host and the address that it observes (together, the `observer`), to detect these mistakes.
+        // A copied store runs on another host, and a wrong cluster has another address. Kubernetes needs neither to
+        // identify its cluster.
         let is_copy = self.active_for(MistakeKind::CopiedStore, workload).is_some();
         let host = ClusterMark::from_identity(if is_copy { "clone" } else { "original" });
         let is_wrong_address = self.active_for(MistakeKind::WrongCluster, workload).is_some();
@@ -192,7 +195,8 @@ impl Environment {
 
 impl Simulation {
     /// Applies a `mistake` event, by default to the first workload. The event is skipped while another mistake is in
-    /// force or Ostler is down.
+    /// force or Ostler is down, and if the store lacks what Ostler needs to detect the mistake. A mistake that connects
+    /// Ostler to another cluster also restarts Ostler.
     pub(crate) fn begin_mistake(
         &mut self,
         event_index: usize,
@@ -213,8 +217,8 @@ impl Simulation {
         if kind == MistakeKind::CopiedStore && self.env.workloads.values().any(is_unwritten) {
             return;
         }
-        // Skip `DownElsewhere` if the store has no cluster identity (`session`) yet, because only the operator could
-        // then tell which cluster the machines belong to.
+        // `DownElsewhere` is `ostler down` against the wrong cluster and account. Skip it if the store has no cluster
+        // identity (`session`) yet, because only the operator could then tell which cluster the machines belong to.
         let is_store_empty = self
             .env
             .workloads
@@ -241,7 +245,9 @@ impl Simulation {
         }
     }
 
-    /// Simulates what the operator and the wrong cluster do over time. Runs on every tick.
+    /// Runs on every tick, and corrects the active mistake once it has expired. While Ostler runs on a copied store,
+    /// the wrong cluster's Polars scheduler asks for zero workers. Without an active mistake, the operator may adopt
+    /// machines.
     pub(crate) fn advance_mistake(&mut self) {
         let Some(active) = self.env.mistakes.active.clone() else {
             self.adopt_held_machines();
@@ -268,7 +274,8 @@ impl Simulation {
         }
     }
 
-    /// Restores the right configuration, and restarts Ostler if it was connected to the wrong cluster.
+    /// Restores the right configuration, and restarts Ostler if it was connected to the wrong cluster. After a copied
+    /// store, Ostler restarts on the original store.
     fn correct_mistake(&mut self, active: &ActiveMistake) {
         self.trace.log(self.env.now, || "the operator corrects the mistake".to_owned());
         self.env.mistakes.active = None;

@@ -62,6 +62,8 @@ impl Environment {
         if let AnyCluster::Ray(ray) = &workload_env.cluster {
             state.former_head = mistakes.probed_heads.get(workload).map(|raylet| {
                 let port = match raylet.as_str() {
+                    // The wrong cluster's head is gone once the mistake is corrected. A current head accepts the
+                    // connection, and a replaced head of the real cluster does not respond.
                     OTHER_RAYLET if !is_wrong_cluster => PortState::Closed,
                     address if address == OTHER_RAYLET || address == ray.raylet_address() => PortState::Open,
                     _ => PortState::Silent,
@@ -125,6 +127,7 @@ impl Environment {
             id: CloudId::new(format!("{}/{}{SECOND_SITE_SUFFIX}", offering.pool.provider, offering.id)),
             workload: offering.pool.workload.clone(),
             offering: offering.id.clone(),
+            // A record id of the other installation, and its first launch attempt.
             launched_for: Some((format!("i-5ec0d517-{}", index + 1).into(), 1)),
             kind: NodeKind::Worker,
             phase: CloudPhase::Running,
@@ -181,7 +184,8 @@ impl WorkloadEnv {
     pub(super) fn has_no_sign_of_wrong_cluster(&self, offering: &ostler_model::OfferingId) -> bool {
         let identity = &self.memory.identity;
         let is_of_offering = |id| self.records.get(id).is_some_and(|record| record.offering() == offering);
-        !identity.awaits_a_node && !identity.unconfirmed.iter().any(is_of_offering)
+        let has_unconfirmed_switch = identity.awaits_a_node;
+        !has_unconfirmed_switch && !identity.unconfirmed.iter().any(is_of_offering)
     }
 }
 

@@ -2,7 +2,11 @@
 //! for the number of workers that it needs. The scheduler itself is modelled in `ostler_polars_scheduler`.
 //!
 //! A Polars scheduler sends `scale_to` calls, which have the total number of workers, the workers to keep and those to
-//! delete. An [`Offering`] is one kind of machine that Ostler can launch.
+//! delete. It also polls Ostler for the desired number of workers (a `Config` call). An [`Offering`] is one kind of
+//! machine that Ostler can launch, and a [`CloudId`] is a provider's id of a machine.
+//!
+//! A *failover* replaces the scheduler's leader. The new leader keeps the queries and the workers, but forgets the
+//! cluster size that it had requested, and takes that from Ostler's next `Config` response.
 
 use crate::cluster::{Cluster, LostWork, Progress, RequestStats, running_ids};
 use ostler_config::scenario::{Event, MachineBehaviour, Query, Silence};
@@ -27,10 +31,11 @@ pub struct SimPolars {
     unreachable_until: Timestamp,
     /// How many of the next machines never register as workers.
     never_ready: u32,
-    /// Whether the scheduler was restarted, and Ostler has accepted no scale request since.
-    restarted: bool,
+    /// Whether [`Cluster::clear_faults`] has made the scheduler fail over, and Ostler has accepted no scale request
+    /// since.
+    is_recovering_from_faults: bool,
     /// Whether Ostler has lost the last scale request together with its state store. Ostler then cannot tell whether
-    /// the next one is a scale-up or a scale-down.
+    /// the next request is a scale-up or a scale-down.
     pub(crate) request_lost: bool,
     last_scale_down: Option<ScaleDown>,
     lost_work: Vec<LostWork>,
@@ -46,12 +51,14 @@ struct ScaleDown {
     keep: BTreeSet<String>,
 }
 
+/// The Polars worker on one running machine.
 #[derive(Debug, Clone)]
 struct Worker {
     name: String,
     offering: OfferingId,
     /// When the worker registers with the scheduler, or `None` if it never does.
     ready_at: Option<Timestamp>,
+    /// Whether the worker has registered with the scheduler.
     registered: bool,
 }
 
@@ -60,7 +67,7 @@ const CALL_TIMEOUT: Millis = Millis::secs(5);
 
 impl Default for SimPolars {
     fn default() -> Self {
-        // Queries never time out here. The score and the checks report long waits instead.
+        // Queries never time out here. The simulation's statistics and invariant checks report long waits instead.
         let settings = Settings { scale_up_timeout: u64::MAX, ..Settings::default() };
         Self {
             scheduler: Scheduler::start(settings).expect("it has its number of workers"),
@@ -69,7 +76,7 @@ impl Default for SimPolars {
             call_pending_since: None,
             unreachable_until: Timestamp(0),
             never_ready: 0,
-            restarted: false,
+            is_recovering_from_faults: false,
             request_lost: false,
             last_scale_down: None,
             lost_work: Vec::new(),
@@ -90,8 +97,9 @@ impl SimPolars {
 
         let call = self.scheduler.next_call(now.0)?;
         self.call_pending_since = Some(now);
+        // After losing the previous request, Ostler may take any request for a scale-down.
         if let Call::ScaleTo { amount, keep, .. } = &call
-            && (self.request_lost || self.scheduler.size().is_some_and(|size| *amount < size))
+            && (self.request_lost || self.scheduler.size().is_some_and(|assumed_size| *amount < assumed_size))
         {
             self.last_scale_down = Some(ScaleDown { at: now, keep: keep.clone() });
         }
@@ -108,7 +116,7 @@ impl SimPolars {
     }
 
     /// The number of queries that started later than the default `scale_up_timeout` allows.
-    pub(crate) fn timed_out(&self) -> u64 {
+    pub(crate) fn late_query_count(&self) -> u64 {
         let timeout = Settings::default().scale_up_timeout;
         self.scheduler.waits.iter().filter(|waited| **waited > timeout).count() as u64
     }
@@ -121,19 +129,22 @@ impl SimPolars {
         self.scheduler.handle_response(now.0, response);
         if response == Response::Accepted {
             self.request_lost = false;
-            self.restarted = false;
+            self.is_recovering_from_faults = false;
         }
 
-        // A restarted scheduler may assume a larger size than Ostler reports as desired, and so never request the
-        // missing workers. Ostler cannot know that, so restart the scheduler again, which makes it read the size anew.
-        if self.restarted
-            && matches!(response, Response::Config(desired, ..) if Some(desired) < self.scheduler.size())
+        // Suppose that the new leader assumes 6 workers, and Ostler now reports 4 as desired. A leader that needs 6
+        // sees nothing to request, and Ostler cannot know that. Another failover makes the leader read the size anew.
+        if self.is_recovering_from_faults
+            && let Response::Config(desired, ..) = response
+            && let Some(assumed_size) = self.scheduler.size()
+            && desired < assumed_size
         {
             self.scheduler.fail_over(now.0);
         }
     }
 
-    /// Removes the workers whose machine no longer runs, and records the queries that fail as a result.
+    /// Removes the workers whose machine no longer runs, and records the queries that fail as a result. `terminated`
+    /// has the cause for each machine that Ostler has terminated.
     fn remove_lost_workers(
         &mut self,
         now: Timestamp,
@@ -176,6 +187,7 @@ impl SimPolars {
             } else {
                 Some(now + behaviour.boot)
             };
+            // A worker is named after Ostler's record of its machine, if the machine is tagged with one.
             let name = match &machine.launched_for {
                 Some((instance, _)) => instance.to_string(),
                 None => machine.id.to_string(),
@@ -186,13 +198,14 @@ impl SimPolars {
     }
 }
 
-/// Converts the scheduler's `ScaleTo` call into the request that the engine takes.
+/// Converts the scheduler's `ScaleTo` call into Ostler's type. `amount` is the total number of workers.
 pub(crate) fn scale_request(amount: u32, keep: &BTreeSet<String>, delete: &BTreeSet<String>) -> ScaleRequest {
     let ids = |names: &BTreeSet<String>| names.iter().map(|name| InstanceId::from(name.as_str())).collect();
     ScaleRequest { amount, keep: ids(keep), delete: ids(delete) }
 }
 
 impl Cluster for SimPolars {
+    /// Adds or updates the offerings. Removed offerings stay known, because their machines may still run.
     fn configure(&mut self, setup: &WorkloadSetup, behaviours: &BTreeMap<OfferingId, MachineBehaviour>) {
         for offering in &setup.offerings {
             let behaviour = behaviours.get(&offering.id).cloned().unwrap_or_default();
@@ -200,6 +213,7 @@ impl Cluster for SimPolars {
         }
     }
 
+    /// Matches the workers to the running machines, registers those that have booted, and starts and ends queries.
     fn advance(
         &mut self,
         now: Timestamp,
@@ -225,8 +239,8 @@ impl Cluster for SimPolars {
         }
     }
 
-    /// Ostler sends health checks to the workers directly, so unreachable workers result in an empty list and not in an
-    /// error.
+    /// Returns the registered workers. Ostler sends health checks to the workers directly, so unreachable workers
+    /// result in an empty list and not in an error.
     fn observe(&mut self, now: Timestamp) -> Result<WorkloadState, Failure> {
         let reachable =
             self.workers.iter().filter(|(_, worker)| worker.registered && self.unreachable_until <= now);
@@ -234,6 +248,7 @@ impl Cluster for SimPolars {
         Ok(WorkloadState { nodes: nodes.into(), ..WorkloadState::default() })
     }
 
+    /// Always fails, because Polars has no drain.
     fn drain(
         &mut self,
         _: Timestamp,
@@ -248,6 +263,7 @@ impl Cluster for SimPolars {
         ))
     }
 
+    /// Always fails, because Polars has no drain.
     fn undrain(&mut self, _: Timestamp, node: &NodeId) -> Result<(), WorkloadError> {
         Err(WorkloadError::new(
             FailureClass::Permanent,
@@ -256,11 +272,14 @@ impl Cluster for SimPolars {
         ))
     }
 
+    /// Submits a query or injects a fault, and ignores all other events. Returns when the fault ends, or `now` if the
+    /// event has no duration.
     fn apply_event(&mut self, now: Timestamp, event: &Event) -> Timestamp {
         match event {
             Event::Query(Query { workers, lasts, .. }) => {
                 self.scheduler.submit(now.0, Some(*workers), lasts.0);
             }
+            // The workers stop responding to Ostler's health checks, but keep running their queries.
             Event::Silence(Silence { lasts, .. }) => {
                 self.unreachable_until = self.unreachable_until.max(now + *lasts);
                 return now + *lasts;
@@ -271,30 +290,38 @@ impl Cluster for SimPolars {
         now
     }
 
-    /// Also restarts the scheduler. It sends a request only when its demand changes, so an Ostler that has lost its
-    /// store would otherwise never learn the demand.
+    /// Ends all injected faults, drops the pending call, and makes the scheduler fail over. The scheduler sends a
+    /// request only when its demand changes, so an Ostler that has lost its store would otherwise never learn the
+    /// demand.
     fn clear_faults(&mut self, now: Timestamp) {
         self.call_pending_since = None;
-        self.restarted = true;
+        self.is_recovering_from_faults = true;
         self.scheduler.fail_over(now.0);
         self.unreachable_until = now;
         self.never_ready = 0;
     }
 
-    /// Also restarts the scheduler, which can release recently registered workers only after counting them again.
+    /// Drops the waiting queries, and makes the scheduler fail over. The scheduler scales down only from the size that
+    /// it assumes, which may not include recently registered workers. The new leader reads the size from Ostler.
     fn clear_demand(&mut self) {
-        self.scheduler.fail_over(0);
+        // The argument is when the new leader first polls Ostler. A time in the past makes it poll at once.
+        let first_poll_at_ms = 0;
+        self.scheduler.fail_over(first_poll_at_ms);
         self.scheduler.drop_waiting_queries();
     }
 
+    /// One entry for each worker whose machine stopped during a query, oldest first.
     fn lost_work(&self) -> &[LostWork] {
         &self.lost_work
     }
 
+    /// Whether the machine has ever run a query.
     fn has_worked(&self, machine: &CloudId) -> bool {
         self.used_machines.contains(machine)
     }
 
+    /// Describes the waiting queries, if Ostler could launch another worker. `has_room(offering, count)` returns
+    /// whether the limits allow `count` more machines of the offering.
     fn servable_requests(&self, _: Timestamp, has_room: &dyn Fn(&Offering, u64) -> bool) -> Vec<String> {
         if !self.offerings.values().any(|(offering, _)| has_room(offering, 1)) {
             return Vec::new();
@@ -302,10 +329,13 @@ impl Cluster for SimPolars {
         self.scheduler.waiting().map(|id| format!("query {id}")).collect()
     }
 
+    /// Whether any query is running.
     fn is_busy(&self) -> bool {
         self.scheduler.is_busy()
     }
 
+    /// The wait and the progress of each query. The scheduler keeps only the number of finished queries, so the first
+    /// ones to start count as done. All waiting queries get the wait of the oldest one.
     fn request_stats(&self, now: Timestamp) -> Vec<RequestStats> {
         let mut requests = Vec::new();
         for (index, &waited_ms) in self.scheduler.waits.iter().enumerate() {
@@ -321,10 +351,14 @@ impl Cluster for SimPolars {
         requests
     }
 
+    /// The workers that run a query, in thousandths of a machine. Each counts as fully used, so two give 2000.
     fn in_use(&self) -> u64 {
-        self.workers.values().filter(|worker| self.scheduler.runs_query(&worker.name)).count() as u64 * 1000
+        const THOUSANDTHS_PER_MACHINE: u64 = 1000;
+        let busy_workers = self.workers.values().filter(|worker| self.scheduler.runs_query(&worker.name));
+        busy_workers.count() as u64 * THOUSANDTHS_PER_MACHINE
     }
 
+    /// The number of registered workers of each offering.
     fn workers(&self, _: Timestamp) -> BTreeMap<OfferingId, u64> {
         let mut workers = BTreeMap::new();
         for worker in self.workers.values().filter(|worker| worker.registered) {
@@ -334,6 +368,7 @@ impl Cluster for SimPolars {
     }
 }
 
+/// The node that Ostler observes for a worker. A health check shows neither its resources nor whether it is idle.
 fn worker_node(id: &CloudId, worker: &Worker) -> Node {
     Node {
         id: worker.name.as_str().into(),

@@ -58,10 +58,11 @@ impl SimRay {
     pub(super) fn remove_lost_machines(&mut self, now: Timestamp, machines: &[CloudInstance]) {
         let running: BTreeSet<&CloudId> = running_ids(machines).collect();
         self.machines.retain(|id, _| running.contains(id));
+        let detection_delay = self.speed.notices;
         for node in self.nodes.values_mut() {
             let is_gone = node.machine.as_ref().is_some_and(|id| !running.contains(id));
             if is_gone && matches!(node.state, NodeState::Up | NodeState::Draining { .. }) {
-                node.state = NodeState::Lost { noticed_at: now + self.speed.notices };
+                node.state = NodeState::Lost { noticed_at: now + detection_delay };
             }
         }
     }
@@ -91,6 +92,7 @@ impl SimRay {
         }
     }
 
+    /// Adds a node for each machine whose time to join has come. No node can join while the head is down.
     pub(super) fn join_booted_machines(&mut self, now: Timestamp) {
         if !self.faults.is_head_up(now) {
             return;
@@ -186,10 +188,13 @@ impl SimRay {
         );
     }
 
+    /// Whether the node has finished its drain, has reached its drain deadline, or is now known to be lost.
     fn is_due_to_die(&self, node: &SimRayNode, now: Timestamp) -> bool {
         match node.state {
             NodeState::Draining { since, .. } if node.running == 0 => {
-                node.idle_since.max(since) + self.speed.drains <= now
+                let empty_and_draining_since = node.idle_since.max(since);
+                let shutdown_delay = self.speed.drains;
+                empty_and_draining_since + shutdown_delay <= now
             }
             NodeState::Draining { deadline: Some(deadline), .. } => deadline <= now,
             NodeState::Lost { noticed_at } => noticed_at <= now,
@@ -210,6 +215,7 @@ impl SimRay {
         if matches!(node.state, NodeState::Lost { .. }) {
             return None;
         }
+        // The node dies of its drain. A drain for a spot interruption (`Reclaimed`) is the provider's doing.
         self.drain_causes.get(&node.id).copied().filter(|&cause| cause != RemovalCause::Reclaimed)
     }
 

@@ -141,7 +141,8 @@ impl SimRay {
         }
     }
 
-    /// Whether Ostler could launch machines on which the work fits.
+    /// Whether Ostler could launch machines on which the work fits. Offerings with a lasting injected fault do not
+    /// count, and those of `reserved_pools` only if the work needs a special resource.
     fn is_servable(&self, work: &Work, has_room: &dyn Fn(&Offering, u64) -> bool) -> bool {
         let (shape, node_count) = work.node_requirements();
         let may_use_reserved = shape.resources.0.keys().any(|name| is_reservable(name));
@@ -175,6 +176,7 @@ impl Cluster for SimRay {
         }
     }
 
+    /// Ends the work that is due, lets nodes join and die, and then schedules pending work unless the head is down.
     fn advance(
         &mut self,
         now: Timestamp,
@@ -243,6 +245,8 @@ impl Cluster for SimRay {
         })
     }
 
+    /// Behaves like `DrainNode`. A drain for idleness is rejected if the node has work, and a drain that Ostler could
+    /// do without (a *discretionary* one, for savings or renewal) is rejected if the node has placement group bundles.
     fn drain(
         &mut self,
         now: Timestamp,
@@ -278,10 +282,12 @@ impl Cluster for SimRay {
         }
     }
 
+    /// Always fails, because Ray cannot cancel a drain.
     fn undrain(&mut self, _: Timestamp, _: &NodeId) -> Result<(), WorkloadError> {
         Err(WorkloadError::unsupported("a drain cannot be taken back".to_owned()))
     }
 
+    /// Submits work or injects a fault. Returns when the fault ends, or `now` if it has no duration.
     fn apply_event(&mut self, now: Timestamp, event: &Event) -> Timestamp {
         match event {
             Event::Tasks(_) | Event::PlacementGroup(_) | Event::RequestResources(_) => {
@@ -296,6 +302,7 @@ impl Cluster for SimRay {
         self.clear_injected_faults();
     }
 
+    /// Drops the pending work and all `request_resources` calls. Running work continues.
     fn clear_demand(&mut self) {
         self.work.retain(|work| matches!(work.state, WorkState::Running { .. } | WorkState::Done { .. }));
         self.first_unfinished = 0;
@@ -310,6 +317,7 @@ impl Cluster for SimRay {
         self.used_machines.contains(machine)
     }
 
+    /// Describes the pending tasks and placement groups for which Ostler could launch machines.
     fn servable_requests(&self, now: Timestamp, has_room: &dyn Fn(&Offering, u64) -> bool) -> Vec<String> {
         let mut servable = Vec::new();
         for (index, work) in self.work.iter().enumerate().skip(self.first_pending) {
@@ -342,6 +350,7 @@ impl Cluster for SimRay {
         archived.chain(work.map(request)).collect()
     }
 
+    /// The used capacity of all workers in thousandths of a machine, each by its most used resource.
     fn in_use(&self) -> u64 {
         self.nodes
             .values()
@@ -350,6 +359,7 @@ impl Cluster for SimRay {
             .sum()
     }
 
+    /// The number of worker nodes of each offering that are up.
     fn workers(&self, now: Timestamp) -> BTreeMap<OfferingId, u64> {
         let mut workers = BTreeMap::new();
         for offering in
@@ -369,11 +379,11 @@ fn fits_empty_node(offering: &Offering, behaviour: &MachineBehaviour, shape: &Sh
 
     let matches_labels = shape.selectors.is_empty()
         || shape.selectors.iter().any(|selector| selector.matches(&offering.labels));
-    matches_labels
-        && shape
-            .resources
-            .iter()
-            .all(|(name, amount)| amount <= offering.resources.get(name).max(node::implicit_amount(name)))
+    let has_enough = |name: &str, amount| {
+        let capacity = offering.resources.get(name).max(node::implicit_amount(name));
+        amount <= capacity
+    };
+    matches_labels && shape.resources.iter().all(|(name, amount)| has_enough(name, amount))
 }
 
 /// Releases the resources of one `shape` for each entry of `hosts`.

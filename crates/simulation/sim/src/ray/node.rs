@@ -93,6 +93,7 @@ impl SimRayNode {
         };
 
         // As in Ray, a fraction must fit on a single accelerator, and a request for whole ones needs unshared ones.
+        // With two GPUs that are each 0.6 used, 0.8 is free in total, but a request for 0.5 does not fit.
         let free_on = |fractions: &Vec<Quantity>| Quantity::ONE - allocated(fractions);
         let unshared = self.free.get(name) - devices.iter().map(free_on).sum();
         amount <= unshared || devices.iter().any(|fractions| amount <= free_on(fractions))
@@ -149,9 +150,11 @@ impl SimRayNode {
     fn update_utilization(&mut self) {
         let used =
             self.total.iter().map(|(name, total)| (name.clone(), total.saturating_sub(self.free.get(name))));
-        self.utilization = utilization_permille(&used.collect(), &self.total, "");
+        let no_ignored_resource = "";
+        self.utilization = utilization_permille(&used.collect(), &self.total, no_ignored_resource);
     }
 
+    /// How long the node has had no work. Zero while it has any.
     fn idle(&self, now: Timestamp) -> Millis {
         if self.running == 0 { now.since(self.idle_since) } else { Millis(0) }
     }

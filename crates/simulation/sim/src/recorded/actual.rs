@@ -8,7 +8,7 @@ use super::case::{ComparedNode, ReplayCase};
 use super::outcome::{BilledSpan, Outcome, WorkStats};
 use super::pods::{RecordedPod, Remover};
 use super::tasks::RecordedWork;
-use super::timing::{hours, time_between};
+use super::timing::{hours, saturating_sub, time_between};
 use crate::ray;
 use ostler_model::Millis;
 use ostler_savings::Usage;
@@ -73,7 +73,7 @@ impl<'h> ReplayCase<'h> {
 
     /// The resource-hours that did not run, because work waited for longer than a launch takes.
     pub(super) fn missed_usage(&self) -> Usage {
-        let pods = self.compared_pods().filter(|pod| self.has_waited_in_vain(pod));
+        let pods = self.compared_pods().filter(|pod| self.has_lost_time_waiting(pod));
         let of_pods = pods
             .map(|pod| Usage::from_resources(&pod.spec.requests).times(hours(pod.wait(self.history.length))));
         let tasks = self.tasks().filter(|request| self.is_unserved(request));
@@ -81,9 +81,9 @@ impl<'h> ReplayCase<'h> {
         of_pods.chain(tasks.map(|request| resource_hours(request, self.wait_of(request)))).sum()
     }
 
-    /// Whether the pod lost run time by waiting for longer than a launch takes. A Job that completed has lost none,
-    /// because it only finished later.
-    pub(super) fn has_waited_in_vain(&self, pod: &RecordedPod) -> bool {
+    /// Whether a compared pod lost run time by waiting for longer than a launch takes. A Job that completed has lost
+    /// none, because it only finished later.
+    pub(super) fn has_lost_time_waiting(&self, pod: &RecordedPod) -> bool {
         let has_completed = pod.runs_to_completion && pod.placed_at.is_some() && pod.ended_at.is_some();
         !has_completed
             && pod.wait(self.history.length) > self.history.timing.longest_launch_wait()
@@ -110,8 +110,9 @@ impl<'h> ReplayCase<'h> {
     /// The time for which a recorded node is billed. That begins with its launch, which is before the node appears.
     pub(super) fn billed_span(&self, ComparedNode { node, offering, .. }: ComparedNode<'_>) -> BilledSpan {
         let history = self.history;
-        let before_node = if node.is_launched { history.timing.launch_time() } else { Millis(0) };
-        let span = time_between(before_node, node.from)..node.to.unwrap_or(history.length);
+        let launch_time = if node.is_launched { history.timing.launch_time() } else { Millis(0) };
+        let billed_from = saturating_sub(node.from, launch_time);
+        let span = billed_from..node.to.unwrap_or(history.length);
 
         BilledSpan { is_launched: node.is_launched, ..BilledSpan::new(offering, span) }
     }
@@ -129,7 +130,8 @@ impl<'h> ReplayCase<'h> {
             if member.node.hold.is_none() {
                 let busy = &mut busy_by_node[member.index];
                 busy.extend(member.node.activity.busy_spans(billed.to));
-                billed.idle = time_between(union_length(busy), billed.length());
+                let busy_time = union_length(busy);
+                billed.idle = saturating_sub(billed.length(), busy_time);
             }
             spans.push(billed);
         }

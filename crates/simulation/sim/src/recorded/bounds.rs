@@ -8,7 +8,7 @@ use super::case::ReplayCase;
 use super::history::History;
 use super::nodes::{NodeHold, RecordedNode};
 use super::outcome::BilledSpan;
-use super::timing::time_between;
+use super::timing::{saturating_sub, time_between};
 use ostler_model::{Millis, Offering, PoolRef};
 use ostler_savings::{Fleet, SizeRange};
 use std::collections::{BTreeMap, BTreeSet};
@@ -23,7 +23,7 @@ struct SizePeriod {
     size: u32,
 }
 
-/// The smallest and the largest size that a node group or an offering had while it existed.
+/// The smallest and the largest size that a node group or an offering had while it existed, without brief outliers.
 pub(super) fn size_range(history: &History, fleet: &Fleet, name: &PoolRef) -> SizeRange {
     let Range { start, end } = lifetime(history, fleet, name);
     let end = end.min(history.length);
@@ -40,7 +40,8 @@ pub(super) fn size_range(history: &History, fleet: &Fleet, name: &PoolRef) -> Si
         periods.push(SizePeriod { span: from..to, size: size.max(0) as u32 });
     }
 
-    // A size counts only if the group stayed at or beyond it for longer than a replacement takes.
+    // A size counts only if the group stayed at or beyond it for longer than a replacement takes, or than a tenth of a
+    // short recording. So a group of 3 that has a fourth node for five minutes of a day has a largest size of 3.
     let brief = REPLACEMENT_TIME.min(Millis(history.length.0 / 10));
     let sizes = BTreeSet::from_iter(periods.iter().map(|period| period.size));
     let smallest = sizes.iter().find(|&&bound| longest_run(&periods, |size| size <= bound) > brief);
@@ -67,7 +68,8 @@ fn selected_nodes<'h>(
     history.nodes.iter().filter(move |node| fleet.members.get(&node.id).is_some_and(is_selected))
 }
 
-/// The period in which a node group or an offering existed.
+/// The period in which a node group or an offering existed. It begins at zero unless the group is new, and ends at
+/// `Millis::NEVER` unless the group was deleted.
 ///
 /// A group is taken to be deleted when its last node is removed after a cordon, and to be new if its first node appears
 /// around the time of a cordon. Both happen in an upgrade. Otherwise a group without nodes was only scaled to zero.
@@ -75,9 +77,12 @@ fn lifetime(history: &History, fleet: &Fleet, name: &PoolRef) -> Range<Millis> {
     let is_cordoned = |node: &&RecordedNode| node.hold == Some(NodeHold::Cordoned);
     let end_of = |node: &RecordedNode| node.to.unwrap_or(Millis::NEVER);
     let is_near_a_cordon = |at: &Millis| {
-        let mut cordoned = history.nodes.iter().filter(is_cordoned);
-        cordoned
-            .any(|node| time_between(*at, node.from).max(time_between(end_of(node), *at)) <= REPLACEMENT_TIME)
+        history.nodes.iter().filter(is_cordoned).any(|node| {
+            // Both are zero if `at` lies within the cordon.
+            let time_before_cordon = time_between(*at, node.from);
+            let time_after_cordon = time_between(end_of(node), *at);
+            time_before_cordon <= REPLACEMENT_TIME && time_after_cordon <= REPLACEMENT_TIME
+        })
     };
 
     let first_appearance = selected_nodes(history, fleet, name).map(|node| node.from).min();
@@ -125,6 +130,9 @@ impl<'t> Bounds<'t> {
     }
 
     /// Gives `offerings` the bounds that apply at this time. Returns whether they may have changed.
+    ///
+    /// An inferred offering has a maximum of zero before it was first needed and after its deletion. Each minimum is
+    /// lowered by the held nodes: a minimum of 3 with one cordoned node becomes 2.
     pub(super) fn apply(&mut self, at: Millis, offerings: &mut [Offering]) -> bool {
         let due_changes = self.changes.extract_if(..=at, |_| true).count();
         if due_changes == 0 {
@@ -168,8 +176,8 @@ impl<'t> Bounds<'t> {
 fn first_needed_by_offering(case: &ReplayCase<'_>) -> BTreeMap<usize, Millis> {
     let history = case.history;
     let nodes = case.compared_nodes().filter(|member| member.node.kube().is_some());
-    let launches =
-        nodes.map(|member| (member.offering, time_between(history.timing.startup_time(), member.node.from)));
+    let launches = nodes
+        .map(|member| (member.offering, saturating_sub(member.node.from, history.timing.startup_time())));
     let pods = history
         .pods
         .entries

@@ -3,7 +3,8 @@
 //!
 //! The offerings form the case's [`Fleet`]. A *former* offering is one that recorded nodes had, but that the
 //! configuration would not launch. A [`Restriction`] keeps something as it was in the recording, such as the use of
-//! spot machines, so that only the autoscaler differs between the recorded and the simulated side.
+//! spot machines, so that only the autoscaler differs between the recorded and the simulated side. The fleet's
+//! `members` give the offering of each recorded node, and a node without an entry is left out of the comparison.
 
 use super::bounds;
 use super::history::History;
@@ -129,6 +130,7 @@ impl<'h> ReplayCase<'h> {
             };
             fleet.members.insert(node.clone(), copy);
         }
+        // A copied offering has a price only if this case has prices.
         fleet.has_prices &= copies.is_empty() || self.fleet.has_prices;
         other.limit_former_offerings();
         other
@@ -277,11 +279,14 @@ fn worker_fleet(history: &History, offerings: &[Offering], prices: PriceList<'_>
     for node in history.nodes.iter().filter(|node| !node.is_head()) {
         let Some(worker) = node.worker() else { continue };
         let claimed = node.offering.as_ref().or(worker.pool.as_ref());
-        let offering = find_offering(&fleet.offerings, offerings.len(), claimed, worker)
-            .unwrap_or(fleet.offerings.len());
-        if offering == fleet.offerings.len() {
-            fleet.offerings.push(infer_offering(history, claimed, worker, &fleet.offerings));
-        }
+        let offering = match find_offering(&fleet.offerings, offerings.len(), claimed, worker) {
+            Some(index) => index,
+            None => {
+                fleet.offerings.push(infer_offering(history, claimed, worker, &fleet.offerings));
+                fleet.offerings.len() - 1
+            }
+        };
+        // An offering that declares no resources gets those of its first worker.
         if fleet.offerings[offering].resources.0.is_empty() {
             fleet.offerings[offering].resources = worker.total.clone();
         }
@@ -305,7 +310,8 @@ fn worker_fleet(history: &History, offerings: &[Offering], prices: PriceList<'_>
     fleet
 }
 
-/// The index of the offering that a worker claims to have, or else of the first one of its size.
+/// The index of the offering that a worker claims to have, or else of the first one that can launch machines. Either
+/// must have the worker's CPUs and GPUs, as far as those are known. `None` if there is no such offering.
 ///
 /// The first `configured` offerings are from the configuration. The others were inferred from earlier workers, and take
 /// no worker that claims an offering of a new name.
@@ -316,8 +322,9 @@ fn find_offering(
     worker: &Worker,
 ) -> Option<usize> {
     let has_same_size = |offering: &Offering| {
+        let is_size_unknown = offering.resources.0.is_empty() || worker.total.0.is_empty();
         let agrees = |name: &&str| offering.resources.get(name) == worker.total.get(name);
-        offering.resources.0.is_empty() || worker.total.0.is_empty() || ["CPU", "GPU"].iter().all(agrees)
+        is_size_unknown || ["CPU", "GPU"].iter().all(agrees)
     };
     if let Some(named) =
         offerings.iter().position(|offering| Some(&offering.id) == claimed && has_same_size(offering))
@@ -357,11 +364,13 @@ fn infer_offering(
 /// Gives the simulated Ray head the resources of the recorded one, because tasks ran there too. The head is on neither
 /// bill.
 fn add_head(history: &History, fleet: &mut Fleet, id: &OfferingId) {
-    let index =
-        fleet.offerings.iter().position(|offering| offering.id == *id).unwrap_or(fleet.offerings.len());
-    if index == fleet.offerings.len() {
-        fleet.offerings.push(empty_offering(history, id.clone()));
-    }
+    let index = match fleet.offerings.iter().position(|offering| offering.id == *id) {
+        Some(index) => index,
+        None => {
+            fleet.offerings.push(empty_offering(history, id.clone()));
+            fleet.offerings.len() - 1
+        }
+    };
 
     // An offering that also launches workers keeps its own size.
     let offering = &mut fleet.offerings[index];

@@ -12,7 +12,7 @@ use super::case::ReplayCase;
 use super::daemon_sets::DaemonSets;
 use super::outcome::WorkStats;
 use super::pods::{PodInterval, RecordedPod, Remover};
-use super::timing::{hours, median, time_between};
+use super::timing::{hours, median, saturating_sub, time_between};
 use ostler_model::Millis;
 use ostler_model::kube::{
     DisruptionBudget, Eviction, Field, HOSTNAME, KubeNode, NodeOperator, NodeRequirement, Owner, PodSpec,
@@ -139,20 +139,30 @@ impl DemandScript {
 }
 
 impl<'h> ScriptBuilder<'_, 'h> {
-    /// Appends the phases of the pod at `index`. `continues` says that it replaces a pod which was simulated to its
-    /// end. Returns the same for the pod's own successor.
-    fn add_phases(&mut self, index: usize, continues: bool, phases: &mut Vec<Phase<'h>>) -> bool {
+    /// Appends the phases of the pod at `index`. `predecessor_was_simulated` says that the pod replaces one which was
+    /// simulated to its end. Returns whether this pod is simulated to its end too.
+    fn add_phases(
+        &mut self,
+        index: usize,
+        predecessor_was_simulated: bool,
+        phases: &mut Vec<Phase<'h>>,
+    ) -> bool {
         let history = self.case.history;
         let pod = &history.pods.entries[index];
         let Some(arrival) = self.arrival_time(pod) else { return false };
-        let mut continues = continues && arrival == pod.created_at && !pod.runs_to_completion;
+
+        // Whether the next phase continues the previous one as the same replica. A pod whose creation is postponed, or
+        // that runs to completion, is a new replica.
+        let is_postponed = arrival != pod.created_at;
+        let mut continues = predecessor_was_simulated && !is_postponed && !pod.runs_to_completion;
 
         for (position, (span, interval)) in pod.intervals(Millis::NEVER).enumerate() {
             let compared_node = interval.node.filter(|&node| self.case.offering_of(node).is_some());
             let is_held = compared_node.is_some_and(|node| history.nodes[node].hold.is_some());
             let length = time_between(span.start, span.end.min(history.length));
+            let is_on_scalable_node = compared_node.is_some() && !is_held;
 
-            if pod.placed_at.is_none() || (compared_node.is_some() && !is_held) {
+            if pod.placed_at.is_none() || is_on_scalable_node {
                 // The pod was pending, or on a node that an autoscaler controls. Ostler must find room for it.
                 phases.push(Phase {
                     pod,
@@ -168,6 +178,7 @@ impl<'h> ScriptBuilder<'_, 'h> {
                 && length < BRIEF_HOLD
                 && let Some(last) = phases.last_mut()
             {
+                // The node is held only briefly, so the pod stays in the simulation.
                 last.span.end = span.end;
             } else {
                 // The pod leaves the simulation. Both sides pay for a held node, so both get its work.
@@ -187,15 +198,16 @@ impl<'h> ScriptBuilder<'_, 'h> {
     /// before it was really bound. Its recorded wait is copied to Ostler's side.
     fn arrival_time(&mut self, pod: &RecordedPod) -> Option<Millis> {
         let history = self.case.history;
-        if !self.case.keeps_waits() || !self.case.has_waited_in_vain(pod) {
+        if !self.case.keeps_waits() || !self.case.has_lost_time_waiting(pod) {
             return Some(pod.created_at);
         }
 
         self.script.copied.add_wait(pod.wait(history.length), pod.placed_at.is_some());
-        Some(time_between(history.timing.startup_time(), pod.placed_at?))
+        Some(saturating_sub(pod.placed_at?, history.timing.startup_time()))
     }
 
-    /// The app to which the pod at `index` belongs during the interval.
+    /// The app to which the pod at `index` belongs during the interval. Adds the app if it is new, and records how long
+    /// the pod took to terminate.
     fn find_or_add_app(&mut self, index: usize, interval: &PodInterval) -> usize {
         let pod = &self.case.history.pods.entries[index];
         let (spec, eviction) = self.simulated_constraints(pod, interval);
@@ -205,18 +217,21 @@ impl<'h> ScriptBuilder<'_, 'h> {
 
         let apps = &mut self.script.apps;
         let candidates = self.apps_by_key.entry(AppKey { owner, completes, spec: spec.clone() }).or_default();
-        let app =
-            candidates.iter().copied().find(|&app| apps[app].eviction == eviction).unwrap_or(apps.len());
-        if app == apps.len() {
-            candidates.push(app);
-            apps.push(RecordedApp {
-                spec,
-                owner: pod.owner.clone(),
-                eviction,
-                completes,
-                grace_period: Millis(0),
-            });
-        }
+        let app = match candidates.iter().copied().find(|&app| apps[app].eviction == eviction) {
+            Some(app) => app,
+            None => {
+                let app = apps.len();
+                candidates.push(app);
+                apps.push(RecordedApp {
+                    spec,
+                    owner: pod.owner.clone(),
+                    eviction,
+                    completes,
+                    grace_period: Millis(0),
+                });
+                app
+            }
+        };
 
         if let Some((ended_at, gone_at)) = pod.ended_at.zip(pod.gone_at) {
             self.termination_times.entry(app).or_default().push(time_between(ended_at, gone_at));
@@ -282,15 +297,16 @@ impl<'h> ScriptBuilder<'_, 'h> {
                 }
             }
 
-            // If the recorded pod lives on or is replaced, remove the replica on its node. Otherwise the controller
-            // chooses which replica to remove.
+            // A phase that ends at `NEVER` outlives the recording. Otherwise, if the recorded pod lives on or is
+            // replaced, remove the replica on its node. If not, the controller chooses which replica to remove.
             if last.span.end < Millis::NEVER {
                 let lives_on = last.pod.successor.is_some() || last.pod.ended_at != Some(last.span.end);
                 let node = if lives_on { last.node } else { None };
                 changes.push((last.span.end, DemandChange::RemovePod { app: last.app, node }));
             }
 
-            // The simulation repeats this move, so the eviction counts against Ostler too.
+            // The recorded autoscaler evicted the pod, and the next phase is another replica. The script therefore
+            // repeats this move, so the eviction counts against Ostler too.
             if last.pod.evicted_by() == Some(Remover::Autoscaler) {
                 copied.evictions += 1;
             }

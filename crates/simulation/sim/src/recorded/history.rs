@@ -198,7 +198,8 @@ impl HistoryBuilder {
 
         let passed = if frame.after_gap { Millis(0) } else { frame.at.since(last) };
         let entries = self.nodes.entries.len() + self.pods.len() + self.tasks.len() + self.gaps.len();
-        self.is_shortened |= self.length.0.saturating_add(passed.0) > LENGTH_MAX.0 || entries > ENTRIES_MAX;
+        let is_too_long = self.length.0.saturating_add(passed.0) > LENGTH_MAX.0;
+        self.is_shortened |= is_too_long || entries > ENTRIES_MAX;
         if self.is_shortened {
             return None;
         }
@@ -258,6 +259,7 @@ struct RecordedSettings {
 }
 
 impl RecordedSettings {
+    /// Applies the frame's changes to the policy and the offerings. A full frame (`is_whole`) has the complete state.
     fn read(&mut self, frame: &Frame) {
         // `ostler record`, which has no configuration, may continue the files of a running Ostler. Its full frames must
         // not erase the configuration that is known.
@@ -328,7 +330,7 @@ impl RecordedSettings {
 /// Whether the offering's minimum is the one that a schedule sets at this time.
 fn has_scheduled_min(policy: &Policy, offering: &Offering, at: Timestamp) -> bool {
     let min = offering.min.max(offering.pool.min);
-    policy
-        .scheduled_min(offering, at)
-        .is_some_and(|entry| min == entry.min.min(offering.pool.max.unwrap_or(offering.max)))
+    let max = offering.pool.max.unwrap_or(offering.max);
+    // A scheduled minimum is capped at the maximum: a schedule of 10 in a pool of at most 8 shows as 8.
+    policy.scheduled_min(offering, at).is_some_and(|scheduled| min == scheduled.min.min(max))
 }

@@ -3,7 +3,7 @@
 
 use super::case::ReplayCase;
 use super::outcome::{BilledSpan, Outcome, WorkStats, hourly_rate};
-use super::timing::{hours, time_between};
+use super::timing::{hours, saturating_sub};
 use crate::cluster::{AnyCluster, Progress};
 use crate::environment::WorkloadEnv;
 use crate::kube::SimKube;
@@ -54,13 +54,13 @@ pub(super) struct Meter<'t> {
     /// The index of each offering (kind of machine) in the case's `fleet`.
     offerings: BTreeMap<&'t OfferingId, usize>,
     /// The billing periods of the machines that exist. Their ends are not known yet.
-    pub(super) open: BTreeMap<CloudId, BilledSpan>,
+    pub(super) open_spans: BTreeMap<CloudId, BilledSpan>,
     /// The billing periods that have ended, and those that are copied from the recording, as for nodes that no
     /// autoscaler could have removed.
-    pub(super) closed: Vec<BilledSpan>,
+    pub(super) closed_spans: Vec<BilledSpan>,
     pub(super) stats: WorkStats,
     /// The cost of the unused capacity that each obstacle has kept.
-    tied_up: BTreeMap<Obstacle, f64>,
+    unused_cost: BTreeMap<Obstacle, f64>,
     /// Why the pods of each controller waited for long.
     waiting: BTreeMap<String, String>,
 }
@@ -73,10 +73,10 @@ impl<'t> Meter<'t> {
             case,
             origin,
             offerings: offerings.map(|(index, offering)| (&offering.id, index)).collect(),
-            open: BTreeMap::new(),
-            closed: case.held_spans(),
+            open_spans: BTreeMap::new(),
+            closed_spans: case.held_spans(),
             stats: copied,
-            tied_up: BTreeMap::new(),
+            unused_cost: BTreeMap::new(),
             waiting: BTreeMap::new(),
         }
     }
@@ -91,10 +91,11 @@ impl<'t> Meter<'t> {
     ) {
         // A machine that has disappeared is assumed to have ended in the middle of the step.
         let step = now.since(since);
-        self.track_machines(workload_env, time_between(Millis(step.0 / 2), now.since(self.origin)));
+        let mid_step = saturating_sub(now.since(self.origin), Millis(step.0 / 2));
+        self.track_machines(workload_env, mid_step);
 
         let loads = self.measure_work(workload_env, since, now);
-        for (_, billed) in self.open.iter_mut().filter(|(machine, _)| !loads.contains_key(machine)) {
+        for (_, billed) in self.open_spans.iter_mut().filter(|(machine, _)| !loads.contains_key(machine)) {
             billed.idle.0 += step.0;
         }
 
@@ -108,7 +109,8 @@ impl<'t> Meter<'t> {
     /// Ends the measurement at `now`, and bills the simulated side.
     pub(super) fn finish(mut self, workload_env: &WorkloadEnv, now: Timestamp) -> Outcome {
         let end = now.since(self.origin);
-        self.closed.extend(self.open.into_values().map(|billed| BilledSpan { to: end, ..billed }));
+        self.closed_spans
+            .extend(self.open_spans.into_values().map(|billed| BilledSpan { to: end, ..billed }));
 
         let mut stats = self.stats;
         for request in workload_env.cluster.request_stats(now) {
@@ -123,11 +125,11 @@ impl<'t> Meter<'t> {
             AnyCluster::Polars(_) => {}
         }
 
-        let mut outcome = Outcome::new(self.case, &self.closed, stats);
+        let mut outcome = Outcome::new(self.case, &self.closed_spans, stats);
         outcome
             .waiting
             .extend(self.waiting.iter().map(|(owner, why)| format!("{owner} would have waited: {why}")));
-        for (Obstacle { cause, remedy }, amount) in self.tied_up {
+        for (Obstacle { cause, remedy }, amount) in self.unused_cost {
             outcome.tied_up.push(UnusedCapacity { by: cause, remedy, amount });
         }
         outcome.tied_up.sort_by(|a, b| b.amount.total_cmp(&a.amount));
@@ -137,21 +139,21 @@ impl<'t> Meter<'t> {
     /// Opens a span for each new machine, and closes those of the machines that are gone at `ended_at`.
     fn track_machines(&mut self, workload_env: &WorkloadEnv, ended_at: Millis) {
         let existing: BTreeSet<&CloudId> = workload_env.machines.iter().map(|machine| &machine.id).collect();
-        for (_, billed) in self.open.extract_if(.., |id, _| !existing.contains(id)) {
-            self.closed.push(BilledSpan { to: ended_at, ..billed });
+        for (_, billed) in self.open_spans.extract_if(.., |id, _| !existing.contains(id)) {
+            self.closed_spans.push(BilledSpan { to: ended_at, ..billed });
         }
 
         for machine in workload_env.machines.iter() {
             let Some(&offering) = self.offerings.get(&machine.offering) else { continue };
             let from = machine.created_at.unwrap_or(self.origin).since(self.origin);
-            self.open
+            self.open_spans
                 .entry(machine.id.clone())
                 .or_insert(BilledSpan { is_launched: true, ..BilledSpan::new(offering, from..from) });
         }
     }
 
     /// Adds the resource-hours of the pods that ran in the step. Returns the machines that have work, each with the
-    /// requests of its pods.
+    /// requests of its pods. A busy Ray node has an entry without requests, and a Polars worker has none.
     fn measure_work<'s>(
         &mut self,
         workload_env: &'s WorkloadEnv,
@@ -175,19 +177,20 @@ impl<'t> Meter<'t> {
         loads
     }
 
-    /// Attributes the cost of each kept node's unused part to the obstacle that keeps the node.
+    /// Attributes the cost of each kept node's unused part to the obstacle that keeps the node, if less than half of
+    /// the node is used. For example, a node that is 25 % used at 4 per hour adds 3 per hour.
     fn measure_unused_capacity(&mut self, report: &Report, loads: &BTreeMap<&CloudId, Usage>, step: Millis) {
         let fleet = &self.case.fleet;
         for record in &report.instances {
             let Some(obstacle) = find_obstacle(record) else { continue };
             let Some(machine) = &record.cloud else { continue };
-            let Some(billed) = self.open.get(machine) else { continue };
+            let Some(billed) = self.open_spans.get(machine) else { continue };
 
             let size = Usage::from_resources(&fleet.offerings[billed.offering].resources);
             let used = loads.get(machine).map_or(0.0, |load| load.share_of(size));
             // A node that is mostly in use would be kept anyway.
             if used < 0.5 {
-                *self.tied_up.entry(obstacle).or_default() +=
+                *self.unused_cost.entry(obstacle).or_default() +=
                     (1.0 - used) * hourly_rate(fleet, billed.offering) * hours(step);
             }
         }

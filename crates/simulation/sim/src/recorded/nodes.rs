@@ -46,6 +46,7 @@ pub(super) struct RecordedNode {
     /// The requests of the node's static pods, by their names.
     pub(super) static_pods: BTreeMap<Arc<str>, Resources>,
     pub(super) activity: Activity,
+    /// When this entry began, as the time since the start of the recording.
     pub(super) from: Millis,
     /// `None` if the node never became ready.
     pub(super) ready_at: Option<Millis>,
@@ -53,7 +54,7 @@ pub(super) struct RecordedNode {
     pub(super) draining_since: Option<Millis>,
     /// When a pod last left the node.
     pub(super) emptied_at: Millis,
-    /// `None` if the node outlives the recording.
+    /// When this entry ended. `None` if it outlives the recording.
     pub(super) to: Option<Millis>,
 }
 
@@ -160,6 +161,8 @@ impl NodeTracker {
         }
     }
 
+    /// Applies a new version of a Kubernetes node. Ends the node's entry if its machine is stopped, and begins a new
+    /// entry if its hold has changed.
     fn update_kube_node(&mut self, now: FrameTime, id: &NodeId, node: &KubeNode) {
         // A stopped machine is on neither bill, so it counts as removed until it runs again.
         let has_taint = |key: &str| node.taints.iter().any(|taint| *taint.key == *key);
@@ -179,7 +182,9 @@ impl NodeTracker {
 
         // `set_hold` may have begun a new entry.
         let entry = &mut self.entries[self.present[id]];
-        if entry.ready_at.is_none() || (node.ready && !is_draining) {
+        // Once the node has been ready, keep its last version that accepted pods, without the taints of a drain.
+        let accepts_pods = node.ready && !is_draining;
+        if entry.ready_at.is_none() || accepts_pods {
             entry.observed = ObservedNode::Kube(node.clone());
         }
         if node.ready {
@@ -251,6 +256,7 @@ impl NodeTracker {
     }
 }
 
+/// Why no autoscaler could remove the node now, if there is a reason. `held` is set by a protecting annotation.
 fn current_hold(node: &KubeNode) -> Option<NodeHold> {
     if node.unschedulable {
         Some(NodeHold::Cordoned)

@@ -69,7 +69,7 @@ impl ReplayCase<'_> {
         let left_out = self.history.pods.entries.len() - self.compared_pods().count();
         let displaced = self.compared_pods().filter(|pod| pod.evicted_by() == Some(Remover::Other)).count();
         let waiting =
-            self.compared_pods().filter(|pod| self.keeps_waits() && self.has_waited_in_vain(pod)).count();
+            self.compared_pods().filter(|pod| self.keeps_waits() && self.has_lost_time_waiting(pod)).count();
 
         lines.extend(count_note("Pods that ran on nodes that are left out, left out with them", left_out));
         lines.extend(count_note(

@@ -159,6 +159,7 @@ impl Outcome {
     pub fn caveat(&self, actual: &Self, history: &History) -> Option<String> {
         // A recording of Polars shows neither the resources nor the waits of queries.
         let shows_waits = history.kind != Kind::Polars;
+        // For example, with a slack of 2 minutes, a recorded wait of 1 minute may grow to 4.
         let has_grown =
             |wait: Millis, before: Millis, slack: Millis| shows_waits && wait.0 > 2 * before.0 + slack.0;
         let launch_wait = history.timing.longest_launch_wait();
@@ -216,11 +217,14 @@ impl Outcome {
             *self.pool_entry(pool).cost.get_or_insert_default() += amount;
         }
 
-        let width = length.0 as f64 / self.over_time.len() as f64;
+        // Each point is the mean rate over its part of the recording, so a charge that covers half of the part adds
+        // half of its rate.
+        let part_ms = length.0 as f64 / self.over_time.len() as f64;
         for (part, point) in self.over_time.iter_mut().enumerate() {
-            let from = (part as f64 * width).max(span.start.0 as f64);
-            let to = ((part + 1) as f64 * width).min(span.end.0 as f64);
-            *point += rate * (to - from).max(0.0) / width;
+            let overlap_start = (part as f64 * part_ms).max(span.start.0 as f64);
+            let overlap_end = ((part + 1) as f64 * part_ms).min(span.end.0 as f64);
+            let overlap_ms = (overlap_end - overlap_start).max(0.0);
+            *point += rate * overlap_ms / part_ms;
         }
     }
 }

@@ -40,22 +40,33 @@ impl Pace {
     pub(super) fn new(cases: &[ReplayCase<'_>], length: Millis) -> Self {
         let has_only_pods = cases.iter().all(|case| case.history.kind == Kind::Kubernetes);
         let step_max = if has_only_pods { POD_STEP_MAX } else { TASK_STEP_MAX };
-        let step = Millis::secs(length.0 / STEPS / 1000).clamp(STEP_MIN, step_max);
+        // For example, ten hours are replayed in steps of 10 seconds for Kubernetes, and of 5 seconds for Ray.
+        let base_step = Millis::secs(length.0 / STEPS / 1000).clamp(STEP_MIN, step_max);
 
-        let stretch = cases.iter().map(|case| stretch_factor(case, step)).min().unwrap_or(1);
-        let step = Millis(stretch * step.0);
+        let stretch = cases.iter().map(|case| stretch_factor(case, base_step)).min().unwrap_or(1);
+        let step = Millis(stretch * base_step.0);
 
-        let quiet = if has_only_pods { (length.0 / QUIET_OBSERVATIONS).min(QUIET_INTERVAL_MAX.0) } else { 0 };
-        Self { step, quiet_interval: Millis((quiet / step.0).max(1) * step.0) }
+        // Only Kubernetes clusters skip observations while they are quiet.
+        let mut steps_per_quiet_interval = 1;
+        if has_only_pods {
+            let wanted_ms = (length.0 / QUIET_OBSERVATIONS).min(QUIET_INTERVAL_MAX.0);
+            steps_per_quiet_interval = (wanted_ms / step.0).max(1);
+        }
+        Self { step, quiet_interval: Millis(steps_per_quiet_interval * step.0) }
     }
 }
 
-/// By which factor the step may be lengthened because the cluster has many pods.
+/// By which factor the step may be lengthened because the cluster had many pods when the recording began.
+///
+/// For example, 1,800 pods ask for a factor of 4. But with steps of 30 seconds and an `unneeded` time of 6 minutes,
+/// only a factor of 2 leaves six observations within that time.
 fn stretch_factor(case: &ReplayCase<'_>, step: Millis) -> u64 {
     let Some(policy) = case.policy.kubernetes() else { return 1 };
     let pods = case.history.pods.entries.iter().filter(|pod| pod.was_running).count();
-    let unneeded = policy.pools.values().filter_map(|rules| rules.unneeded).fold(policy.unneeded, Ord::min);
+    let shortest_unneeded =
+        policy.pools.values().filter_map(|rules| rules.unneeded).fold(policy.unneeded, Ord::min);
 
     let wanted = 1 + (pods / PODS_PER_STRETCH) as u64;
-    wanted.min(unneeded.0 / OBSERVATIONS_WHILE_UNNEEDED / step.0).max(1)
+    let allowed = shortest_unneeded.0 / OBSERVATIONS_WHILE_UNNEEDED / step.0;
+    wanted.min(allowed).max(1)
 }

@@ -6,7 +6,7 @@ use super::daemon_sets::DaemonSetTracker;
 use super::demand_script::DemandChange;
 use super::history::FrameTime;
 use super::nodes::{NodeHold, NodeTracker, RecordedNode};
-use super::timing::time_between;
+use super::timing::{saturating_sub, time_between};
 use ostler_model::kube::moves::Surge;
 use ostler_model::kube::{DisruptionBudget, Eviction, Owner, Pod, PodSpec};
 use ostler_model::{Labels, Millis, NodeId, SpecIx};
@@ -283,7 +283,9 @@ impl RecordedPod {
         let eviction = simulated_eviction(pod.eviction);
         let is_unchanged =
             |last: &PodInterval| last.spec.requests == spec.requests && last.eviction == eviction;
-        if !self.intervals.last().is_some_and(|last| pod.terminating || is_unchanged(last)) {
+        let continues_interval =
+            self.intervals.last().is_some_and(|last| pod.terminating || is_unchanged(last));
+        if !continues_interval {
             let node = self.host.as_ref().and_then(|host| nodes.present.get(host)).copied();
             self.intervals.push(PodInterval { from: at, node, spec: spec.clone(), eviction });
         }
@@ -333,6 +335,7 @@ impl RecordedPod {
         self.displaced_by = match node.hold {
             Some(NodeHold::Cordoned | NodeHold::NotReady) => Some(Remover::Other),
             _ if node.draining_since.is_some() => Some(Remover::Autoscaler),
+            // The node has disappeared without any autoscaler marking it.
             _ if node.to.is_some() => Some(Remover::Other),
             _ => None,
         };
@@ -379,9 +382,10 @@ fn link_successors(pods: &mut [RecordedPod]) {
 /// The first of `siblings` that was created around the end of the pod at `index`, and could replace it.
 fn find_successor(pods: &[RecordedPod], siblings: &[usize], index: usize) -> Option<usize> {
     let pod = &pods[index];
-    let earliest = time_between(SUCCESSOR_EARLY, pod.ended_at?);
+    let earliest = saturating_sub(pod.ended_at?, SUCCESSOR_EARLY);
     let latest = Millis(pod.gone_at.unwrap_or(Millis::NEVER).0 + SUCCESSOR_LATE.0);
 
+    // The siblings are in order of creation. Skip those up to the pod itself, and those that were created too early.
     let first = siblings.partition_point(|&other| other <= index || pods[other].created_at < earliest);
     let mut in_time = siblings[first..].iter().copied().take_while(|&other| pods[other].created_at <= latest);
     in_time.find(|&other| !pods[other].is_initial && pods[other].could_replace(pod))

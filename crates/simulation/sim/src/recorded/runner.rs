@@ -77,7 +77,9 @@ pub fn replay(cases: &[ReplayCase<'_>], detail: Detail, progress: &dyn Fn(u64)) 
 
     let mut fault = None;
     for at in (0_u64..=length.0).step_by(step.0 as usize) {
-        if (at * 100).checked_div(length.0) != (at.saturating_sub(step.0) * 100).checked_div(length.0) {
+        // `checked_div` gives `None` for a recording without length, which reports no progress.
+        let percent_at = |elapsed_ms: u64| (elapsed_ms * 100).checked_div(length.0);
+        if percent_at(at) != percent_at(at.saturating_sub(step.0)) {
             progress(at * 100 / length.0);
         }
 
@@ -233,7 +235,7 @@ impl<'t> WorkloadReplay<'t> {
 
         // Nodes that no autoscaler could have removed, such as cordoned ones, are not simulated, but the score must
         // have their cost. So far, they are the only billing periods that the meter has closed.
-        for billed in &replay.meter.closed {
+        for billed in &replay.meter.closed_spans {
             let price = case.fleet.offerings[billed.offering].price;
             env.totals.cost_ms += u128::from(price.0) * u128::from(billed.length().0);
         }
@@ -269,12 +271,13 @@ impl<'t> WorkloadReplay<'t> {
         let offerings = &self.case.fleet.offerings;
         let id =
             env.inherit_machine(&self.case.history.workload, &self.provider, &offerings[offering], number);
-        self.meter.open.insert(id.clone(), BilledSpan::new(offering, Millis(0)..Millis(0)));
+        self.meter.open_spans.insert(id.clone(), BilledSpan::new(offering, Millis(0)..Millis(0)));
         id
     }
 
     /// Applies the recorded demand and bounds up to half a step after `at`, which rounds each change to its nearest
-    /// step.
+    /// step. If a bound has changed, also terminates the machines of deleted node groups, and reloads Ostler's
+    /// configuration.
     fn apply_demand(&mut self, simulation: &mut Simulation, at: Millis, step: Millis) {
         let half = Millis(step.0 / 2);
         let due = Millis(at.0 + half.0);
@@ -299,7 +302,7 @@ impl<'t> WorkloadReplay<'t> {
     fn submit_tasks(&mut self, cluster: &mut SimRay, now: Timestamp, due: Millis) {
         let case = self.case;
         cluster.archive_finished_work(now);
-        self.meter.closed.extend(self.pins.advance(cluster, &case.fleet.offerings, now, due));
+        self.meter.closed_spans.extend(self.pins.advance(cluster, &case.fleet.offerings, now, due));
 
         let (arrived, later) =
             self.requests.split_at(self.requests.partition_point(|request| request.arrived_at <= due));
@@ -319,7 +322,7 @@ impl<'t> WorkloadReplay<'t> {
     /// Terminates the machines of deleted node groups. That was the user's decision, so it also happens in the replay.
     fn terminate_deleted_offerings(&self, env: &mut Environment, at: Millis) {
         let deleted =
-            self.meter.open.iter().filter(|(_, billed)| self.bounds.is_deleted(billed.offering, at));
+            self.meter.open_spans.iter().filter(|(_, billed)| self.bounds.is_deleted(billed.offering, at));
         for (provider, machine) in deleted.filter_map(|(machine, _)| split_qualified_id(machine)) {
             if let Some(cloud) = env.clouds.get_mut(&provider) {
                 cloud.kill(&machine);
@@ -342,8 +345,8 @@ impl<'t> WorkloadReplay<'t> {
         simulation.observe_now(Source::Workload(self.case.history.workload.clone()));
     }
 
-    /// Whether a Kubernetes cluster is unchanged since its last observation, and no node is starting, draining or
-    /// waiting for its removal.
+    /// Whether a Kubernetes cluster is unchanged since its last observation, Ostler has not stopped scaling it
+    /// (`hold`), and no node is starting, draining or waiting for its removal.
     fn is_quiet(&self, simulation: &Simulation) -> bool {
         let workload = &self.case.history.workload;
         let workload_env = &simulation.env.workloads[workload];
@@ -363,14 +366,18 @@ impl<'t> WorkloadReplay<'t> {
         self.meter.measure(&simulation.env.workloads[workload], report, since, simulation.env.now);
     }
 
-    /// Lowers the maximum of each offering that the configuration does not have to its remaining nodes, so that Ostler
-    /// launches no new one. Returns whether a maximum has changed.
+    /// Lowers the maximum of each *former* offering to its remaining initial nodes, so that Ostler launches no new one.
+    /// A former offering is one that recorded nodes had, but that the configuration lacks. Returns whether a maximum
+    /// has changed.
     fn shrink_former_offerings(&self, workload_env: &mut WorkloadEnv) -> bool {
         let mut has_changed = false;
         for &index in &self.case.fleet.former {
             let offering = &mut workload_env.setup.offerings[index];
-            let remaining =
-                self.meter.open.values().filter(|billed| billed.offering == index && !billed.is_launched);
+            let remaining = self
+                .meter
+                .open_spans
+                .values()
+                .filter(|billed| billed.offering == index && !billed.is_launched);
             let nodes = remaining.count() as u32;
             has_changed |= nodes < offering.max;
             offering.max = offering.max.min(nodes);

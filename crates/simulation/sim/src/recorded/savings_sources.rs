@@ -1,7 +1,7 @@
 //! Splits the difference between the bill of a recorded cluster and that of its replay under Ostler into its sources.
 
 use super::outcome::{BilledSpan, Outcome, hourly_rate};
-use super::timing::{hours, time_between};
+use super::timing::{hours, saturating_sub};
 use ostler_model::PoolName;
 use ostler_savings::{Fleet, Restriction, Usage, machine_class};
 use serde::Serialize;
@@ -41,7 +41,7 @@ impl Spending {
         for billed in spans {
             let offering = &fleet.offerings[billed.offering];
             let rate = hourly_rate(fleet, billed.offering);
-            let busy_hours = hours(time_between(billed.idle, billed.length()));
+            let busy_hours = hours(saturating_sub(billed.length(), billed.idle));
             spending.idle += rate * (hours(billed.length()) - busy_hours);
 
             let class = machine_class(offering, &Restriction::MACHINE_CLASS);
@@ -76,7 +76,8 @@ impl SavingsSources {
 
         // Compute what Ostler's busy capacity would have cost at the recorded prices. Up to a pool's recorded capacity,
         // that is the pool's own price. Capacity beyond it gets the recorded mean price of all pools, so that a move to
-        // a cheaper pool counts toward `other_types`.
+        // a cheaper pool counts toward `other_types`. For example, if a pool had 100 units at 2 and now has 120, while
+        // the mean price was 3, its capacity counts as 100 * 2 + 20 * 3.
         let mut at_old_prices = 0.0;
         for (pool, new) in &after.busy {
             let old = before.busy.get(pool).copied().unwrap_or_default();

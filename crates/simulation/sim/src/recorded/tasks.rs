@@ -249,7 +249,8 @@ impl TaskTracker {
         // Shapes that were once pending are kept for later guesses, unless there are too many.
         let keeps_shapes = self.tasks.len() <= SHAPES_MAX;
         self.tasks.retain(|_, tasks| {
-            (tasks.has_waited && keeps_shapes) || !tasks.waiting.0.is_empty() || !tasks.running.0.is_empty()
+            let has_tasks = !tasks.waiting.0.is_empty() || !tasks.running.0.is_empty();
+            has_tasks || (tasks.has_waited && keeps_shapes)
         });
     }
 
@@ -369,9 +370,11 @@ impl UsedResources {
             if taken == max {
                 break;
             }
-            let fits = requested()
+            // The scarcest resource decides: 8 CPUs and 1 GPU in use explain one task of 2 CPUs and 1 GPU.
+            let count_per_resource = requested()
                 .map(|(name, amount)| node.get(name).as_ten_thousandths() / amount.as_ten_thousandths());
-            let count = u64::try_from(fits.min().unwrap_or(0)).unwrap_or(0).min(max - taken);
+            let on_node = u64::try_from(count_per_resource.min().unwrap_or(0)).unwrap_or(0);
+            let count = on_node.min(max - taken);
             if count == 0 {
                 continue;
             }
@@ -402,7 +405,8 @@ fn requests_nothing(shape: &Resources) -> bool {
     shape.iter().all(|(_, amount)| amount <= Quantity::ZERO)
 }
 
-/// Sorts the shapes from large to small. Small shapes would otherwise explain the resources that large ones use.
+/// Sorts the shapes from large to small: by GPUs, then by the number of different resources, then by CPUs. Small shapes
+/// would otherwise explain the resources that large ones use.
 fn largest_first(tasks: &mut BTreeMap<Shape, ShapeTasks>) -> Vec<(&Shape, &mut ShapeTasks)> {
     let mut all: Vec<_> = tasks.iter_mut().collect();
     all.sort_by_key(|(shape, _)| {
@@ -413,7 +417,8 @@ fn largest_first(tasks: &mut BTreeMap<Shape, ShapeTasks>) -> Vec<(&Shape, &mut S
 }
 
 /// Divides the resources in use on a node evenly: one task for each GPU, or else for each CPU. Returns their shape and
-/// their number, or `None` if only rounding errors are left.
+/// their number, or `None` if only rounding errors are left. For example, 2 GPUs and 8 CPUs become two tasks of 1 GPU
+/// and 4 CPUs. Less than one GPU and one CPU become a single task.
 fn split_into_tasks(used: &Resources) -> Option<(Resources, u64)> {
     let whole = |name: &str| used.get(name).as_ten_thousandths() / Quantity::ONE.as_ten_thousandths();
     let count =

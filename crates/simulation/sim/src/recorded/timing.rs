@@ -40,13 +40,15 @@ impl NodeTiming {
             Millis(0)
         };
 
-        let stop_times = nodes
-            .iter()
-            .filter_map(|node| Some(time_between(node.draining_since?.max(node.emptied_at), node.to?)));
+        let stop_time = |node: &RecordedNode| {
+            let empty_and_draining_since = node.draining_since?.max(node.emptied_at);
+            Some(time_between(empty_and_draining_since, node.to?))
+        };
+        let stop_times = nodes.iter().filter_map(stop_time);
         let registration = median(lead_times.into_iter().filter(|&time| time <= LEAD_TIME_MAX).collect());
 
         Self {
-            registration: registration.unwrap_or(time_between(boot, ASSUMED_STARTUP)),
+            registration: registration.unwrap_or(saturating_sub(ASSUMED_STARTUP, boot)),
             boot,
             shutdown: median(stop_times.collect()).unwrap_or_default(),
             is_assumed: registration.is_none(),
@@ -66,14 +68,14 @@ impl NodeTiming {
         let Some(startup) = median(newest.into_values().filter_map(startup_time).collect()) else { return };
 
         self.boot = self.boot.min(startup);
-        self.registration = time_between(self.boot, startup);
+        self.registration = saturating_sub(startup, self.boot);
         self.is_assumed = false;
     }
 
     /// The time from a launch to a registered node. The simulated Ostler needs [`OBSERVATION_DELAY`] to react, so that
     /// is subtracted.
     pub(super) const fn launch_time(self) -> Millis {
-        time_between(OBSERVATION_DELAY, self.registration)
+        saturating_sub(self.registration, OBSERVATION_DELAY)
     }
 
     /// The longest wait that a launch explains: twice the startup time, plus ten seconds. Work that waits for longer is
@@ -91,6 +93,11 @@ impl NodeTiming {
 /// `later - earlier`, or zero if that would be negative.
 pub(super) const fn time_between(earlier: Millis, later: Millis) -> Millis {
     Millis(later.0.saturating_sub(earlier.0))
+}
+
+/// `time` less `duration`, or zero if that would be negative.
+pub(super) const fn saturating_sub(time: Millis, duration: Millis) -> Millis {
+    Millis(time.0.saturating_sub(duration.0))
 }
 
 pub(crate) fn hours(span: Millis) -> f64 {

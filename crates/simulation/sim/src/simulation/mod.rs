@@ -289,6 +289,7 @@ impl Simulation {
                 self.serve_polars_schedulers();
                 self.undo_operator_actions();
                 self.advance_mistake();
+                // Five ticks per poll interval, but between 0.2 and 6 seconds apart.
                 let interval_ms = self.scenario.speed.poll.0 / 5;
                 self.schedule(now + Millis(interval_ms.clamp(200, 6000)), QueuedEvent::Tick);
             }

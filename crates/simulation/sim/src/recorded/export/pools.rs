@@ -6,7 +6,7 @@ use super::names::Aliases;
 use crate::environment::START;
 use crate::recorded::case::ReplayCase;
 use crate::recorded::events::whole_seconds;
-use crate::recorded::timing::time_between;
+use crate::recorded::timing::saturating_sub;
 use ostler_config::scenario::write_workload;
 use ostler_model::kube::{ARCH, KubePolicy, node_labels};
 use ostler_model::{Millis, Offering, OfferingId, Policy, Pool, Timestamp, WorkloadPolicy};
@@ -43,7 +43,7 @@ pub(super) fn write_section(
     }
     note_unrecorded_settings(case, &offerings, writer);
 
-    let boot = whole_seconds(time_between(PROVIDER_BOOT_TIME, case.history.timing.startup_time()));
+    let boot = whole_seconds(saturating_sub(case.history.timing.startup_time(), PROVIDER_BOOT_TIME));
     let mut pools = Vec::new();
     let mut pool_names = BTreeMap::new();
     for &offering in &offerings {
@@ -153,7 +153,8 @@ fn per_offering_policy(policy: &Policy, all_offerings: &[&Offering]) -> Policy {
 }
 
 /// Turns the maximums that offerings share into one maximum of the whole workload, which is all that the scenario can
-/// have.
+/// have. For example, three offerings that share a maximum of 10 become three pools that would allow 30 together, so
+/// the workload gets a `max_workers` of 10.
 fn limit_total_workers(policy: &mut Policy, offerings: &[&Offering], writer: &mut ScenarioWriter) {
     let mut max_by_pool: BTreeMap<&str, u32> = BTreeMap::new();
     for offering in offerings {
@@ -162,7 +163,8 @@ fn limit_total_workers(policy: &mut Policy, offerings: &[&Offering], writer: &mu
     }
 
     let total = max_by_pool.values().copied().fold(0, u32::saturating_add);
-    if total == offerings.iter().map(|offering| offering.max).fold(0, u32::saturating_add) {
+    let total_without_sharing = offerings.iter().map(|offering| offering.max).fold(0, u32::saturating_add);
+    if total == total_without_sharing {
         return;
     }
     policy.max_workers = Some(policy.max_workers.map_or(total, |max| max.min(total)));
