@@ -9,7 +9,7 @@ use std::io::{self, BufWriter, Write};
 pub(crate) struct Output {
     inner: BufWriter<Stdout>,
     /// Whether stdout is a terminal whose screen can be redrawn.
-    pub(crate) terminal: bool,
+    is_terminal: bool,
     colour: bool,
 }
 
@@ -44,9 +44,9 @@ impl Write for Stdout {
 
 impl Output {
     pub(crate) fn stdout() -> Self {
-        let terminal = terminal::is_interactive(&io::stdout());
+        let is_terminal = terminal::is_interactive(&io::stdout());
         let colour = terminal::has_colour(&io::stdout());
-        Self { terminal, colour, inner: BufWriter::new(Stdout::default()) }
+        Self { is_terminal, colour, inner: BufWriter::new(Stdout::default()) }
     }
 
     /// Whether the reader has closed the pipe. `--watch` and `--follow` stop then.
@@ -54,7 +54,8 @@ impl Output {
         self.inner.get_ref().is_closed
     }
 
-    /// Writes a line of possibly untrusted text, with control characters replaced.
+    /// Writes a line of possibly untrusted text, with control characters replaced. If colour is on, a leading marker
+    /// word such as `warning` is highlighted.
     pub(crate) fn line(&mut self, text: &str) -> io::Result<()> {
         writeln!(self.inner, "{}", terminal::printable(text, self.colour))
     }
@@ -75,12 +76,13 @@ impl Output {
     /// Writes a line in `style`, or plainly if colour is off.
     pub(crate) fn styled(&mut self, style: Style, text: &str) -> io::Result<()> {
         let style = if self.colour { style } else { Style::new() };
-        writeln!(self.inner, "{style}{}{style:#}", terminal::printable(text, false))
+        let highlights_marker = false;
+        writeln!(self.inner, "{style}{}{style:#}", terminal::printable(text, highlights_marker))
     }
 
     /// Clears the screen of a terminal, but not its scrollback. Does nothing if stdout is not a terminal.
-    pub(crate) fn redraw(&mut self) -> io::Result<()> {
-        self.inner.write_all(if self.terminal { b"\x1b[H\x1b[J" } else { b"" })
+    pub(crate) fn clear_screen(&mut self) -> io::Result<()> {
+        self.inner.write_all(if self.is_terminal { b"\x1b[H\x1b[J" } else { b"" })
     }
 
     /// Writes trusted text unchanged, without adding a newline.
@@ -90,7 +92,7 @@ impl Output {
 
     /// The writer for binary output, or `None` if stdout is a terminal.
     pub(crate) fn binary(&mut self) -> Option<&mut impl Write> {
-        (!self.terminal).then_some(&mut self.inner)
+        (!self.is_terminal).then_some(&mut self.inner)
     }
 
     /// Writes a value as JSON over several lines.

@@ -66,7 +66,7 @@ pub(crate) fn status(args: &StatusArgs, out: &mut Output) -> Result<Exit, CliErr
     }
     while !out.is_closed() {
         if args.format.format == Format::Text {
-            out.redraw()?;
+            out.clear_screen()?;
         }
         let shown = fetch_and_print(&api, args, out);
         out.flush()?;

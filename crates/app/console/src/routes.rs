@@ -2,7 +2,7 @@
 //!
 //! The *dashboard* is everything that the web console shows at one time, and the *history* holds samples of it. The
 //! *journal* is the log of Ostler's decisions. The *archive* keeps disruptions (drains of Kubernetes nodes) for longer
-//! than the journal does.
+//! than the journal does. A *demo* is a simulated cluster that the user advances step by step.
 
 use crate::assets;
 use crate::auth::authorize;
@@ -58,6 +58,8 @@ type SharedState = State<Arc<AppState>>;
 
 /// Builds the router, and spawns the task that records the history until `stopped` becomes `true`.
 pub(crate) fn router(model: Arc<dyn ReadModel>, tokens: Tokens, stopped: watch::Receiver<bool>) -> Router {
+    // Accept clients from any address (no `networks`). Without a token, a request must be addressed to an IP address
+    // or to `localhost` (no further `host_names`), which prevents DNS rebinding.
     let access_with = |token| Access {
         token,
         networks: Vec::new(),
@@ -79,6 +81,7 @@ pub(crate) fn router(model: Arc<dyn ReadModel>, tokens: Tokens, stopped: watch::
         }
     });
 
+    // `picture` is the released name of the dashboard.
     Router::new()
         .route("/", get(assets::index))
         .route("/page/{file}", get(get_asset))
@@ -149,6 +152,7 @@ async fn get_chart_points(
     State(state): SharedState,
     Query(params): Query<ChartParams>,
 ) -> Result<Response, Problem> {
+    // Sample a demo first, so that the charts include its current step.
     state.history.record_demo_step(&*state.model).map_err(store_problem)?;
     Ok(Json(state.history.chart_points(params.ms).map_err(store_problem)?).into_response())
 }
@@ -176,16 +180,16 @@ async fn search_journal(
     let found = run_blocking(move || match state.model.journal() {
         Some(_) => {
             let dashboard = state.dashboards.latest(&*state.model);
-            search::search_stored(&*state.model, &params.text, params.before, |workload| {
-                dashboard.vocabulary(workload)
-            })
+            let terms_for = |workload: &str| dashboard.vocabulary(workload);
+            search::search_stored(&*state.model, &params.text, params.before, terms_for)
         }
         None => Ok(search::search_recent(state.model.recent_entries(), &params.text)),
     });
     Ok(Json(found.await?.map_err(store_problem)?).into_response())
 }
 
-/// Journal entries in their stored form, for the command line.
+/// Journal entries in their stored form, for the command line. If the query sets `archived`, or if there is no stored
+/// journal, a search may continue in the archive.
 async fn get_journal_entries(
     State(state): SharedState,
     Query(query): Query<EntryQuery>,
@@ -208,6 +212,7 @@ struct ExplainParams {
     lang: Language,
 }
 
+/// Explains Ostler's decisions about the object that the query names, such as a pod or a node.
 async fn get_explanations(
     State(state): SharedState,
     Query(params): Query<ExplainParams>,
@@ -244,8 +249,8 @@ async fn post_demo_action(State(state): SharedState, body: Bytes) -> Result<Stat
     Ok(StatusCode::NO_CONTENT)
 }
 
-/// The latest response to `ostler handover`, or `null`. An Ostler in shadow mode serves it here, because that mode may
-/// not write it to a node's annotation.
+/// The latest response to `ostler handover`, the command that transfers nodes from another autoscaler, or `null`.
+/// Ostler normally responds in a node's annotation. In shadow mode it is read-only, so it serves the response here.
 async fn get_handover(State(state): SharedState) -> Response {
     Json(state.model.handover_response()).into_response()
 }
@@ -266,9 +271,10 @@ async fn healthz(State(state): SharedState) -> Result<Response, Problem> {
     state.model.alive().map_err(problem::not_alive)?;
     let is_leader = matches!(state.model.role(), Role::Leader { .. });
     let mut health = json!({"alive": true, "leads": is_leader});
-    // The command line finds the leader through this endpoint, so report here why the leader is not available yet.
-    if let Some(problem) = state.model.slow_start() {
-        health["problem"] = problem.into();
+    // The command line finds the leader through this endpoint. So if this replica has been elected, but is taking
+    // unusually long to start, report that here.
+    if let Some(startup_warning) = state.model.slow_start() {
+        health["problem"] = startup_warning.into();
     }
     Ok(Json(health).into_response())
 }
@@ -307,7 +313,7 @@ mod tests {
             include_str!("routes.rs").split(".route(\"").skip(1).filter_map(|rest| rest.split('"').next());
         let codes =
             include_str!("problem.rs").split("\"OSTLER-").skip(1).filter_map(|rest| rest.split('"').next());
-        for word in routes.chain(codes).filter(|word| word.len() < 20) {
+        for word in routes.chain(codes) {
             assert!(page.contains(word), "docs/reference/api.md does not name {word}");
         }
     }

@@ -202,8 +202,8 @@ fn expand_in_zones(workload: &WorkloadConfig, zones: BTreeSet<String>) -> Worklo
     workload.expanded(&live.collect(), &BTreeSet::new())
 }
 
-/// Whether the instance types of all pools in use are known. Outside of AWS the converter knows none, and the estimate
-/// must use the types of the running nodes instead.
+/// Whether some offering has known resources, and no pool in use has an offering without them. Outside of AWS the
+/// converter knows no instance types, and the estimate must use the types of the running nodes instead.
 fn are_types_known(offerings: &[Offering], pools_in_use: &BTreeSet<String>) -> bool {
     let (sized, unknown): (Vec<_>, Vec<_>) =
         offerings.iter().partition(|offering| !offering.resources.0.is_empty());

@@ -28,6 +28,7 @@ pub(super) struct Comparison {
     /// Whether some spot nodes are counted at the on-demand price, because their own is unknown.
     pub(super) guesses_spot_prices: bool,
     pub(super) workload: WorkloadId,
+    /// Whether the workload is Kubernetes, Ray or Polars.
     pub(super) kind: Kind,
     pub(super) from: Timestamp,
     pub(super) to: Timestamp,
@@ -41,16 +42,20 @@ pub(super) struct Comparison {
     pub(super) actual: Outcome,
     /// The simulated rows of the table. The first is the headline.
     pub(super) rows: Vec<Row>,
-    /// The headline with one restriction lifted after the other. Only steps that change the cost noticeably are listed.
+    /// The first simulation, repeated with restrictions lifted cumulatively. Only steps that change the cost noticeably
+    /// are listed.
     #[serde(rename = "additions")]
     pub(super) relaxations: Vec<Relaxation>,
     /// Where the headline's saving comes from. `None` for Polars, or if its cost cannot be compared with the actual
     /// one.
-    pub(super) sources: Option<SavingsSources>,
-    /// One sentence for each thing that the figures omit or assume.
-    pub(super) left_out: Vec<String>,
-    /// Descriptions of the price sources.
-    pub(super) prices: Vec<String>,
+    #[serde(rename = "sources")]
+    pub(super) savings_breakdown: Option<SavingsSources>,
+    /// One sentence for each thing that the figures omit or assume, and for each configuration whose planning failed.
+    #[serde(rename = "left_out")]
+    pub(super) notes: Vec<String>,
+    /// Descriptions of where the prices come from.
+    #[serde(rename = "prices")]
+    pub(super) price_sources: Vec<String>,
 }
 
 /// The simulated outcome of one configuration.
@@ -82,9 +87,9 @@ pub(super) struct Relaxation {
 impl Comparison {
     /// A comparison that has only the actual figures so far.
     pub(super) fn new(history: &History, actual: Outcome) -> Self {
-        let mut left_out = Vec::new();
+        let mut notes = Vec::new();
         if history.is_shortened {
-            left_out.push(
+            notes.push(
                 "The recording is too long or has too many pods or tasks, so its end is not used".to_owned(),
             );
         }
@@ -104,9 +109,9 @@ impl Comparison {
             actual,
             rows: Vec::new(),
             relaxations: Vec::new(),
-            sources: None,
-            left_out,
-            prices: Vec::new(),
+            savings_breakdown: None,
+            notes,
+            price_sources: Vec::new(),
         }
     }
 
@@ -115,7 +120,8 @@ impl Comparison {
         amount.abs() >= NEGLIGIBLE_FRACTION * self.actual.amount()
     }
 
-    /// Simulates one configuration, and adds its rows. The first call also fills in `relaxations` and `sources`.
+    /// Simulates one configuration, and adds its rows. The first call also fills in `relaxations` and
+    /// `savings_breakdown`.
     pub(super) fn simulate(&mut self, name: &str, case: &ReplayCase<'_>) {
         let restrictions = case.restrictions();
         let mut outcomes = self.run_simulations(name, case, &restrictions);
@@ -140,9 +146,10 @@ impl Comparison {
             }
         }
 
-        if self.rows.is_empty() {
+        let is_first_configuration = self.rows.is_empty();
+        if is_first_configuration {
             if caveat(headline).is_none() && self.kind != Kind::Polars {
-                self.sources = Some(SavingsSources::from_outcomes(&self.actual, headline));
+                self.savings_breakdown = Some(SavingsSources::from_outcomes(&self.actual, headline));
             }
             self.relaxations.clone_from(&relaxations);
         }
@@ -162,7 +169,9 @@ impl Comparison {
         }
     }
 
-    /// Returns outcomes in which element `n` has the first `n` restrictions lifted, starting with none.
+    /// Returns outcomes in which element `n` has the first `n` restrictions lifted, starting with none. Only the first
+    /// configuration is sure to get an outcome for every restriction. Also sets `step`, and adds a note if a plan
+    /// fails.
     fn run_simulations(
         &mut self,
         name: &str,
@@ -171,8 +180,9 @@ impl Comparison {
     ) -> Vec<Outcome> {
         // The configurations of `--compare` show only their two rows, so they need no simulations beyond the last
         // restriction on machine classes (spot, Arm and burstable).
+        let is_first_configuration = self.rows.is_empty();
         let is_shown = |restriction: &Restriction| {
-            self.rows.is_empty() || Restriction::MACHINE_CLASS.contains(restriction)
+            is_first_configuration || Restriction::MACHINE_CLASS.contains(restriction)
         };
         let lifted_max = restrictions.iter().rposition(is_shown).map_or(0, |last| last + 1);
         let cases = Vec::from_iter((0..=lifted_max).map(|lifted| case.restricted(&restrictions[lifted..])));
@@ -180,7 +190,7 @@ impl Comparison {
 
         self.step = results[0].step;
         if let Some(fault) = results.iter().find_map(|result| result.fault.as_ref()) {
-            self.left_out.push(format!("With {name}, a plan failed. This is a bug in Ostler: {fault}"));
+            self.notes.push(format!("With {name}, a plan failed. This is a bug in Ostler: {fault}"));
         }
         results.into_iter().flat_map(|result| result.outcomes).collect()
     }

@@ -104,7 +104,7 @@ impl Comparison {
         let saving = self.actual.amount() - ostler.amount();
         let mut lines = Vec::new();
 
-        if let Some(sources) = self.sources
+        if let Some(sources) = self.savings_breakdown
             && saving > 0.0
             && self.is_significant(saving)
         {
@@ -162,7 +162,7 @@ impl Comparison {
                 format_duration(missing)
             ));
         }
-        lines.extend(self.left_out.iter().cloned());
+        lines.extend(self.notes.iter().cloned());
         lines
     }
 
@@ -217,7 +217,7 @@ impl Comparison {
         let from = format_date(self.from, DATE_FORMAT);
         let to = format_date(self.to, DATE_FORMAT);
         let mut lines = vec![format!("Recorded from {from} to {to} (UTC).")];
-        lines.extend(self.prices.iter().map(|source| format!("Prices: {source}")));
+        lines.extend(self.price_sources.iter().map(|source| format!("Prices: {source}")));
         let billing = match self.kind {
             Kind::Kubernetes => "Machines are billed from their launch.",
             Kind::Ray => {

@@ -83,13 +83,13 @@ pub(super) fn savings(
     comparison.has_settings = has_settings || headline.converted_from.is_some();
     comparison.converted_from = headline.converted_from;
     comparison.guesses_spot_prices = headline.pricing.guesses_spot_prices(&nodes);
-    comparison.prices = headline.pricing.sources(&nodes);
+    comparison.price_sources = headline.pricing.sources(&nodes);
     if case.fleet.has_prices {
-        comparison.currency = currency.or_else(|| built_in_currency(&comparison.prices));
+        comparison.currency = currency.or_else(|| built_in_currency(&comparison.price_sources));
     }
-    comparison.left_out.extend(recorded.warnings);
-    comparison.left_out.extend(conversion_warning);
-    comparison.left_out.extend(case.restricted(&case.restrictions()).omissions());
+    comparison.notes.extend(recorded.warnings);
+    comparison.notes.extend(conversion_warning);
+    comparison.notes.extend(case.restricted(&case.restrictions()).omissions());
 
     let has_nodes = comparison.actual.node_hours > 0.0;
     if has_nodes {

@@ -1,5 +1,5 @@
-//! Signals from the node autoscaler about Ray workers: that a worker's node is being removed, or whether a node is
-//! being launched for a pending worker.
+//! Signals from the node autoscaler (Ostler, Karpenter or Cluster Autoscaler) about Ray workers: that a worker's node
+//! is being removed, or whether a node is being launched for a pending worker.
 //!
 //! When Ostler is the node autoscaler, it writes these signals as pod annotations. For Karpenter and Cluster
 //! Autoscaler, they are read from nodes and events. KubeRay's default Role does not permit that, so those signals are
@@ -96,21 +96,21 @@ pub(crate) fn termination_notices(workers: &[Worker]) -> BTreeMap<&str, Terminat
         // Removing one host removes its whole replica. A multi-host replica therefore leaves only once all of its hosts
         // are idle, unless a deadline means that it is lost anyway.
         let hosts = || workers.iter().filter(|host| host.replica == worker.replica);
+        // A worker that belongs to no multi-host replica has its pod's name as its replica name.
         let is_single_host = worker.replica == worker.name || hosts().count() == 1;
         let may_leave = leave_by.is_some() || is_single_host || hosts().all(|host| host.signals.is_idle);
         if !may_leave {
             continue;
         }
 
-        // Without a deadline, use a time in the past, so that the worker is drained without waiting for its
-        // replacement.
+        // Without a deadline, use a time in the past, so that the worker is drained at once. With `at: None`, the drain
+        // would first wait for the worker's replacement.
         let at = Some(leave_by.unwrap_or(worker.created_at));
-        let is_request = leave_by.is_none() && !is_node_terminating;
-        let notice = TerminationNotice { at, reason: reason.clone(), is_request };
+        let is_advisory = leave_by.is_none() && !is_node_terminating;
+        let notice = TerminationNotice { at, reason: reason.clone(), is_request: is_advisory };
 
-        // A notice that is only a request, and will not be enforced, never overrides the notice of another host of the
-        // replica.
-        if is_request {
+        // An advisory notice will not be enforced, so it never overrides the notice of another host of the replica.
+        if is_advisory {
             notices.entry(worker.replica.as_str()).or_insert(notice);
         } else {
             notices.insert(worker.replica.as_str(), notice);

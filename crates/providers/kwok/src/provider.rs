@@ -1,8 +1,9 @@
 //! Implements [`Provider`] for simulated nodes. A launch creates a Node object, and a termination annotates it so that
-//! the simulated kubelet deletes it.
+//! the simulated kubelet deletes it. The nodes resemble those of KWOK (Kubernetes WithOut Kubelet), but need no KWOK
+//! controller.
 //!
-//! A *site* is one installation of Ostler. Its nodes carry its name in a label, and the *tags* that link a node to its
-//! launch in annotations.
+//! A *site* is a name that marks the nodes of one provider, so that several providers can share a cluster. Each node
+//! has its site in a label, and has annotations (the *tags*) that link it to its launch.
 
 use crate::kubelet::Kubelet;
 use crate::node::{self, NodeSpec};
@@ -39,8 +40,7 @@ impl fmt::Debug for KwokProvider {
 }
 
 impl KwokProvider {
-    /// Creates the provider and, unless `access` is read-only, starts the simulated kubelet on its own thread. `site`
-    /// separates the nodes of several providers in one cluster.
+    /// Creates the provider and, unless `access` is read-only, starts the simulated kubelet on its own thread.
     ///
     /// # Errors
     /// `OSTLER-P201` if the site is not a valid label value, `OSTLER-P202` if the client or the kubelet cannot be
@@ -104,11 +104,11 @@ impl KwokProvider {
         };
 
         // The listing has no node status, so derive the phase from the simulated boot time.
-        let behaviour = node::behaviour(&node.metadata);
+        let timings = node::behaviour(&node.metadata);
         let phase =
             if node::is_termination_requested(&node.metadata) || node.metadata.deletion_timestamp.is_some() {
                 CloudPhase::Stopping
-            } else if node::now().0 < behaviour.launched_at.saturating_add(behaviour.boot.0) {
+            } else if node::now().0 < timings.launched_at.saturating_add(timings.boot.0) {
                 CloudPhase::Pending
             } else {
                 CloudPhase::Running
@@ -137,12 +137,16 @@ impl KwokProvider {
 impl Provider for KwokProvider {
     fn capabilities(&self) -> Capabilities {
         Capabilities {
+            // Nothing needs to be installed on a node.
             joins_by_itself: true,
+            // A termination removes exactly the node that it names.
             chooses_victims: false,
             responds_within: Millis::secs(10),
             appears_within: Millis(0),
-            // This allows for the kubelet's queue, which also removes the pods of terminated nodes, many at a time.
+            // A terminated node stays listed until the kubelet gets to it. The kubelet may be busy deleting the pods of
+            // many other terminated nodes.
             gone_within: Millis::secs(30),
+            // The user's tags are visible as annotations.
             shows_tags: true,
             ..Capabilities::default()
         }
@@ -181,7 +185,8 @@ impl Provider for KwokProvider {
         let name = new_node.name_any();
         let id = CloudId::new(node::provider_id(&self.site, &name));
 
-        // A Lease proves that an earlier call has created the node, even if the node has been deleted since.
+        // The simulated kubelet creates a Lease for each node, and keeps it for an hour after deleting the node. So a
+        // Lease proves that an earlier call has created the node, and a late retry must not create it again.
         let lease = self.leases().get_opt(&name).await;
         let lease = lease.map_err(|error| api_error(&format!("read the Lease of node {name}"), &error))?;
         if lease.is_some() {

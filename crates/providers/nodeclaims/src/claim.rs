@@ -87,7 +87,8 @@ pub(crate) fn build_claim(
     annotations.extend(settings.node_pool.iter().flat_map(origin::hash_annotations));
 
     // If the pool has several offerings, `launched_offering` needs the requested type to identify an alternative.
-    if spec.offering.presumed_pool() != offering
+    let pool_has_several_offerings = spec.offering.presumed_pool() != offering;
+    if pool_has_several_offerings
         && !spec.instance_type.is_empty()
         && !required_labels.contains_key(INSTANCE_TYPE)
     {
@@ -257,6 +258,8 @@ pub(crate) fn to_machine(
 
 /// The id of the requested offering, with its instance type replaced by the one that the cloud has launched.
 /// `None` if either type is not known.
+///
+/// The id has the form `POOL/TYPE-SUFFIX`, and only `TYPE` changes, for example from `m6i.large` to `m6a.large`.
 fn launched_offering(claim: &DynamicObject, requested: &OfferingId) -> Option<OfferingId> {
     let launched_type = claim.labels().get(INSTANCE_TYPE)?;
     let requested_type = claim.annotations().get(REQUESTED_TYPE)?;

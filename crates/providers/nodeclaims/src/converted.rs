@@ -5,7 +5,8 @@
 //! are replaced, and warns about NodePools that have two autoscalers or none.
 //!
 //! `ostler handover` transfers a NodePool to Ostler. It "stops" the NodePool by setting its limit and disruption budget
-//! to zero, and with `--in-place` "adopts" its nodes by adding Ostler's labels.
+//! to zero, and with `--in-place` "adopts" its nodes by adding Ostler's labels. A pool's "origin" names the NodePool
+//! from which it was converted. A "static" NodePool has a fixed number of `replicas`.
 
 use crate::claim::api_resource;
 use crate::origin::{self, NodePools};
@@ -88,8 +89,8 @@ impl ConvertedPools {
     ) -> Result<(), kube::Error> {
         let templates = self.templates.lock().clone();
         let labelled = claims.iter().filter_map(|claim| claim.labels().get(CONVERTED_FROM));
-        let with_nodes: BTreeSet<&str> = labelled.map(String::as_str).collect();
-        if templates.is_empty() && with_nodes.is_empty() {
+        let node_pools_with_ostler_nodes: BTreeSet<&str> = labelled.map(String::as_str).collect();
+        if templates.is_empty() && node_pools_with_ostler_nodes.is_empty() {
             return Ok(());
         }
 
@@ -116,6 +117,8 @@ impl ConvertedPools {
             .iter()
             .filter_map(|(key, template)| Some((key, template.settings.node_pool.as_ref()?)))
             .collect();
+
+        // Suspend the pool of a static NodePool while Karpenter runs its replicas.
         for &(key, origin) in &origins {
             if runs_static_nodes(client, &node_pools, &origin.name).await? {
                 let (_, pool) = key;
@@ -133,10 +136,11 @@ impl ConvertedPools {
         // whichever of them the user stops.
         let converted: BTreeSet<String> = origins.iter().map(|(_, origin)| origin.name.clone()).collect();
         let is_following = origins.iter().any(|(_, origin)| origin.followed);
-        let is_exclusive = !self.is_shadow
+        let allows_only_one_autoscaler = !self.is_shadow
             && (is_following || node_pools.with_names(&converted).any(node_pool::is_handed_over));
-        let left_to_karpenter = node_pools
-            .names(|pool| is_exclusive && !node_pool::is_static(pool) && !node_pool::is_handed_over(pool));
+        let left_to_karpenter = node_pools.names(|pool| {
+            allows_only_one_autoscaler && !node_pool::is_static(pool) && !node_pool::is_handed_over(pool)
+        });
         for &(key, origin) in &origins {
             if left_to_karpenter.contains(&origin.name) {
                 listing.suspended.insert(key.clone());
@@ -145,9 +149,9 @@ impl ConvertedPools {
 
         // Warn about NodePools that have two autoscalers or none, or that have changed since their conversion.
         let is_scaled_by_ostler = |name: &str| {
-            !self.is_shadow
-                && (with_nodes.contains(name)
-                    || converted.contains(name) && !left_to_karpenter.contains(name))
+            let has_ostler_nodes = node_pools_with_ostler_nodes.contains(name);
+            let may_launch = converted.contains(name) && !left_to_karpenter.contains(name);
+            !self.is_shadow && (has_ostler_nodes || may_launch)
         };
         listing.warnings.extend(node_pools.not_stopped_warnings(is_scaled_by_ostler));
         listing.warnings.extend(unadopted_node_warnings(client, &node_pools).await);
@@ -159,7 +163,8 @@ impl ConvertedPools {
         Ok(())
     }
 
-    /// Marks the drifted machines of one pool as outdated, and warns about drift that a replacement may not fix.
+    /// Marks the drifted machines of one pool as outdated, and warns about drift that a replacement may not fix. Does
+    /// nothing if the pool's `renew_drifted` is off.
     async fn mark_drifted(
         &self,
         client: &Client,
@@ -179,8 +184,9 @@ impl ConvertedPools {
         // changed since it was converted, new nodes would have the same drift, so replacing does not help.
         let replaces_older_nodes =
             template.replace_outdated && node_pools.is_some_and(|pools| pools.is_unchanged(origin));
+        // A replacement fixes drift from the cloud or the node class, such as a new image, in any case.
         let is_fixable = |drift: &Condition| {
-            is_cloud_drift(drift) || replaces_older_nodes && drift.reason == NODE_POOL_DRIFTED
+            is_cloud_drift(drift) || (replaces_older_nodes && drift.reason == NODE_POOL_DRIFTED)
         };
 
         // Pair each machine of the pool with its claim.

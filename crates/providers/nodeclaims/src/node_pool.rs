@@ -62,14 +62,14 @@ pub fn is_stopped(pool: &Value) -> bool {
     launches_nothing(pool) && budgets::forbid_all_reasons(&budgets::in_spec(pool))
 }
 
-/// Whether the NodePool's limit is zero.
+/// Whether the limit that stops the NodePool is zero: `nodes` for a static NodePool, and `cpu` for any other.
 pub fn launches_nothing(pool: &Value) -> bool {
     let key = stopping_limit(pool);
     parse_amount(key, &text(&pool["spec"]["limits"][key])) == Ok(0.0)
 }
 
-/// Whether Ostler is responsible for scaling the NodePool. This stays true if GitOps resets the spec, until a handover
-/// to Karpenter removes the annotations.
+/// Whether Ostler is responsible for scaling the NodePool: a handover has saved its limits, or it is stopped. The saved
+/// limits keep this true if GitOps resets the spec, until a handover to Karpenter removes the annotations.
 pub fn is_handed_over(pool: &Value) -> bool {
     has_annotation(pool, LIMITS) || is_stopped(pool)
 }
@@ -103,13 +103,18 @@ pub fn owner_references(pool: &Value) -> Value {
 }
 
 /// The limits that the user has set, without the zero that stops the NodePool. Edits since the handover are included,
-/// whether they were made in the spec or in the annotation.
+/// whether they were made in the spec or in the annotation [`LIMITS`].
+///
+/// For example, a handover has saved `memory: 8Gi`. If the user edits only the spec to `16Gi`, the result has `16Gi`.
+/// If they edit the annotation to `4Gi`, the result has `4Gi`, whatever the spec says.
 ///
 /// # Errors
 /// The original limits are not known. The message says why, and what to do.
 pub fn limits(pool: &Value) -> Result<Map<String, Value>, String> {
     let mut limits = limits_in_spec(pool);
     let stopping_key = stopping_limit(pool);
+
+    // A NodePool that was stopped by hand has no annotation. Its last `kubectl apply` may still have the limits.
     let saved_limits = match parse_annotation::<Map<String, Value>>(pool, LIMITS)? {
         Some(saved_limits) => saved_limits,
         None if !is_stopped(pool) => return Ok(limits),
@@ -122,12 +127,14 @@ pub fn limits(pool: &Value) -> Result<Map<String, Value>, String> {
         _ => saved_limits.clone().into_iter().filter(|(key, _)| limits.contains_key(key)).collect(),
     };
 
-    // The annotation overrides the spec for the limits that were edited there, and for the limit that is zero.
+    // The annotation overrides the spec for the limits that were edited there, and for the limit that is zero. A limit
+    // that the annotation lacks is then removed.
+    let was_edited_in_annotation = |key: &str| saved_limits.get(key) != at_handover.get(key);
     let mut overridden: Vec<&str> = saved_limits
         .keys()
         .chain(at_handover.keys())
         .map(String::as_str)
-        .filter(|&key| key != stopping_key && saved_limits.get(key) != at_handover.get(key))
+        .filter(|&key| key != stopping_key && was_edited_in_annotation(key))
         .collect();
     if launches_nothing(pool) {
         overridden.push(stopping_key);
@@ -179,9 +186,9 @@ pub fn forbids(pool: &Value, reason: &str) -> bool {
 
 /// Whether the user's settings keep Karpenter from removing the NodePool's nodes, even empty ones.
 pub fn keeps_nodes(pool: &Value) -> bool {
-    pool["spec"]["disruption"]["consolidateAfter"] == "Never" && !is_static(pool)
-        || annotates_nodes(pool, DO_NOT_DISRUPT)
-        || forbids(pool, "Empty")
+    // `consolidateAfter` does not apply to a static NodePool.
+    let never_consolidates = pool["spec"]["disruption"]["consolidateAfter"] == "Never" && !is_static(pool);
+    never_consolidates || annotates_nodes(pool, DO_NOT_DISRUPT) || forbids(pool, "Empty")
 }
 
 /// Whether the user's settings keep Karpenter from replacing the NodePool's unhealthy nodes.

@@ -131,13 +131,15 @@ impl NodePools {
     pub(crate) fn not_stopped_warnings(&self, is_scaled_by_ostler: impl Fn(&str) -> bool) -> Vec<String> {
         let mut warnings = Vec::new();
         for pool in &self.0 {
-            let should_be_stopped = is_scaled_by_ostler(name(pool)) && !node_pool::is_static(pool)
-                || node_pool::is_handed_over(pool);
+            let name = name(pool);
+            // Karpenter may keep running a static NodePool, because Ostler launches nothing for it meanwhile.
+            let should_be_stopped =
+                (is_scaled_by_ostler(name) && !node_pool::is_static(pool)) || node_pool::is_handed_over(pool);
             if should_be_stopped && !node_pool::is_stopped(pool) {
                 warnings.push(format!(
                     "NodePool {0} is not stopped, so Karpenter scales it too. Run `ostler handover --from-karpenter --in-place {0}`. If \
                      GitOps manages it, then add this to its manifest: {1} [OSTLER-P627]",
-                    name(pool),
+                    name,
                     node_pool::stop_patch(pool)
                 ));
             }

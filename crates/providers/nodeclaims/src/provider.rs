@@ -1,6 +1,7 @@
 //! Implements [`Provider`] by creating, listing and deleting Karpenter NodeClaims. Each claim is one machine.
 //!
 //! `site` is the setting that identifies this installation of Ostler. The provider lists only the claims that carry it.
+//! A claim is "waiting" until Karpenter has launched or deleted it. An offering is one kind of machine of a pool.
 
 use crate::claim::{
     api_resource, azure_label_warning, build_claim, is_launched, is_waiting, open_launch, to_machine,
@@ -178,7 +179,9 @@ fn failed(what: &str, error: &kube::Error) -> ProviderError {
 impl Provider for NodeClaimsProvider {
     fn capabilities(&self) -> Capabilities {
         Capabilities {
+            // Karpenter's images join the cluster without an installation step.
             joins_by_itself: true,
+            // A termination removes exactly the machine that it names.
             chooses_victims: false,
             responds_within: Millis(self.launch_wait.as_millis() as u64 + 10_000),
             appears_within: Millis(0),
@@ -247,10 +250,10 @@ impl Provider for NodeClaimsProvider {
                 .await?;
         }
 
-        // A repeated call finds the claim of the first, and only waits for it.
-        if !self.claims.was_created(&name).await.map_err(failed)?
-            && !self.claims.create(claim).await.map_err(failed)?
-        {
+        // A repeated call finds the claim of the first, and only waits for it. `create` returns false if a claim that
+        // is not Ostler's has the name.
+        let was_created_earlier = self.claims.was_created(&name).await.map_err(failed)?;
+        if !was_created_earlier && !self.claims.create(claim).await.map_err(failed)? {
             let message = format!("NodeClaim {name} exists already, and is not Ostler's; delete it");
             return Err(ProviderError::new(FailureClass::Permanent, "OSTLER-P624", message));
         }

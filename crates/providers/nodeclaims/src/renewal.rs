@@ -42,11 +42,14 @@ pub fn expires_at(claim: &DynamicObject) -> Option<Timestamp> {
 
 /// Whether the claim has reached the last tenth or the last hour of its lifetime, and also at least half of it.
 ///
-/// For example, a claim that expires after 30 days is replaced from day 27 on.
+/// For example, a claim that expires after 30 days is replaced from day 27 on, one that expires after 4 hours from hour
+/// 3 on, and one that expires after an hour from minute 30 on.
 pub fn expires_soon(claim: &DynamicObject, now: Timestamp) -> bool {
     let Some((expiry, created)) = expires_at(claim).zip(created_at(claim)) else { return false };
     let lifetime = expiry.since(created).0;
-    expiry.since(now).0 <= (lifetime / 10).max(HOUR.0).min(lifetime / 2)
+    let wanted_lead_time = (lifetime / 10).max(HOUR.0);
+    let lead_time = wanted_lead_time.min(lifetime / 2);
+    expiry.since(now).0 <= lead_time
 }
 
 /// Tracks the drift of one pool's claims across listings.

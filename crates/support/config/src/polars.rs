@@ -6,7 +6,10 @@
 
 use crate::configuration::{OfferingConfig, WorkloadConfig, WorkloadKind};
 use crate::limits;
-use crate::pools::{CheckedPool, Tags, check_pool, check_total, probes_shortages, start_timeouts};
+use crate::pools::{
+    CheckedPool, Tags, check_pool, retries_capacity_errors_periodically, start_timeouts,
+    warn_if_minimums_exceed_max,
+};
 use crate::providers::{ProviderConfig, Providers};
 use crate::reader::cursor::Cursor;
 use crate::reader::diagnostic::Code;
@@ -281,7 +284,7 @@ pub(crate) fn build_workload_without_service(
     let policy = Policy {
         start_timeouts: start_timeouts(timeouts),
         // Unless the user has set a backoff, a pool that is out of capacity is retried every few minutes.
-        probes_shortages: probes_shortages(cursor),
+        probes_shortages: retries_capacity_errors_periodically(cursor),
         schedule: schedule::scheduled_minimums(
             &settings.pools,
             |pool| &pool.schedule,
@@ -293,7 +296,7 @@ pub(crate) fn build_workload_without_service(
         ..base_policy(&settings)
     };
     limits::check(&policy, cursor, &offerings);
-    check_total(&cursor.key("max_workers"), settings.max_workers, &offerings);
+    warn_if_minimums_exceed_max(&cursor.key("max_workers"), settings.max_workers, &offerings);
 
     WorkloadConfig {
         id,

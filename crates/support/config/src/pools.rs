@@ -64,7 +64,7 @@ pub(crate) struct CheckedPool {
     pub(crate) launch_hash: String,
 }
 
-/// Validates the `provider`, `min`, `max` and `template` of the pool at `cursor`.
+/// Validates the `provider`, `min`, `max` and `template` of the pool at `cursor`, and computes its launch hash.
 pub(crate) fn check_pool(
     cursor: &Cursor<'_>,
     provider: &str,
@@ -94,8 +94,8 @@ pub(crate) fn start_timeouts(
     pools.filter_map(|(name, timeout)| Some((name.into(), timeout?))).collect()
 }
 
-/// Reports the setting `min_key` of a section if `min` exceeds `max`. `max_description` names the maximum in the
-/// message.
+/// Reports the setting `min_key` of a section if its value `min` exceeds `max`. `max_description` names the maximum in
+/// the message, for example "`max`".
 pub(crate) fn check_bounds(section: &Cursor<'_>, min_key: &str, min: u32, max_description: &str, max: u32) {
     if min <= max {
         return;
@@ -103,7 +103,7 @@ pub(crate) fn check_bounds(section: &Cursor<'_>, min_key: &str, min: u32, max_de
 
     let cursor = section.key(min_key);
     let message = format!("{cursor} is {min}, but {max_description} is only {max}");
-    // Ray accepts such a cluster file, so Ostler must not reject it.
+    // `ray up` accepts a Ray cluster file with such bounds, so Ostler only warns about that kind of file.
     if cursor.file.is_for_ray_up.get() {
         cursor.warning(Code::MinAboveMax, message, "the maximum takes precedence");
     } else {
@@ -111,8 +111,13 @@ pub(crate) fn check_bounds(section: &Cursor<'_>, min_key: &str, min: u32, max_de
     }
 }
 
-/// Warns if the minimums of all pools add up to more than the workload's `max`, which then takes precedence.
-pub(crate) fn check_total(cursor: &Cursor<'_>, max: Option<u32>, offerings: &[OfferingConfig]) {
+/// Warns if the minimums of all pools add up to more than the workload's maximum, which then takes precedence. `cursor`
+/// is at the setting whose value is `max`.
+pub(crate) fn warn_if_minimums_exceed_max(
+    cursor: &Cursor<'_>,
+    max: Option<u32>,
+    offerings: &[OfferingConfig],
+) {
     let Some(max) = max else { return };
     let sum: u64 = offerings.iter().map(|config| u64::from(config.offering.min)).sum();
     if sum > u64::from(max) {
@@ -123,6 +128,6 @@ pub(crate) fn check_total(cursor: &Cursor<'_>, max: Option<u32>, offerings: &[Of
 
 /// Whether to retry a pool that is out of capacity every few minutes, instead of following the launch backoff. A
 /// backoff that the user has set in this section turns that off, even if it equals the default.
-pub(crate) fn probes_shortages(cursor: &Cursor<'_>) -> bool {
+pub(crate) fn retries_capacity_errors_periodically(cursor: &Cursor<'_>) -> bool {
     !cursor.key("launch_backoff").is_set() && !cursor.key("launch_backoff_max").is_set()
 }

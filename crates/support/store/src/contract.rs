@@ -36,8 +36,8 @@ pub trait Store: Send + fmt::Debug {
     /// The commit is rejected if its version or term is no longer current.
     fn commit(&mut self, commit: &Commit) -> Result<u64, CommitError>;
 
-    /// Makes the process named `holder` the leader, and so the only writer, until [`release`](Store::release) or until
-    /// the process exits.
+    /// Makes the process named `holder` the leader, and so the only writer. It stays the leader until it calls
+    /// [`release`](Store::release) or exits, or until its lease has expired and another host takes over.
     ///
     /// Returns a term higher than all earlier ones, even if `holder` is the leader already. The lease, which lasts
     /// `ttl` from `now`, only matters to candidates on other hosts. On the same host, a dead leader is replaced at
@@ -64,7 +64,7 @@ impl fmt::Display for Term {
     }
 }
 
-/// The stored state of one workload.
+/// Everything that is stored for one workload, apart from the journal: its instance records and the planner's state.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Records {
     /// The number of commits so far.
@@ -116,7 +116,7 @@ pub struct JournalEntry {
     pub code: String,
     /// A human-readable description. Truncated to [`MAX_MESSAGE_BYTES`] when stored.
     pub message: String,
-    /// Machine-readable details, as JSON text. Omitted when stored if larger than [`MAX_DATA_BYTES`].
+    /// Machine-readable details, as JSON text. If larger than [`MAX_DATA_BYTES`], only their size is stored.
     pub data: String,
 }
 

@@ -32,8 +32,8 @@ const THROTTLED_INTERVAL_MAX: Duration = Duration::from_secs(2);
 pub(crate) struct ProviderClient {
     provider: Arc<dyn Provider>,
     limits: CallLimits,
-    /// The general timeout for each kind of call.
-    deadlines: Deadlines,
+    /// The timeout of each kind of call (the `deadlines` settings), for a provider that sets no timeout of its own.
+    default_timeouts: Deadlines,
     /// Enforces `max_concurrent_calls`.
     permits: Semaphore,
     rate_limiter: Mutex<RateLimiter>,
@@ -44,7 +44,7 @@ pub(crate) struct ProviderClient {
 #[derive(Debug, Default)]
 struct ListingSummary {
     warnings: Vec<String>,
-    listing: LatestListing,
+    open_launches_and_restrictions: LatestListing,
 }
 
 /// Spaces out the calls to a provider.
@@ -59,13 +59,13 @@ struct RateLimiter {
 }
 
 impl ProviderClient {
-    pub(crate) fn new(provider: Arc<dyn Provider>, limits: CallLimits, deadlines: Deadlines) -> Self {
+    pub(crate) fn new(provider: Arc<dyn Provider>, limits: CallLimits, default_timeouts: Deadlines) -> Self {
         let permits =
             Semaphore::new(limits.max_concurrent_calls.unwrap_or(DEFAULT_CONCURRENT_CALLS) as usize);
         let now = Instant::now();
         let rate_limiter =
             Mutex::new(RateLimiter { interval: min_interval(&limits), next_call_at: now, slowed_at: now });
-        Self { provider, limits, deadlines, permits, rate_limiter, latest: Mutex::default() }
+        Self { provider, limits, default_timeouts, permits, rate_limiter, latest: Mutex::default() }
     }
 
     /// Whether this client wraps the same provider object with the same limits, so that a reload can keep it.
@@ -73,9 +73,11 @@ impl ProviderClient {
         &self,
         provider: &Arc<dyn Provider>,
         limits: &CallLimits,
-        deadlines: &Deadlines,
+        default_timeouts: &Deadlines,
     ) -> bool {
-        Arc::ptr_eq(&self.provider, provider) && self.limits == *limits && self.deadlines == *deadlines
+        Arc::ptr_eq(&self.provider, provider)
+            && self.limits == *limits
+            && self.default_timeouts == *default_timeouts
     }
 
     pub(crate) fn capabilities(&self) -> Capabilities {
@@ -87,7 +89,7 @@ impl ProviderClient {
         self.provider.details(id)
     }
 
-    /// The provider's details on a launch that has no machine yet.
+    /// The provider's hint on what a launch that has no machine yet is waiting for.
     pub(crate) fn launch_details(&self, instance: &InstanceId) -> Option<String> {
         self.provider.launch_details(instance)
     }
@@ -97,11 +99,11 @@ impl ProviderClient {
         // A listing counts towards the rate limit, but does not wait for it or for a permit. Only one runs at a time,
         // and all decisions depend on it, so it must not queue behind hundreds of launches.
         self.reserve_start_time();
-        let result = self.call(self.deadlines.list, self.provider.list()).await;
+        let result = self.call(self.default_timeouts.list, self.provider.list()).await;
 
         let mut latest = self.latest.lock();
         if result.is_err() {
-            latest.listing.mark_outdated();
+            latest.open_launches_and_restrictions.mark_outdated();
         }
         let listing = result?;
 
@@ -110,7 +112,7 @@ impl ProviderClient {
         }
         *latest = ListingSummary {
             warnings: listing.warnings.clone(),
-            listing: LatestListing::from_listing(&listing),
+            open_launches_and_restrictions: LatestListing::from_listing(&listing),
         };
         drop(latest);
         Ok(listing)
@@ -123,32 +125,32 @@ impl ProviderClient {
 
     /// The limits that the latest successful listing puts on pools, such as the minimum size of an Auto Scaling group.
     pub(crate) fn restrictions(&self) -> Restrictions {
-        self.latest.lock().listing.restrictions().clone()
+        self.latest.lock().open_launches_and_restrictions.restrictions().clone()
     }
 
     pub(crate) async fn launch(&self, spec: &LaunchSpec, token: &LaunchToken) -> Result<CloudId, Failure> {
         let _permit = self.wait_for_limits().await;
-        self.call(self.deadlines.launch, self.provider.launch(spec, token)).await
+        self.call(self.default_timeouts.launch, self.provider.launch(spec, token)).await
     }
 
     /// Whether a launch may still produce a machine. While the provider cannot be listed, that cannot be ruled out.
     pub(crate) fn may_be_open(&self, launch: &OpenLaunch) -> bool {
-        self.latest.lock().listing.may_be_open(launch)
+        self.latest.lock().open_launches_and_restrictions.may_be_open(launch)
     }
 
     /// Whether the latest successful listing has this launch as open. Only then can the provider cancel it.
     pub(crate) fn lists_as_open(&self, launch: &OpenLaunch) -> bool {
-        self.latest.lock().listing.lists_as_open(launch)
+        self.latest.lock().open_launches_and_restrictions.lists_as_open(launch)
     }
 
     pub(crate) async fn cancel(&self, launch: &OpenLaunch) -> Result<(), Failure> {
         let _permit = self.wait_for_limits().await;
-        self.call(self.deadlines.terminate, self.provider.cancel(launch)).await
+        self.call(self.default_timeouts.terminate, self.provider.cancel(launch)).await
     }
 
     pub(crate) async fn terminate(&self, id: &CloudId) -> Result<(), Failure> {
         let _permit = self.wait_for_limits().await;
-        self.call(self.deadlines.terminate, self.provider.terminate(id)).await
+        self.call(self.default_timeouts.terminate, self.provider.terminate(id)).await
     }
 
     /// Waits for the concurrency limit, and then for the rate limit. The caller holds the permit during its call.
@@ -169,15 +171,15 @@ impl ProviderClient {
     /// Awaits a call with a timeout, and adjusts the rate limit to its result.
     async fn call<T>(
         &self,
-        general_timeout: Millis,
+        default_timeout: Millis,
         call: impl Future<Output = Result<T, ProviderError>>,
     ) -> Result<T, Failure> {
         let start = Instant::now();
 
-        // The provider's own `deadline` setting wins. Without one, a provider that is known to need longer than the
-        // general timeout gets that time.
-        let default_timeout = general_timeout.max(self.provider.capabilities().responds_within);
-        let result = with_timeout(self.limits.deadline.unwrap_or(default_timeout), call).await;
+        // `limits.deadline` is the timeout that the user has set for this provider. Without one, a provider that is
+        // known to need longer than the default gets that time.
+        let sufficient_timeout = default_timeout.max(self.provider.capabilities().responds_within);
+        let result = with_timeout(self.limits.deadline.unwrap_or(sufficient_timeout), call).await;
 
         let was_throttled = matches!(&result, Err(failure) if failure.class == FailureClass::Throttled);
         self.rate_limiter.lock().adjust(was_throttled, start, min_interval(&self.limits));
@@ -246,15 +248,15 @@ mod tests {
     #[tokio::test]
     async fn throttling_slows_the_calls_down_for_a_while() {
         let (provider, client) = fake_client("");
-        let trouble = CallFaultKind::Refuse(FailureClass::Throttled);
+        let throttled = CallFaultKind::Refuse(FailureClass::Throttled);
         provider.with_cloud(|cloud| {
-            cloud.inject_fault(Fault { call: Call::Terminate, offering: None, times: 1, kind: trouble })
+            cloud.inject_fault(Fault { call: Call::Terminate, offering: None, times: 1, kind: throttled })
         });
-        assert!(client.terminate(&"m".into()).await.is_err(), "asked too often");
+        assert!(client.terminate(&"m".into()).await.is_err(), "the call is throttled");
         assert!(time_three_calls(&client).await >= THROTTLED_INTERVAL_MIN);
         for _ in 0..20 {
             client.terminate(&"m".into()).await.expect("it is accepted");
         }
-        assert_eq!(client.rate_limiter.lock().interval, Duration::ZERO, "all is well again");
+        assert_eq!(client.rate_limiter.lock().interval, Duration::ZERO, "the interval is back at zero");
     }
 }

@@ -28,7 +28,8 @@ pub struct Pricing {
 
 impl Pricing {
     /// The prices for a configured workload. `given` is the price list of `--prices`, if there is one. If the workload
-    /// has pools with `requirements`, their catalogue is used instead.
+    /// has pools with `requirements`, their catalogue is used instead. So the caller must already have expanded the
+    /// workload with the prices of `given`, which puts them into that catalogue.
     pub fn for_workload(given: Option<Prices>, workload: &WorkloadConfig) -> Self {
         // `expansion` holds what the `requirements` of the workload's pools were expanded to.
         let from_catalogue = &workload.expansion.offerings;
@@ -54,14 +55,15 @@ impl Pricing {
         given: Option<Prices>,
         offerings: impl IntoIterator<Item = &'p Offering>,
     ) -> Self {
-        let has_own_prices = offerings.into_iter().any(|offering| !offering.price.is_zero());
+        let has_configured_prices = offerings.into_iter().any(|offering| !offering.price.is_zero());
+        // A catalogue's `own` prices are the user's price list, and `is_ec2` enables the built-in EC2 prices.
         let catalogue = match given {
             Some(prices) => Catalogue { own: prices.into(), ..Catalogue::default() },
-            None => Catalogue { is_ec2: !has_own_prices, ..Catalogue::default() },
+            None => Catalogue { is_ec2: !has_configured_prices, ..Catalogue::default() },
         };
 
         let mut configured_sources = BTreeSet::new();
-        if has_own_prices {
+        if has_configured_prices {
             configured_sources.insert("the prices of the configuration".to_owned());
         }
         Self { catalogue, configured_sources }
@@ -71,7 +73,7 @@ impl Pricing {
     pub fn estimate(&self, input: SavingsInput, time_limit: Duration) -> Savings {
         let start = Instant::now();
         let is_out_of_time = || start.elapsed() > time_limit;
-        let prices = self.sources(&input.cluster.nodes);
+        let price_sources = self.sources(&input.cluster.nodes);
         let guesses_spot_prices = self.guesses_spot_prices(&input.cluster.nodes);
 
         let savings = ostler_savings::estimate(
@@ -80,7 +82,7 @@ impl Pricing {
             Some(&self.catalogue),
             &is_out_of_time,
         );
-        Savings { prices, guesses_spot_prices, ..savings }
+        Savings { prices: price_sources, guesses_spot_prices, ..savings }
     }
 
     /// Whether any of these nodes is a spot machine that is counted at the on-demand price, as it has no spot price.
@@ -152,6 +154,7 @@ mod tests {
         Pricing { catalogue, configured_sources: BTreeSet::new() }
     }
 
+    /// The hourly price of a node, in millionths of the currency unit.
     fn price(pricing: &Pricing, name: &str, zone: &str, kind: &str) -> Option<u64> {
         let labels = [(INSTANCE_TYPE, name), (ZONE, zone), ("eks.amazonaws.com/capacityType", kind)];
         let labels = labels.into_iter().map(|(key, value)| (key.into(), value.into())).collect();

@@ -85,7 +85,7 @@ pub fn configuration(
     let mut config = config.clone();
     let mut pools = Map::new();
     let mut notes = Vec::new();
-    let mut first: Option<&Value> = None;
+    let mut first_converted: Option<&Value> = None;
     let mut longest_unready: Option<u64> = None;
     for (index, object) in objects.iter().enumerate().filter(|(_, object)| is_selected(&config, object)) {
         let mut group = Group { index, object, api_group: api_group(object), objects, notes: &mut notes };
@@ -96,7 +96,7 @@ pub fn configuration(
         }
 
         // One provider serves one cluster in one namespace, so all objects must agree with the first.
-        let first = *first.get_or_insert(object);
+        let first = *first_converted.get_or_insert(object);
         if object["metadata"]["namespace"] != first["metadata"]["namespace"] && config.namespace.is_none() {
             return Err(group.invalid(
                 "/metadata/namespace",
@@ -116,7 +116,7 @@ pub fn configuration(
         pools.insert(name(object).to_owned(), group.build_pool(bounds)?);
         longest_unready = longest_unready.max(group.unready_seconds()?);
     }
-    let Some(first) = first else { return Ok(None) };
+    let Some(first) = first_converted else { return Ok(None) };
     config.namespace =
         config.namespace.or_else(|| first["metadata"]["namespace"].as_str().map(str::to_owned));
     config.api_group = api_group(first).to_owned();
@@ -183,6 +183,9 @@ fn cluster(object: &Value) -> Option<&str> {
 
 /// Whether the object is a group of machines in the configured namespace, cluster and API group. A MachineSet that
 /// belongs to a MachineDeployment is excluded, because it is scaled through its owner.
+///
+/// A namespace or cluster matches if the configuration or the object names none. [`STANDARD_GROUP`], the default,
+/// matches every API group.
 fn is_selected(config: &ClusterApiConfig, object: &Value) -> bool {
     let mut owners = object["metadata"]["ownerReferences"].as_array().into_iter().flatten();
     let agrees = |configured: &Option<String>, actual: Option<&str>| {

@@ -43,7 +43,8 @@ const DEFAULT_UNREADY: u64 = 20 * 60;
 /// Cluster API copies a machine's labels to its node if they are in one of these domains or their subdomains.
 const PROPAGATED_DOMAINS: [&str; 3] =
     ["node-role.kubernetes.io", "node-restriction.kubernetes.io", "node.cluster.x-k8s.io"];
-/// Each resource: its name in Kubernetes, in the annotations, and in OpenShift's older annotations.
+/// Each resource: its name in Kubernetes, in the annotations, and in OpenShift's older annotations (empty if those lack
+/// the resource).
 const RESOURCES: [(&str, &str, &str); 4] = [
     ("cpu", "cpu", "vCPU"),
     ("memory", "memory", "memoryMb"),

@@ -335,7 +335,8 @@ impl Handover {
         self.saved.as_ref().map_or(self.replicas().max(1), |saved| saved.replicas)
     }
 
-    /// Whether the group protects new instances now, but did not before the takeover. Always false for EKS's groups.
+    /// Whether the group protects new instances now, but did not before the takeover. Always false for the group of an
+    /// EKS managed node group (`is_managed`).
     fn was_protected_by_takeover(&self, group: &Group) -> bool {
         let before = self.saved.as_ref().and_then(|saved| saved.groups.get(&group.name));
         group.protects_new_instances
@@ -355,8 +356,14 @@ impl Handover {
         };
         let Some(before) = before else { return Vec::new() };
 
-        // An instance had the group's setting, unless it is listed as an exception.
-        let was_protected = |id: &String| before.protects_new_instances != before.exceptions.contains(id);
+        // Each instance had the group's setting, except that the listed exceptions had the opposite.
+        let was_protected = |id: &String| {
+            if before.exceptions.contains(id) {
+                !before.protects_new_instances
+            } else {
+                before.protects_new_instances
+            }
+        };
         group
             .instances
             .iter()

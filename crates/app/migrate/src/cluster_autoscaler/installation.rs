@@ -150,6 +150,7 @@ fn select_groups(mut all: Vec<Group>, flags: &mut Flags) -> Result<Vec<Group>, S
             .position(|group| group.name == name)
             .ok_or_else(|| format!("--nodes={value} names no Auto Scaling group"))?;
 
+        // The flag can only narrow the group's own bounds: `--nodes=1:20:NAME` on a group of 2 to 10 gives 2 to 10.
         let mut group = all.remove(index);
         group.max = max.min(group.max);
         group.min = min.max(group.min).min(group.max);

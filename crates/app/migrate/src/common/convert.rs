@@ -87,6 +87,7 @@ pub fn parse_seconds(text: &str) -> Result<u64, String> {
 /// The text is not a number from 0 to 1. The message is a phrase that follows the name of the field.
 pub fn parse_percent(text: &str) -> Result<u64, String> {
     match text.parse::<f64>() {
+        // The small addend corrects floating-point error: 0.29 * 100 is slightly less than 29.
         Ok(share @ 0.0..=1.0) => Ok((share * 100.0 + 1e-9) as u64),
         _ => Err(format!("is `{text}`, but must be a share from 0 to 1, such as `0.5` for 50%")),
     }

@@ -43,7 +43,7 @@ pub fn is_for_all_reasons(budget: &Value) -> bool {
     let Some(reasons) = budget["reasons"].as_array() else { return true };
     let has_defaults = DEFAULT_REASONS.iter().all(|reason| reasons.contains(&json!(reason)));
     let has_others = reasons.iter().any(|reason| !DEFAULT_REASONS.contains(&text(reason).as_str()));
-    reasons.is_empty() || has_defaults && !has_others
+    reasons.is_empty() || (has_defaults && !has_others)
 }
 
 /// Whether one of the budgets allows no node for this reason at all times.
@@ -64,7 +64,8 @@ fn are_replaced(pool: &Value) -> bool {
     forbid_all_reasons(&in_spec(pool)) && (is_handed_over(pool) || has_annotation(pool, BUDGETS))
 }
 
-/// The budgets that the user has set, even while the spec has the zero budget of a handover.
+/// The budgets that the user has set. While the spec has the zero budget of a handover, they are read from the
+/// annotation [`BUDGETS`], or else from the manifest of the last `kubectl apply`.
 ///
 /// # Errors
 /// The original budgets are not known. The message says why, and what to do.
@@ -97,7 +98,8 @@ fn last_applied_budgets(pool: &Value) -> Option<Value> {
     last_applied(pool).filter(|manifest| !are_replaced(manifest)).as_ref().map(in_spec)
 }
 
-/// Whether the budgets could be what the API server makes of [`stopping`].
+/// Whether the budgets could be [`stopping`] after the API server has added defaults to it, for example
+/// `[{"nodes": "0", "reasons": ["Empty", "Drifted", "Underutilized"]}]`. False for [`stopping`] itself.
 pub(super) fn look_like_defaulted_zero(budgets: &Value) -> bool {
     let is_one_zero = budgets[0]["nodes"] == "0" && budgets[1].is_null();
     is_one_zero && forbid_all_reasons(budgets) && *budgets != stopping()
@@ -114,6 +116,6 @@ pub fn budgets_may_be_overwritten(pool: &Value) -> bool {
     }
 
     let is_confirmed = parse_annotation(pool, BUDGETS_AT_HANDOVER) == Ok(Some(budgets));
-    let was_applied = last_applied_budgets(pool).is_some_and(|budgets| forbid_all_reasons(&budgets));
-    !is_confirmed && !was_applied
+    let user_applied_zero = last_applied_budgets(pool).is_some_and(|budgets| forbid_all_reasons(&budgets));
+    !is_confirmed && !user_applied_zero
 }

@@ -1,7 +1,7 @@
 //! Streams the CSV formats of downloaded price lists: the AWS Price List, and SkyPilot's catalogues.
 //!
-//! Each function picks the prices of plain Linux machines out of a list, as [`SelectedPrices`]. The parent module then
-//! writes those as a price table in Ostler's own format.
+//! The two readers pick the prices of plain Linux machines out of a list, as [`SelectedPrices`]. A [`Quote`] is one
+//! price, with the size of its instance type. The parent module writes the selection as a table in Ostler's own format.
 
 use super::{OfferingKey, Quote, SelectedPrices, Size, parse_number};
 use crate::ec2;
@@ -47,12 +47,13 @@ pub(super) fn read_aws_price_list(source: &mut dyn BufRead) -> Result<SelectedPr
 }
 
 /// Reads on-demand and spot prices from a SkyPilot catalogue. Its AWS zones are ids, which map to different names in
-/// each account, so each region gets the price of its most expensive zone.
+/// each account. So prices are keyed by region, and `SelectedPrices::add` keeps that of the most expensive zone.
 pub(super) fn read_skypilot_catalogue(source: &mut dyn BufRead) -> Result<SelectedPrices, String> {
     let mut selected = SelectedPrices::default();
     for_each_row(source, "InstanceType", &[], |row| {
         let name = row.cell("InstanceType");
         let mut quote = Quote::default();
+        // For a type that is not built in, also take its size, and `KEY=VALUE` cells for its GPUs and architecture.
         if ec2::spec(name).is_none() {
             quote.size = parse_size(row.cell("vCPUs"), row.cell("MemoryGiB"));
             if let Some(gpus) =
@@ -88,6 +89,7 @@ fn gpu_resource(model: &str, count: f64) -> Option<String> {
         return None;
     }
 
+    // `mi` is AMD Instinct, such as the MI300.
     let vendor = if is_any_of(&["mi", "radeon", "amd"]) { "amd" } else { "nvidia" };
     Some(format!("{vendor}.com/gpu={}", count.floor()))
 }
@@ -101,23 +103,26 @@ impl Row<'_> {
     }
 }
 
-/// Calls `read` for each row below the header, which is the first line that contains `title`. For speed, lines that do
-/// not contain all `words` are skipped without being split.
+/// Calls `read` for each row below the header, which is the first line that contains `header_marker`. For speed, lines
+/// that do not contain all `required_words` are skipped without being split.
 fn for_each_row(
     source: &mut dyn BufRead,
-    title: &str,
-    words: &[&str],
+    header_marker: &str,
+    required_words: &[&str],
     mut read: impl FnMut(Row<'_>) -> Result<(), String>,
 ) -> Result<(), String> {
     let mut titles = Vec::new();
     for (line_number, line) in (1_u64..).zip(std::iter::from_fn(|| next_line(source).transpose())) {
         let with_line_number = |reason: String| format!("line {line_number}: {reason}");
         let line = line.map_err(with_line_number)?;
-        if titles.is_empty() && line.contains(title) {
+        if titles.is_empty() && line.contains(header_marker) {
             titles = split(&line, b',');
             continue;
         }
-        if titles.is_empty() || line.trim().is_empty() || !words.iter().all(|word| line.contains(word)) {
+        if titles.is_empty()
+            || line.trim().is_empty()
+            || !required_words.iter().all(|word| line.contains(word))
+        {
             continue;
         }
 

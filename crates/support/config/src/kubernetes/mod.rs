@@ -13,7 +13,7 @@ pub(crate) use settings::Kubernetes;
 pub use settings::{DeploymentName, KubeConnection, KubernetesConfig, LeaseConfig};
 
 use crate::configuration::{WorkloadConfig, WorkloadKind};
-use crate::pools::{check_total, probes_shortages};
+use crate::pools::{retries_capacity_errors_periodically, warn_if_minimums_exceed_max};
 use crate::providers::Providers;
 use crate::reader::cursor::Cursor;
 use crate::{headroom, limits, schedule};
@@ -47,7 +47,7 @@ pub(crate) fn build_workload(
     }
 
     settings.cost.check(&cursor.key("cost"));
-    check_total(&cursor.key("max_nodes"), settings.max_nodes, &offerings);
+    warn_if_minimums_exceed_max(&cursor.key("max_nodes"), settings.max_nodes, &offerings);
     for (name, budget) in &settings.scale_down.budgets.0 {
         for window in &drain_budget(budget).windows {
             schedule::check_clock_change(window, &cursor.key("scale_down").key("budgets").key(name));
@@ -57,7 +57,7 @@ pub(crate) fn build_workload(
     let mut policy = Policy {
         start_timeouts: start_timeouts(&settings),
         // Unless the user has set a backoff, a pool that is out of capacity is retried every few minutes.
-        probes_shortages: probes_shortages(cursor),
+        probes_shortages: retries_capacity_errors_periodically(cursor),
         schedule: schedule::scheduled_minimums(
             &settings.pools,
             |pool| &pool.schedule,

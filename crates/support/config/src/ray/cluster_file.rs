@@ -9,7 +9,7 @@ use crate::configuration::{
     Configuration, OfferingConfig, ProviderConfig, RayConfig, StoreConfig, WorkloadConfig, WorkloadKind,
 };
 use crate::hash::launch_hash;
-use crate::pools::{check_bounds, check_tag, check_total};
+use crate::pools::{check_bounds, check_tag, warn_if_minimums_exceed_max};
 use crate::providers::interface::{PoolTemplate, ProviderSettings};
 use crate::ray;
 use crate::ray::options::RayOptions;
@@ -260,7 +260,7 @@ pub(crate) fn build_cluster(
         let template = provider.template(&settings, node_type);
         offerings.push(OfferingConfig { offering, template, tags: read_tags(&cursor.key("node_config")) });
     }
-    check_total(&root.key("max_workers"), Some(settings.max_workers), &offerings);
+    warn_if_minimums_exceed_max(&root.key("max_workers"), Some(settings.max_workers), &offerings);
 
     // Prices from `provider.ostler` take precedence over list prices, and those over estimates.
     let mut policy = build_policy(&settings, head, root.file);

@@ -17,7 +17,9 @@ pub(crate) use connection::{cluster_file_connection, resolve_connection};
 use crate::configuration::{OfferingConfig, WorkloadConfig, WorkloadKind};
 use crate::headroom::AutoSetting;
 use crate::limits;
-use crate::pools::{CheckedPool, Tags, check_pool, check_total, probes_shortages};
+use crate::pools::{
+    CheckedPool, Tags, check_pool, retries_capacity_errors_periodically, warn_if_minimums_exceed_max,
+};
 use crate::providers::aws;
 use crate::providers::{ProviderConfig, Providers};
 use crate::reader::cursor::Cursor;
@@ -290,7 +292,7 @@ fn build_policy(settings: PolicySettings, cursor: &Cursor<'_>, offerings: &[Offe
             suggest(head, names()),
         );
     }
-    check_total(&cursor.key("max_workers"), settings.max_workers, offerings);
+    warn_if_minimums_exceed_max(&cursor.key("max_workers"), settings.max_workers, offerings);
 
     Policy {
         workload: WorkloadPolicy::Ray(RayPolicy {
@@ -312,7 +314,7 @@ fn build_policy(settings: PolicySettings, cursor: &Cursor<'_>, offerings: &[Offe
         launch_backoff: settings.launch_backoff,
         launch_backoff_max: settings.launch_backoff_max,
         // Unless the user has set a backoff, a node type that is out of capacity is retried every few minutes.
-        probes_shortages: probes_shortages(cursor),
+        probes_shortages: retries_capacity_errors_periodically(cursor),
         drain_grace: settings.drain_grace,
         timeouts: settings.timeouts,
         ..Policy::default()

@@ -112,6 +112,7 @@ pub fn workload_settings(objects: &[Value]) -> Result<Option<Value>, String> {
 
 /// A pool name that is a valid label value and is not in use yet: `wanted`, or else `wanted-2`, `wanted-3` and so on.
 fn unused_name(pools: &Map<String, Value>, wanted: &str) -> String {
+    // A label value has at most 63 characters, so leave room for the suffix.
     let base = label_value(&wanted.chars().take(58).collect::<String>());
     let numbered = (2..).map(|number| format!("{base}-{number}"));
     std::iter::once(base.clone()).chain(numbered).find(|name| !pools.contains_key(name)).unwrap_or_default()

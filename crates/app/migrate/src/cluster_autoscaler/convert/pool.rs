@@ -112,6 +112,7 @@ impl<'a> Source<'a> {
         if self.hardware.is_spot || self.managed.capacity_type.as_deref() == Some("SPOT") {
             self.note("it launches spot instances, but its `price` is that of on-demand ones");
         }
+        // A `Price` is in millionths of a dollar.
         Some(highest_price.0 as f64 / 1e6)
     }
 
@@ -268,6 +269,7 @@ fn allocatable(node: &Value) -> BTreeMap<String, f64> {
 /// too low would prevent its launch.
 fn upper_estimate(machine: &MachineType, disk_gibibytes: Option<u32>) -> BTreeMap<String, f64> {
     let offered = machine.usable_resources(&ResourceModel::default_node());
+    // Whether a node offers pod ENIs and Neuron cores depends on its add-ons, so those are not assumed.
     let certain = offered.iter().filter(|(name, _)| ![POD_ENI, NEURON_CORE].contains(&&***name));
     let mut amounts: BTreeMap<_, _> =
         certain.map(|(name, amount)| (name.to_string(), amount.to_f64())).collect();

@@ -38,7 +38,8 @@ impl Priorities {
         Self(rules)
     }
 
-    /// The highest priority whose pattern matches the group's name. A group without a match ranks below all rules.
+    /// The highest priority whose pattern matches the group's name. A group without a match ranks below all rules, and
+    /// gets at most 0. For example, it gets 0 if the lowest rule has 10, and -6 if the lowest has -5.
     pub(super) fn for_group(&self, group: &str) -> i32 {
         let matching =
             self.0.iter().filter(|(_, pattern)| pattern.is_match(group)).map(|(priority, _)| *priority);

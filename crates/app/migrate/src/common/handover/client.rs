@@ -193,13 +193,13 @@ impl OstlerClient {
 
             let Response { about_nodes, coverage } = require_response(reply)?;
             let (preview, coverage) = about_nodes.preview.zip(coverage).ok_or_else(outdated_daemon_error)?;
-            let known = forecast.nodes.len();
-            if known == 0 {
+            let nodes_before_page = forecast.nodes.len();
+            if nodes_before_page == 0 {
                 forecast.coverage = coverage;
             }
 
             forecast.nodes.extend(preview.nodes);
-            if !preview.has_more || forecast.nodes.len() == known {
+            if !preview.has_more || forecast.nodes.len() == nodes_before_page {
                 return Ok(forecast);
             }
         }

@@ -156,6 +156,7 @@ pub(crate) fn build_workload(pools: Map<String, Value>, budgets: &[(String, Vec<
     let mut workload = json!({
         "kind": "kubernetes",
         "expander": if has_weight { "priority" } else { "cost" },
+        // Like Karpenter, launch nodes to satisfy pods' preferred constraints, and not only their required ones.
         "buy_for_preferences": true,
         "pools": pools,
     });

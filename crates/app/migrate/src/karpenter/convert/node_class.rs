@@ -43,6 +43,7 @@ pub(super) fn apply(source: &mut Source<'_>, objects: &[Value], pool: &mut Value
 
     let disk_bytes = match &*kind {
         "EC2NodeClass" => ec2_disk_bytes(spec),
+        // An AKSNodeClass has a disk of 128 GB by default.
         "AKSNodeClass" => Some(spec["osDiskSizeGB"].as_f64().unwrap_or(128.0) * 1e9),
         _ => parse_size(&spec["ephemeralStorage"]["size"]),
     };
@@ -106,6 +107,8 @@ fn ec2_max_pods(spec: &Value) -> Option<u64> {
 fn ec2_disk_bytes(spec: &Value) -> Option<f64> {
     let volumes = spec["blockDeviceMappings"].as_array().map_or(&[][..], Vec::as_slice);
     let named = |device: &str| volumes.iter().find(|volume| volume["deviceName"] == device);
+
+    // Each AMI family keeps the kubelet's data on its own device.
     let (volume, default_size) = match &*ami_family(spec) {
         "custom" => (volumes.last(), None),
         "bottlerocket" => (named("/dev/xvdb"), None),

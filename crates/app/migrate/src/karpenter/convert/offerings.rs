@@ -1,7 +1,9 @@
-//! Finds the instance types that a NodePool's requirements allow, and adds notes about what is not known of them.
+//! Finds the offerings that a NodePool's requirements allow. An offering is one instance type, with a zone and a
+//! capacity type.
 //!
-//! An offering is one instance type, with a zone and a capacity type. The catalogue is Ostler's list of instance types
-//! and prices. Those of EC2 are built in, and the user can pass others in a table (`--instance-types`).
+//! The catalogue is Ostler's list of instance types and prices. Those of EC2 are built in, and the user can pass others
+//! in a table (`--instance-types`), with one type on each line. A [`Source`] is the NodePool that is being converted,
+//! and its notes are warnings for the user.
 
 use super::Source;
 use super::types::InstanceTypes;
@@ -14,16 +16,18 @@ use ostler_model::kube::INSTANCE_TYPE;
 use std::collections::BTreeSet;
 
 /// The API group of the node classes of EKS Auto Mode.
-pub(super) const AUTO_MODE_GROUP: &str = AWS_LABEL_DOMAINS[1];
+pub(super) const AUTO_MODE_GROUP: &str = "eks.amazonaws.com";
 
 /// Whether the NodePool launches EC2 instances. Those are the only instance types that Ostler has built in.
 pub(super) fn is_on_aws(node_pool: &serde_json::Value) -> bool {
+    // On AWS, the API group of a node class is also the domain of its nodes' labels.
     AWS_LABEL_DOMAINS
         .iter()
         .any(|group| node_pool["spec"]["template"]["spec"]["nodeClassRef"]["group"] == *group)
 }
 
-/// Returns the offerings that the NodePool allows, at the current prices. The result is empty if they are not known.
+/// Returns the offerings that the NodePool allows, with their prices. The result is empty if no known type matches, or
+/// if a requirement on AWS cannot be evaluated.
 ///
 /// If there are offerings, `requirements` is extended so that Ostler chooses among the same machines as Karpenter.
 pub(super) fn find_offerings(
@@ -33,6 +37,8 @@ pub(super) fn find_offerings(
     kubelet: Kubelet,
     requirements: &mut Vec<Requirement>,
 ) -> Vec<PricedType> {
+    // A small table that the user wrote is also their choice of types. `table` is `None` for input that only supplies
+    // prices, such as Karpenter's metrics.
     let table = types.filter(|types| types.restricts_types());
 
     // Without a requirement on the capacity type, Karpenter prefers reserved and then spot machines. Ostler would use
@@ -59,19 +65,25 @@ pub(super) fn find_offerings(
         own: prices,
         ..Catalogue::default()
     };
-    let shape = ResourceModel::Node { fixed: Resources::default(), local_disks: false, kubelet };
-    let query = CatalogueQuery { requirements: extended, shape, by_zone: true, ..CatalogueQuery::default() };
+    // A node offers what the kubelet does not reserve. No resource is fixed by the configuration.
+    let resource_model = ResourceModel::Node { fixed: Resources::default(), local_disks: false, kubelet };
+    let query = CatalogueQuery {
+        requirements: extended,
+        shape: resource_model,
+        by_zone: true,
+        ..CatalogueQuery::default()
+    };
 
     // A requirement may name a label that the catalogue does not know. On AWS, the pool then gets no offerings. On
-    // other clouds, the user can add the label to the table.
-    let undecided = catalogue.undecided(&query);
-    if let Some(requirement) = undecided.first()
+    // other clouds, the user can add the label to the types' lines in the table.
+    let requirements_on_unknown_labels = catalogue.undecided(&query);
+    if let Some(requirement) = requirements_on_unknown_labels.first()
         && is_on_aws(source.object)
     {
         source.note(&format!("it is not known which instance types meet {requirement}"));
         return Vec::new();
     }
-    for requirement in undecided {
+    for requirement in requirements_on_unknown_labels {
         source.note(&format!(
             "it is not known which instance types meet {requirement}; Karpenter refuses those that do not. Add `{}=VALUE` to their lines",
             requirement.key
@@ -88,8 +100,8 @@ pub(super) fn find_offerings(
     };
     *requirements = query.requirements;
 
-    // Restrict the pool to the types in the user's table. This is skipped if the requirements already allow no other
-    // type, and on Azure.
+    // Restrict the pool to the types in the user's table, so that built-in types are not launched too. That is not
+    // needed if the requirements already allow no other type, or on Azure, for which no types are built in.
     let names: BTreeSet<&str> = candidates.iter().map(|offering| &*offering.machine.name).collect();
     let is_restricted = listed_values(requirements, INSTANCE_TYPE)
         .is_some_and(|allowed| allowed.iter().all(|name| names.contains(name)));

@@ -195,8 +195,8 @@ fn set_limits(
     Ok(bounds)
 }
 
-/// Sets `limits` and `max`. For a static NodePool, it also sets `min`, and `renewal_room`: how many nodes of `max` are
-/// reserved for replacing nodes.
+/// Sets `limits` and `max`. For a static NodePool (one with fixed `replicas`), it also sets `min`, and `renewal_room`:
+/// how many nodes of `max` are reserved for replacing nodes.
 fn set_size(
     source: &mut Source<'_>,
     offerings: &mut Vec<PricedType>,
@@ -206,14 +206,20 @@ fn set_size(
     let replicas = source.count("/spec/replicas")?;
 
     // Lowering `max` removes nodes, while lowering a NodePool's limit only stops launches. So the limits of a followed
-    // NodePool must not lower `max`.
+    // NodePool do not bound `max`. The exception is the node limit of a static NodePool, down to its replicas.
     if source.is_followed {
-        let nodes = pool["limits"]["resources"]["nodes"].as_u64();
-        bounds = vec![replicas.zip(nodes).map_or(NODES_MAX, |(replicas, nodes)| replicas.max(nodes))];
+        let node_limit = pool["limits"]["resources"]["nodes"].as_u64();
+        let bound = match (replicas, node_limit) {
+            (Some(replicas), Some(node_limit)) => replicas.max(node_limit),
+            _ => NODES_MAX,
+        };
+        bounds = vec![bound];
     }
-    // Ostler replaces one node of a pool at a time, so a static pool needs room for one extra node.
+    // Ostler replaces one node of a pool at a time, so a static pool needs room for one extra node: 3 replicas need at
+    // most 4 nodes, and 0 replicas need none.
     if let Some(replicas) = replicas {
-        bounds.push(replicas.saturating_add(replicas.min(1)));
+        let extra_nodes = replicas.min(1);
+        bounds.push(replicas.saturating_add(extra_nodes));
     }
 
     let max = match bounds.into_iter().min() {
@@ -284,8 +290,8 @@ fn seconds_or_never(source: &Source<'_>, field: &str, default: u64) -> Result<Op
     Ok(Some(source.seconds(field, value)?.unwrap_or(default)))
 }
 
-/// Sets `scale_down` and `max_age`. A setting without an exact counterpart is converted so that fewer nodes are
-/// removed.
+/// Sets `scale_down` and `max_age`, and `drain_first` for a static pool without room for a replacement. A setting
+/// without an exact counterpart is converted so that fewer nodes are removed.
 fn set_scale_down(source: &mut Source<'_>, pool: &mut Value) -> Result<(), InvalidObject> {
     const POLICY: &str = "/spec/disruption/consolidationPolicy";
     let consolidate_after = seconds_or_never(source, "/spec/disruption/consolidateAfter", 0)?;
@@ -318,6 +324,7 @@ fn set_scale_down(source: &mut Source<'_>, pool: &mut Value) -> Result<(), Inval
             "Ostler cannot keep empty nodes while it removes underused ones, so its nodes are never removed",
         );
     }
+    // `keeps_nodes` means that Karpenter does not even remove the NodePool's empty nodes.
     if is_too_long || node_pool::keeps_nodes(source.object) {
         pool["scale_down"] = json!({ "enabled": false });
         if let Some(expire_after) = expire_after {
@@ -393,6 +400,7 @@ fn labels(source: &mut Source<'_>, requirements: &[Requirement], has_offerings: 
             continue;
         }
 
+        // Warn about any other label, unless nodes get it anyway or must not have it.
         let describes_machine = [OS, ARCH].contains(&key) || is_instance_type_label(key);
         // A pool with offerings chooses a value for a custom label when a pod selects one.
         let is_chosen_per_pod = has_offerings && !is_cloud_label(key);

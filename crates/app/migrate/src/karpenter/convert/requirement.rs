@@ -17,6 +17,7 @@ pub(super) fn read(source: &mut Source<'_>) -> Result<Vec<Requirement>, InvalidO
             let names = Operator::ALL.map(|(name, _)| name).join(", ");
             return Err(source.invalid(&format!("{pointer}/operator"), &format!("must be one of {names}")));
         };
+        // `expected_values` is `Some` only if the values do not suit the operator, and describes what it needs.
         if let Some(wanted) = requirement.expected_values() {
             let problem = format!("must have {wanted} for `{}`", requirement.operator.name());
             return Err(source.invalid(&format!("{pointer}/values"), &problem));

@@ -33,7 +33,7 @@ pub struct Follower {
     /// The NodePools of the last successful listing, apart from deleted ones. `None` before the first.
     listed: Option<BTreeMap<String, Attempt>>,
     /// Why the last listing failed. `None` if it succeeded.
-    failure: Option<String>,
+    listing_error: Option<String>,
     /// When each remembered NodePool was first found to be deleted.
     deleted_since: BTreeMap<String, Timestamp>,
     /// Ostler's machines by the name of their NodePool, as they were last listed.
@@ -62,7 +62,7 @@ impl Follower {
             file,
             saved_settings,
             listed: None,
-            failure: None,
+            listing_error: None,
             deleted_since: BTreeMap::new(),
             fleets: BTreeMap::new(),
             prices_url: None,
@@ -87,12 +87,14 @@ impl Follower {
 
     /// Whether the next poll must list Ostler's NodeClaims, because some of them may have no NodePool.
     pub fn needs_fleets(&self) -> bool {
-        self.listed.is_none() || !self.deleted_since.is_empty() || self.orphans().next().is_some()
+        self.listed.is_none()
+            || !self.deleted_since.is_empty()
+            || self.fleets_without_settings().next().is_some()
     }
 
     /// Applies an observation. Returns the converter's notes on the NodePools that have changed.
     pub fn update(&mut self, observation: &Observation, now: Timestamp) -> Vec<String> {
-        self.failure = observation.failure().map(str::to_owned);
+        self.listing_error = observation.failure().map(str::to_owned);
         self.prices_url = observation.prices_url.clone();
         if let Some(fleets) = &observation.fleets {
             self.fleets = fleets.clone();
@@ -134,6 +136,7 @@ impl Follower {
     }
 
     /// Converts a NodePool, and remembers the result as its last valid settings. After an error, those are unchanged.
+    /// The converter's warnings for the user are appended to `notes`.
     fn convert(
         &mut self,
         node_pool: &Value,
@@ -149,11 +152,11 @@ impl Follower {
             return Err(format!("Ostler follows at most {POOLS_MAX} NodePools"));
         }
 
-        // The conversion fails if the user's limits or budgets are not known, so that the last valid settings stay. The
-        // exception is a saved budget of zero, which may be either the handover's or the user's own. The last valid
-        // budgets could then remove nodes that the user wants to keep. That NodePool is converted with scale-down
-        // disabled.
+        // Fail if the user's limits or budgets are not known, so that the last valid settings stay.
         node_pool::limits(node_pool)?;
+        // Do not fail for a saved budget of zero that may be either the handover's or the user's own. The last valid
+        // budgets could remove nodes that the user wants to keep, so the NodePool is converted with scale-down
+        // disabled.
         if !node_pool::budgets_may_be_overwritten(node_pool) {
             node_pool::budgets(node_pool)?;
         }
@@ -239,7 +242,7 @@ impl Follower {
     }
 
     /// The machines of NodePools whose settings Ostler has never had, or has lost.
-    fn orphans(&self) -> impl Iterator<Item = (&String, &Fleet)> {
+    fn fleets_without_settings(&self) -> impl Iterator<Item = (&String, &Fleet)> {
         self.fleets.iter().filter(|(name, _)| !self.saved_settings.0.contains_key(*name))
     }
 
@@ -270,7 +273,7 @@ impl Follower {
         }
 
         // Machines without known settings get a placeholder pool, which removes at most one node at a time.
-        for (name, fleet) in self.orphans() {
+        for (name, fleet) in self.fleets_without_settings() {
             pools.insert(name.clone(), placeholder_pool(name, fleet, self.is_deleted(name)));
             budgets.push((name.clone(), vec![json!({"nodes": "1"})]));
         }
@@ -299,7 +302,7 @@ impl Follower {
     /// The warnings for `ostler status` about failed listings, invalid NodePools and deleted NodePools.
     fn warnings(&self) -> Vec<String> {
         let mut warnings = Vec::new();
-        if let Some(why) = &self.failure {
+        if let Some(why) = &self.listing_error {
             warnings.push(format!("The NodePools keep their last good settings: {why} [OSTLER-P630]"));
         }
         let Some(listed) = &self.listed else { return warnings };
@@ -323,7 +326,7 @@ impl Follower {
                 pluralize(fleet.size, "node")
             ));
         }
-        if listed.is_empty() && self.failure.is_none() {
+        if listed.is_empty() && self.listing_error.is_none() {
             warnings.push("The cluster has no NodePool, so Ostler launches nothing for them. Create or restore one [OSTLER-P632]".to_owned());
         }
         warnings

@@ -83,7 +83,7 @@ pub struct Reader {
     /// When [`Self::search`] last ran.
     searched_at: Option<Instant>,
     /// The nodes with GPU time slicing, from the last successful search.
-    nodes: Vec<Value>,
+    time_sliced_nodes: Vec<Value>,
     /// The URL of Karpenter's metrics, from the last search.
     prices_url: Option<String>,
 }
@@ -102,7 +102,7 @@ impl Reader {
             workload,
             kinds: BTreeMap::new(),
             searched_at: None,
-            nodes: Vec::new(),
+            time_sliced_nodes: Vec::new(),
             prices_url: None,
         })
     }
@@ -147,7 +147,7 @@ impl Reader {
             Err(_) => true,
         };
         let prices_url = if has_prices { self.prices_url.clone() } else { None };
-        Ok(Observation { node_pools, classes, nodes: self.nodes.clone(), prices_url, fleets })
+        Ok(Observation { node_pools, classes, nodes: self.time_sliced_nodes.clone(), prices_url, fleets })
     }
 
     /// Counts the workload's NodeClaims in each pool that was converted from a NodePool.
@@ -229,7 +229,7 @@ impl Reader {
             .iter()
             .map(|node| [NODE_POOL, GPU_REPLICAS].map(|key| node.labels().get(key).cloned()))
             .collect();
-        self.nodes = distinct
+        self.time_sliced_nodes = distinct
             .into_iter()
             .map(|[pool, slices]| json!({"kind": "Node", "metadata": {"labels": {NODE_POOL: pool, GPU_REPLICAS: slices}}}))
             .collect();

@@ -64,7 +64,8 @@ pub(super) async fn find(
         return Ok(Some(why));
     }
 
-    // Check this before the drain starts. Otherwise it would evict the other pods, and then wait in vain for a replica.
+    // Refuse a node with the only ready replica of an app before the drain starts. Otherwise the drain would evict the
+    // other pods, and then wait in vain for a second replica.
     let last = last_ready_replica(
         &evictable,
         &pods::to_cluster_facts(&namespace_pods),
@@ -134,8 +135,8 @@ async fn evictable_pod(
     let facts = pods::facts(&pod).map_err(|why| format!("pod {name} cannot be read: {why}"))?;
     let Some(facts) = facts else { return Ok(None) };
 
-    // A surge starts an extra replica before a pod is evicted. Only the daemon can do that, so a pod that requires a
-    // surge is evicted only if it has other replicas.
+    // A surge starts an extra replica before a pod is evicted, and `facts.surge` is set if the pod requires one. Only
+    // the daemon can surge, so a ready pod with that requirement is evicted only if it has other replicas.
     let mut surge = None;
     if facts.surge.is_some() && facts.is_ready {
         let has_other_replicas =

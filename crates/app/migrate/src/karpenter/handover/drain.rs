@@ -87,8 +87,9 @@ struct Observation {
 impl<'a> Drainer<'a> {
     fn new(client: &'a Client, options: &'a Handover, settings: Settings, batch: &[OldNode]) -> Self {
         let deadline = now() + settings.timeout;
-        // Without `started_at`, the evictor ignores DaemonSet pods and load balancers, which Karpenter handles when it
-        // deletes the NodeClaim. The evictor also does not wait for an idle Ray worker to exit by itself.
+        // `motive` selects the eviction rules. `started_at` stays unset, so the evictor ignores DaemonSet pods and load
+        // balancers, which Karpenter handles when it deletes the NodeClaim. The evictor then also does not wait for an
+        // idle Ray worker to exit by itself.
         let annotations =
             DrainAnnotations { motive: blocker::MOTIVE, deadline, ..DrainAnnotations::default() };
         Self {
@@ -118,6 +119,7 @@ impl<'a> Drainer<'a> {
         let mut is_empty = false;
         let mut cancelled = None;
         if self.blocked_by.is_none() {
+            // `facts` is the evictor's view of the cluster: the pods and their PodDisruptionBudgets.
             let mut facts = pods::to_cluster_facts(&observation.pods);
             pods::add_budgets(self.client, &self.namespaces, &mut facts).await;
             let has_terminating_pods = observation.on_nodes.iter().any(is_terminating);

@@ -169,7 +169,8 @@ fn can_meet(pool: &Value, rule: &NodeRequirement) -> bool {
         return values.into_iter().any(|value| holds_with(Some(value)));
     }
 
-    // The NodePool does not list the values, so Karpenter may choose one for the pod.
+    // The NodePool does not list the values, so Karpenter may choose one for the pod. A node can have the label only if
+    // the cloud sets it or a requirement of the NodePool names it. No pod can know the hostname of a future node.
     let may_have_label = is_cloud_label(key)
         || pool_requirements
             .iter()

@@ -175,8 +175,8 @@ impl Run<'_> {
         while !self.options.keep_nodes && self.outcome.abort_reason.is_none() {
             // If Ostler keeps creating claims, draining its nodes would never end.
             let claims = self.old_claims().await?;
-            if self.options.is_to_karpenter && claims.keys().any(|claim| !initial_claims.contains_key(claim))
-            {
+            let has_new_claims = claims.keys().any(|claim| !initial_claims.contains_key(claim));
+            if self.options.is_to_karpenter && has_new_claims {
                 self.outcome.abort_reason = Some("Ostler is still launching nodes; stop it first".to_owned());
                 break;
             }
@@ -230,6 +230,7 @@ impl Run<'_> {
         // Without names, hand over only the NodePools for which Ostler has a converted pool. If there are none, the
         // user has written Ostler's pools without the converter. Then all NodePools stay selected, and only the check
         // of each node shows whether its pods fit those pools.
+        // `coverage.node_pools` are the NodePools that Ostler reports a pool for.
         let served =
             reply.coverage().map(|coverage| &coverage.node_pools & &self.selected).unwrap_or_default();
         if names.is_empty() && !served.is_empty() {

@@ -86,6 +86,7 @@ pub(super) async fn add_budgets(client: &Client, namespaces: &BTreeSet<String>, 
     }
 }
 
+/// The namespace and name under which [`Facts`] stores an object.
 fn key(object: &impl ResourceExt) -> Key {
     (object.namespace().unwrap_or_default().into(), object.name_any().into())
 }

@@ -211,7 +211,10 @@ impl OstlerState {
         }
 
         let restored = restored - &handed_over;
-        let still_scaled = |coverage: &Coverage| &(&coverage.node_pools & &restored) - &coverage.suspended;
+        let still_scaled = |coverage: &Coverage| {
+            let served = &coverage.node_pools & &restored;
+            &served - &coverage.suspended
+        };
         let reply = ostler.poll_coverage(|coverage| still_scaled(coverage).is_empty()).await?;
 
         // If the reply has no coverage, assume that Ostler still scales all of them.

@@ -114,8 +114,8 @@ impl GiveBack {
         if ostler_state.is_running {
             // A running Ostler keeps the nodes of the NodePools that it still scales: those that it has not let go of
             // (`contested`), and those that could not be restored.
-            self.selected =
-                &(&selected - &ostler_state.contested) - &self.pools.names(node_pool::is_handed_over);
+            let released_by_ostler = &selected - &ostler_state.contested;
+            self.selected = &released_by_ostler - &self.pools.names(node_pool::is_handed_over);
         }
 
         // Patch the machines in two passes, to catch nodes that register during the first.
@@ -141,7 +141,8 @@ impl GiveBack {
             problems.extend(self.unmanaged_machines());
         }
 
-        // A wrong NodePool hash makes Karpenter replace a claim as drifted.
+        // Suggest a command that replaces the nodes that never expire: with a wrong NodePool hash, Karpenter treats a
+        // claim as drifted.
         let renew_command = if never_expiring.is_empty() {
             None
         } else {

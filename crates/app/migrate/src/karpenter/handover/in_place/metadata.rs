@@ -76,7 +76,8 @@ pub(super) fn release_patch(object: &impl ResourceExt, pool: &Value) -> Value {
         annotations[key] = Value::Null;
     }
 
-    // Keep Karpenter's annotations only where the user or the NodePool protects the node.
+    // Keep Karpenter's annotations only where the user or the NodePool protects the node. If the adoption translated
+    // some of them, only those come back. If the user set Ostler's annotation directly, it becomes both of Karpenter's.
     let translated = object.annotations().get(TRANSLATED);
     for key in PROTECTIONS {
         let is_user_protected =

@@ -51,7 +51,8 @@ pub(super) async fn preview(
 
         // A pod that suits one of Karpenter's NodePools is not stranded. It is contested if Ostler can serve it too.
         let Some(karpenter_pool) = karpenter_pools.iter().copied().find(suits) else { continue };
-        if still_stranded.remove(full_name(pod).as_str()) {
+        let was_stranded = still_stranded.remove(full_name(pod).as_str());
+        if was_stranded {
             continue;
         }
         if let Some(ostler_pool) = pools.with_names(ostler_pools).find(suits) {

@@ -80,15 +80,16 @@ impl TakeOver {
         }
 
         // Ostler must have a pool for every named NodePool, and for at least one NodePool in any case. Wait for that,
-        // because an Ostler that follows the NodePools needs a moment to see a new one.
-        let missing = |coverage: &Coverage| {
-            // `coverage.node_pools` are the NodePools that Ostler has a pool for. With no `names`, one of them is
-            // enough.
-            let required = if wanted.is_disjoint(&coverage.node_pools) { &wanted } else { names };
+        // because an Ostler that converts NodePools continuously (`follow_node_pools`) needs a moment to see a new one.
+        //
+        // `coverage.node_pools` are the NodePools that Ostler has a pool for.
+        let first_unserved = |coverage: &Coverage| {
+            let serves_none = wanted.is_disjoint(&coverage.node_pools);
+            let required = if serves_none { &wanted } else { names };
             required.difference(&coverage.node_pools).next().cloned()
         };
-        let coverage = ostler.coverage(|coverage| missing(coverage).is_none()).await?;
-        if let Some(name) = missing(&coverage) {
+        let coverage = ostler.coverage(|coverage| first_unserved(coverage).is_none()).await?;
+        if let Some(name) = first_unserved(&coverage) {
             let why = format!(
                 "Ostler has no pool that can launch the nodes of NodePool {name}; see `ostler status`"
             );
@@ -159,7 +160,7 @@ impl TakeOver {
                     adopted.push(format!("node/{} as {}{remark}", node.name_any(), adoption.offering));
 
                     if !is_protected
-                        && let Some(why) = why_renewed(machine, pool).or(removal.map(str::to_owned))
+                        && let Some(why) = why_replaced(machine, pool).or(removal.map(str::to_owned))
                     {
                         due_for_removal.push(format!("node/{}: {why}", node.name_any()));
                     }
@@ -304,7 +305,7 @@ impl TakeOver {
 
 /// Why Ostler would replace the machine after adopting it. The forecast does not include expiry and drift, because
 /// Ostler reads those from the claim, which it does not list yet.
-fn why_renewed(Machine { claim, .. }: &Machine, pool: &Value) -> Option<String> {
+fn why_replaced(Machine { claim, .. }: &Machine, pool: &Value) -> Option<String> {
     if renewal::expires_soon(claim, now()) {
         return Some("it will soon expire".to_owned());
     }
