@@ -3,6 +3,8 @@
 //!
 //! A fixed amount is a `count` of copies of a *shape*, the resources of one task or pod. It is checked against the
 //! pool's offerings, which are the kinds of machine that the pool can launch.
+//!
+//! `reader/settings.rs` explains the syntax of `settings!`: ranges, defaults, `required` and `flat`.
 
 use crate::reader::cursor::Cursor;
 use crate::reader::diagnostic::Code;
@@ -59,7 +61,7 @@ impl Value for AutoSetting {
                 cursor.error(Code::UnknownKey, message, "move it to a pool, or write `headroom: auto`");
                 None
             }
-            yaml::Value::Map(_) => cursor.section(None).map(Self),
+            yaml::Value::Map(_) => cursor.read_section().map(Self),
             _ => {
                 cursor.mismatch("`auto` or a section", "write `auto` or `{used_every: 30min}`, or remove it")
             }
@@ -114,6 +116,7 @@ fn reject_empty_shape(cursor: &Cursor<'_>, shape: &Resources) {
 }
 
 /// Warns if the headroom would not fit in its pool even while no work runs. `offerings` are those of the pool.
+/// Does nothing if the size of the pool's nodes is not known yet.
 pub(crate) fn warn_if_too_large(
     cursor: &Cursor<'_>,
     headroom: &PoolHeadroom,

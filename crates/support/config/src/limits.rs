@@ -3,6 +3,8 @@
 //! A workload is a cluster that Ostler scales. Each of its pools has one or more offerings, the kinds of machine that
 //! it can launch. A pool with `requirements` is *expanded* into an offering for each matching instance type, capacity
 //! type and zone.
+//!
+//! `reader/settings.rs` explains the syntax of `settings!`: ranges, defaults, `required` and `flat`.
 
 use crate::configuration::OfferingConfig;
 use crate::reader::cursor::Cursor;
@@ -29,11 +31,12 @@ settings! {
 }
 
 /// Checks that every pool declares the resources and the price that the limits count, and that the limits leave room
-/// for the pools' minimums.
+/// for the pools' minimums. Does nothing while a pool with `requirements` is not expanded.
 pub(crate) fn check(policy: &Policy, workload: &Cursor<'_>, offerings: &[OfferingConfig]) {
     let Some(limits) = &policy.limits else { return };
 
-    // If a pool has `requirements` that are not expanded yet, this check runs again after the expansion.
+    // Until it is expanded, a pool with `requirements` has one offering whose id is the pool's name. This check runs
+    // again after the expansion.
     let pools_cursor = workload.key("pools");
     if offerings
         .iter()

@@ -2,6 +2,8 @@
 //!
 //! The file has *workloads*, the clusters to scale, and *providers*, which launch their machines. A [`Cursor`] points
 //! at a value in the file, and reports problems at its location.
+//!
+//! `reader/settings.rs` explains the syntax of `settings!`: ranges, defaults, `required` and `flat`.
 
 use crate::configuration::{
     ApiConfig, Configuration, Deadlines, ProviderConfig, StoreConfig, WorkloadConfig,
@@ -56,7 +58,7 @@ one_of! {
 /// Reads and validates a whole `ostler.yaml`. Problems are reported to the file. Returns `None` if the root is not a
 /// mapping.
 pub(crate) fn read(root: &Cursor<'_>, read_file: ReadFile<'_>) -> Option<Configuration> {
-    let settings: OstlerFile = root.section(None)?;
+    let settings: OstlerFile = root.read_section()?;
     let store = service::resolve_store(settings.store, root.file, &root.file.stem());
 
     // Providers come first, because pools are validated against them.
@@ -67,7 +69,7 @@ pub(crate) fn read(root: &Cursor<'_>, read_file: ReadFile<'_>) -> Option<Configu
     for (name, mut config) in settings.providers.0 {
         // `site` is the tag that marks this installation's machines. Note whether the user has chosen one before
         // calling `complete`, which sets an empty `site` to the provider's name.
-        if config.settings_mut().site().is_some_and(|site| !site.is_empty() && *site != name) {
+        if config.settings_mut().site_mut().is_some_and(|site| !site.is_empty() && *site != name) {
             providers_with_custom_site.insert(name.as_str().into());
         }
         let cursor = providers_cursor.key(&name);

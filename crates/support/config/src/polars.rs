@@ -3,6 +3,8 @@
 //!
 //! A workload is a cluster that Ostler scales. Each Polars pool has one kind of machine, which becomes its only
 //! [`Offering`].
+//!
+//! `reader/settings.rs` explains the syntax of `settings!`: ranges, defaults, `required` and `flat`.
 
 use crate::configuration::{OfferingConfig, WorkloadConfig, WorkloadKind};
 use crate::limits;

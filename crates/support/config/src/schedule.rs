@@ -1,4 +1,6 @@
 //! Weekly time windows, and the `schedule` of a pool, which raises its minimum during such a window.
+//!
+//! `reader/settings.rs` explains the syntax of `settings!`: ranges, defaults, `required` and `flat`.
 
 use crate::configuration::OfferingConfig;
 use crate::pools::check_bounds;
@@ -144,6 +146,7 @@ pub(crate) fn pool_offerings<'p>(
 fn check_entry(min: u32, window: &Window, entry: &Cursor<'_>, offerings: &[&Offering]) {
     check_clock_change(window, entry);
 
+    // The pool's maximum is the sum over its offerings, unless they share a lower one.
     let sum_of_maximums = offerings.iter().map(|offering| offering.max).fold(0, u32::saturating_add);
     let shared_max = offerings.first().and_then(|offering| offering.pool.max).unwrap_or(u32::MAX);
     check_bounds(entry, "min", min, "the pool's `max`", sum_of_maximums.min(shared_max));

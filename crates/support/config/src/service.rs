@@ -1,5 +1,7 @@
 //! The settings of the Ostler process itself: its store (where it saves its records of machines, and the journal of its
 //! decisions), its HTTP API, and the timeouts of its calls to workloads (the clusters that it scales) and providers.
+//!
+//! `reader/settings.rs` explains the syntax of `settings!`: ranges, defaults, `required` and `flat`.
 
 use crate::kubernetes::KubeConnection;
 use crate::reader::cursor::Cursor;

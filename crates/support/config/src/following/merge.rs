@@ -167,8 +167,15 @@ impl PoolRole {
             return Self::ConvertedCopy;
         }
 
-        let is_complete = pool["provider"] != provider || !pool["template"]["node_class"].is_null();
-        if !pool["provider"].is_null() && is_complete { Self::Independent } else { Self::Addition }
+        // A pool needs no NodePool if it names another provider, or the same provider and a node class.
+        let names_provider = !pool["provider"].is_null();
+        let has_other_provider = pool["provider"] != provider;
+        let has_node_class = !pool["template"]["node_class"].is_null();
+        if names_provider && (has_other_provider || has_node_class) {
+            Self::Independent
+        } else {
+            Self::Addition
+        }
     }
 }
 
@@ -237,7 +244,7 @@ fn merge_workload(
         let mut pool = editor.overlay(addition, &editor.node(&settings));
         // The NodePool was deleted, or has no valid settings.
         if matches!(node_pools, NodePools::Read(settings) if settings.closed_pools.contains(&name)) {
-            pool = close_pool(editor, &pool);
+            pool = freeze_pool(editor, &pool);
         }
         workload = editor.set(Some(&workload), &["pools", &name], Some(pool));
     }
@@ -290,7 +297,7 @@ fn remove_replace_outdated(editor: TreeEditor, workload: &Rc<Node>, cursor: &Cur
 }
 
 /// Changes a pool so that it launches and replaces no nodes, and only its empty nodes are removed.
-fn close_pool(editor: TreeEditor, pool: &Node) -> Rc<Node> {
+fn freeze_pool(editor: TreeEditor, pool: &Node) -> Rc<Node> {
     let overrides = json!({
         "limits": {"resources": {"nodes": 0}},
         "scale_down": {"utilization_threshold": 0, "consolidate": false},

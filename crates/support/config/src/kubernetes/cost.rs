@@ -1,5 +1,7 @@
 //! The `cost` section of a Kubernetes workload. When Ostler compares plans (the sets of nodes that it could launch or
 //! keep), these costs count in addition to the prices of the nodes.
+//!
+//! `reader/settings.rs` explains the syntax of `settings!`: ranges, defaults, `required` and `flat`.
 
 use crate::reader::cursor::Cursor;
 use crate::reader::settings::settings;

@@ -8,7 +8,7 @@ mod repair;
 mod rules;
 mod settings;
 
-pub(crate) use pools::count_as_a_node;
+pub(crate) use pools::add_nodes_pseudo_resource;
 pub(crate) use settings::Kubernetes;
 pub use settings::{DeploymentName, KubeConnection, KubernetesConfig, LeaseConfig};
 

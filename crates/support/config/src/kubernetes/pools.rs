@@ -30,7 +30,7 @@ const NODES: &str = "nodes";
 
 /// If the pool limits `nodes`, gives the offering one unit of that resource, so that each node counts towards the
 /// limit.
-pub(crate) fn count_as_a_node(offering: &mut Offering) {
+pub(crate) fn add_nodes_pseudo_resource(offering: &mut Offering) {
     if offering.pool.limits.0.contains_key(NODES) {
         offering.capacity.0.insert(NODES.into(), Quantity::ONE);
     }
@@ -212,7 +212,7 @@ impl OfferingBuilder {
             capacity: settings.capacity.0,
             ..Offering::new(id, self.pool.clone())
         };
-        count_as_a_node(&mut offering);
+        add_nodes_pseudo_resource(&mut offering);
         if self.defines_nodes {
             offering.launch_hash = node_hash(&offering, &node, &template);
             add_taints(&mut template, &node);

@@ -1,7 +1,6 @@
 //! The `repair` section of a Kubernetes workload: which Ready nodes count as broken, and when they are replaced.
 //!
-//! Where the settings say that a broken node is "closed", Ostler taints it so that new pods are scheduled elsewhere.
-//! "The budgets" are the disruption budgets in `scale_down.budgets`.
+//! `reader/settings.rs` explains the syntax of `settings!`: ranges, defaults, `required` and `flat`.
 
 use crate::reader::settings::settings;
 use crate::reader::value::{Text, text_values};

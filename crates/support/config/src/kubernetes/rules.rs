@@ -2,6 +2,8 @@
 //!
 //! A *renewal* is the replacement of a node that is too old or outdated. An *offering* is one kind of machine in a
 //! pool; all offerings of a pool get the same rules.
+//!
+//! `reader/settings.rs` explains the syntax of `settings!`: ranges, defaults, `required` and `flat`.
 
 use super::settings::{Kubernetes, NodePool};
 use crate::configuration::OfferingConfig;
@@ -128,9 +130,10 @@ fn report_conflict(cursor: &Cursor<'_>, reason: &str, hint: &str) {
 /// as `nvidia.com/gpu`.
 fn repair_applies(workload: &Kubernetes, pool: &NodePool) -> bool {
     let offering_resources = pool.offerings.0.iter().filter_map(|(_, offering)| offering.resources.as_ref());
+    // Devices are extended resources, whose names have a `/`.
     let declares_devices = offering_resources
         .chain([&pool.resources])
         .flat_map(|resources| resources.0.iter())
         .any(|(name, _)| name.contains('/'));
-    !workload.repair.conditions.is_empty() || workload.repair.devices && declares_devices
+    !workload.repair.conditions.is_empty() || (workload.repair.devices && declares_devices)
 }

@@ -4,9 +4,7 @@
 //! A workload is a cluster that Ostler scales. It has pools of nodes, and an offering is one kind of machine in a pool.
 //! `NodePool` here is the section of such a pool, not Karpenter's object.
 //!
-//! In `settings!`, a range in brackets limits the value, and the default follows `=`. A text in parentheses says what
-//! applies if the setting is omitted. `flat` includes the settings of another struct in this section, and `common`
-//! lists the setting at the top of the reference.
+//! `reader/settings.rs` explains the syntax of `settings!`: ranges, defaults, `required` and `flat`.
 
 use super::cost::Cost;
 use super::repair::Repair;

@@ -1,6 +1,8 @@
 //! The settings of the `aws` provider, which launches EC2 instances directly or through an Auto Scaling group.
+//!
+//! `reader/settings.rs` explains the syntax of `settings!`: ranges, defaults, `required` and `flat`.
 
-use super::interface::{MachineTraits, PoolTemplate, ProviderSettings, type_and_site};
+use super::interface::{ListingProperties, PoolTemplate, ProviderSettings, type_and_site};
 use crate::providers::custom::Url;
 use crate::reader::cursor::Cursor;
 use crate::reader::diagnostic::Code;
@@ -115,7 +117,7 @@ choices! {
 /// The provider's identity, which must not change while it has machines, consists of its `site` tag and its region.
 /// While Ostler runs, the profile is part of it too.
 impl ProviderSettings for AwsConfig {
-    fn site(&mut self) -> Option<&mut String> {
+    fn site_mut(&mut self) -> Option<&mut String> {
         Some(&mut self.site)
     }
 
@@ -127,8 +129,8 @@ impl ProviderSettings for AwsConfig {
         format!("{} in {}", type_and_site("aws", &self.site), self.region)
     }
 
-    fn machine_traits(&self) -> MachineTraits {
-        MachineTraits::CLOUD
+    fn listing_properties(&self) -> ListingProperties {
+        ListingProperties::CLOUD
     }
 
     fn check(&self, cursor: &Cursor<'_>) {
@@ -137,7 +139,7 @@ impl ProviderSettings for AwsConfig {
 
     fn check_template(&self, pool: &PoolTemplate<'_>) {
         let template = pool.template;
-        let settings = template.section::<AwsTemplate>(None);
+        let settings = template.read_section::<AwsTemplate>();
         check_launch(template);
 
         // An Auto Scaling group launches instances with its own settings, so any here would be ignored.
@@ -183,6 +185,7 @@ impl ProviderSettings for AwsConfig {
 /// instance would ignore, and `parameters` must be a mapping.
 fn check_launch(cursor: &Cursor<'_>) {
     let user_data = cursor.key("user_data");
+    // A script or a cloud-config starts with `#`. Of the texts that start with a letter, only MIME archives are valid.
     if let Some(Value::Text(text)) = user_data.node.map(|node| &node.value)
         && text.starts_with(|c: char| c.is_ascii_alphabetic())
         && !["MIME-Version:", "Content-Type:"].iter().any(|header| text.starts_with(header))
@@ -206,5 +209,5 @@ pub(crate) fn names_instance_type(
     let uses_group = template.key("auto_scaling_group").is_set();
     let has_instance_types =
         template.key("instance_types").is_set() || !config.template.instance_types.is_empty();
-    instance_type.is_some() || !uses_group && has_instance_types
+    instance_type.is_some() || (!uses_group && has_instance_types)
 }

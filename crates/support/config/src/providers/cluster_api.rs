@@ -1,6 +1,8 @@
 //! The settings of the `cluster-api` provider, which scales the MachineDeployments and MachineSets of Cluster API.
+//!
+//! `reader/settings.rs` explains the syntax of `settings!`: ranges, defaults, `required` and `flat`.
 
-use super::interface::{MachineTraits, PoolTemplate, ProviderSettings};
+use super::interface::{ListingProperties, PoolTemplate, ProviderSettings};
 use crate::kubernetes::KubeConnection;
 use crate::reader::settings::settings;
 use ostler_model::ProviderId;
@@ -38,7 +40,7 @@ settings! {
 /// The identity of a provider determines which machines it lists, and must not change while it has any. `site` is the
 /// name that distinguishes this installation of Ostler from others.
 impl ProviderSettings for ClusterApiConfig {
-    fn site(&mut self) -> Option<&mut String> {
+    fn site_mut(&mut self) -> Option<&mut String> {
         Some(&mut self.site)
     }
 
@@ -50,12 +52,12 @@ impl ProviderSettings for ClusterApiConfig {
         "`type: cluster-api`".to_owned()
     }
 
-    fn machine_traits(&self) -> MachineTraits {
+    fn listing_properties(&self) -> ListingProperties {
         // A machine is found through its MachineDeployment or MachineSet, so only while a pool names that object.
-        MachineTraits { are_found_by_pool: true, ..MachineTraits::KUBERNETES }
+        ListingProperties { are_found_by_pool: true, ..ListingProperties::KUBERNETES }
     }
 
     fn check_template(&self, pool: &PoolTemplate<'_>) {
-        pool.template.section::<ClusterApiTemplate>(None);
+        pool.template.check_section::<ClusterApiTemplate>();
     }
 }

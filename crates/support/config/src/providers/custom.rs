@@ -1,5 +1,7 @@
 //! The settings that the `exec` and `webhook` providers share, and the type of URL settings. Both providers call the
 //! user's own code to list, launch and terminate machines. The "store" is the SQLite file with Ostler's state.
+//!
+//! `reader/settings.rs` explains the syntax of `settings!`: ranges, defaults, `required` and `flat`.
 
 use crate::reader::settings::settings;
 use crate::reader::value::{Text, text_values};

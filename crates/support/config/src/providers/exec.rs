@@ -1,7 +1,9 @@
 //! The settings of the `exec` provider, which runs a user's command to list, launch and terminate machines.
+//!
+//! `reader/settings.rs` explains the syntax of `settings!`: ranges, defaults, `required` and `flat`.
 
 use super::custom::CallsConfig;
-use super::interface::{MachineTraits, ProviderSection, ProviderSettings, Trial, type_and_site};
+use super::interface::{ListingProperties, ProviderSection, ProviderSettings, Trial, type_and_site};
 use crate::reader::settings::settings;
 use crate::reader::value::{Command, Environment};
 use ostler_model::ProviderId;
@@ -25,7 +27,7 @@ settings! {
 /// The provider's identity, which must not change while it has machines, is its `site`: the tag that marks the machines
 /// of this installation of Ostler.
 impl ProviderSettings for ExecConfig {
-    fn site(&mut self) -> Option<&mut String> {
+    fn site_mut(&mut self) -> Option<&mut String> {
         Some(&mut self.calls.site)
     }
 
@@ -37,9 +39,9 @@ impl ProviderSettings for ExecConfig {
         type_and_site("exec", &self.calls.site)
     }
 
-    fn machine_traits(&self) -> MachineTraits {
+    fn listing_properties(&self) -> ListingProperties {
         // Assume the worst of the command: other clusters may share its account, and its list may be incomplete.
-        MachineTraits::CLOUD
+        ListingProperties::CLOUD
     }
 
     fn fill_defaults(&mut self, section: &ProviderSection<'_>) {
@@ -49,7 +51,7 @@ impl ProviderSettings for ExecConfig {
 
     /// Prepares for a trial, in which `ostler check --live --launch` launches a real machine to test the command.
     /// Another `site` hides that machine from a running Ostler.
-    fn isolate(&mut self, trial: &Trial<'_>) -> bool {
+    fn isolate_for_trial(&mut self, trial: &Trial<'_>) -> bool {
         self.calls.site.push_str("-check");
         // The trial opens the provider a second time, to simulate a restart. A command may rely on its state directory
         // after a restart, so it gets the same one both times.

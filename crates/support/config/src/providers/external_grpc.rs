@@ -1,7 +1,9 @@
 //! The settings of the `externalgrpc` provider, a client for Cluster Autoscaler's external gRPC cloud provider
 //! protocol.
+//!
+//! `reader/settings.rs` explains the syntax of `settings!`: ranges, defaults, `required` and `flat`.
 
-use super::interface::{MachineTraits, ProviderSettings};
+use super::interface::{ListingProperties, ProviderSettings};
 use crate::reader::cursor::Cursor;
 use crate::reader::diagnostic::Code;
 use crate::reader::settings::settings;
@@ -29,7 +31,7 @@ settings! {
 }
 
 impl ProviderSettings for ExternalGrpcConfig {
-    fn site(&mut self) -> Option<&mut String> {
+    fn site_mut(&mut self) -> Option<&mut String> {
         // Machines have no tags in this protocol, so there is no `site` tag to mark those of this installation.
         None
     }
@@ -44,9 +46,9 @@ impl ProviderSettings for ExternalGrpcConfig {
         "`type: externalgrpc`".to_owned()
     }
 
-    fn machine_traits(&self) -> MachineTraits {
+    fn listing_properties(&self) -> ListingProperties {
         // The machines are those of the node groups that the pools name, so they cannot be another cluster's.
-        MachineTraits { may_be_shared: false, are_found_by_pool: true, ..MachineTraits::CLOUD }
+        ListingProperties { may_be_shared: false, are_found_by_pool: true, ..ListingProperties::CLOUD }
     }
 
     fn check(&self, cursor: &Cursor<'_>) {

@@ -1,5 +1,7 @@
 //! The settings that the `ssh` and `ray` providers share: how to log in to a machine, and how to install a worker on
 //! it.
+//!
+//! `reader/settings.rs` explains the syntax of `settings!`: ranges, defaults, `required` and `flat`.
 
 use crate::reader::settings::settings;
 use serde::Deserialize;

@@ -1,7 +1,8 @@
 //! The [`ProviderSettings`] trait, which the settings of every type of provider implement, and its argument types.
 //!
 //! A provider lists, launches and terminates machines. A *store* is where Ostler saves its state, and a pool's
-//! `template` holds the provider's settings for launching that pool's machines.
+//! `template` holds the provider's settings for launching that pool's machines. A [`Cursor`] is a position in
+//! the YAML file, and collects the errors and warnings that are reported there.
 
 use crate::configuration::Overrides;
 use crate::reader::cursor::Cursor;
@@ -16,12 +17,12 @@ use std::path::{Path, PathBuf};
 
 /// The settings of one type of provider.
 pub(crate) trait ProviderSettings {
-    /// The `site` setting, a tag that marks the machines of this installation of Ostler. It defaults to the provider's
-    /// name. `None` if this type of provider has no such setting.
-    fn site(&mut self) -> Option<&mut String>;
+    /// The `site` setting, a tag that marks the machines of this installation of Ostler. It is mutable so that the
+    /// caller can fill in its default, the provider's name. `None` if this type of provider has no such setting.
+    fn site_mut(&mut self) -> Option<&mut String>;
 
-    /// A text with the settings that determine which machines the provider lists. A reload that changes it is rejected
-    /// while the provider has machines.
+    /// A fingerprint of the settings that determine which machines the provider lists. A reload that changes it is
+    /// rejected while the provider has machines.
     fn identity(&self, name: &ProviderId) -> String;
 
     /// Like [`identity`](Self::identity), but compared across restarts and shown to users. Stores save this text, so it
@@ -29,8 +30,8 @@ pub(crate) trait ProviderSettings {
     /// cluster and `ostler down` on a laptop.
     fn stored_identity(&self, name: &ProviderId, store: &Path) -> String;
 
-    /// How far Ostler can trust the provider's list of machines.
-    fn machine_traits(&self) -> MachineTraits;
+    /// What Ostler may assume about the provider's list of machines.
+    fn listing_properties(&self) -> ListingProperties;
 
     /// Sets the defaults that depend on the rest of the configuration.
     fn fill_defaults(&mut self, _section: &ProviderSection<'_>) {}
@@ -41,8 +42,8 @@ pub(crate) trait ProviderSettings {
     /// Reports errors in the `template` of a pool.
     fn check_template(&self, _pool: &PoolTemplate<'_>) {}
 
-    /// The input of the launch hash: all settings that determine what a machine with this template is. Machines carry
-    /// the hash, and become outdated when it changes, so the result must not change between releases.
+    /// The input of the launch hash: all settings whose change makes a machine with this template outdated (drifted).
+    /// Machines carry the hash, so the result must not change between releases.
     fn launch_hash_input(&self, template: Json) -> Json {
         json!({ "template": template })
     }
@@ -54,16 +55,17 @@ pub(crate) trait ProviderSettings {
 
     /// Changes the settings so that a running Ostler does not see the machines that a [`Trial`] launches. Returns
     /// `false` if this type of provider cannot do that.
-    fn isolate(&mut self, _trial: &Trial<'_>) -> bool {
+    fn isolate_for_trial(&mut self, _trial: &Trial<'_>) -> bool {
         false
     }
 }
 
-/// How far Ostler can trust a provider's list of machines.
+/// What Ostler may assume about a provider's list of machines.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct MachineTraits {
+pub struct ListingProperties {
     /// Another cluster with the same `site` could have machines with the same tags in this provider. That is impossible
-    /// for machines in a group that the configuration names, in the workload's own cluster, or in a locked directory.
+    /// for the node groups that an `externalgrpc` pool names, for objects in the scaled Kubernetes cluster itself, and
+    /// for local processes, whose state directory is locked.
     pub may_be_shared: bool,
     /// The list can be incomplete without an error.
     pub may_be_omitted: bool,
@@ -73,7 +75,7 @@ pub struct MachineTraits {
     pub are_reachable_from_other_hosts: bool,
 }
 
-impl MachineTraits {
+impl ListingProperties {
     /// Tagged machines in an account that other clusters may use too. This is the cautious choice for a new provider.
     pub(crate) const CLOUD: Self = Self {
         may_be_shared: true,
@@ -88,6 +90,7 @@ impl MachineTraits {
 
 /// The context for validating one provider, and for filling in its defaults.
 pub(crate) struct ProviderSection<'a> {
+    /// The NAME in `providers.NAME`.
     pub(crate) name: &'a str,
     /// Points at the provider's section.
     pub(crate) cursor: &'a Cursor<'a>,
@@ -135,7 +138,7 @@ pub(crate) fn read_template<T: Settings>(template: &Json) -> Result<T, String> {
     let node = Node::from_json(if template.is_null() { &empty } else { template }, Location::START);
     let mut cursor = Cursor::root(&file, Some(&node));
     cursor.key = "template";
-    let settings = cursor.section(None);
+    let settings: Option<T> = cursor.read_section();
 
     if let Err(diagnostics) = file.into_result() {
         let messages: Vec<String> =

@@ -1,6 +1,8 @@
 //! The settings of the `kuberay` provider, which scales the worker groups of a RayCluster.
+//!
+//! `reader/settings.rs` explains the syntax of `settings!`: ranges, defaults, `required` and `flat`.
 
-use super::interface::{MachineTraits, ProviderSettings};
+use super::interface::{ListingProperties, ProviderSettings};
 use crate::kubernetes::KubeConnection;
 use crate::reader::settings::settings;
 use crate::reader::value::OrNever;
@@ -30,7 +32,7 @@ settings! {
 }
 
 impl ProviderSettings for KubeRayConfig {
-    fn site(&mut self) -> Option<&mut String> {
+    fn site_mut(&mut self) -> Option<&mut String> {
         // The pods belong to one RayCluster, so no `site` tag is needed to mark those of this installation.
         None
     }
@@ -45,8 +47,8 @@ impl ProviderSettings for KubeRayConfig {
         "`type: kuberay`".to_owned()
     }
 
-    fn machine_traits(&self) -> MachineTraits {
-        MachineTraits::KUBERNETES
+    fn listing_properties(&self) -> ListingProperties {
+        ListingProperties::KUBERNETES
     }
 
     fn launch_hash_input(&self, _: Json) -> Json {

@@ -1,7 +1,9 @@
 //! The settings of the `kwok` provider, which creates fake Node objects without machines. A pool's `template` says how
 //! its nodes behave. Scenarios, the input files of Ostler's simulator, use the same template.
+//!
+//! `reader/settings.rs` explains the syntax of `settings!`: ranges, defaults, `required` and `flat`.
 
-use super::interface::{MachineTraits, PoolTemplate, ProviderSettings, read_template};
+use super::interface::{ListingProperties, PoolTemplate, ProviderSettings, read_template};
 use super::nodeclaims::NodeClaimsTemplate;
 use crate::kubernetes::KubeConnection;
 use crate::reader::settings::settings;
@@ -54,7 +56,7 @@ impl KwokTemplate {
 /// This provider has no `site` tag to mark the machines of one installation. Its identity, which must not change while
 /// it has machines, is based on its name instead.
 impl ProviderSettings for KwokConfig {
-    fn site(&mut self) -> Option<&mut String> {
+    fn site_mut(&mut self) -> Option<&mut String> {
         None
     }
 
@@ -66,16 +68,16 @@ impl ProviderSettings for KwokConfig {
         format!("`type: kwok` and the name {name}")
     }
 
-    fn machine_traits(&self) -> MachineTraits {
-        MachineTraits { are_reachable_from_other_hosts: false, ..MachineTraits::KUBERNETES }
+    fn listing_properties(&self) -> ListingProperties {
+        ListingProperties { are_reachable_from_other_hosts: false, ..ListingProperties::KUBERNETES }
     }
 
     fn check_template(&self, pool: &PoolTemplate<'_>) {
         // A scenario also accepts a `nodeclaims` template, so that a real Karpenter pool can be simulated unchanged.
         if pool.cursor.file.is_scenario() && pool.template.key("node_class").is_set() {
-            pool.template.section::<NodeClaimsTemplate>(None);
+            pool.template.check_section::<NodeClaimsTemplate>();
         } else {
-            pool.template.section::<KwokTemplate>(None);
+            pool.template.check_section::<KwokTemplate>();
         }
     }
 

@@ -3,6 +3,8 @@
 //!
 //! A pool's `template` holds the provider's settings for launching that pool's machines. The *store* is where Ostler
 //! saves its state.
+//!
+//! `reader/settings.rs` explains the syntax of `settings!`: ranges, defaults, `required` and `flat`.
 
 pub(crate) mod aws;
 pub(crate) mod cluster_api;
@@ -27,7 +29,7 @@ pub use custom::{CallsConfig, Url};
 pub use exec::ExecConfig;
 pub use external_grpc::ExternalGrpcConfig;
 pub use install::{InstallTemplate, LoginConfig};
-pub use interface::MachineTraits;
+pub use interface::ListingProperties;
 pub use kuberay::KubeRayConfig;
 pub use kwok::{KwokConfig, KwokTemplate};
 pub use nodeclaims::{NodeClaimsConfig, NodeClaimsTemplate, NodeClass, NodePoolOrigin};
@@ -86,8 +88,8 @@ settings! {
 }
 
 impl ProviderConfig {
-    /// A text with the settings that determine which machines the provider lists. A reload must not change it while the
-    /// provider has machines.
+    /// A fingerprint of the settings that determine which machines the provider lists. A reload must not change it
+    /// while the provider has machines.
     pub fn identity(&self, name: &ProviderId) -> String {
         self.settings().identity(name)
     }
@@ -97,9 +99,9 @@ impl ProviderConfig {
         self.settings().stored_identity(name, store)
     }
 
-    /// How far Ostler can trust the provider's list of machines.
-    pub fn machine_traits(&self) -> MachineTraits {
-        self.settings().machine_traits()
+    /// What Ostler may assume about the provider's list of machines.
+    pub fn machine_traits(&self) -> ListingProperties {
+        self.settings().listing_properties()
     }
 
     /// The sources of instance types and prices. `None` if this type of provider does not support `requirements`.
@@ -112,7 +114,7 @@ impl ProviderConfig {
     /// directory, and `is_restarted` selects the second half of the trial, which simulates a restart.
     pub fn isolated_for_trial(&self, scratch: &Path, is_restarted: bool) -> Option<Self> {
         let mut provider = self.clone();
-        let is_isolated = provider.settings_mut().isolate(&Trial { scratch, is_restarted });
+        let is_isolated = provider.settings_mut().isolate_for_trial(&Trial { scratch, is_restarted });
         is_isolated.then_some(provider)
     }
 
@@ -120,7 +122,7 @@ impl ProviderConfig {
     pub(crate) fn complete(&mut self, section: &ProviderSection<'_>) {
         let settings = self.settings_mut();
         // `site` is the tag that marks the machines of this installation. It defaults to the provider's name.
-        if let Some(site) = settings.site()
+        if let Some(site) = settings.site_mut()
             && site.is_empty()
         {
             section.name.clone_into(site);

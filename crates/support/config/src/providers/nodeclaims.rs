@@ -3,8 +3,10 @@
 //! A pool may originate from a Karpenter NodePool ([`NodePoolOrigin`]). Either `ostler init` has converted it once, or
 //! it is *followed*: with `follow_node_pools`, it is converted again whenever the NodePool changes. To *renew* a node
 //! is to replace it with a new one.
+//!
+//! `reader/settings.rs` explains the syntax of `settings!`: ranges, defaults, `required` and `flat`.
 
-use super::interface::{MachineTraits, PoolTemplate, ProviderSettings, read_template, type_and_site};
+use super::interface::{ListingProperties, PoolTemplate, ProviderSettings, read_template, type_and_site};
 use crate::kubernetes::KubeConnection;
 use crate::reader::settings::settings;
 use crate::requirements::PriceConfig;
@@ -88,7 +90,7 @@ impl NodeClaimsTemplate {
 
 /// The provider's identity, which must not change while it has machines, is based on its `site` label.
 impl ProviderSettings for NodeClaimsConfig {
-    fn site(&mut self) -> Option<&mut String> {
+    fn site_mut(&mut self) -> Option<&mut String> {
         Some(&mut self.site)
     }
 
@@ -100,12 +102,12 @@ impl ProviderSettings for NodeClaimsConfig {
         type_and_site("nodeclaims", &self.site)
     }
 
-    fn machine_traits(&self) -> MachineTraits {
-        MachineTraits::KUBERNETES
+    fn listing_properties(&self) -> ListingProperties {
+        ListingProperties::KUBERNETES
     }
 
     fn check_template(&self, pool: &PoolTemplate<'_>) {
-        pool.template.section::<NodeClaimsTemplate>(None);
+        pool.template.check_section::<NodeClaimsTemplate>();
     }
 
     fn prices(&self) -> Option<&PriceConfig> {

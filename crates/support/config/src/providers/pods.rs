@@ -1,6 +1,8 @@
 //! The settings of the `pods` provider, which runs each worker as a Kubernetes pod.
+//!
+//! `reader/settings.rs` explains the syntax of `settings!`: ranges, defaults, `required` and `flat`.
 
-use super::interface::{MachineTraits, PoolTemplate, ProviderSettings, type_and_site};
+use super::interface::{ListingProperties, PoolTemplate, ProviderSettings, type_and_site};
 use crate::kubernetes::KubeConnection;
 use crate::reader::diagnostic::Code;
 use crate::reader::settings::settings;
@@ -37,7 +39,7 @@ settings! {
 
 /// The provider's identity, which must not change while it has machines, is based on its `site` label.
 impl ProviderSettings for PodsConfig {
-    fn site(&mut self) -> Option<&mut String> {
+    fn site_mut(&mut self) -> Option<&mut String> {
         Some(&mut self.site)
     }
 
@@ -49,14 +51,14 @@ impl ProviderSettings for PodsConfig {
         type_and_site("pods", &self.site)
     }
 
-    fn machine_traits(&self) -> MachineTraits {
+    fn listing_properties(&self) -> ListingProperties {
         // The workers of several Polars or Ray clusters may be in one namespace.
-        MachineTraits { may_be_shared: true, ..MachineTraits::KUBERNETES }
+        ListingProperties { may_be_shared: true, ..ListingProperties::KUBERNETES }
     }
 
     fn check_template(&self, pool: &PoolTemplate<'_>) {
         let template = pool.template;
-        template.section::<PodsTemplate>(None);
+        template.check_section::<PodsTemplate>();
 
         let deployment = template.key("deployment");
         let pod = template.key("pod");

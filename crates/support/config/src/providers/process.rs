@@ -3,8 +3,10 @@
 //! The provider finds its machines through records in `state_dir`. That directory is therefore its identity, which must
 //! not change while it has machines, and it needs no `site` tag to mark them. The *store* is the SQLite file with
 //! Ostler's own state.
+//!
+//! `reader/settings.rs` explains the syntax of `settings!`: ranges, defaults, `required` and `flat`.
 
-use super::interface::{MachineTraits, PoolTemplate, ProviderSection, ProviderSettings};
+use super::interface::{ListingProperties, PoolTemplate, ProviderSection, ProviderSettings};
 use crate::reader::diagnostic::Code;
 use crate::reader::settings::settings;
 use crate::reader::value::{Command, Environment};
@@ -46,7 +48,7 @@ settings! {
 }
 
 impl ProviderSettings for ProcessConfig {
-    fn site(&mut self) -> Option<&mut String> {
+    fn site_mut(&mut self) -> Option<&mut String> {
         None
     }
 
@@ -63,10 +65,10 @@ impl ProviderSettings for ProcessConfig {
         format!("`type: process` and a `state_dir` that ends with {suffix}")
     }
 
-    fn machine_traits(&self) -> MachineTraits {
+    fn listing_properties(&self) -> ListingProperties {
         // The state directory is locked, so no other Ostler shares the machines. `/proc` shows every process, so the
         // list is never incomplete.
-        MachineTraits {
+        ListingProperties {
             may_be_shared: false,
             may_be_omitted: false,
             are_found_by_pool: false,
@@ -83,7 +85,7 @@ impl ProviderSettings for ProcessConfig {
     }
 
     fn check_template(&self, pool: &PoolTemplate<'_>) {
-        pool.template.section::<ProcessTemplate>(None);
+        pool.template.check_section::<ProcessTemplate>();
         let command = pool.template.key("command");
         if !command.is_set() && self.command.is_none() && pool.may_launch {
             let hint = "set it here or in the provider, to say what starts a machine";

@@ -1,7 +1,13 @@
-//! The settings of the `ray` provider, which launches machines through one of Ray's Python node providers.
+//! The settings of the `ray` provider, which launches machines through one of Ray's Python node providers. Ostler
+//! runs the node provider in a Python subprocess.
+//!
+//! As a default, "the provider's name" is the NAME in `providers.NAME`; it is unrelated to the setting `provider`. The
+//! *store* is the SQLite file with Ostler's state.
+//!
+//! `reader/settings.rs` explains the syntax of `settings!`: ranges, defaults, `required` and `flat`.
 
 use super::install::{InstallTemplate, LoginConfig};
-use super::interface::{MachineTraits, PoolTemplate, ProviderSection, ProviderSettings, type_and_site};
+use super::interface::{ListingProperties, PoolTemplate, ProviderSection, ProviderSettings, type_and_site};
 use crate::reader::cursor::Cursor;
 use crate::reader::settings::{Range, settings};
 use crate::reader::value::{Environment, Value};
@@ -49,7 +55,7 @@ settings! {
 /// The provider's identity, which must not change while it has machines, consists of its `site` tag and the cluster's
 /// name.
 impl ProviderSettings for RayNodesConfig {
-    fn site(&mut self) -> Option<&mut String> {
+    fn site_mut(&mut self) -> Option<&mut String> {
         Some(&mut self.site)
     }
 
@@ -61,8 +67,8 @@ impl ProviderSettings for RayNodesConfig {
         format!("{} in cluster {}", type_and_site("ray", &self.site), self.cluster_name)
     }
 
-    fn machine_traits(&self) -> MachineTraits {
-        MachineTraits::CLOUD
+    fn listing_properties(&self) -> ListingProperties {
+        ListingProperties::CLOUD
     }
 
     fn fill_defaults(&mut self, section: &ProviderSection<'_>) {
@@ -73,7 +79,7 @@ impl ProviderSettings for RayNodesConfig {
     }
 
     fn check_template(&self, pool: &PoolTemplate<'_>) {
-        pool.template.section::<RayNodesTemplate>(None);
+        pool.template.check_section::<RayNodesTemplate>();
     }
 
     /// The settings whose change makes running machines outdated.

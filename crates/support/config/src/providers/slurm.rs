@@ -1,7 +1,9 @@
 //! The settings of the `slurm` provider, which runs each machine as a Slurm job.
+//!
+//! `reader/settings.rs` explains the syntax of `settings!`: ranges, defaults, `required` and `flat`.
 
 use super::interface::{
-    MachineTraits, PoolTemplate, ProviderSection, ProviderSettings, Trial, type_and_site,
+    ListingProperties, PoolTemplate, ProviderSection, ProviderSettings, Trial, type_and_site,
 };
 use crate::reader::diagnostic::Code;
 use crate::reader::settings::settings;
@@ -58,7 +60,7 @@ settings! {
 /// The provider's identity, which must not change while it has machines, is based on its `site`: the name that marks
 /// the jobs of this installation of Ostler.
 impl ProviderSettings for SlurmConfig {
-    fn site(&mut self) -> Option<&mut String> {
+    fn site_mut(&mut self) -> Option<&mut String> {
         Some(&mut self.site)
     }
 
@@ -70,9 +72,9 @@ impl ProviderSettings for SlurmConfig {
         type_and_site("slurm", &self.site)
     }
 
-    fn machine_traits(&self) -> MachineTraits {
+    fn listing_properties(&self) -> ListingProperties {
         // Make the cautious assumptions: other clusters may share the account, and a list may be incomplete.
-        MachineTraits::CLOUD
+        ListingProperties::CLOUD
     }
 
     fn fill_defaults(&mut self, section: &ProviderSection<'_>) {
@@ -81,7 +83,7 @@ impl ProviderSettings for SlurmConfig {
 
     fn check_template(&self, pool: &PoolTemplate<'_>) {
         let template = pool.template;
-        template.section::<SlurmTemplate>(None);
+        template.check_section::<SlurmTemplate>();
         let command = template.key("command");
         if !command.is_set() && self.command.is_none() && pool.may_launch {
             let hint = "set it here or in the provider, to say what a job runs";
@@ -102,7 +104,7 @@ impl ProviderSettings for SlurmConfig {
 
     /// Prepares for a trial, in which `ostler check --live --launch` submits a real job. Another `site` hides that job
     /// from a running Ostler.
-    fn isolate(&mut self, _: &Trial<'_>) -> bool {
+    fn isolate_for_trial(&mut self, _: &Trial<'_>) -> bool {
         self.site.push_str("-check");
         true
     }

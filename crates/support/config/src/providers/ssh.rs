@@ -1,9 +1,11 @@
 //! The settings of the `ssh` provider, which starts workers on a fixed list of hosts over SSH.
 //!
 //! A "machine" here is one worker on one host. The "store" is the SQLite file with Ostler's state.
+//!
+//! `reader/settings.rs` explains the syntax of `settings!`: ranges, defaults, `required` and `flat`.
 
 use super::install::{InstallTemplate, LoginConfig};
-use super::interface::{MachineTraits, PoolTemplate, ProviderSection, ProviderSettings, type_and_site};
+use super::interface::{ListingProperties, PoolTemplate, ProviderSection, ProviderSettings, type_and_site};
 use crate::reader::settings::settings;
 use crate::service::DAY;
 use ostler_model::{Millis, ProviderId};
@@ -40,7 +42,7 @@ settings! {
 /// The provider's identity, which must not change while it has machines, is its `site`: the name that marks the
 /// machines of this installation of Ostler.
 impl ProviderSettings for SshConfig {
-    fn site(&mut self) -> Option<&mut String> {
+    fn site_mut(&mut self) -> Option<&mut String> {
         Some(&mut self.site)
     }
 
@@ -52,9 +54,9 @@ impl ProviderSettings for SshConfig {
         type_and_site("ssh", &self.site)
     }
 
-    fn machine_traits(&self) -> MachineTraits {
+    fn listing_properties(&self) -> ListingProperties {
         // Make the cautious assumptions: other clusters may share the hosts, and a list may be incomplete.
-        MachineTraits::CLOUD
+        ListingProperties::CLOUD
     }
 
     fn fill_defaults(&mut self, section: &ProviderSection<'_>) {
@@ -62,6 +64,6 @@ impl ProviderSettings for SshConfig {
     }
 
     fn check_template(&self, pool: &PoolTemplate<'_>) {
-        pool.template.section::<SshTemplate>(None);
+        pool.template.check_section::<SshTemplate>();
     }
 }

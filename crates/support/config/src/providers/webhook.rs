@@ -1,7 +1,9 @@
 //! The settings of the `webhook` provider, which calls a user's HTTP endpoint to list, launch and terminate machines.
+//!
+//! `reader/settings.rs` explains the syntax of `settings!`: ranges, defaults, `required` and `flat`.
 
 use super::custom::{CallsConfig, Url};
-use super::interface::{MachineTraits, ProviderSection, ProviderSettings, Trial, type_and_site};
+use super::interface::{ListingProperties, ProviderSection, ProviderSettings, Trial, type_and_site};
 use crate::reader::cursor::Cursor;
 use crate::reader::diagnostic::Code;
 use crate::reader::settings::settings;
@@ -28,7 +30,7 @@ settings! {
 /// The provider's identity, which must not change while it has machines, is its `site`: the tag that marks the machines
 /// of this installation of Ostler.
 impl ProviderSettings for WebhookConfig {
-    fn site(&mut self) -> Option<&mut String> {
+    fn site_mut(&mut self) -> Option<&mut String> {
         Some(&mut self.calls.site)
     }
 
@@ -40,9 +42,9 @@ impl ProviderSettings for WebhookConfig {
         type_and_site("webhook", &self.calls.site)
     }
 
-    fn machine_traits(&self) -> MachineTraits {
+    fn listing_properties(&self) -> ListingProperties {
         // Assume the worst of the endpoint: other clusters may share its account, and its list may be incomplete.
-        MachineTraits::CLOUD
+        ListingProperties::CLOUD
     }
 
     fn fill_defaults(&mut self, section: &ProviderSection<'_>) {
@@ -62,7 +64,7 @@ impl ProviderSettings for WebhookConfig {
 
     /// Prepares for a trial, in which `ostler check --live --launch` launches a real machine to test the endpoint.
     /// Another `site` hides that machine from a running Ostler.
-    fn isolate(&mut self, trial: &Trial<'_>) -> bool {
+    fn isolate_for_trial(&mut self, trial: &Trial<'_>) -> bool {
         self.calls.site.push_str("-check");
         // The trial opens the provider a second time, to simulate a restart. A webhook must work without its state
         // directory after a restart, so it then gets a new one.

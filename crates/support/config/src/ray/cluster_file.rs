@@ -4,6 +4,8 @@
 //!
 //! A file is *prepared* once `ray up` has completed it and copied it to the head. `ray-exact` is the mode in which
 //! Ostler reproduces the decisions of Ray's own autoscaler.
+//!
+//! `reader/settings.rs` explains the syntax of `settings!`: ranges, defaults, `required` and `flat`.
 
 use crate::configuration::{
     Configuration, OfferingConfig, ProviderConfig, RayConfig, StoreConfig, WorkloadConfig, WorkloadKind,
@@ -134,7 +136,7 @@ pub(crate) fn read_settings(root: &Cursor<'_>) -> Option<RayCluster> {
     // Only Ray's own providers have default node types.
     root.file.is_for_ray_up.set(!up::default_node_types(provider).is_empty());
     let mut settings: RayCluster =
-        root.section_with_foreign_keys(None, &[], |key| up::ray_accepts_key(root, key))?;
+        root.read_section_with_foreign_keys(None, &[], |key| up::ray_accepts_key(root, key))?;
 
     // Ray's vSphere provider has a default of its own.
     if provider == "vsphere" && !root.key("max_workers").is_set() {
@@ -265,7 +267,7 @@ pub(crate) fn build_cluster(
     // Prices from `provider.ostler` take precedence over list prices, and those over estimates.
     let mut policy = build_policy(&settings, head, root.file);
     let options_cursor = provider_cursor.key("ostler");
-    if let Some(options) = options_cursor.section::<RayOptions>(None) {
+    if let Some(options) = options_cursor.read_section::<RayOptions>() {
         options.apply(&options_cursor, &mut policy, &mut offerings, &mut prices);
     }
     prices.set_instance_list_prices(&mut offerings);

@@ -1,4 +1,6 @@
 //! The `idle_stop` section of a Ray workload, which runs a command or calls a webhook once the whole cluster is idle.
+//!
+//! `reader/settings.rs` explains the syntax of `settings!`: ranges, defaults, `required` and `flat`.
 
 use crate::providers::custom::Url;
 use crate::reader::cursor::Cursor;

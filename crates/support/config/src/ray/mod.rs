@@ -1,6 +1,8 @@
 //! Ray workloads (Ray clusters that Ostler scales). This file declares their settings in `ostler.yaml`, and converts
 //! them to the planner's [`Policy`] and to one [`Offering`], a kind of machine, for each node type. The submodules
 //! [`cluster_file`] and [`kuberay`] read Ray's own formats instead.
+//!
+//! `reader/settings.rs` explains the syntax of `settings!`: ranges, defaults, `required` and `flat`.
 
 pub(crate) mod cluster_file;
 mod connection;

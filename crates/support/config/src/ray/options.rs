@@ -4,6 +4,8 @@
 //!
 //! Each Ray node type is a pool with one offering (kind of machine) of the same name. With `scoring: ray-exact`, Ostler
 //! reproduces the decisions of Ray's own autoscaler, so some of these settings do not apply.
+//!
+//! `reader/settings.rs` explains the syntax of `settings!`: ranges, defaults, `required` and `flat`.
 
 use crate::configuration::OfferingConfig;
 use crate::headroom::{self, AutoSetting, RayHeadroom};
@@ -173,7 +175,7 @@ pub(crate) fn apply_annotation(
     let original_prices = prices.clone();
     if let Some(root) = yaml::parse(text, Dialect::Ostler, &annotation_file) {
         let cursor = Cursor::root(&annotation_file, Some(&root));
-        if let Some(options) = cursor.section::<RayOptions>(None) {
+        if let Some(options) = cursor.read_section::<RayOptions>() {
             options.apply(&cursor, policy, offerings, prices);
         }
     }

@@ -35,7 +35,7 @@ impl WorkloadConfig {
         let prices = &mut self.expansion.ray_prices;
         for OfferingConfig { offering, .. } in &mut self.offerings {
             // Only Ray workloads have estimates. In the others, a price of zero is the only sign of a missing one.
-            let needs_price = offering.price.is_zero() || is_ray && !prices.is_known(offering);
+            let needs_price = offering.price.is_zero() || (is_ray && !prices.is_known(offering));
             if let Some(price) = provider_price(&offering.id)
                 && needs_price
                 && !price.is_zero()
@@ -110,6 +110,8 @@ impl NodeTypePrices {
     }
 
     /// Estimates the missing prices from the size of each node type, and returns the offerings that it changed.
+    /// Node types with `max: 0` get no estimate. Nor does any type if none has a non-zero price, unless spot and
+    /// on-demand types are mixed.
     fn estimate<'o>(&self, offerings: impl Iterator<Item = &'o mut OfferingConfig>) -> Vec<&'o mut Offering> {
         let (known, mut missing): (Vec<_>, Vec<_>) =
             offerings.map(|config| &mut config.offering).partition(|offering| self.is_known(offering));
@@ -124,7 +126,8 @@ impl NodeTypePrices {
             return Vec::new();
         }
 
-        // Use the highest on-demand price per unit of size, so that an estimate does not undercut a known price.
+        // Use the highest on-demand price per unit of size, so that an estimate does not undercut a known price. For
+        // example, if known types cost 0.04 and 0.05 per CPU equivalent, a type of size 8 is estimated at 0.40.
         let rate = known
             .iter()
             .filter_map(|offering| {
@@ -136,6 +139,7 @@ impl NodeTypePrices {
         for offering in &mut missing {
             let on_demand_price = match size(offering) {
                 Some(size) => size * rate,
+                // A type of unknown size is assumed to be at least as expensive as every known one.
                 None => rate.max(highest_price.0 as f64),
             };
             offering.price = Price((on_demand_price * self.spot_factor(offering)).ceil() as u64);

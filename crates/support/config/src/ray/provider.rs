@@ -4,6 +4,8 @@
 //! A template holds the settings with which a provider launches and sets up a machine. Its hash, the *launch hash*,
 //! tells whether a running machine is outdated. A file is *prepared* once `ray up` has completed it and copied it to
 //! the head.
+//!
+//! `reader/settings.rs` explains the syntax of `settings!`: ranges, defaults, `required` and `flat`.
 
 use crate::configuration::{ProcessConfig, ProviderConfig, StoreConfig};
 use crate::providers::interface::ProviderSection;
@@ -106,9 +108,11 @@ impl Value for RayProvider {
         // `ostler-local` is the deprecated name of `ostler-process`.
         let name = cursor.read_tag("type", &TYPES, &[("ostler-local", TYPES[0])], &UNSUPPORTED_TYPES, "");
         Some(match name {
-            Some("ostler-process") => cursor.section(Some("type")).map_or(Self::None, Self::Process),
+            Some("ostler-process") => {
+                cursor.read_section_with(Some("type"), &[]).map_or(Self::None, Self::Process)
+            }
             Some("local") if !cursor.key("coordinator_address").is_set() => {
-                cursor.section(Some("type")).map_or(Self::None, Self::Hosts)
+                cursor.read_section_with(Some("type"), &[]).map_or(Self::None, Self::Hosts)
             }
             Some(name) => {
                 let Some(mut settings) = RedactedJson::read(cursor) else { return Some(Self::None) };
@@ -191,6 +195,7 @@ impl RayProvider {
 
         let node_types = &mut cluster.available_node_types.0;
         if node_types.is_empty() {
+            // By default, every host is a worker all the time.
             let mut node_type = <ClusterNodeType as Settings>::read(&Cursor::root(root.file, None));
             node_type.max_workers = Some(cluster.max_workers.min(host_count));
             node_type.min_workers =
@@ -264,6 +269,7 @@ impl RayProvider {
         match self {
             Self::Process(process) => process.config().hashed_settings(),
             Self::NodeProvider(_, RedactedJson(settings)) => {
+                // `ray up` adds this path for its own use. It does not affect the machines.
                 let mut settings = settings.clone();
                 if let Some(settings) = settings.as_object_mut() {
                     settings.remove("_config_cache_path");
@@ -297,7 +303,7 @@ impl RayProvider {
         if awaits_ray_up {
             up::check_refusals(cluster, root, self.requires_ray_up());
         }
-        if awaits_ray_up || uses_ray_up && cluster.is_prepared() {
+        if awaits_ray_up || (uses_ray_up && cluster.is_prepared()) {
             up::check_head_starts_ostler(cluster, root);
         }
         if self.requires_ray_up() && !cluster.is_prepared() && !root.file.overrides.check_only {

@@ -124,7 +124,8 @@ pub(crate) fn check_head_starts_ostler(cluster: &RayCluster, root: &Cursor<'_>) 
     let starts_ray_autoscaler =
         all_words.contains(&"--autoscaling-config") && !all_words.contains(&"--no-monitor");
     let is_check = root.file.overrides.check_only;
-    if !starts_ray_autoscaler && (!is_check || all_words.iter().any(|word| is_ostler(word))) {
+    let should_warn = starts_ray_autoscaler || (is_check && !all_words.iter().any(|word| is_ostler(word)));
+    if !should_warn {
         return;
     }
 
@@ -219,7 +220,7 @@ pub(crate) fn check_refusals(cluster: &RayCluster, root: &Cursor<'_>, requires_r
         report(&unknown, "this unknown setting", suggest(unknown.key, DOCKER_KEYS));
     }
     let docker_has = |key: &str| cluster.docker[key].as_str().is_some_and(|text| !text.is_empty());
-    let has_image = docker_has("image") || docker_has("head_image") && docker_has("worker_image");
+    let has_image = docker_has("image") || (docker_has("head_image") && docker_has("worker_image"));
     if docker_has("container_name") != has_image {
         report(&docker, "an incomplete container", "set both `image` and `container_name`".to_owned());
     }

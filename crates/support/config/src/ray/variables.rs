@@ -1,5 +1,7 @@
 //! The environment variables of Ray's autoscaler that Ostler honours. They are declared as settings, so that they are
 //! validated and documented like those in a file.
+//!
+//! `reader/settings.rs` explains the syntax of `settings!`: ranges, defaults, `required` and `flat`.
 #![allow(non_snake_case, reason = "a setting has the name of its variable")]
 
 use crate::reader::cursor::Cursor;

@@ -123,24 +123,29 @@ impl<'a> Cursor<'a> {
         if self.is_set() { T::read(self) } else { None }
     }
 
-    /// Reads a section and reports its unknown keys. `tag` is the key that selected its variant, such as `type`.
-    /// Returns `None` if the value is not a mapping, which is reported.
-    pub(crate) fn section<T: Settings>(&self, tag: Option<&str>) -> Option<T> {
-        self.section_with(tag, &[])
+    /// Reads a section, and reports its unknown keys and invalid values. A section that is not set or null gives the
+    /// defaults. Returns `None` if the value is anything else than a mapping, which is reported.
+    pub(crate) fn read_section<T: Settings>(&self) -> Option<T> {
+        self.read_section_with(None, &[])
     }
 
-    /// Like [`Self::section`], but also accepts the keys of `common`: the settings that all variants of the section
-    /// have.
-    pub(crate) fn section_with<T: Settings>(&self, tag: Option<&str>, common: &[Setting]) -> Option<T> {
+    /// Reports the problems of a section whose settings the caller does not need.
+    pub(crate) fn check_section<T: Settings>(&self) {
+        self.read_section::<T>();
+    }
+
+    /// Like [`Self::read_section`], but also accepts the key `tag`, such as `type`, which selected the variant of the
+    /// section, and the keys of `common`: the settings that all variants have.
+    pub(crate) fn read_section_with<T: Settings>(&self, tag: Option<&str>, common: &[Setting]) -> Option<T> {
         // Ray allows any key in the `provider` section of a cluster file.
-        self.section_with_foreign_keys(tag, common, |_| {
+        self.read_section_with_foreign_keys(tag, common, |_| {
             self.file.is_for_ray_up.get() && self.key == "provider"
         })
     }
 
-    /// Like [`Self::section_with`], but an unknown key is only a warning if `is_foreign` says that it is meant for
+    /// Like [`Self::read_section_with`], but an unknown key is only a warning if `is_foreign` says that it is meant for
     /// another program.
-    pub(crate) fn section_with_foreign_keys<T: Settings>(
+    pub(crate) fn read_section_with_foreign_keys<T: Settings>(
         &self,
         tag: Option<&str>,
         common: &[Setting],

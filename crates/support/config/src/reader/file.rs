@@ -130,6 +130,7 @@ impl<'a> SourceFile<'a> {
         });
     }
 
+    /// Records a diagnostic with its source line. Past [`MAX_SHOWN`] diagnostics, it is only counted.
     fn report(&self, severity: Severity, code: Code, location: Location, message: String, mut hint: String) {
         // Line 0 marks a value that does not come from the file, but from an environment variable or a command-line
         // override of a scenario. Any problem with such a value is an error.
@@ -186,7 +187,8 @@ impl<'a> SourceFile<'a> {
         self.has_errors.set(self.has_errors.get() || other.has_errors.get());
     }
 
-    /// Finishes reading, and returns the warnings.
+    /// Finishes reading, and returns the warnings in the order of the file. Warnings that an error has probably caused
+    /// are dropped.
     ///
     /// # Errors
     /// All diagnostics, if at least one is an error.

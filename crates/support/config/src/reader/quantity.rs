@@ -131,6 +131,7 @@ fn warn_if_implausible(cursor: &Cursor<'_>, text: &str, amount: Quantity) {
         _ if is_count && amount >= Quantity::units(1_000_000) && !unit.is_empty() => {
             (amount.to_string(), format!("write `{number}m` for thousandths, or `{number}` for whole ones"))
         }
+        // `cpu: 2000` probably means `2000m`, except in `limits`, which count the cores of many nodes.
         "" if cursor.key == "cpu" && amount >= Quantity::units(2000) && !cursor.is_under("limits") => {
             (format!("{amount} cores"), format!("write `{number}m` for thousandths of a core"))
         }

@@ -282,7 +282,7 @@ macro_rules! one_of {
                 let names = [$($name),+];
                 let deprecated = [$($(($old, $name),)?)+];
                 match cursor.read_tag($tag, &names, &deprecated, &[$($($absent),+)?], concat!($($instead)?))? {
-                    $($name => cursor.section_with::<$type>(Some($tag), &Self::common()).map(Self::$variant),)+
+                    $($name => cursor.read_section_with::<$type>(Some($tag), &Self::common()).map(Self::$variant),)+
                     _ => None,
                 }
             }

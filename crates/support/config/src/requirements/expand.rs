@@ -1,61 +1,72 @@
 //! Replaces each pool whose `requirements` select instance types with its offerings: one for each matching instance
-//! type, capacity type and zone.
+//! type, capacity type and zone. The *catalogue* holds the known instance types and their prices.
+//!
+//! Each of these offerings may have several copies, which its id distinguishes. In
+//! `general/TYPE-CAPACITY-ZONE+red+efa+team=a`:
+//!
+//! - `+red` is a *variant*: one combination of the custom label values that the requirements list.
+//! - `+efa` marks the copy with Elastic Fabric Adapters.
+//! - `+team=a` is the value of an *open label*: a custom label whose values pods choose.
 //!
 //! The workload's original pools are retained, so that [`WorkloadConfig::expanded`] can repeat the expansion when
-//! prices, node classes or pods change. An offering is also copied for each variant (a combination of the custom label
-//! values that the requirements list), for Elastic Fabric Adapters, and for open labels (custom labels whose values
-//! pods choose). Offerings that still have machines are kept even if they are no longer available, since removing an
-//! offering would remove its machines.
+//! prices, node classes or pods change. Offerings that still have machines are kept even if they are no longer
+//! available, since removing an offering would remove its machines.
 
-use super::pool_requirements::PoolRequirements;
-use super::pool_requirements::with_open_labels;
+use super::excluded;
+use super::pool_requirements::{PoolRequirements, with_open_labels};
 use crate::configuration::{OfferingConfig, WorkloadConfig};
 use crate::ray::prices::NodeTypePrices;
-use ostler_catalogue::VARIANTS_MAX;
-use ostler_catalogue::{Catalogue, Identity, LiveSource, PricedType};
+use ostler_catalogue::{Catalogue, Identity, LiveSource, PricedType, VARIANTS_MAX};
 use ostler_model::kube::{DeviceClasses, PodSpec};
 use ostler_model::{Labels, Offering, OfferingId, Pool, PoolKind, ProviderId};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-/// What the `requirements` of a workload's pools have become.
+/// The result of expanding a workload's pools with `requirements`, and the inputs for expanding them again.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Expansion {
-    /// What the catalogue says about each offering.
+    /// The instance type, capacity type, zone and price of each offering that the expansion created.
     pub offerings: BTreeMap<OfferingId, PricedType>,
-    /// Why pools have no offering.
+    /// A message for each pool whose requirements no instance type meets.
     pub problems: Vec<String>,
-    /// [`WorkloadConfig::expanded`] takes this into account.
+    /// An input of [`WorkloadConfig::expanded`], which the caller updates from the observed cluster.
     pub selected: Selected,
     /// Which prices of Ray's node types are not estimates.
     pub(crate) ray_prices: NodeTypePrices,
+    /// The catalogue of the first pool with `requirements`, including live prices.
     catalogue: Option<Catalogue>,
-    written: Option<Arc<Written>>,
+    /// `None` if no pool has `requirements`.
+    original: Option<Arc<OriginalPools>>,
 }
 
-/// What the pods and nodes of a cluster add to the offerings.
+/// The label values, device classes and zones that a Kubernetes cluster uses, and that its offerings must cover.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Selected {
-    /// The values of open labels, by pool.
+    /// For each pool, the combinations of open label values that pods select.
     labels: BTreeMap<OfferingId, BTreeSet<Labels>>,
+    /// The cluster's DRA device classes, each with the hardware resource that it corresponds to.
     device_classes: DeviceClasses,
     /// The zones that the cluster's nodes and pending pods name.
     pub zones: BTreeSet<String>,
 }
 
-/// The workload as it was read.
+/// The pools of a workload before the expansion. A pool with `requirements` is then a single offering, its *pool
+/// template*, whose id is the pool's name.
 #[derive(Debug, PartialEq, Eq)]
-struct Written {
-    pools: Vec<OfferingConfig>,
-    wanted: BTreeMap<OfferingId, PoolRequirements>,
+struct OriginalPools {
+    /// The offerings of all pools, with or without `requirements`, in the order of the file.
+    offerings: Vec<OfferingConfig>,
+    /// The requirements of each pool that has any, by the id of its pool template.
+    requirements: BTreeMap<OfferingId, PoolRequirements>,
 }
 
+/// Saves the original pools of a workload that was just read, and expands them without live prices.
 pub(super) fn expand_initially(
     mut workload: WorkloadConfig,
-    wanted: BTreeMap<OfferingId, PoolRequirements>,
+    requirements: BTreeMap<OfferingId, PoolRequirements>,
 ) -> WorkloadConfig {
-    let written = Written { pools: workload.offerings.clone(), wanted };
-    workload.expansion.written = Some(Arc::new(written));
+    let original = OriginalPools { offerings: workload.offerings.clone(), requirements };
+    workload.expansion.original = Some(Arc::new(original));
     workload.expanded(&BTreeMap::new(), &BTreeSet::new())
 }
 
@@ -64,29 +75,31 @@ impl Expansion {
         Self { ray_prices, ..Self::default() }
     }
 
-    /// The pools that have `requirements`, as they were read.
+    /// The pool template (the single offering before the expansion) of each pool that has `requirements`.
     pub fn pools(&self) -> impl Iterator<Item = &Offering> {
-        self.pool_requirements().map(|(offering, _)| offering)
+        self.pool_requirements().map(|(pool_template, _)| pool_template)
     }
 
-    /// Only the first few combinations of labels count in each pool, so pending pods should come first.
+    /// Collects the values of open labels that these pods select. Each pool takes only the first [`VARIANTS_MAX`]
+    /// combinations, so pending pods should come first. The result has no `zones`; the caller adds them.
     pub fn selected_by<'s>(
         &self,
         specs: impl Iterator<Item = &'s PodSpec> + Clone,
         device_classes: &DeviceClasses,
     ) -> Selected {
         let mut selected = Selected { device_classes: device_classes.clone(), ..Selected::default() };
-
-        for (pool, wanted) in self.pool_requirements().filter(|(_, wanted)| !wanted.open_labels.0.is_empty())
-        {
-            for labels in specs
-                .clone()
-                .map(|spec| wanted.open_labels.selected_by(spec))
-                .filter(|labels| !labels.is_empty())
-            {
-                let known = selected.labels.entry(pool.id.clone()).or_default();
-                known.insert(labels);
-                if known.len() == VARIANTS_MAX {
+        for (pool_template, requirements) in self.pool_requirements() {
+            if requirements.open_labels.0.is_empty() {
+                continue;
+            }
+            for spec in specs.clone() {
+                let labels = requirements.open_labels.selected_by(spec);
+                if labels.is_empty() {
+                    continue;
+                }
+                let combinations = selected.labels.entry(pool_template.id.clone()).or_default();
+                combinations.insert(labels);
+                if combinations.len() == VARIANTS_MAX {
                     break;
                 }
             }
@@ -94,201 +107,241 @@ impl Expansion {
         selected
     }
 
+    /// The pool template and the requirements of each pool that has `requirements`.
     pub(super) fn pool_requirements(&self) -> impl Iterator<Item = (&Offering, &PoolRequirements)> {
-        self.written.iter().flat_map(|written| {
-            written.pools.iter().filter_map(|OfferingConfig { offering, .. }| {
-                Some((offering, written.wanted.get(&offering.id)?))
+        self.original.iter().flat_map(|original| {
+            original.offerings.iter().filter_map(|OfferingConfig { offering, .. }| {
+                Some((offering, original.requirements.get(&offering.id)?))
             })
         })
     }
 
-    /// The subnets of a provider's pools.
+    /// The configured subnets of a provider's pools with `requirements`.
     pub fn subnets<'e>(&'e self, provider: &'e ProviderId) -> impl Iterator<Item = &'e String> {
         self.pool_requirements()
-            .filter(move |(pool, _)| pool.pool.provider == *provider)
-            .flat_map(|(_, wanted)| wanted.subnets())
+            .filter(move |(pool_template, _)| pool_template.pool.provider == *provider)
+            .flat_map(|(_, requirements)| requirements.subnets())
     }
 
-    /// The node classes of a provider's pools, as their templates name them.
+    /// The `template.node_class` of each of a provider's pools. Empty if no pool of the workload has `requirements`.
     pub fn node_classes<'e>(
         &'e self,
         provider: &'e ProviderId,
     ) -> impl Iterator<Item = &'e serde_json::Value> {
-        let pools = self.written.iter().flat_map(|written| &written.pools);
-        pools
-            .filter(move |one| one.offering.pool.provider == *provider)
-            .filter_map(|one| one.template.get("node_class"))
+        self.original
+            .iter()
+            .flat_map(|original| &original.offerings)
+            .filter(move |config| config.offering.pool.provider == *provider)
+            .filter_map(|config| config.template.get("node_class"))
     }
 
-    /// The catalogue from which the first of the pools has its offerings.
+    /// The catalogue of the first pool with `requirements`, including live prices. `None` if there is no such pool.
     pub const fn catalogue(&self) -> Option<&Catalogue> {
         self.catalogue.as_ref()
     }
 
-    /// Whether this id is, or could become, that of an offering.
+    /// Whether an expansion could create an offering with this id: the id has the form `POOL/…`, and that pool has
+    /// `requirements`.
     pub fn may_offer(&self, id: &OfferingId) -> bool {
-        let is_offering = id.presumed_pool() != id.as_str();
-        is_offering
-            && self.written.as_ref().is_some_and(|written| written.wanted.contains_key(id.presumed_pool()))
+        let pool_name = id.presumed_pool();
+        let has_offering_part = pool_name != id.as_str();
+        has_offering_part
+            && self.original.as_ref().is_some_and(|original| original.requirements.contains_key(pool_name))
     }
 
-    /// The offerings that are not there only for the sake of their machines.
+    /// The offerings that the expansion created, except for those that it kept only because they still have machines.
     pub fn chosen(&self) -> impl Iterator<Item = &OfferingId> {
         self.offerings.iter().filter(|(_, priced_type)| priced_type.is_chosen).map(|(id, _)| id)
     }
 }
 
 impl WorkloadConfig {
-    /// The workload at these prices. Offerings in `keep` stay as long as they meet the requirements, because the machines of a pool
-    /// that disappears are removed.
+    /// Expands the original pools again, with the prices and node classes that each provider reports (`live`). A
+    /// workload without `requirements` is returned unchanged.
+    ///
+    /// `keep` has the offerings that must not disappear, such as those with machines. They stay as long as they meet
+    /// the requirements. In a pool that follows a Karpenter NodePool they always stay.
     #[must_use]
     pub fn expanded(&self, live: &BTreeMap<ProviderId, LiveSource>, keep: &BTreeSet<OfferingId>) -> Self {
-        let Some(written) = &self.expansion.written else { return self.clone() };
+        let Some(original) = &self.expansion.original else { return self.clone() };
         let mut workload = Self {
             id: self.id.clone(),
             kind: self.kind.clone(),
             policy: self.policy.clone(),
             offerings: Vec::new(),
             expansion: Expansion {
-                written: Some(written.clone()),
+                original: Some(original.clone()),
                 selected: self.expansion.selected.clone(),
                 ray_prices: self.expansion.ray_prices.clone(),
                 ..Expansion::default()
             },
         };
-        for configured in &written.pools {
-            match written.wanted.get(&configured.offering.id) {
-                Some(wanted) => workload.add_offerings(
-                    configured,
-                    wanted,
-                    live.get(&configured.offering.pool.provider),
-                    keep,
-                ),
-                None => workload.offerings.push(configured.clone()),
+        for config in &original.offerings {
+            match original.requirements.get(&config.offering.id) {
+                Some(requirements) => {
+                    workload.expand_pool(
+                        config,
+                        requirements,
+                        live.get(&config.offering.pool.provider),
+                        keep,
+                    );
+                }
+                None => workload.offerings.push(config.clone()),
             }
         }
 
+        // The estimated prices of Ray node types follow from the known ones, which may have changed. A call without
+        // any provider price only repeats those estimates.
         workload.apply_provider_prices(|_| None);
         workload
     }
 
-    fn add_offerings(
+    /// Appends the offerings of one pool with `requirements`. If no instance type meets them, records that in
+    /// [`Expansion::problems`], and appends a placeholder that cannot be launched.
+    fn expand_pool(
         &mut self,
-        written: &OfferingConfig,
-        wanted: &PoolRequirements,
+        pool_template: &OfferingConfig,
+        requirements: &PoolRequirements,
         live: Option<&LiveSource>,
         keep: &BTreeSet<OfferingId>,
     ) {
-        let name = &written.offering.id;
-        let class = live.and_then(|live| live.node_classes.get(&written.template["node_class"].to_string()));
-        let class = class.cloned().unwrap_or_default();
-        let live = live.map(|live| live.prices.clone()).unwrap_or_default();
-        let mut wish = wanted.narrowed_query(&live, &class);
-        wish.default_zones = wanted.default_zones(&written.template, &class, &self.expansion.selected.zones);
+        let pool_name = &pool_template.offering.id;
+        let selected = self.expansion.selected.clone();
 
-        let identity = |id: &OfferingId| {
-            let own = id.as_str().strip_prefix(name.as_str())?.strip_prefix('/')?;
-            Identity::read(own.split('+').next()?)
-        };
-        let catalogue = Catalogue { live, ..wanted.catalogue.clone() };
-        let offerings = catalogue.offerings(&wish, &keep.iter().filter_map(identity).collect());
+        // Query the catalogue, with the provider's live prices and what it knows about the pool's node class.
+        let class = live
+            .and_then(|live| live.node_classes.get(&pool_template.template["node_class"].to_string()))
+            .cloned()
+            .unwrap_or_default();
+        let live_prices = live.map(|live| live.prices.clone()).unwrap_or_default();
+        let mut query = requirements.narrowed_query(&live_prices, &class);
+        query.default_zones = requirements.default_zones(&pool_template.template, &class, &selected.zones);
+        let catalogue = Catalogue { live: live_prices, ..requirements.catalogue.clone() };
+        let kept_identities = keep.iter().filter_map(|id| identity_in_id(id, pool_name)).collect();
+        let matching_types = catalogue.offerings(&query, &kept_identities);
 
+        // The minimum and the maximum apply to all offerings of the pool together.
         let pool = Arc::new(Pool {
             kind: PoolKind::Catalogue,
-            min: written.offering.min,
-            max: Some(written.offering.max),
-            ..Pool::clone(&written.offering.pool)
+            min: pool_template.offering.min,
+            max: Some(pool_template.offering.max),
+            ..Pool::clone(&pool_template.offering.pool)
         });
-        let selected = self.expansion.selected.clone();
-        let demanded = selected.labels.get(name).cloned().unwrap_or_default();
-        let in_any_zone = types_in_any_zone(offerings.as_deref().unwrap_or_default());
+        let selected_labels = selected.labels.get(pool_name).cloned().unwrap_or_default();
+        let zoneless_types = types_with_zoneless_offering(matching_types.as_deref().unwrap_or_default());
+        let first_of_pool = self.offerings.len();
 
-        let first = self.offerings.len();
-
-        // A type has an offering for each zone and capacity type, and these share the text of its labels.
-        let mut types: BTreeMap<&str, OfferingConfig> = BTreeMap::new();
-        for priced_type in offerings.iter().flatten() {
-            let of_type = types.entry(&priced_type.machine.name).or_insert_with(|| {
-                wanted.base_offering(&pool, written, priced_type, &selected.device_classes)
+        // The offerings of one instance type are built from one base, so that they share the strings of its labels.
+        let mut base_by_type: BTreeMap<&str, OfferingConfig> = BTreeMap::new();
+        for priced_type in matching_types.iter().flatten() {
+            let base = base_by_type.entry(&priced_type.machine.name).or_insert_with(|| {
+                requirements.base_offering(&pool, pool_template, priced_type, &selected.device_classes)
             });
-            for (variant, labels) in &wanted.variants {
-                let id = OfferingId::new(format!("{name}/{}{variant}", priced_type.identity));
+            for (variant, labels) in &requirements.variants {
+                let id = OfferingId::new(format!("{pool_name}/{}{variant}", priced_type.identity));
                 let mut plain =
-                    wanted.build_offering(of_type, id, priced_type, labels, &catalogue.live, &class);
+                    requirements.build_offering(base, id, priced_type, labels, &catalogue.live, &class);
 
-                // The pool may not reach a zone of the cluster. At a millionth more, only pods that need it try it.
+                // That the cluster uses a zone does not prove that this pool can launch there. So if the type also has
+                // an offering that leaves the zone to the provider, make this one cost 0.000001 more per hour (the
+                // smallest step of a price). It is then chosen only for pods that need its zone.
                 let Identity { instance_type, zone, .. } = &priced_type.identity;
-                if selected.zones.contains(zone) && in_any_zone.contains(instance_type) {
+                if selected.zones.contains(zone) && zoneless_types.contains(instance_type) {
                     plain.offering.price.0 = plain.offering.price.0.saturating_add(1);
                 }
 
-                let with_efa = wanted.with_efa(&plain, priced_type);
+                let with_efa = requirements.with_efa(&plain, priced_type);
                 for config in [plain].into_iter().chain(with_efa) {
-                    let kept = kept_labels(wanted, &config.offering.id, keep);
-                    for labels in demanded.union(&kept) {
-                        let is_chosen = priced_type.is_chosen && demanded.contains(labels);
-                        self.add(
+                    // Add a copy for each combination of open label values that pods select, or that `keep` has.
+                    let kept_labels = kept_open_labels(requirements, &config.offering.id, keep);
+                    for labels in selected_labels.union(&kept_labels) {
+                        let is_chosen = priced_type.is_chosen && selected_labels.contains(labels);
+                        self.push_offering(
                             with_open_labels(&config, labels),
                             PricedType { is_chosen, ..priced_type.clone() },
                         );
                     }
-                    self.add(config, priced_type.clone());
+                    self.push_offering(config, priced_type.clone());
                 }
             }
         }
 
-        if wanted.is_followed {
-            let in_use = keep.iter().filter(|id| !self.expansion.offerings.contains_key(*id));
-            let own: Vec<_> = in_use.filter(|id| id.presumed_pool() == name.as_str()).collect();
-            for id in own {
-                let priced_type = catalogue
-                    .of_machines(&wish, &identity(id).unwrap_or_else(super::excluded::unknown_identity));
-                let of_type = wanted.base_offering(&pool, written, &priced_type, &selected.device_classes);
-                let config = wanted.build_offering(
-                    &of_type,
+        // In a pool that follows a Karpenter NodePool, Karpenter decides whether a node has drifted. So retain the
+        // offerings in `keep` that the requirements no longer allow, but forbid further launches of them.
+        if requirements.is_followed {
+            let excluded_ids: Vec<&OfferingId> = keep
+                .iter()
+                .filter(|id| !self.expansion.offerings.contains_key(*id))
+                .filter(|id| id.presumed_pool() == pool_name.as_str())
+                .collect();
+            for id in excluded_ids {
+                let identity = identity_in_id(id, pool_name).unwrap_or_else(excluded::unknown_identity);
+                // This describes the instance type whether or not it meets the requirements.
+                let priced_type = catalogue.of_machines(&query, &identity);
+                let base =
+                    requirements.base_offering(&pool, pool_template, &priced_type, &selected.device_classes);
+                let config = requirements.build_offering(
+                    &base,
                     id.clone(),
                     &priced_type,
                     &Labels::new(),
                     &catalogue.live,
                     &class,
                 );
-                self.add(super::excluded::mark_excluded(config), priced_type);
+                self.push_offering(excluded::mark_excluded(config), priced_type);
             }
-            super::excluded::forbid_launches(&mut self.offerings[first..]);
+            excluded::forbid_launches(&mut self.offerings[first_of_pool..]);
         }
 
-        if let Err(excluded) = &offerings {
-            // This keeps the provider listed, and shows that the pool exists.
+        if let Err(reason) = &matching_types {
+            // With the placeholder, Ostler keeps polling the pool's provider, and still shows the pool to users.
             let offering = Offering {
-                id: OfferingId::new(format!("{name}/none")),
+                id: OfferingId::new(format!("{pool_name}/none")),
                 min: 0,
                 max: 0,
-                ..written.offering.clone()
+                ..pool_template.offering.clone()
             };
-            self.offerings.push(OfferingConfig { offering, ..written.clone() });
-            self.expansion.problems.push(format!("pool {name} has no offering: {excluded}"));
+            self.offerings.push(OfferingConfig { offering, ..pool_template.clone() });
+            self.expansion.problems.push(format!("pool {pool_name} has no offering: {reason}"));
         }
         self.expansion.catalogue.get_or_insert(catalogue);
     }
 
-    fn add(&mut self, config: OfferingConfig, priced_type: PricedType) {
+    /// Appends an offering to the workload, and records its catalogue entry.
+    fn push_offering(&mut self, config: OfferingConfig, priced_type: PricedType) {
         self.expansion.offerings.insert(config.offering.id.clone(), priced_type);
         self.offerings.push(config);
     }
 }
 
-/// The instance types whose zone may be left to the provider.
-fn types_in_any_zone(offerings: &[PricedType]) -> BTreeSet<&String> {
-    let without_zone = offerings.iter().filter(|one| one.is_chosen && one.identity.zone.is_empty());
-    without_zone.map(|one| &one.identity.instance_type).collect()
+/// Parses the instance type, capacity type and zone from an id of the form `POOL/TYPE-CAPACITY-ZONE+…`. `None` if the
+/// id belongs to another pool, or has another form.
+fn identity_in_id(id: &OfferingId, pool_name: &OfferingId) -> Option<Identity> {
+    let offering_part = id.as_str().strip_prefix(pool_name.as_str())?.strip_prefix('/')?;
+    Identity::read(offering_part.split('+').next()?)
 }
 
-/// The values of open labels with which this offering must stay.
-fn kept_labels(
-    wanted: &PoolRequirements,
-    plain: &OfferingId,
+/// The instance types with an offering that leaves the zone to the provider. Offerings that are kept only for their
+/// machines do not count.
+fn types_with_zoneless_offering(priced_types: &[PricedType]) -> BTreeSet<&String> {
+    priced_types
+        .iter()
+        .filter(|priced_type| priced_type.is_chosen && priced_type.identity.zone.is_empty())
+        .map(|priced_type| &priced_type.identity.instance_type)
+        .collect()
+}
+
+/// The open label values of the copies of the offering `id` that are in `keep`. For example, `ID+team=a` gives
+/// `{team: a}`.
+fn kept_open_labels(
+    requirements: &PoolRequirements,
+    id: &OfferingId,
     keep: &BTreeSet<OfferingId>,
 ) -> BTreeSet<Labels> {
-    let longer = keep.range(plain.clone()..).map_while(|id| id.as_str().strip_prefix(plain.as_str()));
-    longer.map(|suffix| wanted.open_labels.values_in_id(suffix)).filter(|labels| !labels.is_empty()).collect()
+    // `keep` is sorted, so the ids that begin with `id` directly follow it.
+    let suffixes = keep.range(id.clone()..).map_while(|kept| kept.as_str().strip_prefix(id.as_str()));
+    suffixes
+        .map(|suffix| requirements.open_labels.values_in_id(suffix))
+        .filter(|labels| !labels.is_empty())
+        .collect()
 }

@@ -1,5 +1,7 @@
 //! The `kubelet` section of a pool with `requirements`. Its reservations and eviction thresholds are subtracted from
 //! the capacity of each instance type to predict the allocatable resources of its nodes.
+//!
+//! `reader/settings.rs` explains the syntax of `settings!`: ranges, defaults, `required` and `flat`.
 
 use crate::reader::cursor::Cursor;
 use crate::reader::diagnostic::Code;

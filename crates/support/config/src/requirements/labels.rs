@@ -1,8 +1,8 @@
 //! Predicts the labels that a node gets because of its instance type, such as `karpenter.k8s.aws/instance-family`, so
 //! that pods which select them can be planned before the node exists.
 //!
-//! A label is *required* if the launch requests it, for example in a NodeClaim. It is *expected* if Karpenter adds it
-//! to the node by itself.
+//! A label is *requested* if it is one of the pool's own labels for that instance type, which a NodeClaim asks for. It
+//! is *expected* if Karpenter adds it to the node by itself.
 
 use ostler_catalogue::{
     AZURE_LABEL_DOMAIN, GOOGLE_LABEL_DOMAIN, Label, MachineType, Requirement, is_instance_type_label,
@@ -11,10 +11,11 @@ use ostler_model::Labels;
 use ostler_model::kube::{ARCH, INSTANCE_TYPE};
 use std::collections::BTreeSet;
 
+/// The label with the id of an AWS zone, such as `use1-az1`. Unlike its name, the id is the same in all accounts.
 pub(super) const ZONE_ID: &str = "topology.k8s.aws/zone-id";
 
-/// The AWS labels that a NodeClaim requires, without the prefix `DOMAIN/instance-`.
-const REQUIRED_ON_AWS: [&str; 11] = [
+/// The AWS labels that a NodeClaim requests, without the prefix `DOMAIN/instance-`.
+const REQUESTED_ON_AWS: [&str; 11] = [
     "category",
     "family",
     "generation",
@@ -27,7 +28,7 @@ const REQUIRED_ON_AWS: [&str; 11] = [
     "accelerator-name",
     "accelerator-manufacturer",
 ];
-/// Further AWS labels that pods can select. A NodeClaim does not require them, so a launch succeeds even if Karpenter's
+/// Further AWS labels that pods can select. A NodeClaim does not request them, so a launch succeeds even if Karpenter's
 /// value differs from Ostler's.
 const EXPECTED_ON_AWS: [&str; 10] = [
     "hypervisor",
@@ -55,7 +56,7 @@ const EXPECTED_ON_OTHER_CLOUDS: [(&str, &str); 5] = [
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub(super) struct TypeLabels {
     /// The keys of the labels that a launch requests.
-    required: BTreeSet<String>,
+    requested: BTreeSet<String>,
     /// The keys of the labels that a node gets without requesting them.
     expected: BTreeSet<String>,
     /// Expected labels whose value is the same for every instance type.
@@ -63,26 +64,27 @@ pub(super) struct TypeLabels {
 }
 
 impl TypeLabels {
-    /// For instances that are launched without Karpenter. Only the kubelet labels their nodes.
+    /// For instances that are launched without Karpenter. Only the kubelet labels their nodes, so only the
+    /// architecture is predicted. It counts as requested because [`Self::for_karpenter`] starts from this set.
     pub(super) fn for_kubelet() -> Self {
-        Self { required: [ARCH.to_owned()].into(), ..Self::default() }
+        Self { requested: [ARCH.to_owned()].into(), ..Self::default() }
     }
 
     /// For nodes that Karpenter launches. `aws_domain` is the domain of their labels, or `None` if they are not on EC2.
     pub(super) fn for_karpenter(aws_domain: Option<&str>, requirements: &[Requirement]) -> Self {
-        // Require the type labels that the pool's requirements mention. Bandwidths and clock speeds are exempt, so that
+        // Request the type labels that the pool's requirements mention. Bandwidths and clock speeds are exempt, so that
         // a launch succeeds even if Karpenter's value differs from Ostler's.
         let mut labels = Self::for_kubelet();
         for Requirement { key, .. } in requirements {
             let is_speed = key.ends_with("-bandwidth") || key.ends_with("-mhz");
             if is_instance_type_label(key) && key != INSTANCE_TYPE && !is_speed {
-                labels.required.insert(key.clone());
+                labels.requested.insert(key.clone());
             }
         }
 
         let Some(domain) = aws_domain else { return labels };
         let full_key = |name: &str| format!("{domain}/instance-{name}");
-        labels.required.extend(REQUIRED_ON_AWS.map(full_key));
+        labels.requested.extend(REQUESTED_ON_AWS.map(full_key));
         labels.expected.extend(EXPECTED_ON_AWS.map(full_key));
 
         // Tenancy does not depend on the instance type. Assume `default` unless the requirements exclude it.
@@ -96,7 +98,9 @@ impl TypeLabels {
         labels
     }
 
-    /// Adds the labels that depend on the `node_class` of the pool's template, if it has a complete one.
+    /// Adds the labels of a node that Karpenter launches from a node class: the name of the class, Karpenter's
+    /// lifecycle labels, and the type labels of Azure or Google Cloud. Does nothing if `class`, the `node_class` of the
+    /// pool's template, is missing or incomplete.
     pub(super) fn with_node_class(mut self, class: &serde_json::Value) -> Self {
         let [Some(group), Some(kind), Some(name)] = ["group", "kind", "name"].map(|key| class[key].as_str())
         else {
@@ -118,27 +122,32 @@ impl TypeLabels {
     }
 
     /// The labels that a launch of this instance type requests.
-    pub(super) fn required(&self, machine: &MachineType) -> Labels {
-        let mut labels = known_labels(machine, &self.required);
-        labels.extend(machine.labels.clone());
+    pub(super) fn requested(&self, instance_type: &MachineType) -> Labels {
+        let mut labels = known_labels(instance_type, &self.requested);
+        // The labels from the user's price table are all requested. Those with an empty value are omitted.
+        labels.extend(instance_type.labels.clone());
         labels.retain(|_, value| !value.is_empty());
         labels
     }
 
     /// The labels that a node of this instance type gets without requesting them.
-    pub(super) fn expected(&self, machine: &MachineType) -> Labels {
-        let mut labels = known_labels(machine, &self.expected);
+    pub(super) fn expected(&self, instance_type: &MachineType) -> Labels {
+        let mut labels = known_labels(instance_type, &self.expected);
         labels.extend(self.fixed.clone());
-        if !self.expected.is_empty() {
-            labels.insert("beta.kubernetes.io/instance-type".into(), machine.name.as_str().into());
+
+        // `expected` has keys only if Karpenter launches the node on AWS, Azure or Google Cloud. The node then gets the
+        // deprecated instance type label too.
+        let is_known_cloud = !self.expected.is_empty();
+        if is_known_cloud {
+            labels.insert("beta.kubernetes.io/instance-type".into(), instance_type.name.as_str().into());
         }
         labels
     }
 }
 
 /// The labels with these `keys` whose value the catalogue knows for an instance type.
-fn known_labels(machine: &MachineType, keys: &BTreeSet<String>) -> Labels {
-    let label = |key: &String| match machine.label(key) {
+fn known_labels(instance_type: &MachineType, keys: &BTreeSet<String>) -> Labels {
+    let label = |key: &String| match instance_type.label(key) {
         Label::Is(value) => Some((key.as_str().into(), value.into())),
         _ => None,
     };

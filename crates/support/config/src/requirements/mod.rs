@@ -4,6 +4,8 @@
 //! offering is only a template: `expand.rs` replaces it with one for each matching instance type, capacity type and
 //! zone, once when the file is read, and again whenever prices change. The known types and their prices are in a
 //! *catalogue*.
+//!
+//! `reader/settings.rs` explains the syntax of `settings!`: ranges, defaults, `required` and `flat`.
 
 mod adopt;
 pub(crate) mod architectures;
@@ -48,7 +50,8 @@ settings! {
 }
 
 /// Validates the pools that have `requirements`, and replaces them with their offerings. `cursor` points at the
-/// workload.
+/// workload. A pool whose provider is unknown or has no valid prices stays unexpanded, and so do all pools if there are
+/// more than [`MAX_POOLS`]; each of these is reported as an error.
 pub(crate) fn expand(
     workload: WorkloadConfig,
     cursor: &Cursor<'_>,
@@ -88,7 +91,8 @@ pub(crate) fn expand(
             .or_insert_with(|| prices.load(&providers_cursor.key(provider_id.as_str()), read_file));
         let Some(mut catalogue) = catalogue.clone() else { continue };
 
-        // A price table may cover several regions, so make sure that it has prices for this pool.
+        // The user's price table (`catalogue.own`) may cover several regions, so make sure that it has prices for
+        // this pool.
         let mut zones_and_regions = ostler_catalogue::listed_values(&requirements, ZONE).unwrap_or_default();
         if let ProviderConfig::Aws(aws) = provider {
             catalogue.own = catalogue.own.in_region(&aws.region).into();

@@ -59,7 +59,7 @@ pub(super) struct PoolRequirements {
     pub(super) is_followed: bool,
     /// How many `nvidia.com/gpu` the device plugin advertises for each physical GPU.
     time_slices: u32,
-    /// Predicts the labels that a node gets from its instance type. A launch requests the *required* ones, and the
+    /// Predicts the labels that a node gets from its instance type. A launch asks for the *requested* ones, and the
     /// provider sets the *expected* ones by itself.
     type_labels: TypeLabels,
     launcher: Launcher,
@@ -231,7 +231,7 @@ impl PoolRequirements {
         offering.instance_type.clone_from(&priced_type.identity.instance_type);
         offering.resources = priced_type.resources.clone();
         // An offering's own labels are requested at launch.
-        offering.labels.extend(self.type_labels.required(&priced_type.machine));
+        offering.labels.extend(self.type_labels.requested(&priced_type.machine));
 
         // The minimum applies to the pool as a whole, and any of its offerings may provide it.
         offering.min = 0;
@@ -255,7 +255,7 @@ impl PoolRequirements {
         // The pool's limits count the whole machine, before the kubelet's reservations. A limit on `nodes` needs one
         // unit of that pseudo-resource in the capacity.
         offering.capacity = priced_type.machine.capacity();
-        crate::kubernetes::count_as_a_node(offering);
+        crate::kubernetes::add_nodes_pseudo_resource(offering);
         // Open labels have their default values here. `with_open_labels` makes copies for the values that pods select.
         offering.labels.extend(self.open_labels.defaults());
         offering.resources.overwrite(&self.extended_resources(

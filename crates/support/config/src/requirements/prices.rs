@@ -1,5 +1,7 @@
 //! The provider settings for instance types and prices: a URL for live prices, the user's own price table, and
 //! discounts. They feed the [`Catalogue`] of known instance types, from which the `requirements` of a pool select.
+//!
+//! `reader/settings.rs` explains the syntax of `settings!`: ranges, defaults, `required` and `flat`.
 
 use crate::ostler::ReadFile;
 use crate::providers::custom::Url;

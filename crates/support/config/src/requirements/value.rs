@@ -1,4 +1,6 @@
 //! Reads one item of `requirements`, written as in a Karpenter NodePool: `{key, operator, values}`.
+//!
+//! `reader/settings.rs` explains the syntax of `settings!`: ranges, defaults, `required` and `flat`.
 
 use crate::reader::cursor::Cursor;
 use crate::reader::diagnostic::Code;

@@ -1,5 +1,7 @@
 //! The `apply` event of a scenario (an input file of the simulator), which adds Kubernetes manifests to the simulated
 //! cluster. An *app* is the simulator's name for a set of replicated pods, such as a Deployment.
+//!
+//! `reader/settings.rs` explains the syntax of `settings!`: ranges, defaults, `required` and `flat`.
 
 use super::events::When;
 use crate::configuration::Overrides;

@@ -2,8 +2,9 @@
 //! The doc comments in these declarations are published in `docs/reference/scenarios.md` and in the JSON schema.
 //!
 //! A scenario is an input file of the simulator. A *workload* is a simulated cluster, an *offering* is one kind of
-//! machine in a pool, and the *store* is where Ostler saves its records of machines. After `=`, a setting has its
-//! default, or in parentheses what applies if it is omitted; `flat` includes the settings of another struct.
+//! machine in a pool, and the *store* is where Ostler saves its records of machines.
+//!
+//! `reader/settings.rs` explains the syntax of `settings!`: ranges, defaults, `required` and `flat`.
 
 use super::apply::Apply;
 use super::choices::{

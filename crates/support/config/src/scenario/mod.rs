@@ -142,7 +142,7 @@ pub fn load_checked_scenario(
 /// Converts the parsed file to a scenario. Returns `None` only after reporting an error.
 fn read_scenario(root: &Cursor<'_>, check_objects: CheckObjects) -> Option<Scenario> {
     let ScenarioFile { seed, end, workloads, providers, machines, mut speed, scoring, timeline, expect } =
-        root.section(None)?;
+        root.read_section()?;
     complete_speed(&mut speed, &root.key("speed"), end);
 
     let provider_configs = as_kwok_providers(&providers, &root.key("providers"));

@@ -1,5 +1,7 @@
 //! The `prices` event of a scenario (an input file of the simulator), in which a simulated provider reports new prices.
 //! They affect the pools whose `requirements` select instance types.
+//!
+//! `reader/settings.rs` explains the syntax of `settings!`: ranges, defaults, `required` and `flat`.
 
 use super::events::When;
 use crate::reader::settings::settings;

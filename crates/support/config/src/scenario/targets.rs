@@ -119,7 +119,7 @@ fn has_pool(workload: &WorkloadConfig, name: &str, event: &Event) -> bool {
     );
     workload.offerings.iter().any(|config| {
         config.offering.id.as_str() == name
-            || accepts_whole_pool && config.offering.pool.name.as_str() == name
+            || (accepts_whole_pool && config.offering.pool.name.as_str() == name)
     })
 }
 

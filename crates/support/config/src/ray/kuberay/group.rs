@@ -37,6 +37,7 @@ pub(super) struct Group {
     labels: BTreeMap<String, String>,
     #[serde(default)]
     pub(super) ray_start_params: BTreeMap<String, String>,
+    /// Ray labels whose values are copied from the pod's node, and so are unknown before a launch.
     pub(super) label_refs: Option<Vec<Json>>,
     template: Template,
 }
@@ -243,7 +244,7 @@ fn is_mig_device(key: &str) -> bool {
 /// Whether a resource is a whole Huawei Ascend NPU, as opposed to a share of its memory or cores.
 fn is_ascend_device(key: &str) -> bool {
     let is_a_share = key.ends_with("-memory") || key.ends_with("-core");
-    key == "huawei.com/npu" || key.starts_with("huawei.com/ascend") && !is_a_share
+    key == "huawei.com/npu" || (key.starts_with("huawei.com/ascend") && !is_a_share)
 }
 
 /// Removes shell quoting. A shell reads `rayStartParams`, so JSON is usually quoted once more: `'"{\"Special\": 1}"'`.

@@ -140,6 +140,7 @@ fn warn_of_ignored_settings(cluster: &Json, file: &SourceFile<'_>) {
     }
 }
 
+/// Converts a RayCluster to a configuration with one workload and one provider. Invalid worker groups are skipped.
 fn build_configuration(
     cluster: &RayCluster,
     options: &KubeRayOptions,
@@ -227,6 +228,7 @@ fn provider_config(
     }
 }
 
+/// The policy for a RayCluster. `upscalingMode: Conservative` limits a scale-up to 100% of the running pods.
 fn build_policy(options: &AutoscalerOptions, offerings: &[Offering], file: &SourceFile<'_>) -> Policy {
     let idle_timeout = options.idle_timeout_seconds.map_or(DEFAULT_IDLE_TIMEOUT, Millis::secs);
     let from_env = cluster_file::policy_from_variables(Some(HEAD_GROUP.into()), idle_timeout, file);

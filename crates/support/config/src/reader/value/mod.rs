@@ -61,7 +61,7 @@ impl<T: Settings> Value for T {
         vec![Section::new::<T>()]
     }
     fn read(cursor: &Cursor<'_>) -> Option<Self> {
-        cursor.section(None)
+        cursor.read_section()
     }
     fn fallback(cursor: &Cursor<'_>) -> Self {
         Settings::read(cursor)
@@ -409,6 +409,7 @@ impl<T: Value> Value for Named<T> {
             return cursor.mismatch(&Self::description(), "write `NAME:` below it, indented");
         };
 
+        // `/` separates the pool from the offering in an id, but Ray allows it in the name of a node type.
         let is_allowed = |c: char| !c.is_control() && (c != '/' || cursor.file.is_for_ray_up.get());
         let mut sections = Vec::new();
         for entry in entries {

@@ -245,7 +245,8 @@ impl<'n> TreeBuilder<'n> {
         node
     }
 
-    /// Adds a completed node to the innermost collection, or makes it the root.
+    /// Adds a completed node to the innermost collection, or makes it the root. A duplicate key is reported: in Ray's
+    /// dialect the last value wins, and otherwise the first.
     fn add_node(&mut self, node: Rc<Node>, location: Location) {
         let Some(collection) = self.stack.last_mut() else {
             self.root = Some(node);
@@ -297,6 +298,8 @@ impl<'n> TreeBuilder<'n> {
 /// Returns whether it reported `entry` as the second half of such a number.
 fn report_split_number(previous: &Entry, entry: &Entry, file: &SourceFile<'_>) -> bool {
     let start = previous.value.location;
+    // The halves are a number and, at most 40 columns further on its line, a key that starts with a digit and has no
+    // value.
     let may_be_split = matches!(previous.value.value, Value::Integer(_) | Value::Decimal(_))
         && matches!(entry.value.value, Value::Null)
         && entry.key.starts_with(|c: char| c.is_ascii_digit())
