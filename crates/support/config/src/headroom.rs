@@ -19,21 +19,21 @@ use serde_json::{Value as Json, json};
 use std::sync::Arc;
 
 settings! {
-    /// Keeps as much room free as demand has recently grown within one boot, in the shapes that arrived. `headroom:
-    /// auto` is this section with its defaults.
+    /// Keeps spare capacity equal to the recent growth of demand within one boot time, sized like the pods or tasks
+    /// that arrived. `headroom: auto` is this section with its defaults.
     impl AutoHeadroom("workloads.NAME.headroom") {
-        /// Keep a place free if it would recently have been used at least this often. A longer time costs more and
-        /// shortens more waits.
+        /// Keep room for one more pod or task if that room would recently have been used at least once in this
+        /// interval. A longer time costs more and shortens more waits.
         used_every: Millis [SECOND..=DAY] = "30min";
     }
 }
 
 settings! {
-    /// Spare capacity.
+    /// Spare capacity that is kept free on the nodes of a pool, so that new work does not wait for a boot.
     struct RayHeadroom("workloads.NAME.pools.POOL.headroom (kind: ray)") {
-        /// How many tasks or actors of this shape must always fit.
+        /// How many tasks or actors with the resources in `shape` must always fit.
         count: u32 = required;
-        /// The resources of one of them, such as `{CPU: 4, GPU: 1}`.
+        /// The resources of one task or actor, such as `{CPU: 4, GPU: 1}`.
         shape: Resources = required;
     }
 }

@@ -24,8 +24,8 @@ settings! {
         per_hour: Option<Price> = ("no limit");
         /// The budget of a calendar month (UTC). Use it to allow bursts, but stop launching when the money runs out.
         per_month: Option<Price> = ("no limit");
-        /// Launch only if the rest of `per_month` pays for all machines for this long, or until the month ends. With
-        /// `31d`, the budget holds even if no machine is ever removed.
+        /// Launch only if the remaining `per_month` budget pays for all machines for this long, or until the month ends
+        /// if that is sooner. With `31d`, the budget holds even if no machine is ever removed.
         reserve: Millis [60 * SECOND..=31 * DAY] = "1d";
     }
 }

@@ -31,15 +31,15 @@ use std::path::Path;
 pub(crate) type ReadFile<'a> = &'a dyn Fn(&Path) -> Result<String, String>;
 
 settings! {
-    /// Any number of workloads and providers.
+    /// The top level of the file: the clusters to scale, the providers of their machines, and Ostler's own settings.
     struct OstlerFile("ostler.yaml") {
-        /// What to scale, each under a name of your choice.
+        /// The clusters to scale, each under a name of your choice.
         workloads: Named<Workload> = required;
-        /// Where machines come from, each under a name of your choice.
+        /// The providers that launch and terminate machines, each under a name of your choice.
         providers: Named<ProviderConfig> = ("none");
         /// Where Ostler keeps its state.
         store: StoreConfig = ("defaults");
-        /// The HTTP API.
+        /// The address and the tokens of Ostler's HTTP API.
         api: ApiConfig = ("defaults");
         /// How long calls to workloads and providers may take.
         deadlines: Deadlines = ("defaults");

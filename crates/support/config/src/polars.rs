@@ -33,9 +33,9 @@ use std::path::PathBuf;
 settings! {
     /// The service that the Polars scheduler asks to scale its cluster.
     struct PolarsConfig("workloads.NAME (kind: polars)") {
-        /// The service over REST. Set this or `grpc`, or both.
+        /// The REST endpoint of the scaling service. Set this or `grpc`, or both.
         rest: Option<Rest> = ("no REST"), common;
-        /// The service over gRPC.
+        /// The gRPC endpoint of the scaling service.
         grpc: Option<Grpc> = ("no gRPC"), common;
         /// Serve REST and gRPC over TLS. The `uri` in the scheduler's configuration then starts with `https://`.
         tls: Option<Tls> = ("no TLS");
@@ -49,9 +49,10 @@ settings! {
     struct Rest("workloads.NAME.rest (kind: polars)") {
         /// The address to listen on.
         listen: SocketAddr = required;
-        /// What comes before `/scale_config` and `/scale_to`, such as `/analytics`.
+        /// The URL path in front of `/scale_config` and `/scale_to`, such as `/analytics`.
         path: Option<UrlPath> = ("none");
-        /// File with a path that only the scheduler knows. It protects the service like a token.
+        /// File with a URL path, in place of `path`, that only the scheduler knows. It protects the service like a
+        /// token.
         secret_path_file: Option<PathBuf> = ("none");
     }
 
@@ -73,8 +74,8 @@ settings! {
         client_ca_file: Option<PathBuf> = ("clients need no certificate");
     }
 
-    /// This host can always use the service. Other hosts need one of these settings, a `client_ca_file` under `tls`, or
-    /// for REST a `secret_path_file`.
+    /// Ostler's own host can always use the scaling service. Other hosts need one of these settings, a `client_ca_file`
+    /// under `tls`, or for REST a `secret_path_file`.
     struct Access("workloads.NAME.access (kind: polars)") {
         /// Networks that may connect, such as `10.1.0.0/16`.
         networks: Vec<IpNet> = ("all");
@@ -94,11 +95,11 @@ settings! {
         /// What to check: `running` asks only the provider, `tcp` connects to `port`, `http` expects a 2xx answer for
         /// `path` on `port`, `command` runs `command` and expects exit code 0.
         probe: ProbeKind = "running";
-        /// The port for `tcp` and `http`.
+        /// The worker's port for the `tcp` and `http` probes.
         port: Option<u16> = ("none");
-        /// The path for `http`.
+        /// The URL path for the `http` probe.
         path: String = "/";
-        /// The command for `command`. Its environment has `OSTLER_INSTANCE_ID` and `OSTLER_ADDRESS`.
+        /// The command that the `command` probe runs. Its environment has `OSTLER_INSTANCE_ID` and `OSTLER_ADDRESS`.
         command: Option<Command> = ("none");
         /// Time between two checks of a worker. Until a worker is ready for the first time, it is checked more often.
         interval: Millis [50..=DAY] = "1s";
@@ -149,10 +150,10 @@ settings! {
         pools: Named<WorkerPool> = required;
     }
 
-    /// Workers of one kind. New workers come from the first pool that has room. A pool whose launch failed goes to the
-    /// end of the line.
+    /// Workers of one kind. New workers come from the first pool that has room. A pool whose launch failed is tried
+    /// last.
     struct WorkerPool("workloads.NAME.pools.POOL (kind: polars)") {
-        /// One of `providers`.
+        /// The name of the provider, from `providers`, that launches the pool's machines.
         provider: String = required, common;
         /// Minimum number of workers.
         min: u32 = 0, common;

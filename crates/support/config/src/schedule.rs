@@ -17,15 +17,15 @@ use std::collections::BTreeSet;
 settings! {
     /// A higher minimum at certain hours. If several apply, the highest counts.
     struct ScheduleEntry("workloads.NAME.pools.POOL.schedule.ENTRY") {
-        /// The pool's minimum during this time.
+        /// The pool's minimum while this entry applies.
         min: u32 = required;
-        /// The days on which it begins: `mon`, `tue`, `wed`, `thu`, `fri`, `sat`, `sun`.
+        /// The days on which the higher minimum begins: `mon`, `tue`, `wed`, `thu`, `fri`, `sat`, `sun`.
         days: BTreeSet<Day> = ("every day");
-        /// The time of day at which it begins. Leave time for the machines to start.
+        /// The time of day at which the higher minimum begins. Leave time for the machines to start.
         from: Option<TimeOfDay> = ("midnight");
-        /// How long it lasts.
+        /// How long the higher minimum lasts.
         lasts: Millis [SECOND..=7 * DAY] = "24h";
-        /// The time zone of `days` and `from`. Its changes of the clocks are followed.
+        /// The time zone of `days` and `from`. Daylight saving time applies.
         time_zone: Option<TimeZone> = ("UTC");
     }
 }

@@ -19,15 +19,15 @@ pub(crate) const DAY: u64 = 86_400 * SECOND;
 settings! {
     /// Ostler keeps its records in one SQLite file, or in a Kubernetes cluster.
     struct StoreConfig("store") {
-        /// The SQLite file. Some providers keep files next to it, also with `kubernetes`.
+        /// The SQLite file. Some providers keep files next to it, even if `kubernetes` is set.
         path: PathBuf = ("`ostler/NAME.db` in `$XDG_STATE_HOME` or `~/.local/state`. NAME is the name of this file without `.yaml`; for a Ray cluster file it is `cluster_name`");
-        /// Keep the records in a Kubernetes cluster instead. Use this to run several replicas: one takes over from
-        /// another without a shared disk.
+        /// Keep the records in a Kubernetes cluster instead of the SQLite file. Use this to run several replicas: one
+        /// takes over from another without a shared disk.
         kubernetes: Option<ClusterStore> = ("in the file");
         /// Number of journal entries to keep. The oldest are deleted first. A Kubernetes cluster keeps at most 5,000.
         journal_entries: u32 [0..=10_000_000] = 100000;
-        /// How long another host may stay silent before it no longer owns the store. If Ostler died on this host, the
-        /// store is free at once.
+        /// How long an Ostler on another host keeps the store without renewing its lease. If Ostler died on this host,
+        /// the store is free at once.
         lease: Millis [SECOND..=DAY] = "15s";
     }
 
@@ -38,7 +38,7 @@ settings! {
         connection: KubeConnection = flat;
         /// The namespace of the ConfigMaps.
         namespace: String = "ostler";
-        /// What their names begin with.
+        /// The prefix of the ConfigMaps' names.
         name: String = "ostler";
     }
 
@@ -55,17 +55,17 @@ settings! {
 
     /// How long a call may take before it counts as failed.
     struct Deadlines("deadlines") {
-        /// Observe a workload.
+        /// Timeout for reading the state of a workload's cluster.
         observe: Millis [100..=DAY] = "5s";
-        /// Report to a workload.
+        /// Timeout for publishing Ostler's status to a workload's cluster.
         publish: Millis [100..=DAY] = "5s";
-        /// Ask a workload to drain a node.
+        /// Timeout for asking a workload's cluster to drain a node.
         drain: Millis [100..=DAY] = "10s";
-        /// List the machines of a provider.
+        /// Timeout for listing the machines of a provider.
         list: Millis [100..=DAY] = "10s";
-        /// Launch a machine.
+        /// Timeout for the call that launches a machine.
         launch: Millis [100..=DAY] = "60s";
-        /// Terminate a machine.
+        /// Timeout for the call that terminates a machine.
         terminate: Millis [100..=DAY] = "60s";
     }
 }

@@ -12,16 +12,17 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 settings! {
-    /// What counts when Ostler compares plans. Amounts are in the currency of `price`.
+    /// Costs that count in addition to prices when Ostler chooses which nodes to launch or keep. Amounts are in the
+    /// currency of `price`.
     struct Cost("workloads.NAME.cost (kind: kubernetes)") {
-        /// How long to search for a cheaper plan and its lower bound. Ostler counts steps instead of time, so the plan
-        /// is the same on every machine. With `0s`, it uses the first plan.
+        /// How long to search for a cheaper set of nodes, and for a lower bound on its cost. Ostler counts steps
+        /// instead of time, so the plan is the same on every machine. With `0s`, it uses the first plan.
         search: Millis [0..=10 * SECOND] = "500ms";
         /// What every node costs per hour on top of its price, such as for licenses or monitoring. Favors large nodes.
         per_node: Price = 0;
-        /// What you lose each time a node is interrupted. See `interruption_rate` of a pool.
+        /// The cost of one interruption of a node. See `interruption_rate` of a pool.
         per_interruption: Price = 0;
-        /// What you lose each time a pod is moved. Removing or replacing a node must earn that back within `lifetime`.
+        /// The cost of moving one pod. Removing or replacing a node must save that much within `lifetime`.
         per_move: Price = 0;
         /// How long nodes are usually in use. The cost of moves and of `boot_time` is spread over this time.
         lifetime: Millis [SECOND..=365 * DAY] = "1h";

@@ -10,17 +10,17 @@ use ostler_model::kube::RepairPolicy;
 use std::sync::Arc;
 
 settings! {
-    /// Nodes that are Ready but broken are closed, and then replaced within the budgets.
+    /// Nodes that are Ready but broken are tainted so that new pods go elsewhere, and then replaced within
+    /// `scale_down.budgets`.
     struct Repair("workloads.NAME.repair (kind: kubernetes)") {
-        /// A node is broken if it offers fewer of a device that its pool declares, such as `nvidia.com/gpu`, than it
-        /// once did.
+        /// A node is broken if it has lost some devices of a kind that its pool declares, such as `nvidia.com/gpu`.
         devices: bool = true;
         /// A node is broken if it has one of these conditions, such as `KernelDeadlock=True`.
         conditions: Vec<Condition> = ("none");
         /// How long a node must have been broken before it is replaced.
         after: Millis [0..=DAY] = "10min";
-        /// If several nodes and a larger percentage of a pool or of all nodes are broken, replace none of them: new
-        /// ones would probably break too.
+        /// If several nodes are broken, and they exceed this percentage of their pool or of all nodes, replace none of
+        /// them: new ones would probably break too.
         max_broken: u32 [0..=100] = 20;
     }
 }

@@ -20,18 +20,19 @@ use std::sync::Arc;
 settings! {
     /// When the nodes of a pool are removed.
     struct Rules("") {
-        /// Other scale-down settings for this pool. Use it to release expensive nodes sooner, or keep slow starters
-        /// longer.
+        /// Overrides the workload's `scale_down` for this pool. Use it to remove expensive nodes sooner, or to keep
+        /// nodes that start slowly for longer.
         scale_down: PoolScaleDown = ("the workload's");
-        /// Replace nodes of this age, within the budgets. Use it to pick up patched images regularly.
+        /// Replace nodes that reach this age, within `scale_down.budgets`. Use it to pick up patched images regularly.
         max_age: Option<Millis> [60 * SECOND..=3650 * DAY] = ("no limit"), common;
         /// If a node is outdated, too old, broken or too expensive and there is no room for its replacement, drain it
         /// first; its pods wait for the new node. Use it for reserved machines, of which you cannot have one more.
         drain_first: bool = false;
-        /// So many nodes of `max` are only for renewals, and not for pending pods. Use it in a pool of a fixed size.
+        /// The number of nodes within `max` that are reserved for replacing old or outdated nodes, and not launched for
+        /// pending pods. Use it in a pool of a fixed size.
         renewal_room: Option<u32> = ("none");
-        /// Remove no node of this pool while one of them has a taint with one of these keys. Use it if another tool
-        /// rolls the pool. Cordoned nodes have `node.kubernetes.io/unschedulable`.
+        /// Remove no node of this pool while any of its nodes has a taint with one of these keys. Use it if another
+        /// tool does rolling updates of the pool. Cordoned nodes have `node.kubernetes.io/unschedulable`.
         rollout_taints: BTreeSet<Arc<str>> = ("none");
     }
 
@@ -41,9 +42,9 @@ settings! {
         enabled: Option<bool> = ("the workload's");
         /// With `consolidate: false`, remove only nodes whose utilization is below this percentage.
         utilization_threshold: Option<u32> [0..=100] = ("the workload's");
-        /// How long a node must have been unneeded.
+        /// How long a node must have been unneeded before it is removed.
         unneeded: Option<Millis> [0..=DAY] = ("the workload's");
-        /// Also replace nodes with cheaper ones.
+        /// Replace nodes with cheaper ones, in addition to removing unneeded nodes.
         consolidate: Option<bool> = ("the workload's");
     }
 }

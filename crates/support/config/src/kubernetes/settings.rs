@@ -27,13 +27,13 @@ use std::sync::Arc;
 settings! {
     /// How to reach the API server.
     struct KubeConnection("") {
-        /// The kubeconfig.
+        /// Path of the kubeconfig file.
         kubeconfig: Option<PathBuf> = ("`$KUBECONFIG` or `~/.kube/config`; inside a cluster, the service account of the pod");
         /// The context in the kubeconfig.
         context: Option<String> = ("the current context");
     }
 
-    /// Where the cluster is, and how Ostler works with it.
+    /// The connection to a Kubernetes cluster, leader election, and the timing of drains and batches.
     struct KubernetesConfig("workloads.NAME (kind: kubernetes)") {
         /// How to reach the API server.
         connection: KubeConnection = flat;
@@ -41,11 +41,12 @@ settings! {
         namespace: String = "ostler";
         /// Leader election. Required if you run more than one Ostler for the cluster.
         lease: Option<LeaseConfig> = ("no leader election");
-        /// How to drain a node.
+        /// The waits and the timeout of a node's drain.
         drain: DrainConfig = ("defaults");
-        /// How long to collect changes before planning.
+        /// How long to collect changes in the cluster before planning.
         batch: BatchConfig = ("defaults");
-        /// While this Deployment has replicas, Ostler removes no node of an Auto Scaling group.
+        /// The Deployment of Cluster Autoscaler. While it has replicas, Ostler removes no node of an Auto Scaling
+        /// group.
         cluster_autoscaler: Option<DeploymentName> = ("none");
     }
 
@@ -70,7 +71,7 @@ settings! {
         /// How long to wait after tainting a node, so that the scheduler has seen the taint before the last check.
         settle: Millis [0..=DAY] = "2s";
         /// How long a drain may take. After that, the node is put back into service, and the reason is reported. For a
-        /// drain that leaves each app a ready replica, the time begins anew with each eviction.
+        /// drain that leaves each app a ready replica, the timeout restarts with each eviction.
         timeout: Millis [SECOND..=DAY] = "10min";
         /// How long to keep a machine after the first eviction, so that external load balancers can stop sending
         /// traffic to its node. Set it to `0s` if you have none.
@@ -80,7 +81,8 @@ settings! {
         detach: Millis [0..=DAY] = "2min";
     }
 
-    /// Pods that are created together are planned together.
+    /// Ostler collects changes for a short time before it plans, so that pods that are created together are planned
+    /// together.
     struct BatchConfig("workloads.NAME.batch (kind: kubernetes)") {
         /// Plan once nothing has changed for this long.
         idle: Millis [0..=DAY] = "1s";
@@ -95,13 +97,13 @@ settings! {
         cluster: KubernetesConfig = flat;
         /// Only report what would be done, for example next to another autoscaler. Same as `ostler run --shadow`.
         shadow: bool = false;
-        /// How to choose between pools that would all do.
+        /// How to choose between several pools that can run the pending pods.
         expander: Expander = "cost";
         /// What nodes cost beyond their price, and how long to search for the cheapest plan.
         cost: Cost = ("defaults");
         /// Maximum number of nodes in all pools together.
         max_nodes: Option<u32> = ("the sum of the pools' `max`");
-        /// Spare capacity that follows the growth of demand. Use it if pods often wait for a boot.
+        /// Spare capacity that adapts to the growth of demand. Use it if pods often wait for a node to boot.
         headroom: Option<AutoSetting> = ("none");
         /// Which nodes to remove, and when.
         scale_down: ScaleDown = ("defaults");
@@ -111,25 +113,25 @@ settings! {
         schedulers: Option<BTreeSet<Arc<str>>> = ("`default-scheduler`");
         /// Scheduler plug-ins that your scheduler's profile turns off, such as `PodTopologySpread`.
         filters_off: BTreeSet<Filter> = ("none");
-        /// Pods with a lower priority than this never add a node and never keep one.
+        /// Pods with a lower priority than this never cause a scale-up, and never prevent a scale-down.
         expendable_below: i32 = "-10";
         /// How long a pod must have been pending before a node is added for it.
         new_pod_delay: Millis [0..=DAY] = "0s";
-        /// Launch nodes that meet the preferences of pending pods, also if that costs more, and keep them: preferred
-        /// node affinity, pod affinity and anti-affinity, and topology spread constraints with `ScheduleAnyway`.
-        /// Karpenter does this by default.
+        /// Launch nodes that meet the preferences of pending pods, even if that costs more, and keep those nodes.
+        /// Preferences are preferred node affinity, pod affinity and anti-affinity, and topology spread constraints
+        /// with `ScheduleAnyway`. Karpenter does this by default.
         buy_for_preferences: bool = false;
-        /// How long a new node may take to get the labels that its pool declares, and to lose taints that it does
-        /// not. After that, Ostler plans with what the node has.
+        /// How long a new node may take to get the labels that its pool declares, and to lose taints that its pool does
+        /// not declare. After that, Ostler plans with what the node has.
         node_settle: Millis [0..=DAY] = "5min";
-        /// How long to launch no more nodes of a pool for a pod that the scheduler did not place on one of them,
-        /// although it should fit.
+        /// If the scheduler leaves a pod pending although it should fit on a node of a pool, launch no more nodes of
+        /// that pool for the pod for this long.
         not_taken_retry: Millis [0..=30 * DAY] = "24h";
         /// Maximum number of launches in progress, over all pools.
         max_concurrent_launches: u32 = 1000;
         /// How long to avoid a pool after a failed launch. Doubles with each failure in a row. Other pools take over
-        /// immediately. Unless you set this or `launch_backoff_max`, a shortage is probed every three minutes while
-        /// pods wait.
+        /// immediately. Unless you set this or `launch_backoff_max`, a pool that is out of capacity is retried every
+        /// three minutes while pods are pending.
         launch_backoff: Millis = "1min";
         /// The upper limit for `launch_backoff`.
         launch_backoff_max: Millis = "30min";
@@ -151,8 +153,8 @@ settings! {
         max_spot_share: Option<u32> [5..=100] = ("a third");
         /// Tags for each machine, for example for cost reports. Machines that already exist keep the tags they have.
         tags: Tags = ("none");
-        /// Have a pool for each of Karpenter's NodePools, and follow their changes. `pools` is then optional, and adds
-        /// settings to the NodePools of the same names. See `docs/providers/karpenter.md`.
+        /// Create a pool for each of Karpenter's NodePools, and update it when the NodePool changes. `pools` is then
+        /// optional, and adds settings to the NodePools of the same names. See `docs/providers/karpenter.md`.
         follow_node_pools: bool = false, common;
         /// The node pools, each under a name of your choice.
         pools: Named<NodePool> = required;
@@ -165,40 +167,42 @@ settings! {
         /// With `consolidate: false`, remove only nodes whose utilization is below this percentage. Utilization is what
         /// the pods request of CPU or memory, whichever is higher, or of GPUs if the node has any.
         utilization_threshold: u32 [0..=100] = 50;
-        /// How long a node must have been unneeded. Time in which it is needed in between is taken off. While new
-        /// pods keep arriving, `consolidate` waits up to five times as long before it moves the pods of a well-used
-        /// node.
+        /// How long a node must have been unneeded before it is removed. Any time in between during which it is needed
+        /// is subtracted. While new pods keep arriving, `consolidate` waits up to five times as long before it moves
+        /// the pods of a well-used node.
         unneeded: Option<Millis> [0..=DAY] = ("`15min`"), common;
-        /// The same for a node without pods, other than those of DaemonSets.
+        /// How long a node must have had no pods, other than those of DaemonSets, before it is removed.
         empty: Option<Millis> [0..=DAY] = ("`unneeded` if that is set, otherwise `1min`");
-        /// How long a node must have been not ready.
+        /// How long a node must have been not ready before it is removed.
         unready: Millis [0..=DAY] = "20min";
-        /// If a larger percentage of all nodes is not ready, keep them all: the fault is more likely in the network or
-        /// the API server.
+        /// If more than this percentage of all nodes is not ready, remove none of them: the fault is more likely in the
+        /// network or the API server.
         max_unready: u32 [0..=100] = 20;
-        /// Number of nodes that may always be removed because they are not ready, whatever `max_unready` says.
+        /// If at most this many nodes are not ready, they may be removed regardless of `max_unready`.
         ok_unready: u32 = 1;
-        /// How long to remove no node at all after one was added.
+        /// How long to pause all scale-down after a node was added.
         delay_after_add: Millis [0..=DAY] = "0s";
-        /// How long to leave a node alone after it could not be drained. The wait grows with each failure in a row.
+        /// How long to wait before draining a node again after its drain failed. The wait grows with each failure in a
+        /// row.
         delay_after_failure: Millis [0..=DAY] = "3min";
-        /// Also replace nodes with cheaper ones.
+        /// Replace nodes with cheaper ones, in addition to removing unneeded nodes.
         consolidate: bool = true;
         /// Give nodes that should be removed the taint `ostler.dev/closed:PreferNoSchedule`, so that new pods go
         /// elsewhere.
         close: bool = true;
-        /// Set `pod-deletion-cost` on a few replicas of each Deployment, so that it empties nodes when it shrinks. See
-        /// `docs/guides/moves.md`.
+        /// Set `pod-deletion-cost` on a few replicas of each Deployment, so that scaling the Deployment down empties
+        /// nodes. See `docs/guides/moves.md`.
         deletion_costs: bool = true;
         /// The least that a replacement must save, as a percentage of the price of what it replaces.
         min_saving: Option<u32> [0..=100] = ("`15`, or `4` for nodes that have overspent `move_cost`");
-        /// Moving a pod costs as much as running it for this long. A node is replaced once it has overspent that much.
-        /// See `docs/guides/scale-down.md`.
+        /// Moving a pod costs as much as running it for this long. A node is replaced once its extra cost, compared
+        /// with cheaper nodes, adds up to the cost of moving its pods. See `docs/guides/scale-down.md`.
         move_cost: Millis [0..=DAY] = "10min";
-        /// Pending pods keep the nodes that they could run on (`reachable`), or all nodes (`strict`). Nodes above a
-        /// maximum and outdated ones are removed in either case.
+        /// Pending pods block the removal of the nodes that they could run on (`reachable`), or of all nodes
+        /// (`strict`). Nodes above a maximum and outdated ones are removed in either case.
         while_pending: WhilePending = "reachable";
-        /// How long a pending pod keeps the nodes that it could run on, with `while_pending: reachable`.
+        /// How long a pending pod blocks the removal of the nodes that it could run on, with `while_pending:
+        /// reachable`.
         pending_hold: Millis [0..=DAY] = "15min";
         /// Move pods with `emptyDir` or `hostPath` volumes, whose data they lose.
         local_storage: bool = false;
@@ -216,13 +220,13 @@ settings! {
 
     /// Limits how many nodes are removed at the same time, or within some time.
     struct Budget("workloads.NAME.scale_down.budgets.BUDGET") {
-        /// A number of nodes, or a percentage of all nodes, rounded up.
+        /// How many nodes may be removed at the same time: a number, or a percentage of all nodes, rounded up.
         nodes: NodeAllowance = required;
         /// Count all drains that began within this time. Use it if pods need time to warm up after they were moved.
         within: Option<Millis> [SECOND..=7 * DAY] = ("count the drains in progress");
         /// Apply the limit separately for each value of this node label, such as `topology.kubernetes.io/zone`.
         per: Option<String> = ("over all nodes");
-        /// Apply the limit only to nodes with these labels, such as those of one pool. A percentage is then one of
+        /// Apply the limit only to nodes with these labels, such as those of one pool. A percentage then refers to
         /// these nodes.
         labels: Labels = ("all nodes");
         /// Apply the limit only to nodes removed for these reasons: `empty`, `underused`, `outdated`, `over_max`,
@@ -235,16 +239,16 @@ settings! {
         from: Option<TimeOfDay> = ("all day");
         /// How long the limit applies, starting at `from`.
         lasts: Millis = "24h";
-        /// The time zone of `days` and `from`. Its changes of the clocks are followed.
+        /// The time zone of `days` and `from`. Daylight saving time applies.
         time_zone: Option<TimeZone> = ("UTC");
     }
 
     /// Nodes of one kind, or of several kinds with common limits (`offerings`).
     struct NodePool("workloads.NAME.pools.POOL (kind: kubernetes)") {
-        /// One of `providers`.
+        /// The name of the provider, from `providers`, that launches the pool's machines.
         provider: String = required, common;
-        /// Minimum number of nodes. With `offerings`, the first one provides them as far as its `max` allows, then the
-        /// next.
+        /// Minimum number of nodes. With `offerings`, the minimum is filled from the first offering up to its `max`,
+        /// then from the next.
         min: u32 = 0, common;
         /// Higher minimums by day and hour, each under a name of your choice. Use it to have machines ready before
         /// people or nightly jobs need them.
@@ -253,19 +257,19 @@ settings! {
         max: u32 = required, common;
         /// The `requirements` setting, which selects instance types.
         selection: RequirementsSetting = flat;
-        /// With `requirements`: the node class makes the local disks of a type, if it has any, the node's
+        /// With `requirements`: set this if the node class uses an instance type's local disks as the node's
         /// `ephemeral-storage`.
         local_disks: bool = false;
-        /// With `requirements`: each GPU counts as so many `nvidia.com/gpu`. Set it to the `replicas` of the device
-        /// plugin.
+        /// With `requirements`: the number of `nvidia.com/gpu` that each physical GPU provides. Set it to the
+        /// `replicas` of the device plugin.
         time_slices: u32 = 1;
         /// With `requirements`: the kubelet's reservations, which Ostler subtracts from each instance type.
         kubelet: KubeletSettings = ("the defaults of the instance type");
-        /// What a node offers to pods: `cpu`, `memory`, `pods` (110 if not set), `ephemeral-storage`, or devices such
-        /// as `nvidia.com/gpu`. A node that lacks one of these is not considered ready.
+        /// The allocatable resources of a node: `cpu`, `memory`, `pods` (110 if not set), `ephemeral-storage`, or
+        /// devices such as `nvidia.com/gpu`. A node that lacks one of these is not considered ready.
         resources: NodeResources = ("learned from the pool's nodes");
-        /// What a machine has before Kubernetes reserves its part, such as `{cpu: 4, memory: 16Gi}`. Only the pool's
-        /// `limits` count it.
+        /// The resources of a machine before the kubelet's reservations, such as `{cpu: 4, memory: 16Gi}`. Only the
+        /// pool's `limits` count it.
         capacity: NodeResources = ("`resources`");
         /// Limits on the resources of all nodes of this pool together.
         limits: PoolLimits = ("no limits");
@@ -284,7 +288,7 @@ settings! {
         interruption_rate: u32 = 0;
         /// How long you pay for a node before it runs pods. Matters if `cost.lifetime` is short.
         boot_time: Millis [0..=DAY] = "0s";
-        /// For `expander: priority`: higher values come first.
+        /// For `expander: priority`: pools with higher values are preferred.
         priority: i32 = 0;
         /// How long a machine of this pool may take to become a ready node.
         start_timeout: Option<Millis> = ("`node_timeout`");
@@ -311,11 +315,11 @@ settings! {
         resources: NodeResources = ("no limit");
     }
 
-    /// Spare capacity.
+    /// Spare capacity that is kept free on the nodes of a pool, so that new pods do not wait for a boot.
     struct Headroom("workloads.NAME.pools.POOL.headroom") {
-        /// How many pods of this shape must always fit.
+        /// How many pods with the requests in `shape` must always fit.
         count: u32 = required;
-        /// The resources of one such pod, such as `{cpu: 1, memory: 2Gi}`.
+        /// The resource requests of one pod, such as `{cpu: 1, memory: 2Gi}`.
         shape: NodeResources = required;
     }
 
@@ -323,9 +327,9 @@ settings! {
     struct OfferingSettings("workloads.NAME.pools.POOL.offerings.OFFERING") {
         /// Maximum number of nodes of this kind, for example the number that you have reserved.
         max: Option<u32> = ("the pool's");
-        /// What a node offers to pods.
+        /// The allocatable resources of a node.
         resources: Option<NodeResources> = ("the pool's");
-        /// What a machine has before Kubernetes reserves its part.
+        /// The resources of a machine before the kubelet's reservations.
         capacity: Option<NodeResources> = ("the pool's");
         /// Labels of each node, in addition to those of the pool.
         labels: Labels = ("none");
@@ -333,7 +337,7 @@ settings! {
         taints: Option<Vec<Taint>> = ("the pool's");
         /// Price of a node per hour.
         price: Option<Price> = ("the pool's");
-        /// The nodes are already paid for.
+        /// The nodes are already paid for, so plans count them as free.
         prepaid: Option<bool> = ("the pool's");
         /// Interruptions per 100 nodes per month.
         interruption_rate: Option<u32> = ("the pool's");

@@ -24,12 +24,12 @@ settings! {
         region: String = required;
         /// The default launch settings for all pools.
         template: AwsLaunch = flat;
-        /// Marks the instances of this Ostler, as the tag `ostler-site`. Set it if several of them use the same
-        /// account.
+        /// Identifies the instances of this Ostler installation, as the tag `ostler-site`. Set it if several
+        /// installations use the same account.
         site: String = ("the provider's name");
         /// Profile in `~/.aws/config` or `~/.aws/credentials`.
         profile: Option<String> = ("`$AWS_PROFILE`; see `docs/providers/aws.md`");
-        /// Where EC2's API is, if you use an endpoint of your own.
+        /// The URL of EC2's API, if you use a custom endpoint.
         endpoint: Option<Url> = ("AWS's own for the region");
         /// The sources of instance types and prices.
         prices: PriceConfig = flat;
@@ -39,11 +39,11 @@ settings! {
     #[derive(Default, Deserialize)]
     #[serde(default, deny_unknown_fields)]
     struct AwsTemplate("workloads.NAME.pools.POOL.template (provider type: aws)") {
-        /// Name of an Auto Scaling group that launches the instances, with its own settings in place of all others
-        /// here.
+        /// Name of an Auto Scaling group that launches the instances, with its own launch settings. Only
+        /// `allow_unprotected` can be combined with it.
         auto_scaling_group: Option<String> = ("Ostler launches them itself");
-        /// Also use the group while it does not protect new instances from scale-in. Managed node groups of EKS never
-        /// need to.
+        /// Use the Auto Scaling group even if it does not protect new instances from scale-in. Managed node groups of
+        /// EKS do not need this setting.
         allow_unprotected: bool = false;
         /// The launch settings, if there is no `auto_scaling_group`.
         #[serde(flatten)]
@@ -64,7 +64,8 @@ settings! {
         capacity_types: Vec<CapacityType> = ("`[on-demand]`");
         /// Subnets in order of preference. Name one for each zone that you want to use.
         subnets: Vec<String> = ("the launch template's, or a default one");
-        /// What an instance runs when it starts. In a script (`#!`), the variables that a worker needs to join are set.
+        /// The user data that an instance runs when it starts. In a script (`#!`), the variables that a worker needs to
+        /// join are set.
         user_data: Option<String> = ("the launch template's");
         /// Environment variables for `user_data`.
         environment: Environment = ("none");

@@ -18,9 +18,9 @@ settings! {
         namespace: Option<String> = ("the one of the context, or of Ostler's own pod");
         /// Use only MachineDeployments and MachineSets of this cluster.
         cluster: Option<String> = ("all clusters in the namespace");
-        /// The API group. OpenShift's is `machine.openshift.io`.
+        /// The API group of the Cluster API objects. OpenShift's is `machine.openshift.io`.
         api_group: String = "cluster.x-k8s.io";
-        /// Marks the machines of this Ostler.
+        /// Identifies the machines of this Ostler installation, in an annotation.
         site: String = ("the provider's name");
     }
 
@@ -28,11 +28,11 @@ settings! {
     #[derive(Default, Deserialize)]
     #[serde(default, deny_unknown_fields)]
     struct ClusterApiTemplate("workloads.NAME.pools.POOL.template (provider type: cluster-api)") {
-        /// The name of a MachineDeployment.
+        /// The name of the MachineDeployment to scale.
         machine_deployment: Option<String> = ("the pool's name");
-        /// The name of a MachineSet.
+        /// The name of the MachineSet to scale.
         machine_set: Option<String> = ("none");
-        /// Labels that only one MachineDeployment has, such as `tier=general`.
+        /// A label selector that matches exactly one MachineDeployment or MachineSet, such as `tier=general`.
         selector: Option<String> = ("none");
     }
 }

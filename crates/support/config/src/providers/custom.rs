@@ -11,17 +11,19 @@ use std::net::IpAddr;
 use std::path::PathBuf;
 
 settings! {
-    /// What commands and webhooks have in common.
+    /// Settings of both the `exec` and the `webhook` provider.
     struct CallsConfig("") {
-        /// Marks the machines of this Ostler. Set it if several of them use the same account.
+        /// A tag value that identifies the machines of this Ostler installation. Set it if several installations use
+        /// the same account.
         site: String = ("the provider's name");
-        /// Directory for logs, and for what must survive a restart.
+        /// Directory for logs, and for the records of launches, which prevent a duplicate launch after a restart.
         state_dir: PathBuf = ("beside the store: `STORE-NAME` for `STORE.db`");
-        /// How long a call may take. A command that takes longer is killed.
+        /// How long a `list`, `launch` or `terminate` call may take. A command that takes longer is killed.
         timeout: Millis [100..=DAY] = "60s";
-        /// How long a new machine may be missing from the list.
+        /// How long a launched machine may be missing from the result of `list`. After that, it counts as lost and is
+        /// replaced.
         appears_within: Millis [0..=DAY] = "10s";
-        /// How long a terminated machine may stay in the list.
+        /// How long a terminated machine may stay in the result of `list`.
         gone_within: Millis [0..=DAY] = "5min";
     }
 }

@@ -17,11 +17,11 @@ settings! {
     /// Uses a server that implements Cluster Autoscaler's external gRPC provider protocol. Each pool is one of its node
     /// groups: `template.group`, or else the group with the pool's name.
     struct ExternalGrpcConfig("providers.NAME (type: externalgrpc)") {
-        /// Address of the server.
+        /// Address of the gRPC server.
         address: Address = required;
         /// PEM file with the authorities that may have signed the server's certificate. Turns on TLS.
         ca_file: Option<PathBuf> = ("no TLS");
-        /// PEM file with Ostler's own certificate. Requires `key_file`.
+        /// PEM file with Ostler's client certificate. Requires `key_file`.
         cert_file: Option<PathBuf> = ("none");
         /// PEM file with the private key of `cert_file`.
         key_file: Option<PathBuf> = ("none");

@@ -11,30 +11,30 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 settings! {
-    /// How to log in.
+    /// SSH settings for connecting to machines.
     #[derive(Default, Hash)]
     struct LoginConfig("providers.NAME (login)") {
-        /// The user to log in as.
+        /// The SSH user.
         user: Option<String> = ("as `ssh` does");
-        /// The private key.
+        /// File with the SSH private key.
         key_file: Option<PathBuf> = ("as `ssh` does");
         /// The command that connects to a host, as `ProxyCommand` in `~/.ssh/config`.
         proxy_command: Option<String> = ("none");
     }
 
-    /// What to do on a new machine, in this order.
+    /// Files to copy to a new machine, and commands to run on it, in this order.
     #[derive(Default, Deserialize)]
     #[serde(default)]
     struct InstallTemplate("workloads.NAME.pools.POOL.template (installation)") {
         /// Files and directories to copy from this host, by their path on the machine: `{REMOTE: LOCAL}`.
         file_mounts: BTreeMap<Arc<str>, Arc<str>> = ("none");
-        /// More files and directories, with the same path on both sides. They may be missing.
+        /// Files and directories to copy to the same path on the machine. They may be missing on this host.
         cluster_synced_files: Vec<Arc<str>> = ("none");
         /// Patterns of files not to copy, for `rsync --exclude`.
         rsync_exclude: Vec<Arc<str>> = ("none");
-        /// Names of files that list such patterns, such as `.gitignore`.
+        /// Names of files that list patterns of files not to copy, such as `.gitignore`.
         rsync_filter: Vec<Arc<str>> = ("none");
-        /// Commands to run first, outside of the container.
+        /// Commands to run before `setup_commands`, outside of the `docker` container.
         initialization_commands: Vec<Arc<str>> = ("none");
         /// The `docker` section of a Ray cluster file. Later commands run in that container.
         docker: Json = ("no container");

@@ -21,10 +21,10 @@ settings! {
         /// How long a pod may wait for a node. After that, Ostler deletes it and tries other pools first. Allow enough
         /// time for nodes to be added.
         give_up_after: OrNever = "5min";
-        /// Annotate the head, and workers that may be at work, so that node autoscalers leave their nodes alone.
+        /// Annotate the head pod, and worker pods that may be busy, so that node autoscalers do not remove their nodes.
         /// `false` removes these annotations.
         mark_busy: bool = true;
-        /// How long a worker must have been idle before its node may be removed.
+        /// How long a worker must have been idle before the annotations of `mark_busy` are removed.
         unmark_after: OrNever = "1min";
         /// How to reach the API server.
         connection: KubeConnection = flat;

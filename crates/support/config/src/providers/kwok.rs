@@ -26,15 +26,16 @@ settings! {
     struct KwokTemplate("workloads.NAME.pools.POOL.template (provider type: kwok)") {
         /// Time from the launch until the node is ready.
         boot: Millis = "1s";
-        /// Time from then until the startup taints are removed.
+        /// Time from when the node is ready until its startup taints are removed.
         startup: Millis = "0s";
         /// How long pods take to stop, at most their grace period.
         stop: Millis = "1s";
-        /// What a node reports where that differs from the pool's `resources`, such as `{cpu: 3900m}`.
+        /// The allocatable resources that a node reports, where they differ from the pool's `resources`, such as `{cpu:
+        /// 3900m}`.
         allocatable: Json = ("the pool's `resources`");
         /// Taints of each node.
         taints: Vec<Taint> = ("the pool's");
-        /// Taints until `startup` is over.
+        /// Taints that a node has until `startup` has passed.
         startup_taints: Vec<Taint> = ("the pool's");
         /// Nodes never become ready.
         never_ready: bool = false;

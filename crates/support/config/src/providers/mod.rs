@@ -74,8 +74,8 @@ one_of! {
 }
 
 settings! {
-    /// How often Ostler calls a provider, whatever its type. If the provider answers that this is too often, Ostler
-    /// slows down by itself.
+    /// Rate limits for the calls to a provider of any type. If the provider throttles calls, Ostler slows down by
+    /// itself.
     #[derive(Default)]
     struct CallLimits("providers.NAME") {
         /// Maximum number of calls per second. Further calls wait.

@@ -22,16 +22,16 @@ settings! {
     struct NodeClaimsConfig("providers.NAME (type: nodeclaims)") {
         /// How to reach the API server.
         connection: KubeConnection = flat;
-        /// Marks the NodeClaims of this Ostler, as the label `ostler.dev/site`. Set it if several of them use the same
-        /// cluster.
+        /// Identifies the NodeClaims of this Ostler installation, as the label `ostler.dev/site`. Set it if several
+        /// installations use the same cluster.
         site: String = ("the provider's name");
         /// The sources of instance types and prices.
         prices: PriceConfig = flat;
     }
 
-    /// What a pool's NodeClaims say, in addition to its labels, taints and `instance_type`.
+    /// The contents of a pool's NodeClaims, in addition to its labels, taints and `instance_type`.
     struct NodeClaimsTemplate("workloads.NAME.pools.POOL.template (provider type: nodeclaims)") {
-        /// The object with the cloud's own settings.
+        /// The node class, such as an EC2NodeClass, that holds the cloud's launch settings.
         node_class: NodeClass = required;
         /// Requirements on the machine, written as in a NodePool.
         requirements: Vec<Json> = ("none");
@@ -47,21 +47,23 @@ settings! {
         startup_taints: Vec<Taint> = ("the pool's");
     }
 
-    /// `ostler init` writes this. Ostler warns while Karpenter scales the NodePool too.
+    /// The Karpenter NodePool from which a pool was converted. `ostler init` writes this section. Ostler warns while
+    /// Karpenter scales the NodePool too.
     struct NodePoolOrigin("workloads.NAME.pools.POOL.template.node_pool (provider type: nodeclaims)") {
         /// The `metadata.name` of the NodePool.
         name: String = required;
-        /// Its annotation `karpenter.sh/nodepool-hash` at the time, so that Ostler can warn of later changes.
+        /// The NodePool's annotation `karpenter.sh/nodepool-hash` at the time of the conversion, so that Ostler can
+        /// warn of later changes.
         hash: Option<String> = ("none");
-        /// Its annotation `karpenter.sh/nodepool-hash-version`.
+        /// The NodePool's annotation `karpenter.sh/nodepool-hash-version` at the time of the conversion.
         hash_version: Option<String> = ("none");
-        /// Renew the nodes whose image or node class has changed.
+        /// Replace the nodes whose image or node class has changed.
         renew_drifted: bool = true;
         /// `follow_node_pools` sets this. Nodes that the pool no longer allows then stay until Karpenter reports their
         /// drift.
         followed: bool = false;
         /// `follow_node_pools` sets this to the time of the NodePool's last change. Older nodes that have drifted from
-        /// the NodePool are renewed.
+        /// the NodePool are replaced.
         changed_at: Option<String> = ("none");
     }
 
@@ -69,11 +71,11 @@ settings! {
     #[derive(PartialOrd, Ord, Deserialize, Serialize)]
     #[serde(deny_unknown_fields)]
     struct NodeClass("workloads.NAME.pools.POOL.template.node_class (provider type: nodeclaims)") {
-        /// Its API group.
+        /// The API group of the node class.
         group: String = required;
-        /// Its kind.
+        /// The kind of the node class.
         kind: String = required;
-        /// Its name.
+        /// The name of the node class.
         name: String = required;
     }
 }

@@ -19,14 +19,14 @@ settings! {
         connection: KubeConnection = flat;
         /// The namespace of the pods.
         namespace: Option<String> = ("the one of the context, or of Ostler's own pod");
-        /// Marks the pods of this Ostler, as the label `ostler.dev/site`. Set it if several of them use the same
-        /// namespace.
+        /// Identifies the pods of this Ostler installation, as the label `ostler.dev/site`. Set it if several
+        /// installations use the same namespace.
         site: String = ("the provider's name");
         /// How long a pod may take to start. After that, Ostler tries other pools.
         start_timeout: Millis [0..=DAY] = "3min";
     }
 
-    /// Where the pods of a pool come from. Set one of the two.
+    /// The pod template of a pool. Set either `deployment` or `pod`.
     #[derive(Deserialize)]
     #[serde(deny_unknown_fields)]
     struct PodsTemplate("workloads.NAME.pools.POOL.template (provider type: pods)") {

@@ -25,14 +25,14 @@ settings! {
         /// The user that machines run as, so that their work cannot read Ostler's store and secrets. Ostler must run as
         /// root for this.
         user: Option<String> = ("the user that Ostler runs as");
-        /// Environment variables for each machine. From Ostler's own environment it gets only `HOME`, `LANG`, `LC_ALL`,
-        /// `LC_CTYPE`, `LD_LIBRARY_PATH`, `LOGNAME`, `PATH`, `SHELL`, `TMPDIR`, `TZ` and `USER`.
+        /// Environment variables for each machine. From Ostler's own environment, a machine gets only `HOME`, `LANG`,
+        /// `LC_ALL`, `LC_CTYPE`, `LD_LIBRARY_PATH`, `LOGNAME`, `PATH`, `SHELL`, `TMPDIR`, `TZ` and `USER`.
         environment: Environment = ("none");
         /// How long a machine may take to stop after SIGTERM before it gets SIGKILL.
         stop_grace: Millis [0..=DAY] = "10s";
         /// Directory for the records and logs of the machines.
         state_dir: PathBuf = ("beside the store: `STORE-NAME` for `STORE.db`");
-        /// Maximum number of machines, whatever the pools ask for.
+        /// Maximum number of machines, regardless of the pools' `max`.
         max_machines: u32 [0..=100_000] = 64;
     }
 

@@ -18,36 +18,38 @@ use std::fmt;
 use std::path::{Path, PathBuf};
 
 settings! {
-    /// Uses a node provider of Ray: a cloud that `ray up` knows, or a Python class of your own. Needs Ray on this host.
-    /// See `docs/guides/ray.md`.
+    /// Launches machines through one of Ray's node providers: for a cloud that `ray up` supports, or a Python class of
+    /// your own. Needs Ray on this host. See `docs/guides/ray.md`.
     struct RayNodesConfig("providers.NAME (type: ray)") {
         /// The `provider` section of a Ray cluster file, such as `{type: aws, region: us-west-2}`.
         provider: RedactedJson = required;
         /// The cluster's name, by which the node provider tags its machines.
         cluster_name: String = ("the provider's name");
-        /// How to log in.
+        /// SSH settings for connecting to new machines.
         login: LoginConfig = flat;
-        /// The Python that has Ray.
+        /// A Python interpreter that has Ray installed. Ostler runs the node provider with it.
         python: Option<String> = ("the one that `ray` runs with");
         /// Environment variables to add to Ostler's own for the node provider.
         environment: Environment = ("none");
-        /// How long a call to the node provider may take before its process is replaced.
+        /// How long a call to the node provider may take before Ostler restarts the Python subprocess that runs it.
         timeout: Millis [100..=DAY] = "2min";
-        /// How long a new machine may be missing from the list.
+        /// How long a launched machine may be missing from the node provider's `non_terminated_nodes`. After that, it
+        /// counts as lost and is replaced.
         appears_within: Millis [0..=DAY] = "30s";
-        /// How long a terminated machine may stay in the list.
+        /// How long a terminated machine may stay in the node provider's `non_terminated_nodes`.
         gone_within: Millis [0..=DAY] = "10min";
-        /// Marks the machines of this Ostler. Set it if several of them use the same cluster name.
+        /// A tag value that identifies the machines of this Ostler installation. Set it if several installations use
+        /// the same cluster name.
         site: String = ("the provider's name");
-        /// Directory for logs, and for what must survive a restart.
+        /// Directory for logs, and for the records of launches, installations and tags, which must survive a restart.
         state_dir: PathBuf = ("beside the store: `STORE-NAME` for `STORE.db`");
     }
 
-    /// How the node provider makes machines, and what makes them workers.
+    /// A pool's launch settings for the node provider, and the commands that install and start its workers.
     struct RayNodesTemplate("workloads.NAME.pools.POOL.template (provider type: ray)") {
-        /// Settings for the node provider, as in a Ray cluster file.
+        /// The launch settings, as in the `node_config` of a Ray cluster file.
         node_config: Json = ("the node provider's defaults");
-        /// What to do on a new machine.
+        /// Files to copy and commands to run after a machine boots.
         install: InstallTemplate = flat;
     }
 }

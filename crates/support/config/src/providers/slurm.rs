@@ -18,21 +18,22 @@ use std::sync::Arc;
 settings! {
     /// Submits a Slurm job for each machine. `docs/providers/slurm.md` shows how.
     struct SlurmConfig("providers.NAME (type: slurm)") {
-        /// What a job runs: a text for `/bin/sh`, or a list of words to run without a shell. It must stay in the
-        /// foreground for as long as the machine lives.
+        /// The command that a job runs: a text for `/bin/sh`, or a list of words to run without a shell. It must stay
+        /// in the foreground for as long as the machine lives.
         command: Option<Command> = ("each pool sets its own in its `template`");
         /// Partitions in order of preference. A job starts in the first one with room.
         partitions: Vec<String> = ("the cluster's default partition");
         /// More options of `sbatch`, such as `[--account=physics, --time=8:00:00]`.
         options: Vec<Arc<str>> = ("none");
-        /// Environment variables for each job. From Ostler's own environment it gets only what a login would give it.
+        /// Environment variables for each job. From Ostler's own environment, a job gets only the variables that a
+        /// login sets.
         environment: Environment = ("none");
         /// Directory that jobs run in. Their output goes there, too. It must exist on all nodes.
         working_dir: PathBuf = ("the directory of this file");
         /// How long before its time limit a job is replaced, at most a quarter of the limit. Allow for the time that
         /// the new job waits in the queue.
         end_notice: Millis [0..=DAY] = "15min";
-        /// Marks the jobs of this Ostler. Set it if several of them use the same account.
+        /// Identifies the jobs of this Ostler installation. Set it if several installations use the same account.
         site: String = ("the provider's name");
         /// The `slurm.conf` of the cluster.
         conf_file: Option<PathBuf> = ("`$SLURM_CONF` or the system's");
@@ -46,7 +47,7 @@ settings! {
     #[derive(Default, Deserialize)]
     #[serde(default, deny_unknown_fields)]
     struct SlurmTemplate("workloads.NAME.pools.POOL.template (provider type: slurm)") {
-        /// What a job of this pool runs.
+        /// The command that a job of this pool runs.
         command: Option<Command> = ("the provider's");
         /// Partitions in order of preference.
         partitions: Vec<String> = ("the provider's");

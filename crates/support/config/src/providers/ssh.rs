@@ -18,23 +18,23 @@ settings! {
     struct SshConfig("providers.NAME (type: ssh)") {
         /// The hosts, as `HOST`, `USER@HOST` or `HOST:PORT`. The first ones are used first.
         hosts: Vec<Arc<str>> = required;
-        /// How to log in.
+        /// SSH settings for connecting to the hosts.
         login: LoginConfig = flat;
         /// How long programs on a host may take to stop after SIGTERM before they get SIGKILL.
         stop_grace: Millis [0..=DAY] = "10s";
-        /// Marks the machines of this Ostler. Set it if several of them share hosts.
+        /// Identifies the machines of this Ostler installation. Set it if several installations share hosts.
         site: String = ("the provider's name");
-        /// Directory for logs, and for what must survive a restart.
+        /// Directory for logs, SSH host keys, and the records of hosts and launches, which must survive a restart.
         state_dir: PathBuf = ("beside the store: `STORE-NAME` for `STORE.db`");
     }
 
-    /// Which hosts a pool may use, and what makes them workers.
+    /// Which hosts a pool may use, and the commands that install and start its workers.
     struct SshTemplate("workloads.NAME.pools.POOL.template (provider type: ssh)") {
-        /// Some of the provider's `hosts`.
+        /// The hosts that this pool may use, from the provider's `hosts`.
         hosts: Option<Vec<Arc<str>>> = ("all");
-        /// Pools with a higher value come first. If no host is free, they get one from the pool with the lowest value.
+        /// If no host is free, a pool preempts a machine of the pool with the lowest priority below its own.
         priority: u32 = 0;
-        /// What to do on a new machine.
+        /// Files to copy and commands to run on a host to start a worker.
         install: InstallTemplate = flat;
     }
 }

@@ -14,9 +14,9 @@ settings! {
     /// Your own HTTP endpoint lists, launches and terminates machines. `docs/providers/custom.md` shows how to write
     /// one.
     struct WebhookConfig("providers.NAME (type: webhook)") {
-        /// Where it is. Ostler sends `POST` requests to `URL/list`, `URL/launch` and `URL/terminate`.
+        /// The base URL of the webhook. Ostler sends `POST` requests to `URL/list`, `URL/launch` and `URL/terminate`.
         url: Url = required;
-        /// File with the token that Ostler sends.
+        /// File with the token that Ostler sends to the webhook.
         token_file: Option<PathBuf> = ("no token");
         /// Environment variable with the token that Ostler sends, instead of `token_file`.
         token_variable: Option<String> = ("no token");

@@ -36,11 +36,11 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 settings! {
-    /// `ostler run --ray` reads these files as they are, with Ray's defaults.
+    /// `ostler run --ray` reads the cluster files of `ray up` unchanged, with Ray's defaults.
     struct RayCluster("Ray cluster file") {
         /// The name of the cluster.
         cluster_name: String = required;
-        /// Whether the cluster asks for a token. Workers get it as `RAY_AUTH_MODE`.
+        /// Whether the cluster requires a token. Workers get this mode as `RAY_AUTH_MODE`.
         auth_mode: Option<ray::RayAuthMode> = ("`$RAY_AUTH_MODE`, or a token if there is one");
         /// Maximum number of workers of all node types together.
         max_workers: u32 = 2;
@@ -53,37 +53,37 @@ settings! {
         available_node_types: Named<ClusterNodeType> = ("**required**");
         /// The node type of the head.
         head_node_type: Option<String> = ("Ray's default for the provider, or the only node type");
-        /// Where machines come from.
+        /// The provider that launches and terminates machines.
         provider: RayProvider = required;
         /// Commands to run first on a new machine, outside of the container.
         initialization_commands: Commands = ("none");
         /// Commands that install what every machine needs.
         setup_commands: Commands = ("none");
-        /// For `ray up`, which starts the head.
+        /// Commands that install what the head needs. Only `ray up` runs them.
         head_setup_commands: Commands = ("none");
         /// Commands that install what workers need.
         worker_setup_commands: Commands = ("none");
-        /// For `ray up`, which starts the head.
+        /// Commands that start Ray on the head. Only `ray up` runs them.
         head_start_ray_commands: Commands = ("none");
         /// Commands that start Ray on a worker.
         worker_start_ray_commands: Commands = ("`ray stop` and `ray start --address=$RAY_HEAD_IP:6379`");
-        /// How to log in to machines.
+        /// SSH settings for connecting to machines.
         auth: RayLogin = ("as `ssh` does");
-        /// The container that commands run in.
+        /// The Docker container in which the setup and start commands run.
         docker: Json = ("none");
         /// Files and directories to copy to each new machine.
         file_mounts: BTreeMap<Arc<str>, Arc<str>> = ("none");
-        /// More of them, with the same path on both sides.
+        /// Files and directories to copy to the same path on each new machine.
         cluster_synced_files: Vec<Arc<str>> = ("none");
         /// Has no effect in Ostler, which copies files once.
         file_mounts_sync_continuously: Json = ("none");
         /// Patterns of files not to copy.
         rsync_exclude: Vec<Arc<str>> = ("none");
-        /// Names of files that list such patterns.
+        /// Names of files that list patterns of files not to copy, such as `.gitignore`.
         rsync_filter: Vec<Arc<str>> = ("none");
         /// Your own data. Ostler does not read it.
         metadata: Json = ("none");
-        /// Set by `ray up` in the file for the head.
+        /// Set by `ray up` in the copy of this file that it puts on the head.
         no_restart: Json = ("none");
         /// From old versions of Ray. Has no effect.
         head_node: Json = ("none");
@@ -94,7 +94,7 @@ settings! {
         min_workers: Option<u32> = ("all hosts");
     }
 
-    /// Machines of one kind.
+    /// A node type: machines with the same resources and launch settings.
     struct ClusterNodeType("available_node_types.NAME") {
         /// Resources of each machine.
         resources: Resources = ("**required**");
@@ -106,7 +106,7 @@ settings! {
         max_workers: Option<u32> = ("0 for the head's node type, otherwise the cluster's `max_workers`");
         /// Remove nodes of this type that have been idle for this many seconds.
         idle_timeout_s: Option<Seconds> = ("`idle_timeout_minutes`");
-        /// Higher values are preferred among node types that fit equally well.
+        /// Among node types that fit the work equally well, those with higher values are preferred.
         priority: i32 = 0;
         /// Settings for the provider.
         node_config: Json = ("the provider's defaults");
@@ -114,7 +114,7 @@ settings! {
         initialization_commands: Commands = ("the cluster's");
         /// Commands that install what workers of this type need.
         worker_setup_commands: Commands = ("the cluster's `setup_commands` and `worker_setup_commands`");
-        /// What differs from the cluster's `docker`.
+        /// Settings that override the cluster's `docker` for this node type.
         docker: Json = ("none");
     }
 }

@@ -12,8 +12,8 @@ use ostler_model::{IdleStop, Millis, Policy, WorkloadPolicy};
 use std::path::PathBuf;
 
 settings! {
-    /// Runs your command or calls your webhook when nothing has run or waited in the cluster for a while. It may be
-    /// repeated, after a failure or a restart of Ostler.
+    /// Runs your command or calls your webhook when nothing has run or waited in the cluster for a while. The call may
+    /// be repeated after a failure or a restart of Ostler.
     struct IdleStopConfig("workloads.NAME.idle_stop (kind: ray)") {
         /// How long all nodes, including the head, must have been idle.
         after: Millis [SECOND..=30 * DAY] = required;
@@ -25,10 +25,10 @@ settings! {
         notify: Option<Hook> = ("none");
     }
 
-    /// A command or a webhook.
+    /// A command to run or a webhook to call. Set either `command` or `url`.
     struct Hook("workloads.NAME.idle_stop.notify") {
-        /// The command. Its environment has `OSTLER_WORKLOAD`, `OSTLER_EVENT` (`idle_warning` or `idle_stop`) and
-        /// `OSTLER_TEXT`.
+        /// The command to run. Its environment has `OSTLER_WORKLOAD`, `OSTLER_EVENT` (`idle_warning` or `idle_stop`)
+        /// and `OSTLER_TEXT`.
         command: Option<Command> = ("none");
         /// Directory to run the command in.
         working_dir: PathBuf = ".";
@@ -36,7 +36,7 @@ settings! {
         url: Option<Url> = ("none");
         /// File with a bearer token for `url`.
         token_file: Option<PathBuf> = ("no token");
-        /// How long it may take. A command that takes longer is killed.
+        /// How long the command or the webhook may take. A command that takes longer is killed.
         timeout: Millis [100..=DAY] = "10min";
     }
 }

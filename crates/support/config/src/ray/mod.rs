@@ -47,29 +47,30 @@ settings! {
     struct Ray("workloads.NAME (kind: ray)") {
         /// Address of the cluster's GCS.
         address: Option<Address> = ("`$RAY_ADDRESS` or `127.0.0.1:6379`"), common;
-        /// How to authenticate.
+        /// Token authentication with the Ray cluster.
         auth: Auth = ("defaults");
-        /// For clusters that encrypt their connections (`RAY_USE_TLS`).
+        /// Certificates for clusters that encrypt their connections (`RAY_USE_TLS`).
         tls: Option<RayTls> = ("as `$RAY_USE_TLS` and its files say");
-        /// Time between two observations when nothing changes. Ray's own autoscaler waits 5 seconds.
+        /// Time between two polls of the cluster when nothing changes. Ray's own autoscaler waits 5 seconds.
         poll_interval: Millis [100..=DAY] = "1s";
         /// A Ray cluster file to use instead of `policy` and `pools`.
         cluster_yaml: Option<PathBuf> = ("none"), common;
         /// Only report what would be done, for example next to another autoscaler. Same as `ostler run --shadow`.
         shadow: bool = false;
-        /// How to scale the cluster.
+        /// The limits, timeouts and rules for scaling the cluster.
         policy: PolicySettings = ("defaults");
-        /// Stop the whole cluster when it is idle. Use it for clusters that people forget, whose head would run on.
+        /// Stop the whole cluster when it is idle. Use it for clusters that people forget, whose head would otherwise
+        /// keep running.
         idle_stop: Option<IdleStopConfig> = ("never");
         /// Limits on the resources and the cost of all machines together.
         limits: Option<WorkloadLimits> = ("no limits"), common;
         /// The largest percentage of a pool's cores that one instance type in one zone gets as spot machines. With
         /// `100`, only prices decide.
         max_spot_share: Option<u32> [5..=100] = ("a third");
-        /// Spare capacity that follows the growth of demand. Use it if tasks often wait for a boot.
+        /// Spare capacity that adapts to the growth of demand. Use it if tasks often wait for a node to boot.
         headroom: Option<AutoSetting> = ("none");
-        /// Drain nodes whose short tasks have fitted on other nodes, or on a cheaper type, for an idle timeout. Leave
-        /// it off if tasks return references to the results of other tasks.
+        /// Drain a busy node once its short tasks would have fitted on other nodes, or on a cheaper type, for at least
+        /// the idle timeout. Leave it off if tasks return references to the results of other tasks.
         consolidate: bool = false;
         /// Tags for each machine, for example for cost reports. Machines that already exist keep the tags they have.
         tags: Tags = ("none");
@@ -77,12 +78,12 @@ settings! {
         pools: Named<NodeType> = ("none");
     }
 
-    /// The configuration never contains the token, only where to find it.
+    /// Token authentication with a Ray cluster. The configuration never contains the token, only where to find it.
     struct Auth("workloads.NAME.auth") {
         /// `token` requires a token, `none` sends none. `auto` does what Ray does: it follows `$RAY_AUTH_MODE`, or if
         /// that is not set, sends a token if there is one.
         mode: AuthMode = "auto";
-        /// File with the token.
+        /// File with Ray's authentication token.
         token_file: Option<PathBuf> = ("`$RAY_AUTH_TOKEN`, `$RAY_AUTH_TOKEN_PATH` or `~/.ray/auth_token`");
     }
 
@@ -120,28 +121,28 @@ settings! {
         replace_outdated: bool = false;
         /// Use machines with GPUs only as a last resort for work that needs none.
         conserve_gpu: bool = true;
-        /// How long a free node may ignore a pending task that fits on it. After that, it no longer counts as capacity.
-        /// If a second node ignores the task too, no more nodes are launched for it.
+        /// How long Ray may leave a task pending although it fits on a free node. After that, the node no longer counts
+        /// as capacity. If the same happens with a second node, no more nodes are launched for the task.
         not_taken_after: Millis [SECOND..=DAY] = "5min";
-        /// How long it takes until a node type whose machines failed to start is fully trusted again.
+        /// How long other node types are preferred after the machines of a type failed to start.
         availability_recovery: Millis = "10min";
         /// How long to avoid a node type after a failed launch, or after a machine that stopped by itself before it had
         /// been up for this long. Doubles with each failure in a row. Unless you set this or `launch_backoff_max`, a
-        /// shortage is probed every three minutes while work waits.
+        /// node type that is out of capacity is retried every three minutes while work is pending.
         launch_backoff: Millis = "30s";
         /// The upper limit for `launch_backoff`.
         launch_backoff_max: Millis = "10min";
         /// How long the work on a busy node may take to finish when the node must be removed, for example because of a
         /// lower limit. A node with actors or a placement group stays until they are gone, unless you drain it or its
-        /// provider takes it away.
+        /// provider reclaims it.
         drain_grace: Millis = "10min";
-        /// What to do with machines that make no progress.
+        /// How long a machine may take to launch, join, drain and terminate.
         timeouts: Timeouts = ("defaults");
     }
 
     /// Machines of one kind. Ray calls this a node type.
     struct NodeType("workloads.NAME.pools.POOL (kind: ray)") {
-        /// One of `providers`.
+        /// The name of the provider, from `providers`, that launches the pool's machines.
         provider: String = required, common;
         /// The `requirements` setting, which selects instance types.
         selection: RequirementsSetting = flat;
@@ -165,7 +166,7 @@ settings! {
     impl Timeouts("workloads.NAME.policy.timeouts") {
         /// How long to wait for a launched machine to appear before launching again.
         request: Millis = "10min";
-        /// How many times to launch again before giving up.
+        /// How many times to repeat a launch whose machine does not appear.
         request_retries: u32 [0..=1000] = 3;
         /// How long a machine may take to join the cluster.
         allocate: Millis = "1h";
@@ -178,7 +179,8 @@ settings! {
         /// How long a node may be missing from the cluster before it counts as lost. This gives a restarted head time
         /// to hear from its nodes; Ray itself does not wait.
         node_missing: Millis = "10s";
-        /// How long any other step may take before there is a warning.
+        /// How long a machine may stay in another transitional state, such as draining, before Ostler warns that it is
+        /// stuck.
         warn: Millis = "90s";
     }
 }

@@ -29,10 +29,10 @@ settings! {
     /// Settings of Ostler that Ray does not have. A RayCluster takes the same section in its annotation
     /// `ostler.dev/settings`.
     struct RayOptions("provider.ostler") {
-        /// Spare capacity that follows the growth of demand.
+        /// Spare capacity that adapts to the growth of demand.
         headroom: Option<AutoSetting> = ("none");
-        /// Drain nodes whose short tasks have fitted on other nodes, or on a cheaper type, for an idle timeout. Leave
-        /// it off if tasks return references to the results of other tasks.
+        /// Drain a busy node once its short tasks would have fitted on other nodes, or on a cheaper type, for at least
+        /// the idle timeout. Leave it off if tasks return references to the results of other tasks.
         consolidate: bool = false;
         /// Settings of node types or worker groups, by name.
         pools: Named<PoolOptions> = ("none");
@@ -50,7 +50,7 @@ settings! {
         idle_timeout: Option<OrNever> = ("the policy's");
         /// How long a machine of this type may take to join the cluster.
         start_timeout: Option<Millis> = ("`timeouts.allocate` of the policy");
-        /// Higher values are preferred among node types that fit equally well.
+        /// Among node types that fit the work equally well, those with higher values are preferred.
         priority: i32 = 0;
         /// Launch this type only for work that asks for one of its GPUs, other accelerators or custom resources. Other
         /// work may still run on its nodes.

@@ -35,18 +35,18 @@ settings! {
         /// The user that machines run as, so that their work cannot read Ostler's store and secrets. Ostler must run as
         /// root for this.
         user: Option<String> = ("the user that Ostler runs as");
-        /// Environment variables for each machine. From Ostler's own environment it gets only `HOME`, `LANG`, `LC_ALL`,
-        /// `LC_CTYPE`, `LD_LIBRARY_PATH`, `LOGNAME`, `PATH`, `SHELL`, `TMPDIR`, `TZ` and `USER`.
+        /// Environment variables for each machine. From Ostler's own environment, a machine gets only `HOME`, `LANG`,
+        /// `LC_ALL`, `LC_CTYPE`, `LD_LIBRARY_PATH`, `LOGNAME`, `PATH`, `SHELL`, `TMPDIR`, `TZ` and `USER`.
         environment: Environment = ("none");
         /// How many seconds a machine may take to stop after SIGTERM before it gets SIGKILL.
         stop_grace_s: Seconds [0..=DAY] = 10;
         /// Directory for the records and logs of the machines.
         state_dir: PathBuf = ("beside the store: `STORE-local` for `STORE.db`");
-        /// Maximum number of machines, whatever the node types ask for.
+        /// Maximum number of machines, regardless of the node types' `max_workers`.
         max_machines: u32 [0..=100_000] = 64;
         /// Price of a machine per hour for each node type, such as `{cpu.small: 0.19}`, in any currency.
         prices: BTreeMap<Arc<str>, Price> = ("none");
-        /// Settings that Ray does not have. Every type of provider takes them.
+        /// Ostler's own settings, which Ray does not have. Every type of provider accepts them.
         ostler: Option<RayOptions> = ("none");
         /// `false` replaces machines that were launched with an older configuration.
         disable_launch_config_check: bool = true;
@@ -54,16 +54,16 @@ settings! {
         disable_node_updaters: bool = true;
     }
 
-    /// Hosts of your own. There is one node type for all of them, `local.cluster.node`, and by default all of them are
-    /// workers.
+    /// A fixed list of hosts, which Ostler reaches over SSH. They have one node type, `local.cluster.node`, and by
+    /// default each runs a worker.
     struct RayHosts("provider (type: local)") {
-        /// The host of the head.
+        /// The address of the head's host.
         head_ip: Arc<str> = required;
-        /// The hosts of the workers.
+        /// The addresses of the workers' hosts.
         worker_ips: Vec<Arc<str>> = required;
-        /// Settings that Ray does not have. Every type of provider takes them.
+        /// Ostler's own settings, which Ray does not have. Every type of provider accepts them.
         ostler: Option<RayOptions> = ("none");
-        /// For `ray up`.
+        /// Used only by `ray up`.
         external_head_ip: Option<String> = ("none");
         /// Set by `ray up`. Ostler does not read it.
         _config_cache_path: Json = ("none");
@@ -342,17 +342,17 @@ impl RayProcess {
 }
 
 settings! {
-    /// How Ostler logs in to machines. Not for `type: ostler-process`.
+    /// SSH settings for connecting to machines. Not for `type: ostler-process`.
     struct RayLogin("auth") {
-        /// The user.
+        /// The SSH user.
         ssh_user: Option<String> = ("as `ssh` does");
-        /// The private key.
+        /// File with the SSH private key.
         ssh_private_key: Option<PathBuf> = ("as `ssh` does");
-        /// The command that connects to a machine.
+        /// The command that connects to a machine, as `ProxyCommand` in `~/.ssh/config`.
         ssh_proxy_command: Option<String> = ("none");
-        /// For `ray up`.
+        /// Used only by `ray up`.
         ssh_public_key: Json = ("none");
-        /// For `ray up`.
+        /// Used only by `ray up`.
         ssh_proxy_use_node_id: Json = ("none");
     }
 }

@@ -19,20 +19,20 @@ settings! {
     /// also follows `RAY_ADDRESS`, `RAY_AUTH_MODE`, `RAY_AUTH_TOKEN`, `RAY_AUTH_TOKEN_PATH`, `RAY_USE_TLS` and the
     /// `RAY_TLS_…` variables, with `ostler.yaml` as well.
     struct RayVariables("Environment variables") {
-        /// Seconds between two observations when nothing changes. Ray's own default is 5.
+        /// Seconds between two polls of the cluster when nothing changes. Ray's own default is 5.
         AUTOSCALER_UPDATE_INTERVAL_S: EnvInteger [1..=EnvInteger::MAX] = 1;
         /// Maximum number of launches in progress, over all node types.
         AUTOSCALER_MAX_CONCURRENT_LAUNCHES: EnvInteger [0..=EnvInteger::MAX] = 10;
-        /// `0` uses machines with GPUs like any other for work that needs none.
+        /// Use machines with GPUs only as a last resort for work that needs none. `0` turns this off.
         AUTOSCALER_CONSERVE_GPU_NODES: EnvInteger = 1;
-        /// Seconds until a node type whose machines failed to start is fully trusted again.
+        /// Seconds for which other node types are preferred after the machines of a type failed to start.
         RAY_AUTOSCALER_AVAILABILITY_RECOVERY_S: EnvInteger [0..=EnvInteger::MAX] = 600;
         /// Cancel launches that have not been needed for this many seconds. Negative means never. If it is not set, the
         /// default of `pending_idle_timeout` applies.
         RAY_AUTOSCALER_PENDING_NODE_IDLE_TIMEOUT_S: EnvInteger = "-1";
         /// Seconds to wait for a launched machine to appear before launching again.
         RAY_AUTOSCALER_RECONCILE_REQUEST_STATUS_TIMEOUT_S: EnvInteger [0..=EnvInteger::MAX] = 600;
-        /// How many times to launch again before giving up.
+        /// How many times to repeat a launch whose machine does not appear.
         RAY_AUTOSCALER_RECONCILE_MAX_NUM_RETRY_REQUEST_TO_ALLOCATE: EnvInteger [0..=EnvInteger::MAX] = 3;
         /// Seconds that a machine may take to join the cluster.
         RAY_AUTOSCALER_RECONCILE_ALLOCATE_STATUS_TIMEOUT_S: EnvInteger [0..=EnvInteger::MAX] = 3600;
@@ -42,7 +42,8 @@ settings! {
         RAY_AUTOSCALER_RECONCILE_RAY_STOP_REQUESTED_STATUS_TIMEOUT_S: EnvInteger [0..=EnvInteger::MAX] = 300;
         /// Seconds that a terminated machine may still be listed before it is terminated again.
         RAY_AUTOSCALER_RECONCILE_TERMINATING_STATUS_TIMEOUT_S: EnvInteger [0..=EnvInteger::MAX] = 300;
-        /// Seconds that any other step may take before there is a warning.
+        /// Seconds that a machine may stay in another transitional state, such as draining, before Ostler warns that it
+        /// is stuck.
         RAY_AUTOSCALER_RECONCILE_TRANSIENT_STATUS_WARN_INTERVAL_S: EnvInteger [0..=EnvInteger::MAX] = 90;
     }
 }

@@ -11,11 +11,12 @@ use ostler_catalogue::{DISK, Kubelet, Reserved, Threshold};
 use serde_json::{Value as Json, json};
 
 settings! {
-    /// What the kubelet keeps from pods. This describes the nodes, and does not configure them.
+    /// The resources that the kubelet reserves, which pods cannot use. This section describes the nodes, and does not
+    /// configure them.
     struct KubeletSettings("workloads.NAME.pools.POOL.kubelet") {
         /// The kubelet's `kubeReserved`: `cpu`, `memory` and `ephemeral-storage`.
         kube_reserved: NodeResources = ("the defaults of the instance type");
-        /// The kubelet's `systemReserved`, with the same keys.
+        /// The kubelet's `systemReserved`, with the same keys as `kube_reserved`.
         system_reserved: NodeResources = ("none");
         /// `memory.available` in the kubelet's `evictionHard`, as a quantity or a percentage.
         eviction_memory: Option<Threshold> = ("100Mi");

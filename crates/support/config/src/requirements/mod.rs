@@ -40,11 +40,11 @@ use std::collections::BTreeMap;
 const MAX_POOLS: usize = 200;
 
 settings! {
-    /// What a pool wants.
+    /// Selects the instance types of a pool by their labels, as in a Karpenter NodePool.
     struct RequirementsSetting("") {
         /// Which machines the pool may launch, in the keys and operators of Karpenter: a list of `{key, operator,
-        /// values}`. Ostler then knows their types, sizes and prices, and the pool's `resources` are the same on all of
-        /// them. For the provider types `aws`, `nodeclaims` and `kwok`. See `docs/guides/machines.md`.
+        /// values}`. Ostler then knows their types, sizes and prices, and any `resources` that the pool sets apply to
+        /// every type. For the provider types `aws`, `nodeclaims` and `kwok`. See `docs/guides/machines.md`.
         requirements: Option<Vec<Requirement>> = ("the pool describes its machines itself"), common;
     }
 }

@@ -15,28 +15,29 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 settings! {
-    /// What a provider's machines are and cost.
+    /// The sources of a provider's instance types and prices, and its discounts.
     struct PriceConfig("") {
-        /// Where to ask for prices while Ostler runs: Karpenter's metrics, such as
-        /// `http://karpenter.kube-system:8080/metrics`, or a table. It applies to pools with `requirements`.
+        /// The URL from which to fetch live prices: Karpenter's metrics, such as
+        /// `http://karpenter.kube-system:8080/metrics`, or a table in the format of `prices_file`. It applies to pools
+        /// with `requirements`.
         prices_url: Option<Url> = ("EC2 for `type: aws`, otherwise no live prices");
-        /// How often to ask for prices.
+        /// How often to fetch live prices.
         prices_every: Millis [SECOND..=DAY] = "5min";
         /// File with prices per hour and further instance types, in lines such as `m7i.large 0.1008`. They take
         /// precedence over live and built-in prices. `docs/guides/machines.md` describes the format.
         prices_file: Option<PathBuf> = ("none");
-        /// The same table in place of a file.
+        /// The contents of a `prices_file`, written inline instead.
         prices: Option<String> = ("none");
         /// Rules such as `{percent: 30, requirements: [...]}`. The first whose requirements a machine meets lowers its
         /// price. A rule applies only to on-demand machines, unless it has a requirement on the capacity type.
         discounts: Vec<DiscountRule> = ("none");
     }
 
-    /// So many percent off some machines.
+    /// A discount on the machines that meet some requirements.
     struct DiscountRule("providers.NAME.discounts") {
-        /// How much to take off the list price.
+        /// The discount, as a percentage of the list price.
         percent: u32 [1..=99] = required;
-        /// The machines that get it.
+        /// The requirements that a machine must meet to get the discount.
         requirements: Vec<Requirement> = ("all on-demand machines");
     }
 }

@@ -15,9 +15,9 @@ settings! {
     struct RequirementSection("workloads.NAME.pools.POOL.requirements") {
         /// A label of the machine, such as `kubernetes.io/arch`.
         key: String = required;
-        /// How it is compared.
+        /// How the label is compared with `values`.
         operator: Operator = required;
-        /// What it is compared with.
+        /// The values that the label is compared with.
         values: Vec<LabelValue> = ("none");
     }
 }

@@ -29,9 +29,10 @@ settings! {
         seed: u32 [0..=4_294_967_295] = 0;
         /// How long the scenario lasts.
         end: Millis [1000..=30 * DAY] = "10min";
-        /// What to scale, as in `ostler.yaml`. Addresses are not needed, and each `provider` is one of those below.
+        /// The clusters to scale, as in `ostler.yaml`. Addresses are not needed, and each `provider` is one of those
+        /// below.
         workloads: Named<Workload> = required;
-        /// Where machines come from, each under a name of your choice.
+        /// The simulated providers, each under a name of your choice.
         providers: Named<Cloud> = required;
         /// Machines that run when Ostler starts, as after a handover: a number for each pool or offering.
         machines: BTreeMap<OfferingId, u32> = ("none");
@@ -78,7 +79,7 @@ settings! {
         poll: Millis [100..=DAY] = "1s";
         /// How long a call takes, one way.
         call: Millis [0..=DAY] = "20ms";
-        /// The longest that a call takes, one way.
+        /// The longest that a call takes, one way. The shortest is `call`.
         call_max: Option<Millis> = ("`call`");
         /// Time from a crash of Ostler to its restart.
         restart: Millis [0..=DAY] = "2s";
@@ -150,7 +151,7 @@ settings! {
         strategy: Strategy = "PACK";
         /// Number of bundles.
         count: u32 = required;
-        /// What each bundle needs.
+        /// The resources that each bundle needs.
         shape: Resources = required;
         /// How long the placement group runs.
         lasts: Millis = "1min";
@@ -162,7 +163,7 @@ settings! {
         when: When = flat;
         /// Number of bundles.
         count: u32 = 1;
-        /// What each bundle needs.
+        /// The resources that each bundle needs.
         shape: Resources = required;
         /// How long the request stays in effect.
         lasts: Millis = "1min";
@@ -176,7 +177,7 @@ settings! {
         app: String = required;
         /// Number of pods from now on.
         replicas: u32 = required;
-        /// What each pod requests.
+        /// The resources that each pod requests.
         requests: NodeResources = ("as before");
         /// Replicas that must be available, as in a PodDisruptionBudget.
         min_available: Option<u32> = ("as before");
@@ -225,7 +226,7 @@ settings! {
     struct DaemonSet("event: daemon_set") {
         /// The time of the event, and how often it repeats.
         when: When = flat;
-        /// What each pod requests.
+        /// The resources that each pod requests.
         requests: NodeResources = required;
         /// Labels that the node must have (`nodeSelector`).
         node_selector: Labels = ("none");
@@ -300,7 +301,7 @@ settings! {
     struct Suspend("event: suspend") {
         /// The time of the event, and how often it repeats.
         when: When = flat;
-        /// The pool, with all of its offerings.
+        /// The pool that the other autoscaler runs, with all of its offerings.
         pool: String = required;
         /// How long the other autoscaler runs the pool.
         lasts: Millis = "1min";
@@ -310,7 +311,7 @@ settings! {
     struct Kill("event: kill") {
         /// The time of the event, and how often it repeats.
         when: When = flat;
-        /// The pool. Its oldest machine is terminated.
+        /// The pool whose oldest machine is terminated.
         pool: String = required;
         /// Restrict the event to the offerings of the pool that have these labels.
         labels: Labels = ("all offerings");
@@ -322,7 +323,7 @@ settings! {
     struct Reclaim("event: reclaim") {
         /// The time of the event, and how often it repeats.
         when: When = flat;
-        /// The pool. Its oldest machine is terminated.
+        /// The pool whose oldest machine is terminated.
         pool: String = required;
         /// Restrict the event to the offerings of the pool that have these labels.
         labels: Labels = ("all offerings");
@@ -400,7 +401,7 @@ settings! {
     struct Hang("event: hang") {
         /// The time of the event, and how often it repeats.
         when: When = flat;
-        /// The pool. Its oldest machine hangs.
+        /// The pool whose oldest machine hangs.
         pool: String = required;
     }
 

@@ -97,7 +97,7 @@ fn broken_yaml() {
              --> cluster.yaml:1:1
             1 | cluster_name: !secret x
               | ^
-             hint: Where machines come from.
+             hint: The provider that launches and terminates machines.
 
             error: unknown tag `!secret` [OSTLER-C013]
              --> cluster.yaml:1:23
