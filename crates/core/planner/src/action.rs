@@ -15,7 +15,9 @@ use alloc::format;
 use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 use ostler_lifecycle::{Instance, StateName};
-use ostler_model::{CloudId, InstanceId, NodeKind, Offering, OfferingId, PoolRef, RemovalCause, Timestamp};
+use ostler_model::{
+    CloudId, InstanceId, NodeKind, Offering, OfferingId, Pool, PoolRef, RemovalCause, Timestamp,
+};
 use serde::{Deserialize, Serialize};
 
 /// An operator's command for one workload.
@@ -24,7 +26,7 @@ use serde::{Deserialize, Serialize};
 pub enum Action {
     /// Launch and remove nothing.
     Pause,
-    /// Remove nothing, but go on launching.
+    /// Remove no node voluntarily, but go on launching.
     PauseDisruption,
     /// End either kind of pause.
     Resume,
@@ -38,7 +40,7 @@ pub enum Action {
     Cap { pool: PoolRef, max: u32 },
     /// Go back to the configured maximum.
     Uncap(PoolRef),
-    /// Manage this machine like any other, although nothing else proves that it belongs to the observed cluster.
+    /// Take ownership of a machine that Ostler cannot verify as part of this cluster.
     Adopt(CloudId),
 }
 
@@ -57,8 +59,9 @@ pub struct Overrides {
     pub protected: BTreeSet<InstanceId>,
     /// The lowered maximums of pools and offerings.
     pub caps: BTreeMap<PoolRef, u32>,
-    /// Machines that an operator has adopted with `ostler adopt`, by the provider's id. A plan moves each to
-    /// `Identity::adopted` once the machine has a record and the identity of the cluster is not in doubt.
+    /// Machines that an operator has adopted with `ostler adopt`, by the provider's id. An entry is temporary: once the
+    /// machine has an instance record, and the observed cluster is known to be the right one, a plan moves the entry to
+    /// the permanent list in `Memory::identity`.
     pub adopted: BTreeSet<CloudId>,
 }
 
@@ -72,8 +75,10 @@ impl Overrides {
         self.paused || self.disruption_paused
     }
 
-    /// Whether an override forbids the scaling policies to remove the machine. A pause of disruption does not cover
-    /// queued launches, because withdrawing one disrupts nothing.
+    /// Whether the machine is protected, or a pause of disruption keeps it. That pause does not cover queued launches,
+    /// because withdrawing one disrupts nothing.
+    ///
+    /// A full pause is not tested here. `hold_if_paused` enforces it before any scaling decision is carried out.
     pub(crate) fn forbids_removal(&self, record: &Instance) -> bool {
         self.protected.contains(record.id())
             || (self.disruption_paused && record.state().name() != StateName::Queued)
@@ -98,7 +103,7 @@ impl Overrides {
 }
 
 impl Action {
-    /// The journal entry that records the action.
+    /// The log entry that records the action.
     pub fn note(&self) -> Note {
         let subject = match self {
             Self::Pause | Self::PauseDisruption | Self::Resume | Self::Adopt(_) => Subject::Workload,
@@ -108,20 +113,19 @@ impl Action {
         Note { subject, severity: Severity::Info, reason: Reason::Acted { action: self.clone() } }
     }
 
-    /// The text of the action's journal entry, which is shown after the name of the node or pool.
+    /// The text of the action's log entry, which is shown after the name of the node or pool.
     pub(crate) fn message(&self) -> String {
         match self {
-            Self::Pause => "an operator paused scaling",
-            Self::PauseDisruption => "an operator paused disruption",
-            Self::Resume => "an operator resumed scaling",
-            Self::Drain(_) => "an operator asked to drain it",
-            Self::Protect(_) => "an operator protected it",
-            Self::Unprotect(_) => "an operator removed its protection",
-            Self::Cap { max, .. } => return format!("an operator capped it at {max}"),
-            Self::Adopt(machine) => return format!("an operator adopted machine {machine}"),
-            Self::Uncap(_) => "an operator removed its cap",
+            Self::Pause => "an operator paused scaling".to_string(),
+            Self::PauseDisruption => "an operator paused disruption".to_string(),
+            Self::Resume => "an operator resumed scaling".to_string(),
+            Self::Drain(_) => "an operator asked to drain it".to_string(),
+            Self::Protect(_) => "an operator protected it".to_string(),
+            Self::Unprotect(_) => "an operator removed its protection".to_string(),
+            Self::Cap { max, .. } => format!("an operator capped it at {max}"),
+            Self::Adopt(machine) => format!("an operator adopted machine {machine}"),
+            Self::Uncap(_) => "an operator removed its cap".to_string(),
         }
-        .to_string()
     }
 }
 
@@ -159,8 +163,9 @@ impl SnapshotView<'_> {
                 overrides.caps.insert(pool.clone(), *max);
             }
             Action::Adopt(id) => {
+                // The machine must be listed by a provider, or be one that the last plan asked an operator to confirm.
                 let is_known = self.machines().any(|(_, machine)| machine.id == *id)
-                    || self.held_machines().any(|(held, _)| held == id);
+                    || self.held_machines().any(|(awaiting, _)| awaiting == id);
                 if !is_known {
                     return Err("no provider lists such a machine for this workload");
                 }
@@ -177,22 +182,26 @@ impl SnapshotView<'_> {
 
     /// The minimum number of machines of a pool or offering. Fails if the name matches none.
     fn configured_minimum(&self, name: &PoolRef) -> Result<u32, &'static str> {
-        // A pool with `requirements` gets its offerings from the catalogue of instance types. Such an offering has no
-        // minimum of its own, and may have been left out of `self.offerings` as not worth considering.
-        // An offering's id begins with the name of its pool, which `presumed_pool` extracts.
-        let as_offering = OfferingId::from(name.as_str());
-        let mut catalogue_pools = self
-            .offerings
-            .iter()
-            .filter(|offering| offering.is_from_catalogue())
-            .map(|offering| &offering.pool);
-        if let Some(pool) = catalogue_pools.find(|pool| pool.name.as_str() == as_offering.presumed_pool()) {
-            return Ok(if pool.name.as_str() == name.as_str() { pool.min } else { 0 });
+        // An offering from the catalogue has no minimum of its own. Check by its pool, because large pools are pruned,
+        // so the offering itself may be missing from `self.offerings`.
+        if let Some(pool) = self.catalogue_pool_of(name) {
+            let names_whole_pool = pool.name.as_str() == name.as_str();
+            return Ok(if names_whole_pool { pool.min } else { 0 });
         }
 
         let minimums =
             self.offerings.iter().filter(|offering| name.selects(offering)).map(|offering| offering.min);
         minimums.reduce(u32::saturating_add).ok_or("there is no such pool")
+    }
+
+    /// The pool that `name` refers to, if that pool takes its offerings from the catalogue of instance types. `name` is
+    /// a pool's name, such as `general`, or an offering's id, such as `general/c6i.large-on-demand`.
+    fn catalogue_pool_of(&self, name: &PoolRef) -> Option<&Pool> {
+        let id = OfferingId::from(name.as_str());
+        let offering = self.offerings.iter().find(|offering| {
+            offering.is_from_catalogue() && offering.pool.name.as_str() == id.presumed_pool()
+        })?;
+        Some(&offering.pool)
     }
 
     fn find_record(&self, id: &InstanceId) -> Result<&Instance, &'static str> {
@@ -204,6 +213,7 @@ impl SnapshotView<'_> {
         if self.policy.polars().is_some() {
             return Err("Polars workers cannot be drained, because only the scheduler knows which are busy");
         }
+        // Shadow mode is a dry run beside another autoscaler.
         if self.policy.is_shadow() {
             return Err("Ostler is in shadow mode");
         }

@@ -59,7 +59,7 @@ pub(crate) struct Draft<'a> {
     pub(crate) held: BTreeMap<Serial, Reason>,
     /// Records that the scaling policies must not count as upcoming capacity, so that their work gets another machine.
     /// Examples are machines that may belong to another cluster, or are overdue in starting.
-    pub(crate) written_off: BTreeSet<Serial>,
+    pub(crate) excluded_from_capacity: BTreeSet<Serial>,
     /// The providers' notices about machines, such as spot interruptions.
     pub(crate) notices: Notices<'a>,
     /// Whether some work on machines that are being removed fits nowhere else.
@@ -89,7 +89,7 @@ pub(crate) struct Explanation {
     pub(crate) kept: Option<KeepReason>,
     /// What the record is waiting for, or what else an operator should know about it.
     pub(crate) reason: Option<Box<Reason>>,
-    /// Why the Kubernetes node is *closed*: tainted so that new pods avoid it.
+    /// Why the Kubernetes node is *closed* (soft-cordoned): tainted so that new pods avoid it.
     pub(crate) closed: Option<CloseReason>,
     /// What the machine costs while it is unneeded.
     pub(crate) waste: Option<Waste>,
@@ -110,7 +110,7 @@ impl<'a> Draft<'a> {
             pools: Pools::from_offerings(snapshot.offerings.iter().map(|offering| &offering.pool)),
             members: OnceCell::new(),
             held: BTreeMap::new(),
-            written_off: BTreeSet::new(),
+            excluded_from_capacity: BTreeSet::new(),
             notices: Notices::from_listings(&snapshot.listings, &snapshot.policy)
                 .without_unsafe_removal_requests(nodes),
             has_displaced_work: false,
@@ -129,7 +129,8 @@ impl<'a> Draft<'a> {
     /// Applies a lifecycle event to a record, and logs it as a step of the plan.
     ///
     /// The record stays unchanged in two cases: if the event could interrupt work and there is no [`Evidence`] that it
-    /// is safe, and if the event is illegal in the record's state. The latter is reported as an error.
+    /// is safe, and if the event is illegal in the record's state. The latter is reported as an error. The caller is
+    /// not told of either, and must read the record's state if it needs to know.
     pub(crate) fn apply(&mut self, serial: Serial, event: Event, reason: Reason) {
         if let Some(intent) = Intent::from_event(&event)
             && self.check_safety(serial, intent).is_err()
@@ -177,10 +178,10 @@ impl<'a> Draft<'a> {
         self.members.get_or_init(|| ClusterMembers::new(self.snapshot))
     }
 
-    /// The coarse lifecycle state in which the scaling policies should see the machine. A machine that is in
-    /// `written_off` or has a termination notice does not count as capacity.
+    /// The coarse lifecycle state in which the scaling policies should see the machine. One that is excluded from
+    /// capacity is shown as `Terminating`, and one with a termination notice as at least `Draining`.
     pub(crate) fn stage(&self, instance: &Instance) -> Stage {
-        if self.written_off.contains(&instance.serial()) {
+        if self.excluded_from_capacity.contains(&instance.serial()) {
             Stage::Terminating
         } else {
             self.notices.stage(instance)
@@ -264,8 +265,9 @@ impl<'a> Draft<'a> {
         self.explanations.entry(serial).or_default().kept = Some(why);
     }
 
-    /// Records why new pods should avoid the node. A reason that also adds the cordon taint, to which Kubernetes
-    /// operators may react by relaxing a PodDisruptionBudget, is not overwritten.
+    /// Records why new pods should avoid the node. This replaces the reason of an earlier step, unless that one has
+    /// `signals_operators` set. Such a reason also adds the cordon taint, which must stay because Kubernetes operators
+    /// may react to it by relaxing a PodDisruptionBudget.
     pub(crate) fn explain_closed_node(&mut self, serial: Serial, why: CloseReason) {
         let closed = &mut self.explanations.entry(serial).or_default().closed;
         if !matches!(closed, Some(CloseReason::Due { signals_operators: true, .. })) {
@@ -281,7 +283,8 @@ impl<'a> Draft<'a> {
         self.explanations.entry(serial).or_default().overspend = Some(overspend);
     }
 
-    /// Whether the record is a queued launch that would exceed a limit until other machines have been terminated.
+    /// Whether the record is a queued launch that would exceed a maximum until other machines have been terminated.
+    /// Always `false` before the launch step has run, because this reads that step's explanation.
     pub(crate) fn waits_for_room(&self, serial: Serial) -> bool {
         let reason = self.explanations.get(&serial).and_then(|explanation| explanation.reason.as_deref());
         matches!(reason, Some(Reason::LaunchHeld { why: HoldReason::RoomTaken }))
@@ -321,6 +324,7 @@ impl<'a> Draft<'a> {
         let mut recorded = recorded.into_iter().peekable();
         let mut unrecorded = Vec::new();
         for &node in self.nodes.values() {
+            // Skip the recorded ids below this node's. The next one equals it if the node has a record.
             while recorded.next_if(|id| **id < node.id).is_some() {}
             if recorded.peek() != Some(&&node.id) {
                 unrecorded.push(node);
@@ -357,7 +361,8 @@ impl<'a> Draft<'a> {
         self.listing_times.listed_at(offering)
     }
 
-    /// Finishes the plan for a workload that cannot be observed. The plan changes no record, and reports the failure.
+    /// Finishes the plan for a workload that cannot be observed. The plan changes no record, reports the failure, and
+    /// resets the stored state that is valid only under continuous observation.
     pub(crate) fn finish_unobserved(mut self) -> Plan {
         let why = HoldReason::Unobserved { failure: self.snapshot.observation_failure().cloned() };
         self.report.hold = Some(why.clone());

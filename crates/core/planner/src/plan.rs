@@ -55,7 +55,8 @@ pub struct Plan {
 }
 
 impl Plan {
-    /// Whether the plan has nothing to commit.
+    /// Whether the plan has nothing to commit: no changed or deleted record, and no new memory. It may still have notes
+    /// and a report.
     pub fn is_empty(&self) -> bool {
         self.changed.is_empty() && self.forgotten.is_empty() && self.memory.is_none()
     }

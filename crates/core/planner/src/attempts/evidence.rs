@@ -26,15 +26,15 @@ pub(crate) struct Attempt {
     /// them.
     pub(crate) round: u32,
     /// The serial number of the first machine that was planned together with the attempt. Machines are numbered in the
-    /// order of their launch, and a machine disproves this failure only if its serial number is at least `batch`.
+    /// order of their launch, and the success of an older machine says nothing about this failure.
     /// Unused, and 0, for a success.
-    pub(crate) batch: Serial,
+    pub(crate) first_disproving_serial: Serial,
     /// The offerings that the refusal covers, if the provider said so.
     pub(crate) scope: Option<Box<FailureScope>>,
 }
 
 impl Attempt {
-    /// An attempt whose result became known at `at`. For a failure, the caller then sets `round`, `batch` and `scope`.
+    /// An attempt whose result became known at `at`. For a failure, the caller then sets the last three fields.
     pub(crate) fn new(offering: &Offering, at: Timestamp) -> Self {
         Self {
             offering: offering.id.clone(),
@@ -42,7 +42,7 @@ impl Attempt {
             price: offering.price,
             at,
             round: 1,
-            batch: 0,
+            first_disproving_serial: 0,
             scope: None,
         }
     }

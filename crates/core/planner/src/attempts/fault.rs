@@ -4,9 +4,9 @@
 //! are blocked until `retry_at`. Until `avoided_until` they are a *last resort*, launched only if no other suits the
 //! work. The failures are remembered until `expires_at`.
 //!
-//! A suspect is *widened* once several offerings have failed, so that it also applies to similar ones. Its `in_a_row`
-//! counts how often the failure has recurred. `Backoff::delay_after(n)` is zero for `n = 0`, the initial delay for 1,
-//! and twice as long for each further failure, up to a maximum.
+//! A suspect is *widened* once several offerings have failed, so that it also applies to similar ones. Its
+//! `backoff_level` rises as the failure recurs. `Backoff::delay_after(level)` is zero for level 0, the initial delay
+//! for level 1, and twice as long for each further level, up to a maximum.
 
 use super::Suspect;
 use ostler_model::{Backoff, FailureClass, Millis, Policy, Timestamp};
@@ -20,7 +20,7 @@ const DAY: Millis = Millis::secs(24 * 3600);
 /// The backoff between trial launches. A trial is one machine that tests whether an offering's nodes are still
 /// unusable, and will probably stay empty.
 pub(crate) const TRIAL_BACKOFF: Backoff = Backoff { initial: Millis::secs(10 * 60), max: DAY };
-/// A machine that is taken away sooner than this after its start counts as a failed launch.
+/// A machine that the provider terminates, or that dies, sooner than this after its node joined is an *early loss*.
 pub(super) const SHORT_LIFE: Millis = Millis::secs(30 * 60);
 /// How many early losses in a row are put down to chance, and have no effect.
 const TOLERATED_LOSSES: u32 = 2;
@@ -39,7 +39,7 @@ pub enum LaunchFault {
     Late,
     /// The node joined, but lacks something that the work needs.
     Unusable,
-    /// The machine was taken away soon after its launch, like most others of its offering.
+    /// The machine was preempted or died soon after its node joined, like at least half of its offering's machines.
     Lost,
     /// The provider reclaimed a spot machine.
     Reclaimed,
@@ -68,12 +68,12 @@ impl Suspect {
             return until.min(latest).max(earliest);
         }
 
-        let exponential = policy.launch_retry_backoff().delay_after(self.in_a_row.max(1));
+        let exponential = policy.launch_retry_backoff().delay_after(self.backoff_level.max(1));
         // Unless the user has configured the backoff (which clears `probes_shortages`), a sold-out offering is retried
         // every few minutes. `ray-exact`, the policy that reproduces Ray's own autoscaler, never does that.
         let retries_shortage_early = self.is_shortage() && policy.probes_shortages && !policy.is_ray_exact();
         let backoff = match self.fault {
-            LaunchFault::Unusable => TRIAL_BACKOFF.delay_after(self.in_a_row),
+            LaunchFault::Unusable => TRIAL_BACKOFF.delay_after(self.backoff_level),
             // These offerings are never blocked. They only become a last resort, in `avoided_until`.
             LaunchFault::Lost | LaunchFault::Reclaimed => Millis(0),
             _ if self.is_isolated_failure(policy) => Millis(0),
@@ -87,8 +87,8 @@ impl Suspect {
     /// the scheduler waits for all of its workers anyway.
     const fn is_isolated_failure(&self, policy: &Policy) -> bool {
         match self.fault {
-            LaunchFault::Crashed => self.failures < 2 && policy.polars().is_none(),
-            LaunchFault::Late => self.failures < 2,
+            LaunchFault::Crashed => self.total_failures < 2 && policy.polars().is_none(),
+            LaunchFault::Late => self.total_failures < 2,
             _ => false,
         }
     }
@@ -103,17 +103,17 @@ impl Suspect {
         let duration = match self.fault {
             // A sold-out offering may be retried every few minutes, but is avoided for the full exponential backoff.
             LaunchFault::Refused if self.is_shortage() => {
-                policy.launch_retry_backoff().delay_after(self.in_a_row)
+                policy.launch_retry_backoff().delay_after(self.backoff_level)
             }
-            LaunchFault::Lost => recovery.delay_after(self.in_a_row.saturating_sub(TOLERATED_LOSSES)),
+            LaunchFault::Lost => recovery.delay_after(self.backoff_level.saturating_sub(TOLERATED_LOSSES)),
             LaunchFault::Reclaimed => recovery.initial,
             // Unusable nodes may suit other work, so they are avoided only if their pool has offerings that work.
             LaunchFault::Unusable if self.is_widened() && !self.working.is_empty() => LONG_WAIT,
             // If machines of several offerings fail to start, the period is twice that for a single late offering.
             fault if fault.is_during_startup() && self.is_widened() => {
-                recovery.delay_after(self.in_a_row.saturating_add(1))
+                recovery.delay_after(self.backoff_level.saturating_add(1))
             }
-            LaunchFault::Late => recovery.delay_after(self.in_a_row),
+            LaunchFault::Late => recovery.delay_after(self.backoff_level),
             _ => Millis(0),
         };
         self.backoff_started_at + duration

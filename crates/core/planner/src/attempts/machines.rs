@@ -5,7 +5,7 @@
 //!
 //! Failures with a common cause are grouped into a [`Suspect`], which puts offerings (kinds of machine of a pool) into
 //! backoff. A later success clears the suspect. A record is Ostler's stored state of one machine, and its `Serial`
-//! counts up in the order of the launches. A failure's `batch` is the first serial number that can disprove it.
+//! counts up in the order of the launches.
 
 use super::fault::SHORT_LIFE;
 use super::{FailedLaunch, LaunchFault, Suspect};
@@ -82,7 +82,7 @@ pub(crate) fn is_probe(draft: &Draft<'_>, suspect: &Suspect, record: &Instance) 
         // Most startup faults are brief, so the replacements for the first failed machines are launched together. Only
         // once the failure has recurred does a machine that was launched since then, and is not overdue, act as a
         // probe.
-        fault if fault.is_during_startup() && suspect.in_a_row > 1 => {
+        fault if fault.is_during_startup() && suspect.backoff_level > 1 => {
             let is_starting = stage(state).is_starting() && !draft.memory.attempts.is_overdue(record.id());
             is_starting
                 && first_entered_at(record, StateName::Requested)
@@ -124,10 +124,12 @@ fn record_successes(
     // Machines that were launched before the first failure disprove nothing.
     let attempts = &draft.memory.attempts;
     let failures = attempts.with_fault(fault).flat_map(|suspect| &suspect.failed);
-    let Some(first_failed_batch) = failures.map(|attempt| attempt.batch).min() else { return };
+    let Some(first_disproving_serial) = failures.map(|attempt| attempt.first_disproving_serial).min() else {
+        return;
+    };
 
     let mut newest_successes = BTreeMap::new();
-    for (&serial, record) in draft.instances.range(first_failed_batch..) {
+    for (&serial, record) in draft.instances.range(first_disproving_serial..) {
         if record.launch_cause().is_some()
             && attempts.machines.get(record.id()) != Some(&fault)
             && is_success(draft, record)
@@ -139,7 +141,10 @@ fn record_successes(
 
     let now = draft.snapshot.now;
     for (offering, serial) in newest_successes.into_values() {
-        draft.memory.attempts.add_success(offering, fault, now, |failure| failure.batch <= serial);
+        draft
+            .memory
+            .attempts
+            .add_success(offering, fault, now, |failure| failure.first_disproving_serial <= serial);
     }
 }
 
@@ -159,8 +164,9 @@ fn record_early_losses(draft: &mut Draft<'_>) {
             .attempts
             .with_fault(LaunchFault::Lost)
             .find_map(|suspect| suspect.failure_of(offering));
+        // `lost` is never empty, so this compares two serial numbers.
         let newest_lost = lost.last();
-        if previous.is_some_and(|previous| newest_lost < Some(&previous.batch)) {
+        if previous.is_some_and(|previous| newest_lost < Some(&previous.first_disproving_serial)) {
             continue;
         }
 
@@ -220,7 +226,8 @@ fn record_spot_reclaims(draft: &mut Draft<'_>) {
     }
 }
 
-/// When the provider took the machine away, or announced that it would. `None` if it has done neither.
+/// When the provider preempted the machine or announced that it would, or when the machine vanished from the provider's
+/// listing. `None` if none of these has happened.
 fn reclaimed_at(draft: &Draft<'_>, record: &Instance) -> Option<Timestamp> {
     if matches!(record.state().removal_cause(), Some(RemovalCause::Reclaimed | RemovalCause::Vanished)) {
         return left_service_at(record);

@@ -49,8 +49,9 @@ pub(crate) struct FailedLaunch<'a> {
     fault: LaunchFault,
     /// The provider's error, if it refused the launch.
     refusal: Option<Failure>,
-    /// The serial number of the first record that was planned together with the launch.
-    batch: Serial,
+    /// The serial number of the first record that was planned together with the launch. Records are numbered in order
+    /// of creation, and the success of an older machine says nothing about this failure.
+    first_disproving_serial: Serial,
     /// When the launch was queued.
     planned_at: Timestamp,
     /// When the launch was sent to the provider.
@@ -63,8 +64,16 @@ impl<'a> FailedLaunch<'a> {
     pub(crate) const fn from_offering(draft: &Draft<'_>, offering: &'a Offering, fault: LaunchFault) -> Self {
         let now = draft.snapshot.now;
         // The serial number that the next record will get, so that all existing machines are older than the failure.
-        let batch = draft.memory.serial + 1;
-        Self { offering, fault, refusal: None, batch, planned_at: now, requested_at: now, failed_at: now }
+        let first_disproving_serial = draft.memory.serial + 1;
+        Self {
+            offering,
+            fault,
+            refusal: None,
+            first_disproving_serial,
+            planned_at: now,
+            requested_at: now,
+            failed_at: now,
+        }
     }
 
     /// The failure of one record's launch. `None` if its offering has been removed from the configuration.
@@ -77,7 +86,7 @@ impl<'a> FailedLaunch<'a> {
         let earlier = draft.instances.range(..serial).rev();
         let same_batch = earlier.take_while(|(_, other)| machines::planned_at(other) == planned_at);
         Some(Self {
-            batch: same_batch.last().map_or(serial, |(&first, _)| first),
+            first_disproving_serial: same_batch.last().map_or(serial, |(&first, _)| first),
             planned_at,
             requested_at: machines::first_entered_at(record, StateName::Requested).unwrap_or(planned_at),
             ..Self::from_offering(draft, offering, fault)
@@ -121,12 +130,15 @@ pub(crate) fn record_allocation(draft: &mut Draft<'_>, serial: Serial) {
 /// Records a trial launch as failed, which doubles the wait for the pool's next trial. If the trial's node takes work,
 /// that success clears the failure again.
 pub(crate) fn record_trial(draft: &mut Draft<'_>, launch: FailedLaunch<'_>) {
-    let earlier_trials =
-        draft.memory.attempts.trial_suspect(&launch.offering.pool.name).map_or(0, |suspect| suspect.in_a_row);
+    let earlier_trials = draft
+        .memory
+        .attempts
+        .trial_suspect(&launch.offering.pool.name)
+        .map_or(0, |suspect| suspect.backoff_level);
     launch.record(draft);
     // The suspect that has just been updated is the last one.
     if let Some(suspect) = draft.memory.attempts.suspects.last_mut() {
-        suspect.in_a_row = earlier_trials.saturating_add(1);
+        suspect.backoff_level = earlier_trials.saturating_add(1);
     }
 }
 
@@ -148,15 +160,16 @@ impl FailedAttempts {
         self.machines.get(id) == Some(&LaunchFault::Late)
     }
 
-    /// Whether the node of the record `serial` no longer predicts the offering's next node, because several nodes that
-    /// were launched after it have been unusable. That applies to the suspected offerings, and to all offerings of
-    /// their pool until one of them has produced a usable node.
+    /// Whether later failures have made the node of the record `serial` useless for predicting the offering's next
+    /// node.
+    ///
+    /// That takes several unusable nodes that were all launched after that record. They affect the suspected offerings,
+    /// and also the rest of their pool until one of its offerings has produced a usable node.
     pub(crate) fn supersedes(&self, offering: &Offering, serial: Serial) -> bool {
         self.with_fault(LaunchFault::Unusable).any(|suspect| {
             let covers_whole_pool = suspect.working.is_empty() && suspect.pool == offering.pool.name;
-            // `batch` is the serial number of the first record that was planned together with the failed launch.
-            let has_several_later_failures =
-                suspect.failures > 1 && suspect.failed.iter().all(|attempt| serial < attempt.batch);
+            let has_several_later_failures = suspect.total_failures > 1
+                && suspect.failed.iter().all(|attempt| serial < attempt.first_disproving_serial);
             has_several_later_failures && (suspect.implicates(offering) || covers_whole_pool)
         })
     }
@@ -165,7 +178,7 @@ impl FailedAttempts {
     pub(crate) fn trial_suspect(&self, pool: &PoolName) -> Option<&Suspect> {
         self.with_fault(LaunchFault::Unusable)
             .filter(|suspect| suspect.pool == *pool)
-            .max_by_key(|suspect| suspect.in_a_row)
+            .max_by_key(|suspect| suspect.backoff_level)
     }
 
     /// Adds the failure to a related suspect, or to a new one, and moves that suspect to the end of the list.
@@ -193,8 +206,8 @@ impl FailedAttempts {
         self.suspects.push(suspect);
     }
 
-    /// Records that the offering has produced a machine without this fault. The success counts only against the
-    /// failures for which `precedes_success` is true.
+    /// Records that the offering has produced a machine without this fault, which may clear, narrow or split suspects.
+    /// `precedes_success` selects the failures that it disproves: those from before its launch.
     fn add_success(
         &mut self,
         offering: &Offering,
@@ -212,7 +225,7 @@ impl FailedAttempts {
     }
 
     /// All stored timestamps, so that they can be corrected after a clock jump.
-    pub(crate) fn times_mut(&mut self) -> impl Iterator<Item = &mut Timestamp> {
+    pub(crate) fn wall_clock_timestamps(&mut self) -> impl Iterator<Item = &mut Timestamp> {
         self.suspects.iter_mut().flat_map(|Suspect { backoff_started_at, failed, working, .. }| {
             failed.iter_mut().chain(working).map(|attempt| &mut attempt.at).chain([backoff_started_at])
         })

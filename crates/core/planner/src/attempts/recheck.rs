@@ -38,7 +38,8 @@ pub(super) fn cheaper_offering(draft: &Draft<'_>, record: &Instance) -> Option<O
     shortage.cheapest_failure().map(|attempt| attempt.offering.clone())
 }
 
-/// Launches the cheapest offering again if the machine of an expensive fallback has appeared in this plan.
+/// Launches the cheapest offering again if the machine of an expensive fallback has appeared in this plan, and is still
+/// booting.
 pub(crate) fn retry_cheapest_offering(draft: &mut Draft<'_>) {
     let Some(fallback) = draft.expensive_fallback.take() else { return };
     if !is_booting(&draft.instances[&fallback.serial]) {
@@ -62,7 +63,7 @@ pub(crate) fn remove_needless_fallbacks(draft: &mut Draft<'_>, observed_at: Time
         if draft.instances[&cheap].state().name() == StateName::Requested {
             // The recheck will probably be refused. Do not count it as capacity, or the expensive machine would look
             // unneeded.
-            draft.written_off.insert(cheap);
+            draft.excluded_from_capacity.insert(cheap);
             draft.memory.attempts.rechecks.insert(cheap_id, expensive_id);
         } else if is_booting(&draft.instances[&cheap]) && is_booting(&draft.instances[&expensive]) {
             // `PendingIdle` is the cause for a starting machine that is no longer needed.

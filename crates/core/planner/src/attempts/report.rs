@@ -29,7 +29,7 @@ pub(crate) fn warn_about_suspects(draft: &mut Draft<'_>) {
         let is_configured = suspect.failed.iter().any(|attempt| draft.offering(&attempt.offering).is_some());
         let retry_at = suspect.retry_at(policy);
         let restricted_until = retry_at.max(suspect.avoided_until(policy));
-        if !needs_warning || !is_configured || suspect.failures < 2 || now >= restricted_until {
+        if !needs_warning || !is_configured || suspect.total_failures < 2 || now >= restricted_until {
             continue;
         }
 
@@ -38,7 +38,7 @@ pub(crate) fn warn_about_suspects(draft: &mut Draft<'_>) {
         let reason = Reason::LaunchesFail {
             suspect: describe(draft, suspect),
             fault: suspect.fault,
-            failures: suspect.failures,
+            failures: suspect.total_failures,
             latest: newest_failures.map(|attempt| attempt.offering.clone()).collect(),
             retry_at: if is_backing_off { Some(retry_at) } else { None },
             last_resort_until: if is_backing_off { None } else { Some(restricted_until) },
@@ -50,7 +50,8 @@ pub(crate) fn warn_about_suspects(draft: &mut Draft<'_>) {
     }
 }
 
-/// Formats the suspected offerings as a selector, such as `general{family=c6g, zone=a|b}`.
+/// Formats the suspected offerings as a selector, such as `general{family=c6g, zone=a|b}`. The result is the offering's
+/// id if only one has failed, and the pool's name if the whole pool is suspected.
 fn describe(draft: &Draft<'_>, suspect: &Suspect) -> String {
     if let [only] = &suspect.failed[..] {
         return only.offering.as_str().into();

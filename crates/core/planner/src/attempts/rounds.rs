@@ -11,8 +11,8 @@
 //! failed, so that it also applies to similar ones. An *exploring* round spends its attempts on offerings that have not
 //! failed yet. In a shortage, such a round is a *search for capacity*, and tries up to ten offerings instead of three.
 //!
-//! A suspect has three counters: `round` numbers the rounds from 1, `tries` counts the attempts used in the current
-//! round, and `in_a_row` sets the length of the backoff, which doubles with each increment.
+//! A *refusal* is an error with which the provider's API rejected a launch. Other failures occur after a machine was
+//! created. A suspect's `backoff_level` sets the length of its backoff, which doubles with each level.
 
 use super::evidence::{Attempt, FailureEvidence};
 use super::fault::SHORTAGE_RETRY_INTERVAL;
@@ -21,25 +21,25 @@ use crate::attempts::attributes::{Attribute, Attributes};
 use ostler_model::{Millis, Offering, Policy, Timestamp};
 
 /// The usual number of attempts in a round.
-const TRIES: u32 = 3;
+const USUAL_ATTEMPTS: u32 = 3;
 /// The number of attempts in a search for capacity. Spot markets sell out one by one, so it pays to try more of them.
-const TRIES_FOR_CAPACITY: u32 = 10;
+const CAPACITY_SEARCH_ATTEMPTS: u32 = 10;
 /// In a lasting shortage, every fourth round is a search for capacity.
 const ROUNDS_PER_SEARCH: u32 = 4;
 /// A refusal that takes longer than this cuts a search for capacity short.
 const SLOW_RESPONSE: Millis = Millis::secs(30);
 /// The number of attempts in later rounds if each failure costs a machine: the best offering, and one other.
-const TRIES_WITH_MACHINES: u32 = 2;
+const COSTLY_ATTEMPTS: u32 = 2;
 /// An offering is far more expensive if it costs more than this multiple of the cheapest one that failed in the round.
 const PRICE_FACTOR: u64 = 2;
 
 impl Suspect {
     /// Updates the counters and the backoff for a failure that has not been added to `failed` yet.
     pub(super) fn advance_backoff(&mut self, launch: &FailedLaunch<'_>, policy: &Policy) {
-        self.failures = self.failures.saturating_add(1);
+        self.total_failures = self.total_failures.saturating_add(1);
         if self.failed.is_empty() {
             self.backoff_started_at = launch.failed_at;
-            self.tries = 1;
+            self.attempts_in_round = 1;
             return;
         }
 
@@ -54,17 +54,15 @@ impl Suspect {
         let counts_repetitions = is_refusal && !self.is_shortage();
         if begins_round {
             self.round = self.next_round(launch);
-            self.tries = 1;
+            self.attempts_in_round = 1;
         } else if self.ends_capacity_search(launch) {
             // Mark all attempts of the round as used.
-            self.tries = self.tries.max(self.tries_per_round());
+            self.attempts_in_round = self.attempts_in_round.max(self.max_attempts_in_round());
         } else if is_new_attempt && (!is_repeated || counts_repetitions) {
-            self.tries = self.tries.saturating_add(1);
+            self.attempts_in_round = self.attempts_in_round.saturating_add(1);
         }
 
-        // Double the backoff: once per round for refusals, and once per attempt for machines that fail later. A widened
-        // refusal starts from the shortest backoff again if nothing was launched for `launch_backoff_max` after its
-        // end.
+        // Double the backoff: once per round for refusals, and once per attempt for machines that fail later.
         let should_double = match self.fault {
             LaunchFault::Refused => begins_round,
             // The backoff for unusable nodes grows only with trials (single test launches), which `record_trial`
@@ -72,11 +70,13 @@ impl Suspect {
             LaunchFault::Unusable => false,
             _ => is_new_attempt,
         };
+        // A widened group of refusals returns to the shortest backoff if its last backoff ended more than
+        // `launch_backoff_max` before this launch. The old failures then say little about the present.
         let follows_long_pause = launch.requested_at > self.retry_at(policy) + policy.launch_backoff_max;
         if is_refusal && self.is_widened() && follows_long_pause {
-            self.in_a_row = 1;
+            self.backoff_level = 1;
         } else if should_double {
-            self.in_a_row = self.in_a_row.saturating_add(1);
+            self.backoff_level = self.backoff_level.saturating_add(1);
         }
 
         // Restart the backoff, unless an offering has only been refused once more in the same round.
@@ -88,19 +88,22 @@ impl Suspect {
 
     /// Whether the failure ends a search for capacity early. A long search pays only while the provider responds
     /// quickly and the prices are similar. So the search ends with a slow refusal from the third attempt on, and with
-    /// the refusal of a far more expensive offering from the fourth on. `tries` does not include `launch` yet.
+    /// the refusal of a far more expensive offering from the fourth on.
     fn ends_capacity_search(&self, launch: &FailedLaunch<'_>) -> bool {
         if !self.is_shortage() {
             return false;
         }
+        // The count does not include `launch` yet.
+        let earlier_attempts = self.attempts_in_round;
         let was_slow = launch.failed_at.since(launch.requested_at) > SLOW_RESPONSE;
-        (was_slow && self.tries >= TRIES - 1)
-            || (self.is_far_more_expensive(launch.offering) && self.tries >= TRIES)
+        (was_slow && earlier_attempts >= USUAL_ATTEMPTS - 1)
+            || (self.is_far_more_expensive(launch.offering) && earlier_attempts >= USUAL_ATTEMPTS)
     }
 
     /// Whether the failed launch came after the end of the last backoff.
     fn begins_new_round(&self, launch: &FailedLaunch<'_>, policy: &Policy) -> bool {
-        // A fallback belongs to the round in which it was requested, however long the response takes.
+        // A fallback belongs to the round in which it was requested, however long the response takes. For a repeated
+        // failure of a suspect's only offering, the time of the failure counts.
         let is_fallback = self.is_widened() || !self.has_failed(launch.offering);
         let attempted_at = if is_fallback { launch.requested_at } else { launch.failed_at };
 
@@ -130,13 +133,13 @@ impl Suspect {
     }
 
     /// How many attempts the current round allows.
-    fn tries_per_round(&self) -> u32 {
+    fn max_attempts_in_round(&self) -> u32 {
         if self.is_shortage() && self.is_exploring_round() {
-            TRIES_FOR_CAPACITY
+            CAPACITY_SEARCH_ATTEMPTS
         } else if self.fault.is_during_startup() && self.round > 1 {
-            TRIES_WITH_MACHINES
+            COSTLY_ATTEMPTS
         } else {
-            TRIES
+            USUAL_ATTEMPTS
         }
     }
 
@@ -186,7 +189,7 @@ impl Suspect {
         if !self.is_seeking_fallback(policy, now) {
             return false;
         }
-        if !self.is_shortage() && self.tries >= self.tries_per_round() {
+        if !self.is_shortage() && self.attempts_in_round >= self.max_attempts_in_round() {
             return false;
         }
         self.cheapest_failure()
@@ -209,7 +212,9 @@ impl Suspect {
 
         // Once the round's attempts are used up, every offering that the evidence covers is blocked.
         let attributes = Attributes::from_offering(offering);
-        if self.tries >= self.tries_per_round() && self.current_evidence().covers(&attributes) {
+        if self.attempts_in_round >= self.max_attempts_in_round()
+            && self.current_evidence().covers(&attributes)
+        {
             return true;
         }
 
@@ -219,7 +224,7 @@ impl Suspect {
         }
         if self.is_shortage() {
             // Capacity may have returned, so the first three attempts may still go to offerings that failed earlier.
-            return self.tries >= TRIES
+            return self.attempts_in_round >= USUAL_ATTEMPTS
                 && self.has_failed(offering)
                 && self.current_evidence().covers(&attributes);
         }

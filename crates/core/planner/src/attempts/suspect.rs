@@ -1,9 +1,13 @@
 //! A [`Suspect`] is a group of failed launches that probably have one cause, such as a zone without capacity.
+//! `ostler status` shows it as `suspecting general{zone=us-east-1a}`.
 //!
-//! It begins with one failure, which concerns only its own offering. Related failures *widen* it to all offerings that
-//! share the attributes of the failed ones. A success of another offering narrows or splits it, and a success of an
-//! offering that had failed clears it. An offering is one kind of machine of a pool, such as an instance type in one
-//! zone.
+//! A suspect begins with one failure, which concerns only its own offering. Related failures *widen* it to all
+//! offerings that share the attributes of the failed ones. A success of another offering narrows or splits it, and a
+//! success of an offering that had failed clears it.
+//!
+//! An offering is one kind of machine of a pool, such as an instance type in one zone. A *refusal* is an error with
+//! which the provider's API rejected a launch. Its *scope*, if it has one, says what else would be rejected, such as a
+//! whole zone.
 
 use super::evidence::{Attempt, FailureEvidence};
 use super::{FailedLaunch, LaunchFault};
@@ -12,13 +16,18 @@ use alloc::vec::Vec;
 use ostler_model::kube::INSTANCE_TYPE;
 use ostler_model::{Failure, FailureClass, Millis, Offering, Policy, PoolName, ProviderId, Timestamp};
 
-/// The most attempts that a suspect stores. The oldest failures are dropped first.
+/// The most failures that a suspect stores; the oldest are dropped first. From this number of successes on, it stores
+/// only those that contradict it.
 const ATTEMPTS_MAX: usize = 128;
 /// A launch that is planned this soon after a refusal is assumed to be the fallback for it: another offering for the
 /// same work.
 const FALLBACK_WITHIN: Millis = Millis::secs(30);
 
 /// Related failures of one kind in one pool, and their shared backoff.
+///
+/// Retries come in *rounds*: a few attempts with different offerings, and then a backoff. For example, three offerings
+/// are refused one after the other, and one more after the backoff. Then `total_failures` is 4, `round` is 2,
+/// `attempts_in_round` is 1, and `backoff_level` is 2.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Suspect {
     pub(crate) pool: PoolName,
@@ -29,15 +38,14 @@ pub(crate) struct Suspect {
     pub(crate) refusal: Option<Failure>,
     /// When the current backoff began.
     pub(crate) backoff_started_at: Timestamp,
-    /// How often the failure has recurred, which determines the length of the backoff. This counts rounds of refusals,
-    /// or machines that failed one after the other.
-    pub(crate) in_a_row: u32,
-    /// How many launches have failed in total.
-    pub(crate) failures: u32,
-    /// The number of the current round, from 1. A round is a few attempts and the backoff after them.
+    /// The length of the backoff: level 1 is the initial delay, and each further level doubles it. The level rises with
+    /// each round for refusals, and with each attempt for machines that fail after they were created.
+    pub(crate) backoff_level: u32,
+    pub(crate) total_failures: u32,
+    /// The number of the current round, from 1.
     pub(crate) round: u32,
-    /// How many attempts of the current round have been used.
-    pub(crate) tries: u32,
+    /// How many attempts the current round has used, of those that `max_attempts_in_round` allows (usually three).
+    pub(crate) attempts_in_round: u32,
     /// The last failure of each offering, oldest first.
     pub(crate) failed: Vec<Attempt>,
     /// The offerings of the pool that have worked since the first failure.
@@ -52,17 +60,18 @@ impl Suspect {
             fault,
             refusal: None,
             backoff_started_at,
-            // After an unusable node, the first trial (a single launch that tests the offering again) needs no wait.
-            in_a_row: if matches!(fault, LaunchFault::Unusable) { 0 } else { 1 },
-            failures: 0,
+            // `Unusable` means that a node joined, but lacks something that the work needs. The first launch that tests
+            // its offering again needs no wait.
+            backoff_level: if matches!(fault, LaunchFault::Unusable) { 0 } else { 1 },
+            total_failures: 0,
             round: 1,
-            tries: 0,
+            attempts_in_round: 0,
             failed: Vec::new(),
             working: Vec::new(),
         }
     }
 
-    /// Whether the offering has failed itself, or its provider has said that it would.
+    /// Whether the offering has failed itself, or lies in the scope of another offering's refusal.
     pub(crate) fn has_failed(&self, offering: &Offering) -> bool {
         self.failure_of(offering).is_some()
     }
@@ -95,7 +104,7 @@ impl Suspect {
     }
 
     /// Whether failures of this kind allow conclusions about other offerings. That is not so for machines that were
-    /// taken away, or if the provider has already said what its refusal covers.
+    /// preempted or lost soon after their start, or if the refusal has a scope.
     pub(crate) fn may_widen(&self) -> bool {
         !matches!(self.fault, LaunchFault::Lost | LaunchFault::Reclaimed)
             && !self.refusal.as_ref().is_some_and(has_explicit_scope)
@@ -106,7 +115,7 @@ impl Suspect {
         self.is_widened() && self.pool == offering.pool.name
     }
 
-    /// Sets the given failures against the suspect's successes, to find the attributes that explain them.
+    /// Pairs the given failures with the suspect's successes, and with the attributes that can cause such a failure.
     pub(super) fn evidence<'a>(
         &'a self,
         failed: impl IntoIterator<Item = &'a Attempt>,
@@ -116,7 +125,8 @@ impl Suspect {
         };
         const ALL: &[Attribute] =
             &[Size, InstanceType, Family, Category, Architecture, Accelerators, CapacityType, Zone];
-        const ALL_BUT_SIZE: &[Attribute] = ALL.split_at(1).1;
+        const ALL_BUT_SIZE: &[Attribute] =
+            &[InstanceType, Family, Category, Architecture, Accelerators, CapacityType, Zone];
 
         let possible_causes = match &self.refusal {
             // A transient error is reported only after several calls, and rarely depends on the kind of machine.
@@ -179,14 +189,16 @@ impl Suspect {
 
         self.failed.push(Attempt {
             round: self.round,
-            batch: launch.batch,
+            first_disproving_serial: launch.first_disproving_serial,
             scope: launch.refusal.as_ref().and_then(|refusal| refusal.scope.clone()),
             ..Attempt::new(launch.offering, launch.failed_at)
         });
     }
 
-    /// The suspects that remain after a launch of the offering has worked: none, this one, or the parts of a split. The
-    /// success counts only against the failures for which `precedes_success` is true.
+    /// The suspects that remain after a launch of the offering has worked: none, this one, or the parts of a split.
+    ///
+    /// `precedes_success` is true for the failures from before the successful launch began. Only those are disproved: a
+    /// zone may have run out of capacity while the successful machine was booting.
     pub(super) fn after_success(
         mut self,
         offering: &Offering,
@@ -209,7 +221,7 @@ impl Suspect {
             return alloc::vec![self];
         }
 
-        // A full list of successes accepts only those that contradict the suspicion.
+        // Past `ATTEMPTS_MAX`, store a success only if its offering is under suspicion, so that it narrows the suspect.
         if self.working.len() < ATTEMPTS_MAX || self.implicates(offering) {
             self.working.push(Attempt::new(offering, now));
             if self.evidence(&self.failed).is_refuted() {
@@ -231,8 +243,9 @@ impl Suspect {
 
         let mut suspects = Vec::new();
         for failed in groups {
-            let failures = failed.len() as u32;
-            suspects.push(Self { failures, tries: self.tries.min(failures), failed, ..self.clone() });
+            let total_failures = failed.len() as u32;
+            let attempts_in_round = self.attempts_in_round.min(total_failures);
+            suspects.push(Self { total_failures, attempts_in_round, failed, ..self.clone() });
         }
         suspects
     }

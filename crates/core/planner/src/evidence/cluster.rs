@@ -45,7 +45,8 @@ pub(crate) struct Dispute {
     pub(crate) machines: BTreeSet<(CloudId, OfferingId)>,
 }
 
-/// Identifies the observed cluster, from the store's memory and from the nodes that the providers report.
+/// Compares the observed cluster with the one in the state store. The result is also `Disputed` if the providers report
+/// that the machines have joined some other cluster.
 pub(crate) fn identify(snapshot: &Snapshot) -> ClusterMatch {
     let Some((state, _)) = snapshot.observed_state() else { return ClusterMatch::Same };
     if snapshot.policy.shutdown.is_none() {
@@ -177,8 +178,8 @@ fn former_head_port(raylet: &str, state: &WorkloadState) -> Option<PortState> {
     state.former_head.as_ref().filter(|former| former.raylet == raylet).map(|former| former.port)
 }
 
-/// Whether a Polars store is a copy that is used from another host or endpoint than the original. `false` during a
-/// shutdown, and once the scheduler has named one of the recorded workers.
+/// Whether the state store of a Polars workload is a copy, and is used from another host or endpoint than the original.
+/// Always `false` during `ostler down`, and once the scheduler has named one of the recorded workers.
 fn is_copied_store(snapshot: &Snapshot) -> bool {
     let Some(former) = &snapshot.memory.identity.observer else { return false };
     let Some(current) = &snapshot.policy.ownership.observer else { return false };

@@ -159,7 +159,7 @@ pub(crate) fn needs_confirmation(
     }
 
     // Another store launched the machine. That store may still be in use if another cluster's Ostler can reach the
-    // provider (`reachable`), unless the record id ends with this cluster's mark, a short hash of its identity.
+    // provider (`reachable`). A record id that ends with the hash of this cluster's identity rules that out.
     let mark = IdParts::parse(name).and_then(|parts| parts.mark);
     let has_cluster_mark = mark.is_some() && mark == memory.mark.map(|mark| mark.to_string()).as_deref();
     ownership.reachable.contains(provider) && !is_checked_by_proof && !has_cluster_mark
@@ -191,7 +191,7 @@ pub(crate) fn unconfirmed_offerings<'d>(draft: &'d Draft<'_>) -> BTreeSet<&'d Of
     draft
         .instances
         .values()
-        // `awaits_a_node` is set after a switch to another cluster, until the first node joins that one.
+        // After a switch to another cluster, every offering is in doubt until the first node has joined that cluster.
         .filter(|record| identity.awaits_a_node || identity.unconfirmed.contains(record.id()))
         .filter(|record| members.joins_by_itself(record) && !members.offering_has_node(record.offering()))
         .map(Instance::offering)

@@ -63,7 +63,7 @@ impl Intent {
 pub(crate) enum Evidence {
     /// An operator ran `ostler down`.
     Shutdown,
-    /// The provider is about to take the machine away in any case.
+    /// The provider has announced that it will terminate the machine, as in a spot interruption.
     TerminationNotice,
     /// The machine's node has drained or died, or was given up on other evidence.
     NodeEnded,
@@ -121,7 +121,8 @@ impl Hold {
     }
 }
 
-/// Decides whether the action is safe for the record's machine.
+/// Decides whether the action is safe for the record's machine. The first rule that applies wins: drains, then forced
+/// terminations, then what the Polars scheduler and the cluster's identity allow, and last the state of the node.
 pub(crate) fn find_evidence(draft: &Draft<'_>, serial: Serial, intent: Intent) -> Result<Evidence, Hold> {
     let snapshot = draft.snapshot;
     let record = &draft.instances[&serial];
@@ -175,6 +176,8 @@ pub(crate) fn find_evidence(draft: &Draft<'_>, serial: Serial, intent: Intent) -
 /// Whether the action is a scale-down of a Polars worker. A worker may get a query before Ostler sees it ready, so only
 /// the scheduler knows that it is spare.
 fn needs_release_by_polars(draft: &Draft<'_>, intent: Intent) -> bool {
+    // The causes: the scheduler listed the worker for deletion, or wants fewer workers; the worker's pool was removed
+    // from the configuration, or is above its maximum.
     use RemovalCause::{Asked, MaxPerPool, PoolGone, Surplus};
     draft.snapshot.policy.polars().is_some()
         && matches!(intent, Intent::Terminate(Asked | Surplus | PoolGone | MaxPerPool))
@@ -213,6 +216,7 @@ fn evidence_for_joined_machine(
     if let Some(policy) = snapshot.policy.kubernetes() {
         return partition::evidence_for_deleted_node(draft, policy, record, missing_since);
     }
+    // Only Polars can still object: its scheduler must have sent a scale-down request after the worker timed out.
     let timed_out_at = missing_since + snapshot.policy.timeouts.node_missing;
     if draft.may_be_busy(record.serial(), timed_out_at) {
         Err(Hold::MayBeBusy)

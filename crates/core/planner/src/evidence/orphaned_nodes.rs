@@ -58,6 +58,7 @@ fn existing_machines<'d>(draft: &'d Draft<'_>) -> BTreeSet<&'d CloudId> {
 /// Remembers that Ostler managed a node whose record no longer refers to it. That is unnecessary for a drained node,
 /// which keeps Ostler's taint.
 pub(crate) fn remember_released_node(draft: &mut Draft<'_>, id: &NodeId) {
+    // If the cluster could not be observed, the Node object may still exist, and its taints are unknown.
     let may_lack_taint = match draft.nodes.get(id) {
         Some(node) => node.status != NodeStatus::Drained,
         None => draft.snapshot.observed_state().is_none(),

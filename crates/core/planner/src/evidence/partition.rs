@@ -84,7 +84,8 @@ fn detect(
     policy.is_too_many_lost(lost, nodes).then_some(Partition { lost: lost as u32, nodes: nodes as u32 })
 }
 
-/// Whether the record's Node object is gone although the machine is not being terminated.
+/// Whether the record's Node object is gone, and counts as lost under the rule `counted`. The node of a machine that
+/// will be terminated in any case never counts.
 fn has_lost_node_object(draft: &Draft<'_>, record: &Instance, counted: MissingNodes) -> bool {
     if record.state().node().is_none() || draft.node_of(record).is_some() || is_forced_to_end(draft, record) {
         return false;
@@ -112,15 +113,17 @@ fn is_forced_to_end(draft: &Draft<'_>, record: &Instance) -> bool {
 }
 
 /// Decides whether a machine may be terminated after its Node object was deleted, and returns the [`Evidence`] that
-/// this is safe, or the reason to leave it alone (a [`Hold`]). Unless the machine must end anyway, it gets as long as
-/// one with an unready node, because its pods keep running, and its kubelet may register again.
+/// this is safe, or the reason to leave it alone (a [`Hold`]).
+///
+/// Unless the machine must be terminated anyway, Ostler waits for the `unready` timeout and for the end of any
+/// partition, because the machine's pods keep running, and its kubelet may register again.
 pub(super) fn evidence_for_deleted_node(
     draft: &Draft<'_>,
     policy: &KubePolicy,
     record: &Instance,
     missing_since: Timestamp,
 ) -> Result<Evidence, Hold> {
-    // After a termination notice, the pods may run until the provider takes the machine away.
+    // After a termination notice, the pods may run until the provider terminates the machine.
     let runs_until_reclaimed = record.state().removal_cause() == Some(RemovalCause::Reclaimed)
         && draft.members().machine(record).is_some_and(|machine| machine.phase == CloudPhase::Running);
     if is_forced_to_end(draft, record) && !runs_until_reclaimed {

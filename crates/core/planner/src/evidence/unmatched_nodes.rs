@@ -12,7 +12,8 @@ use ostler_model::{Node, NodeId};
 /// Returns a ready node that may run on the record's machine, although no node reports that machine's id. The record is
 /// Ostler's stored state of the machine.
 ///
-/// The node either has the machine's id as its name, or has no provider id and was created after the launch.
+/// The node either has the machine's id as its name, or has no provider id and was created after the launch. The result
+/// is `None` outside Kubernetes, and for a machine that its provider does not list.
 pub(super) fn possible_node<'a>(draft: &Draft<'a>, record: &Instance) -> Option<&'a Node> {
     let (state, _) = draft.snapshot.observed_state()?;
     let (_, cluster) = draft.snapshot.kubernetes()?;

@@ -94,13 +94,16 @@ impl<R> GrowthHistory<R> {
     }
 
     /// All timestamps in the history, for adjusting them after a clock jump.
-    pub(crate) fn times_mut(&mut self) -> impl Iterator<Item = &mut Timestamp> {
+    pub(crate) fn wall_clock_timestamps(&mut self) -> impl Iterator<Item = &mut Timestamp> {
         let periods = self.periods.iter_mut().map(|period| &mut period.since);
         self.last_sample.iter_mut().map(|(at, _)| at).chain(periods)
     }
 
-    /// Adds an observation of the total demand. If demand has grown, `infer_requests` is called to list the shapes that
-    /// may have caused the rise, the likeliest first, each with its highest possible count.
+    /// Adds an observation of the total demand. The first one only sets the baseline, and one that comes within
+    /// [`DEBOUNCE`] of the last change is ignored.
+    ///
+    /// If demand has grown, `infer_requests` is called to list the shapes that may have caused the rise, the likeliest
+    /// first, each with its highest possible count.
     pub(crate) fn observe(
         &mut self,
         at: Timestamp,
@@ -263,6 +266,7 @@ impl<R> GrowthHistory<R> {
                 self.shapes.push(shape);
             }
         }
+        // A shape's new index is the number of kept shapes before it: if 0, 2 and 5 are kept, 5 becomes 2.
         for (shape, _) in self.periods.iter_mut().flat_map(|period| &mut period.arrived) {
             *shape = kept_indexes.partition_point(|&index| index < *shape);
         }

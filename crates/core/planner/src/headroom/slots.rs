@@ -29,6 +29,7 @@ const FULL: u128 = 1 << 32;
 
 impl<R> GrowthHistory<R> {
     /// Drops the history that is too old, and returns the shapes of the slots to keep with their counts, largest first.
+    /// Returns none if demand has not grown for [`QUIET_INTERVALS_MAX`] times `used_every`.
     pub(crate) fn slots_to_keep(
         &mut self,
         auto: AutoHeadroom,
@@ -138,6 +139,7 @@ impl<R> GrowthHistory<R> {
     /// next is expected at 180. Bursts at 0, 20 and 120 do not, because the next is expected at 220.
     fn is_recurring(&self, use_times: &[Timestamp], auto: AutoHeadroom) -> bool {
         let burst_duration = self.burst_duration(auto);
+        // The start of the following burst: the first use after the burst that begins at `start` is over.
         let next_burst = |&start: &Timestamp| {
             use_times.get(use_times.partition_point(|&at| at <= start + burst_duration)).copied()
         };

@@ -195,7 +195,7 @@ pub(super) fn record_expected_moves<'p>(
 }
 
 /// Deletes the replacements whose old nodes are needed after all: for a minimum, or because further machines for their
-/// pods would cost more than they save. Returns whether any replacement was deleted.
+/// pods would cost more than they save. The new machines stay, as ordinary nodes. Returns whether any was deleted.
 pub(super) fn abandon_useless_replacements(
     draft: &mut Draft<'_>,
     prepared: &PreparedInput<'_>,

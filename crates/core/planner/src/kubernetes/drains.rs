@@ -67,8 +67,9 @@ pub(crate) fn reconcile_drains(draft: &mut Draft<'_>, state: &WorkloadState, obs
     }
 }
 
-/// Detects a drain that began and was cancelled between two observations. The workload has accepted the drain, but the
-/// node is not marked as draining although there was enough time for the mark to appear.
+/// Detects a drain that began and was cancelled between two observations, and records it as failed. The workload
+/// accepted the drain at `accepted_at`, but the node is not marked as draining although the timeout `node_missing` has
+/// passed.
 pub(crate) fn check_accepted_drain(draft: &mut Draft<'_>, serial: Serial, accepted_at: Timestamp) {
     let Some((state, observed_at)) = draft.snapshot.observed_state() else { return };
     if observed_at.since(accepted_at) <= draft.snapshot.policy.timeouts.node_missing {

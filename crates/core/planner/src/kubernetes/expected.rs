@@ -42,9 +42,10 @@ pub(super) struct ExpectedNode {
 /// Everything that was learned from nodes, indexed so that the next node of any offering can be predicted.
 pub(super) struct NodePredictor<'a> {
     learned: &'a BTreeMap<OfferingId, LearnedNode>,
-    /// The offerings whose learned data is stale, because newer nodes have turned out to be unusable.
+    /// The offerings whose learned data is *superseded*: stale, because newer nodes have turned out to be unusable.
     superseded: BTreeSet<&'a OfferingId>,
-    /// The allocatable resources of the offerings that are not superseded.
+    /// The allocatable resources of the offerings that are not superseded. [`Samples`] finds the observations that are
+    /// most similar to a given offering.
     pub(super) allocatable_samples: Samples<'a, Resources>,
     /// The learned data of all configured offerings, including superseded ones.
     all_samples: Samples<'a, &'a LearnedNode>,
@@ -120,7 +121,7 @@ impl<'a> NodePredictor<'a> {
         }
 
         // Assuming no features and no attach limits is nearly always wrong, so any node of the pool is a better guess.
-        let closest_first = || own.into_iter().chain(self.all_samples.closest_first(offering).copied());
+        let closest_first = || own.into_iter().chain(self.all_samples.same_type_then_pool(offering).copied());
         if let Some(closest) = closest_first().next() {
             expected.features = closest.features.clone();
         }
@@ -165,7 +166,7 @@ impl<'a> NodePredictor<'a> {
 
     /// Sets the undeclared taints and the missing labels on which the most similar offerings agree.
     fn add_defects_of_similar_offerings(&self, offering: &Offering, expected: &mut ExpectedNode) {
-        // There are at most two samples.
+        // There are at most two samples. With only one, `first` and `last` are the same, and all of its defects count.
         let similar = self.settled_samples.closest_observations(offering);
         let (Some(first), Some(last)) = (similar.first(), similar.last()) else { return };
 

@@ -116,6 +116,7 @@ fn placeholder_spec(draft: &Draft<'_>, policy: &KubePolicy, spec: &PodSpec) -> O
 }
 
 /// The shapes and counts of the newest pods created up to `until`, taking pods until their requests cover `amounts`.
+/// `shapes` has the placeholder spec for each pod spec, and pods without one are skipped.
 fn newest_pods<'c>(
     pods: impl Iterator<Item = &'c Pod>,
     shapes: &BTreeMap<SpecIx, PodSpec>,

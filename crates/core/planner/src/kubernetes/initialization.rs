@@ -34,7 +34,7 @@ impl<'a> Initialization<'a> {
     }
 
     /// Whether the node has its declared resources and no startup taint. `serial` is the key of Ostler's record of its
-    /// machine.
+    /// machine. Always `true` if the machine's offering is no longer configured.
     pub(crate) fn is_initialized(&self, draft: &Draft<'_>, serial: Serial, node: &Node) -> bool {
         let offering = draft.instances.get(&serial).and_then(|instance| draft.offering(instance.offering()));
         let (Some(offering), Some(node)) = (offering, self.kube_nodes.get(&node.id)) else { return true };

@@ -88,7 +88,7 @@ fn last_node_created_at(cluster: &Cluster, machines: &[Machine]) -> Option<Times
         .max()
 }
 
-/// Whether a live machine was launched for pending pods within the `lifetime` of the cost policy.
+/// Whether a machine that still exists was launched for pending pods within the time in the cost setting `lifetime`.
 fn has_recent_scale_up(draft: &Draft<'_>, policy: &KubePolicy) -> bool {
     draft.instances.values().any(|instance| {
         let age = instance.history().first().map(|first| draft.snapshot.now.since(first.at));

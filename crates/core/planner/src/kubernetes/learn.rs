@@ -163,8 +163,8 @@ fn typical_allocatable(offering: &Offering, nodes: &[&KubeNode], overhead: &Over
     typical
 }
 
-/// The median, so that one broken node does not distort the result. For a declared resource, amounts of zero are
-/// ignored, since the resource may still appear. Returns zero if no amount is left.
+/// The median, so that one broken node does not distort the result. Of two middle amounts, the larger one counts. For a
+/// declared resource, amounts of zero are ignored, since the resource may still appear. Returns zero if none is left.
 fn median_amount(amounts: impl Iterator<Item = Quantity>, declared: Quantity) -> Quantity {
     let mut amounts: Vec<Quantity> =
         amounts.filter(|amount| !amount.is_zero() || declared.is_zero()).collect();
@@ -234,7 +234,7 @@ fn learn_taints_and_missing_labels(
     }
 }
 
-/// Whether a taint marks a passing condition, and is not a property of the offering.
+/// Whether a taint marks a temporary condition, such as disk pressure, and is not a property of the offering.
 fn is_temporary(taint: &Taint) -> bool {
     let prefixes = ["node.cloudprovider.kubernetes.io/", "DeletionCandidateOf"];
     taint.is_node_condition() || prefixes.iter().any(|prefix| taint.key.starts_with(prefix))
@@ -284,8 +284,9 @@ fn warn_of_differences(draft: &mut Draft<'_>) {
     }
 }
 
-/// Whether a new, empty node differs from its template, but may still get the missing labels or lose the extra taints.
-/// The planner treats a settling node like its template, so that no second node is launched for the same pods.
+/// Whether a new, empty node differs from its template (the simulated node that Ostler expected), but may still get the
+/// missing labels or lose the extra taints. The planner treats such a *settling* node like its template, so that no
+/// second node is launched for the same pods.
 pub(super) fn is_settling(
     draft: &Draft<'_>,
     policy: &KubePolicy,

@@ -171,14 +171,14 @@ impl MachineBuilder<'_, '_> {
         let memory = node.map(|node| draft.memory.kube.nodes.get(&node.id));
         let unneeded_since = memory.and_then(|memory| {
             let timer = memory.unneeded?;
-            // A decaying unneeded timer is capped by the node's configured wait. Use the wait for a node with pods,
-            // even if the node is empty now.
+            // The timer counts down while the node is needed, from at most 90 % of the wait before its removal. Use the
+            // wait for a node with pods, even if the node is empty now.
             let is_empty = false;
             timer.effective_since(now, policy.unneeded_for(instance.offering(), is_empty))
         });
 
-        // An unready node may have recovered since the last observation, so that time does not count against it. The
-        // end of a network partition restarts the timeout too (`timeout_start`).
+        // An unready node may have recovered since the last observation, so move the start of its timer forward by the
+        // age of that observation. The end of a network partition restarts the timeout too (`timeout_start`).
         let observation_age =
             draft.snapshot.observed_state().map(|(_, at)| now.since(at)).unwrap_or_default();
         let unready_since = memory

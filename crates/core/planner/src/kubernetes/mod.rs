@@ -105,8 +105,11 @@ pub(crate) fn scale(draft: &mut Draft<'_>, policy: &KubePolicy, cluster: &Cluste
     }
 }
 
-/// Records the replacements whose new nodes are up but whose drains have been blocked for too long or, if there are
-/// none, withdraws launches above a maximum. Returns whether the draft has changed.
+/// Makes at most one of two revisions, and returns whether the draft has changed:
+///
+/// 1. Starts a backoff for the pods on `stalled_nodes`, whose replacements are up but whose drains were blocked too
+///    long.
+/// 2. Otherwise, withdraws the queued launches that exceed a maximum.
 fn revise_before_deciding(
     draft: &mut Draft<'_>,
     prepared: &PreparedInput<'_>,
@@ -170,7 +173,7 @@ fn report_and_apply(
     unusable_nodes::launch_trial_node(draft, &prepared.input, decision);
 }
 
-/// The instances that would be removed if their pool had no minimum.
+/// The instances that would be removed if their pool had no minimum. Nodes that hold headroom stay in any case.
 fn kept_only_for_minimum(prepared: &PreparedInput<'_>, decision: &Decision) -> Vec<Serial> {
     decision
         .kept

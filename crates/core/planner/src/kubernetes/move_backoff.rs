@@ -113,7 +113,8 @@ pub(super) fn update_moves(
     record_moves(draft, input, &counts, drained_for_cost);
 }
 
-/// Stores a move for each controller that has pods on one of the machines.
+/// Stores a move for each controller that has pods on one of the machines. Past [`CONTROLLERS_MAX`], only the existing
+/// entries are updated.
 fn record_moves(
     draft: &mut Draft<'_>,
     input: &ScalingInput<'_>,
@@ -280,7 +281,8 @@ impl LastMove {
         self.bounced_at + MOVE_BACKOFF.delay_after(self.bounces)
     }
 
-    /// Whether the entry is still needed. A move has succeeded once it has lasted as long as the next backoff would.
+    /// Whether the entry is still needed. It expires after a quiet time as long as the backoff that another bounce
+    /// would cause, counted from the move or from the end of its backoff, whichever is later.
     fn is_recent(&self, now: Timestamp) -> bool {
         let quiet_since = self.at.max(self.backoff_until());
         let next_backoff = MOVE_BACKOFF.delay_after(self.bounces.saturating_add(1));

@@ -99,7 +99,8 @@ fn update_unneeded_timers(memory: &mut KubeMemory, input: &ScalingInput<'_>, dec
         counting.insert(id, timer);
     }
 
-    // The policy may make a node wait for longer than configured. Its timer may then keep more time too.
+    // `waste` has each unneeded node's wait before its removal, which the policy may have made longer than configured.
+    // Store a longer wait, so that the timer keeps correspondingly more time while it decays.
     for &(machine, waste) in &decision.waste {
         if let Some(timer) = node_id(input, machine).and_then(|id| counting.get_mut(id)) {
             let wait = waste.until.since(waste.since);

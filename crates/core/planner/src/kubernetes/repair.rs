@@ -98,7 +98,8 @@ fn warn_if_too_many_broken(
     true
 }
 
-/// Checks every running or draining node whose offering (its kind of machine) is still configured.
+/// Checks every running or draining node whose offering (its kind of machine) is still configured. Returns nothing if
+/// there are no devices to check and no node reports a bad condition.
 fn check_nodes<'c, 'd: 'c>(
     draft: &Draft<'d>,
     policy: &KubePolicy,
@@ -209,7 +210,7 @@ impl BrokenNodes {
             return;
         }
 
-        // Broken nodes should be the first to become empty.
+        // Broken nodes should be the first to become empty. `false` sorts first, and the sort is stable.
         draft.report.emptying_order.sort_by_key(|node| !self.0.contains(node));
 
         for (machine, &serial) in input.machines.iter().zip(&prepared.serials) {

@@ -30,7 +30,7 @@ use ostler_scaling::kubernetes::types::{
 /// The most pods that each list of the report names. Further pods are only counted.
 const NAMED_PODS_MAX: usize = 500;
 
-/// Reports the state of the nodes, the removed pools and the pending pods.
+/// Reports the state of the nodes, the offerings that are no longer configured, and the pending pods.
 pub(super) fn report_decision(draft: &mut Draft<'_>, prepared: &PreparedInput<'_>, decision: &Decision) {
     report_nodes(draft, prepared, decision);
     report_former_offerings(draft, &prepared.input);
@@ -111,6 +111,7 @@ fn report_unschedulable_pods(draft: &mut Draft<'_>, cluster: &Cluster, decision:
             index: unplaced.spec.index(),
             demand,
             count: unplaced.count,
+            // The flag lets Ray cancel infeasible tasks, and is never set for pods.
             impossible: false,
             why: unplaced.reasons,
             remedy: unplaced.remedy,
@@ -237,7 +238,8 @@ pub(super) fn report_closed_nodes(draft: &mut Draft<'_>, prepared: &PreparedInpu
         decision.emptying_order.iter().map(|&machine| NodeId::new(machines[machine].name.clone())).collect();
 }
 
-/// While pods have no node, explains which nodes are drained before their replacement because of `drain_first`.
+/// Reports the nodes that are drained before their replacement is launched, as their pool's setting `drain_first`
+/// demands. Does nothing unless some pods are without a node, which these drains would explain.
 pub(super) fn report_drain_first_nodes(
     draft: &mut Draft<'_>,
     prepared: &PreparedInput<'_>,

@@ -114,7 +114,8 @@ fn exclusion_key(offering_by_node: &BTreeMap<NodeId, OfferingId>, node: &NodeId)
     }
 }
 
-/// Drops an exclusion if its offering was reconfigured, if more of its pods run there now, or after `not_taken_retry`.
+/// Drops an exclusion if its offering was reconfigured, if kube-scheduler has since bound more of its pods to the
+/// excluded nodes, or after the time in the setting `not_taken_retry`.
 pub(super) fn expire_entries(draft: &mut Draft<'_>, policy: &KubePolicy, cluster: &Cluster) {
     if draft.memory.kube.unscheduled_pods.is_empty() {
         return;
@@ -217,8 +218,8 @@ pub(super) fn detect(
     has_new_entries
 }
 
-/// For each group with pending pods, since when all of its pods have existed and had a ready node. Before that,
-/// kube-scheduler may be right to place none of them.
+/// For each group of pods that are scheduled together (see `co_scheduling`) and has pending pods: since when all of its
+/// pods have existed and had a ready node. Before that, kube-scheduler may be right to place none of them.
 fn groups_ready_since<'c>(
     cluster: &'c Cluster,
     input: &ScalingInput<'_>,

@@ -131,6 +131,7 @@ fn narrow_candidates(candidates: &mut Vec<&Offering>, matches: impl Fn(&Offering
 /// report exactly the declared memory.
 fn declares_size(offering: &Offering, observed: &Resources) -> bool {
     let names = offering.resources.iter().chain(observed.iter()).map(|(name, _)| name);
+    // The suffix matches both `memory` and Ray's `object_store_memory`.
     let mut compared = names.filter(|name| !name.ends_with("memory") && &***name != "pods");
     !observed.0.is_empty() && compared.all(|name| offering.resources.get(name) == observed.get(name))
 }

@@ -18,7 +18,7 @@ pub struct Identity {
     pub disputed: bool,
     /// The serial number of the newest instance record at the time when the control plane was last replaced, as by a
     /// restart of the Ray head. Machines up to this number were set up for the earlier one.
-    pub session_since: u64,
+    pub last_serial_of_former_session: u64,
     /// Whether Ostler has switched to what may be a different cluster, and none of its machines has joined that one
     /// yet.
     pub awaits_a_node: bool,

@@ -99,8 +99,8 @@ pub struct LastMove {
     pub pods: BTreeSet<Arc<str>>,
 }
 
-/// The range of nodes that one plan has examined for scale-down. The start is stored too, because planning the same
-/// moment again must give the same plan.
+/// The range of nodes that one plan has examined for scale-down. The start is stored too, so that a second plan with
+/// the same timestamp examines the same nodes.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ScanProgress {
     /// The time of the plan.
@@ -133,7 +133,7 @@ pub struct LearnedNode {
     pub attach_limits: BTreeMap<Arc<str>, u32>,
     /// The features that the nodes' kubelets declare.
     pub features: BTreeSet<Arc<str>>,
-    /// The serial number of the newest instance that was observed.
+    /// The serial number of the newest instance whose node was observed. Instances are numbered in order of creation.
     pub newest_serial: u64,
     /// Whether the taints and the missing labels are unknown, because no node has been ready for `node_settle` yet, or
     /// because they are out of date.

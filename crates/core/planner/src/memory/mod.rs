@@ -129,8 +129,10 @@ pub struct SizeShortfall {
 }
 
 impl Memory {
-    /// Records that requests of a Polars scheduler may have been missed up to `until`. An old list of workers to delete
-    /// is dropped, since the scheduler may have started using those workers again.
+    /// Records that requests of a Polars scheduler may have been missed up to `until`.
+    ///
+    /// If the last accepted request was more than 15 seconds old by then (`KEEP_LIST_VALIDITY`), its list of workers to
+    /// delete is cleared, since the scheduler may have started using those workers again.
     pub fn record_missed_requests(&mut self, until: Timestamp) {
         if let Some(target) = &mut self.polars.target
             && until.since(target.accepted_at) > KEEP_LIST_VALIDITY
@@ -139,12 +141,13 @@ impl Memory {
         }
     }
 
-    /// Records that the Ostler process stalled at `since`. If it had just accepted a Polars request, the response may
-    /// have reached the scheduler too late.
+    /// Records that the Ostler process stalled at `since`. If that was at most 15 seconds after it accepted a Polars
+    /// request, the scheduler may have stopped waiting for the reply, and the request is flagged accordingly.
     pub fn record_stall(&mut self, since: Timestamp) {
-        if let Some(target) = &mut self.polars.target {
-            target.reply_may_be_lost |=
-                (target.accepted_at..=target.accepted_at + KEEP_LIST_VALIDITY).contains(&since);
+        let Some(target) = &mut self.polars.target else { return };
+        let just_after_accepting = target.accepted_at..=target.accepted_at + KEEP_LIST_VALIDITY;
+        if just_after_accepting.contains(&since) {
+            target.reply_may_be_lost = true;
         }
     }
 
@@ -153,7 +156,8 @@ impl Memory {
         self.identity.adopted.contains(machine) || self.overrides.adopted.contains(machine)
     }
 
-    /// Ensures that no further worker is terminated on the strength of the last Polars request.
+    /// Withdraws the permission to terminate workers that the last Polars request gave: both for the workers that it
+    /// lists to delete, and for those that it does not list to keep. The requested number of workers stays.
     fn expire_scale_down_request(&mut self) {
         if let Some(target) = &mut self.polars.target {
             target.is_scale_down = false;
@@ -161,8 +165,9 @@ impl Memory {
         }
     }
 
-    /// Allocates the serial number and the id of a new instance record. Ids contain the seed, so that the machines of a
-    /// lost store are not mistaken for those of this one.
+    /// Allocates the serial number and the id of a new instance record. The id is `i-SEED-SERIAL`, as in
+    /// `i-c838621d-3`, followed by `-MARK` if there is a cluster mark. The seed keeps the machines of a lost store from
+    /// being mistaken for those of this one.
     pub(crate) fn next_id(&mut self) -> (u64, InstanceId) {
         self.serial += 1;
         let mark = self.mark.map(|mark| alloc::format!("-{mark}")).unwrap_or_default();

@@ -14,7 +14,7 @@ pub struct PolarsMemory {
     pub refused: Option<RefusedRequest>,
 }
 
-/// A request that was refused because carrying it out might have terminated a worker that it keeps.
+/// A scale-down request that was refused because it might have terminated a worker on its own list of workers to keep.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RefusedRequest {
     pub at: Timestamp,

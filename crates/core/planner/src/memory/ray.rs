@@ -6,28 +6,29 @@ use alloc::collections::{BTreeMap, BTreeSet};
 use ostler_model::{InstanceId, NodeId, OfferingId, Resources, Shape, Timestamp};
 use serde::{Deserialize, Serialize};
 
-/// The part of the planner's memory that only Ray workloads use.
+/// The part of the planner's persisted state that only Ray workloads use.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct RayMemory {
-    /// The measured sizes of the node types that declare no resources, or no memory.
+    /// The measured resources of the node types whose configuration declares none, or omits `memory`.
     pub measured: BTreeMap<OfferingId, crate::ray::sizes::MeasuredSize>,
     /// The nodes that the last plan kept for pending demand or headroom (spare capacity).
     pub needed: BTreeSet<NodeId>,
     /// When each idle node was last in `needed`. Its idle timeout counts from then.
-    pub needed_until: Timers<NodeId>,
-    /// Since when no demand has needed each machine, if that began during its boot.
+    pub last_needed_at: Timers<NodeId>,
+    /// When each machine that was still booting became unneeded for any demand.
     pub unneeded_since: Timers<InstanceId>,
     /// The idle nodes on which pending tasks fit but have not started.
     pub unscheduled_tasks: BTreeMap<NodeId, UnscheduledTasks>,
-    /// For each shape of task that Ray did not start although it fitted, how many times it has been given a new node.
+    /// How many extra nodes were launched for each shape of task that Ray left pending although it fitted.
     pub task_retries: Retries,
-    /// Since when pending tasks have seemed to fit on the partly used accelerators of each node.
+    /// Since when pending tasks have fitted a node's free accelerators only in sum. For example, a task needs one GPU,
+    /// and the node has two GPUs that are each half free.
     pub fragmented_since: Timers<NodeId>,
-    /// The nodes whose tasks could run elsewhere. Empty without `consolidate`.
+    /// The nodes whose tasks could run elsewhere. Empty unless the setting `consolidate` is on.
     pub underused: BTreeMap<NodeId, Underused>,
     /// The recent growth of demand, for `headroom: auto`.
     pub growth: GrowthHistory<Shape>,
-    /// Set while the whole cluster is idle. Always `None` without `idle_stop`.
+    /// Set while the whole cluster is idle. Always `None` unless the setting `idle_stop` is configured.
     pub idle: Option<Idle>,
 }
 

@@ -72,8 +72,8 @@ impl UnneededTimer {
         if let TimerState::Decaying { until } = self.state { Some(until) } else { None }
     }
 
-    /// A node that is needed again keeps at most 90 % of its wait, so that it is never removed the moment it is
-    /// unneeded.
+    /// The most unneeded time that a node keeps when it is needed again: 90 % of the wait before its removal. When the
+    /// node next becomes unneeded, it therefore waits at least the other 10 %.
     fn max_retained(self, configured_wait: Millis) -> Millis {
         Millis(self.long_wait.unwrap_or(configured_wait).0 / 10 * 9)
     }

@@ -24,7 +24,8 @@ use ostler_scaling::polars::{self, Decision, Worker};
 use ostler_scaling::ray::types::KeepReason;
 use snapshot_view::SnapshotView;
 
-/// Launches or removes workers until their number matches the last accepted request.
+/// Launches or removes workers until their number matches the last accepted request. During a pause, only fills in the
+/// report.
 pub(crate) fn scale(draft: &mut Draft<'_>, observed_at: Timestamp) {
     let view = current_view(draft);
     let (input, instances) = view.scaling_input();

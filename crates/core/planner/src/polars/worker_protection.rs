@@ -82,6 +82,7 @@ impl Draft<'_> {
     }
 
     /// Whether a query may be running on a worker that stopped responding, or got an interruption notice, at `since`.
+    /// Always `false` for other workloads than Polars.
     pub(crate) fn may_be_busy(&self, serial: Serial, since: Timestamp) -> bool {
         self.worker_protection(serial, Some(since)).is_some()
     }

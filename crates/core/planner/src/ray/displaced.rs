@@ -1,4 +1,4 @@
-//! Estimates the tasks on machines that their provider is about to take away, such as spot instances with an
+//! Estimates the tasks on machines that their provider is about to terminate, such as spot instances with an
 //! interruption notice. Ray reports those tasks as demand only once the machine is gone, which is too late to launch a
 //! replacement. An offering is one node type or other kind of machine.
 
@@ -107,8 +107,9 @@ pub(super) fn selectable_labels(offerings: &[Offering], offering: &Offering) -> 
     terms
 }
 
-/// Alternative selectors that prefer the offerings which share the most labels with the `interrupted` one. Empty if all
-/// offerings that are large enough for the task share the same labels with it.
+/// Alternative selectors that prefer the offerings which share the most labels with the `interrupted` one. A task uses
+/// the first selector that it can, so they are sorted from the most terms to the fewest. Empty if all offerings that
+/// are large enough for the task share the same labels with the interrupted one.
 fn preferred_selectors(
     offerings: &[Offering],
     interrupted: &Offering,

@@ -24,7 +24,8 @@ pub(super) fn decide(input: &ScalingInput) -> Decision {
     Decision { unmet_floors: with_duplicates.unmet_floors, ..without_duplicates }
 }
 
-/// The `request_resources` calls without the bundles of the placement groups that `decision` could not place.
+/// The `request_resources` calls without the bundles of the placement groups that `decision` could not place. A call
+/// that `decision` has met keeps them, unless the group is blocked by a launch backoff.
 fn without_blocked_duplicates(input: &ScalingInput, decision: &Decision) -> Vec<Floor> {
     let mut floors = input.floors.clone();
     for gang in &decision.unplaced_gangs {

@@ -56,7 +56,8 @@ fn decide_within_limits(input: &ScalingInput) -> Decision {
         decision.unplaced_gangs.push(Unplaced { index, count: 1, reasons: tightest_limits(input) });
     }
 
-    // Cut the launches to the limits, in the order of their causes.
+    // Cut the launches to the limits, which go first to minimums, then to `request_resources`, then to placement
+    // groups, and last to tasks.
     decision.launches.sort_by_key(|launch| launch.cause);
     for launch in &mut decision.launches {
         launch.count = limits.reserve_up_to(launch.offering, launch.count);

@@ -37,7 +37,8 @@ impl<'a> NodeShapes<'a> {
     }
 
     /// Whether the request, or one of its fallbacks, could run on enough of these nodes. The fallbacks are the
-    /// alternative bundles of a placement group.
+    /// alternative bundles of a placement group. With `STRICT_PACK`, all bundles must fit on one node together.
+    /// Otherwise, each must fit on some node.
     pub(super) fn can_run(&self, request: DemandRequest<'_>) -> bool {
         request.alternatives().any(|bundles| match request.strategy() {
             Some(Strategy::StrictPack) => self.fit_on_one_node(bundles),

@@ -47,6 +47,7 @@ pub(super) fn with_share_resources(input: &ScalingInput) -> Cow<'_, ScalingInput
 
     let mut input = Cow::Borrowed(input);
     for (per_accelerator, accelerator) in share_kinds.into_iter().take(SHARE_RESOURCES_MAX) {
+        // The name ends with `k + 1`, the denominator of the fraction that a request must exceed to take one share.
         let name = alloc::format!("{accelerator}{ACCELERATOR_SHARES}{}", per_accelerator + 1).into();
         ShareResource { name, accelerator, per_accelerator }.add_to_input(input.to_mut());
     }
@@ -120,6 +121,7 @@ impl ShareResource<'_> {
 fn seems_to_fit_on_fragments(bundles: &[&Bundle], node: &Node) -> bool {
     ACCELERATORS.iter().any(|accelerator| {
         let total = node.total.get(accelerator);
+        // Some of the accelerators are free, but not all.
         let is_partly_used = (Quantity::ten_thousandths(1)..total).contains(&node.available.get(accelerator));
         let is_requested_by =
             |bundle: &Bundle| bundle.count > 0 && !bundle.shape.resources.get(accelerator).is_zero();

@@ -18,6 +18,7 @@ use ostler_scaling::fleet::Stage;
 use ostler_scaling::ray::types::{Decision, ScalingInput};
 
 /// Calls `decide`, but launches no more accelerators than it would if the briefly refused node types were available.
+/// Without the setting `conserve_gpu`, the decision is returned unchanged.
 pub(super) fn decide(
     draft: &Draft<'_>,
     input: &ScalingInput,
@@ -100,18 +101,19 @@ fn is_retried_soon(draft: &Draft<'_>, offering: &Offering, refusal: &Suspect) ->
     let retry_at =
         draft.active_backoff(&offering.id).map_or(draft.snapshot.now, |unavailable| unavailable.until);
     let mut backoffs_ms = retry_at.since(refusal.backoff_started_at).0;
-    for failures in 1..refusal.in_a_row {
+    for level in 1..refusal.backoff_level {
         backoffs_ms =
-            backoffs_ms.saturating_add(draft.snapshot.policy.launch_retry_backoff().delay_after(failures).0);
+            backoffs_ms.saturating_add(draft.snapshot.policy.launch_retry_backoff().delay_after(level).0);
     }
 
     // The attempts themselves can be slow: a worker pod counts as refused only after it has waited minutes for a node.
+    // Assume that each attempt took as long as the last one, from the creation of its record to its failure.
     let last_failed = draft.instances.values().rfind(|instance| {
         *instance.offering() == offering.id && instance.state().name() == StateName::AllocationFailed
     });
     let attempt_ms =
         last_failed.and_then(|instance| Some(instance.since().since(instance.history().first()?.at).0));
-    let attempts_ms = attempt_ms.unwrap_or(0).saturating_mul(refusal.in_a_row.into());
+    let attempts_ms = attempt_ms.unwrap_or(0).saturating_mul(refusal.backoff_level.into());
 
     backoffs_ms.max(attempts_ms) <= max_wait_ms
 }

@@ -54,6 +54,7 @@ pub(crate) fn plan_headroom(
 
     let mut headroom = Vec::new();
     for configured in &policy.headroom {
+        // The pool's first offering identifies the pool to the policy. A pool without offerings gets no headroom.
         let offering =
             OfferingIx::find(&draft.snapshot.offerings, |offering| configured.pool.selects(offering));
         if offering.is_some() {

@@ -199,7 +199,7 @@ fn count_active_machines(draft: &Draft<'_>, offering: &OfferingId) -> usize {
         .count()
 }
 
-/// Whether a launch is queued, or was requested within the last second.
+/// Whether a launch is queued, or was requested within the last second. Launches for headroom wait while this is so.
 fn is_launching(draft: &Draft<'_>) -> bool {
     draft.instances.values().any(|instance| match instance.state().name() {
         StateName::Queued => true,
@@ -355,7 +355,7 @@ fn describe_machines(draft: &Draft<'_>, policy: &RayPolicy) -> (Vec<Machine>, Ve
 }
 
 /// Drops the nodes that probably belong to a starting instance, so that they do not count twice. A node can join before
-/// the provider lists its machine, or lists it under its final id.
+/// the provider lists its machine, or before it lists the machine under its final id.
 fn without_early_joiners<'n>(draft: &Draft<'_>, nodes: Vec<&'n Node>) -> Vec<&'n Node> {
     let mut starting: Vec<&OfferingId> = draft
         .instances
@@ -391,7 +391,8 @@ fn may_have_joined_early(draft: &Draft<'_>, instance: &Instance) -> bool {
         && instance.history().iter().all(|entered| entered.state != StateName::Running)
 }
 
-/// The index of an instance in the list of machines. `serials` must still be sorted, so without unmanaged workers.
+/// The index of an instance in the list of machines. This is a binary search, so it must be called before the unmanaged
+/// workers are appended: until then `serials` is sorted, with `None` for the head first.
 fn machine_index(serials: &[Option<Serial>], serial: Serial) -> Option<usize> {
     serials.binary_search(&Some(serial)).ok()
 }

@@ -66,6 +66,7 @@ pub(super) fn scale(
         unscheduled_tasks::warn(draft, policy);
         fractional_gpus::expire_timers(draft, state);
     }
+    // A full list has probably been cut off, so there may be demand that Ostler cannot see.
     if state.demand.tasks.len() == REPORTED_SHAPES_MAX {
         draft.warn(Subject::Workload, Reason::DemandCut);
     }
@@ -127,9 +128,10 @@ fn decide(draft: &Draft<'_>, policy: &RayPolicy, prepared: &PreparedInput) -> De
     topology::expand_topology_strategies(&mut input);
     slice_heads::reserve_whole_slices(draft, policy, &prepared.serials, &mut input);
 
-    // Each layer calls the next one, and may call it again with a changed input. `probes` keeps placement groups from
-    // relying on a refused offering, `gpu_fallback` delays GPU nodes for CPU work, and `duplicate_requests` calls the
-    // policy.
+    // Each layer calls the next one, and may call it again with a changed input:
+    // 1. `probes` keeps placement groups from relying on an offering whose launches keep being refused.
+    // 2. `gpu_fallback` delays the launch of GPU nodes for CPU work.
+    // 3. `duplicate_requests` drops `request_resources` calls that repeat a blocked group, and calls the policy.
     let mut decision =
         probes::decide(draft, &input, |input| gpu_fallback::decide(draft, input, duplicate_requests::decide));
 

@@ -14,8 +14,7 @@ pub(super) fn idle_time(draft: &Draft<'_>, node: &Node) -> Millis {
         return Millis(0);
     }
 
-    // `needed_until` holds past times: when each node was last needed.
-    match memory.needed_until.elapsed(&node.id, draft.snapshot.now) {
+    match memory.last_needed_at.elapsed(&node.id, draft.snapshot.now) {
         Some(unneeded_for) => unneeded_for.min(node.idle),
         None => node.idle,
     }
@@ -38,12 +37,12 @@ pub(super) fn update(
 
     let memory = &mut draft.memory.ray;
     for node in memory.needed.difference(&needed) {
-        memory.needed_until.insert(node.clone(), draft.snapshot.now);
+        memory.last_needed_at.insert(node.clone(), draft.snapshot.now);
     }
 
     // Once a node has run a task again, Ray's own idle time is the more recent one.
     let idle: BTreeSet<&NodeId> =
         state.nodes.iter().filter(|node| node.idle > Millis(0)).map(|node| &node.id).collect();
-    memory.needed_until.retain(|node, _| idle.contains(node) && !needed.contains(node));
+    memory.last_needed_at.retain(|node, _| idle.contains(node) && !needed.contains(node));
     memory.needed = needed;
 }

@@ -1,6 +1,6 @@
-//! Keeps a doubtful launch from making Ostler keep or launch other machines. A *probe* is a launch that tests whether
-//! an offering (a node type) is available again after the provider has refused it. In the code, a placement group is a
-//! gang.
+//! Keeps a launch that will probably fail from making Ostler keep or launch other machines. A *probe* is a launch that
+//! tests whether an offering (a node type) is available again after the provider has refused it. In the code, a
+//! placement group is a gang.
 //!
 //! During a probe, a placement group that waits for the offering looks feasible. The group would then need its idle
 //! nodes again, and launch its other nodes. If probes came more often than the idle timeout, those nodes would never be

@@ -148,8 +148,9 @@ fn is_before_idle_timeout(draft: &Draft<'_>, machine: &Machine) -> bool {
     machine.node.as_ref().is_some_and(|node| timeout.is_none_or(|timeout| node.idle <= timeout))
 }
 
-/// The cause to report for nodes that are removed to make room: the limit that the launches would exceed otherwise. If
-/// that is neither a shared limit nor a pool's maximum, the cause is `max_workers` if set, and else the pool.
+/// The cause to report for nodes that are removed to make room: the limit that the launches would exceed otherwise.
+/// If no shared limit or pool maximum blocks them, the cause is `RoomInCluster` if `max_workers` is set, and otherwise
+/// `RoomInPool`.
 fn early_removal_cause(draft: &Draft<'_>, decision: &Decision) -> RemovalCause {
     let mut limits = draft.launch_limits(|instance| is_starting_or_running(instance.state().name()));
     let mut blocker = None;

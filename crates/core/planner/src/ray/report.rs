@@ -2,8 +2,8 @@
 //! inconsistent, and why demand gets no node.
 //!
 //! An *instance record* is Ostler's stored state of one machine, and an *offering* is one node type or other kind of
-//! machine. A [`Fault`] is an inconsistency in the policy's input, such as a running record without a node. An
-//! [`Unfit`] is the reason why demand does not fit an offering.
+//! machine. A [`Fault`] is an inconsistency in the input of the scaling algorithm, such as a running record without a
+//! node. An [`Unfit`] is the reason why demand does not fit an offering.
 
 use super::feasibility::NodeShapes;
 use super::input::{PreparedInput, kept_by_label};
@@ -19,7 +19,10 @@ use ostler_model::{DemandRequest, LaunchCause, OfferingId, WorkloadState};
 use ostler_scaling::decision::Unfit;
 use ostler_scaling::ray::types::{Decision, Fault, FaultKind, KeepReason};
 
-/// Reports why each node is kept, the inconsistencies in the policy's input, and the demand that fits nowhere.
+/// Reports why each node is kept, the inconsistencies in the algorithm's input, and the demand that fits nowhere.
+///
+/// `draft` is the plan being built. `prepared` is the input from which `decision` was computed, and its `serials` map a
+/// machine's index in that input to the key of its record.
 pub(super) fn report_decision(
     draft: &mut Draft<'_>,
     state: &WorkloadState,
@@ -31,7 +34,7 @@ pub(super) fn report_decision(
             draft.explain_kept(serial, reason);
         }
     }
-    // The policy knows only that these machines must stay, so overwrite its reason with the precise one.
+    // Machines with the keep label were passed to the algorithm merely as protected. Report the precise reason.
     for serial in kept_by_label(draft, state) {
         draft.explain_kept(serial, KeepReason::KeepLabel);
     }
@@ -39,6 +42,7 @@ pub(super) fn report_decision(
 
     let mut unplaced = describe_unplaced_demand(draft, state, prepared, decision);
     for demand in &mut unplaced {
+        // If an offering is too small only because its real nodes have less than it declares, show both amounts.
         for offering_reason in &mut demand.why {
             add_declared_amount(draft, offering_reason);
         }
@@ -75,6 +79,7 @@ fn describe_unplaced_demand(
                 index: prepared.demand_order.original_index(kind, unplaced.index),
                 demand: Vocabulary::Ray.describe_demand(request),
                 count: unplaced.count,
+                // Unplaced demand may only be waiting for a limit or a backoff. Impossible demand fits no node at all.
                 impossible: !node_shapes.can_run(request),
                 why: unplaced.reasons.iter().map(|why| with_configured_max_workers(draft, why)).collect(),
                 remedy: None,
@@ -87,7 +92,7 @@ fn describe_unplaced_demand(
     reports
 }
 
-/// The inconsistencies that the policy found in its input, without the expected ones, sorted by instance record.
+/// The inconsistencies that the algorithm found in its input, without the expected ones, sorted by instance record.
 fn unexpected_faults(draft: &Draft<'_>, prepared: &PreparedInput, decision: &Decision) -> Vec<Fault> {
     if decision.faults.is_empty() {
         return Vec::new();
@@ -113,16 +118,16 @@ fn unexpected_faults(draft: &Draft<'_>, prepared: &PreparedInput, decision: &Dec
 
 /// The kind of fault that is normal for a machine, if any. `serial` is `None` for an unmanaged node.
 fn expected_fault(draft: &Draft<'_>, serial: Option<Serial>) -> Option<FaultKind> {
-    // An unmanaged node need not belong to a configured offering.
+    // An unmanaged node need not have a configured node type, which is what `UnknownPool` complains about.
     let Some(serial) = serial else { return Some(FaultKind::UnknownPool) };
 
-    // A node with an unknown status is missing from the policy's input, but does exist.
+    // A node with an unknown status is left out of the algorithm's input, but does exist.
     let node = draft.instances[&serial].state().node()?;
     draft.has_unknown_status(node).then_some(FaultKind::NoNode)
 }
 
-/// Shows the cluster's maximum as the user configured it. The policy counts the head node too, but `max_workers` does
-/// not.
+/// Shows the cluster's maximum as the user configured it. The algorithm counts the head node too, but the setting
+/// `max_workers` does not.
 fn with_configured_max_workers(
     draft: &Draft<'_>,
     (offering, unfit): &(OfferingId, Unfit),

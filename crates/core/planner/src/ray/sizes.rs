@@ -198,6 +198,7 @@ fn launch_host_to_measure(draft: &mut Draft<'_>, offering: &OfferingId) {
         return;
     }
 
+    // The caller has checked that some demand is unplaced. The launch is attributed to the first such demand.
     let cause = draft.report.unplaced[0].kind;
     let (serial, id) = draft.memory.next_id();
     let instance = Instance::queued(id, serial, offering.clone(), cause, draft.snapshot.now);

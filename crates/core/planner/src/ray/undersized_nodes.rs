@@ -164,6 +164,7 @@ pub(super) fn expected_resources(
 }
 
 /// Launches one trial node if unplaced demand would fit an offering as declared, but not as its nodes were observed.
+/// Does nothing if the cluster is at `max_workers`.
 pub(super) fn launch_trial_node(
     draft: &mut Draft<'_>,
     policy: &RayPolicy,

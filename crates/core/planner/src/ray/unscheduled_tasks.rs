@@ -65,7 +65,8 @@ pub(super) fn expire_entries(draft: &mut Draft<'_>, policy: &RayPolicy, state: &
     task_retries.retain(|shape| count_with_shape(&pending, shape) > 0);
 }
 
-/// Starts a timer for each idle node that is kept for `startable` demand, which Ray should schedule on it at once.
+/// Starts a timer for each idle node that is kept for `startable` demand: demand that needs no further node, so that
+/// Ray should schedule it at once. Drops the timers that have not run out if their tasks are no longer startable.
 pub(super) fn detect(
     draft: &mut Draft<'_>,
     policy: &RayPolicy,
@@ -99,7 +100,8 @@ pub(super) fn detect(
     }
 }
 
-/// The total count of the bundles that have this shape.
+/// The total count of the bundles that have this shape. A [`Bundle`] is a number of equal tasks or placement group
+/// bundles.
 fn count_with_shape(bundles: &[&Bundle], shape: &Shape) -> u64 {
     bundles
         .iter()

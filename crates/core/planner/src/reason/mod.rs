@@ -148,7 +148,7 @@ pub enum Reason {
         /// For how long the node has been missing.
         after: Millis,
     },
-    /// The provider has announced that it will take the machine away, for example in a spot interruption notice.
+    /// The provider has announced that it will terminate the machine, for example in a spot interruption notice.
     EndAnnounced {
         /// The announced time. `None` if the provider gives none.
         at: Option<Timestamp>,
@@ -214,7 +214,8 @@ pub enum Reason {
     },
     /// Ray has not started a pending task on idle nodes on which it fits.
     TasksNotTaken {
-        /// One node if that node is suspected, or two if the tasks are.
+        /// One node if that node seems to hang. Two nodes, the first and the last that were tried, if the tasks are the
+        /// likely cause.
         nodes: alloc::vec::Vec<NodeId>,
     },
     /// The nodes of a pool have fewer resources than the pool declares.

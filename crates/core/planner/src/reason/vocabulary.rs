@@ -120,9 +120,11 @@ impl Vocabulary {
     /// Formats bytes in the largest binary unit that gives at least 1, with at most two decimals: `1.5GiB`.
     fn format_bytes(self, bytes: i128) -> String {
         const UNITS: [&str; 7] = ["", "Ki", "Mi", "Gi", "Ti", "Pi", "Ei"];
+        // Each unit is 2^10 times the one before, so shifting right by `10 * power` divides by the unit.
         let power =
             (1..UNITS.len()).rev().find(|&power| bytes.unsigned_abs() >> (10 * power) > 0).unwrap_or(0);
         let hundredths = (bytes.unsigned_abs() * 100) >> (10 * power);
+        // `Quantity` prints a decimal number without trailing zeros.
         let number = Quantity::ten_thousandths(hundredths as i128 * 100);
         let sign = if bytes < 0 { "-" } else { "" };
         let unit = if self == Self::Kubernetes { "" } else { "B" };

@@ -52,6 +52,7 @@ impl Report {
 
         for mut unplaced in core::mem::take(&mut report.unplaced) {
             let Some(indexes) = indexes_by_key.get(&unplaced.key) else { continue };
+            // Keep the index if it still refers to equal demand. Otherwise, use the first that does.
             if !indexes.contains(&unplaced.index) {
                 unplaced.index = indexes[0];
             }

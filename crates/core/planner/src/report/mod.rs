@@ -328,7 +328,8 @@ impl Report {
             report.overspend = explanation.overspend;
             report.reason = explanation.reason.map(|reason| *reason);
 
-            // Once a machine is being removed, the cause replaces the reasons for keeping or closing it.
+            // Once a machine is being removed, the reasons for keeping or closing it are dropped. The cause of the
+            // removal is shown unless a step has given a more specific reason.
             if let Some(cause) = instance.state().removal_cause() {
                 report.reason.get_or_insert(Reason::Removed { cause });
             } else {

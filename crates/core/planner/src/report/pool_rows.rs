@@ -41,7 +41,8 @@ fn summary_row(offering: &Offering, rows: &[PoolReport]) -> PoolReport {
     let first_reasons = rows.iter().take(1).flat_map(|row| &row.reasons);
     let shared_reasons = first_reasons.filter(|reason| rows.iter().all(|row| row.reasons.contains(reason)));
 
-    // The pool is backing off only if all of its offerings are, until the first backoff ends. `None` sorts first.
+    // The pool is backing off only if all of its offerings are, until the first backoff ends. `None` sorts first, so
+    // the minimum is `None` if any offering has no backoff.
     let first_to_recover =
         rows.iter().min_by_key(|row| row.backing_off_until).filter(|row| row.backing_off_until.is_some());
     PoolReport {

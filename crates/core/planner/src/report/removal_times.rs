@@ -50,7 +50,8 @@ impl<'a> RemovalTimes<'a> {
                 let offering =
                     self.snapshot.offerings.iter().find(|offering| offering.id == *instance.offering());
                 let timeout = idle_timeout_of(offering, self.snapshot.policy.ray()?)?;
-                Some(observed_at - *self.idle_times().get(node)? + timeout)
+                let idle_since = observed_at - *self.idle_times().get(node)?;
+                Some(idle_since + timeout)
             }
             _ => None,
         }

@@ -107,6 +107,7 @@ pub(crate) fn restore_report_rows(report: &mut Report, all: &[Offering]) {
     report.pools.extend(planned_rows);
 }
 
+/// Whether more than [`NARROWING_THRESHOLD`] offerings may be dropped.
 fn is_worth_narrowing(offerings: &[Offering], is_droppable: fn(&Offering) -> bool) -> bool {
     offerings.iter().filter(|offering| is_droppable(offering)).nth(NARROWING_THRESHOLD).is_some()
 }

@@ -41,7 +41,8 @@ struct PodNeeds {
     useful_maximum: Resources,
 }
 
-/// Only offerings of the same class can replace each other.
+/// What work can tell about an offering apart from its size and price, and which refusals concern it. Only offerings of
+/// the same class can replace each other.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct OfferingClass<'p> {
     /// The indexes of the refused scopes that cover the offering.

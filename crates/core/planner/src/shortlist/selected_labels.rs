@@ -32,7 +32,8 @@ struct LabelUsage {
 pub(super) enum LabelClass<'p> {
     Absent,
     Exact(&'p str),
-    /// No selector names the value. If it is a number, this holds how many of the numeric bounds lie below it.
+    /// No selector names the value. If it is a number, this holds how many of the numeric bounds lie below it. With the
+    /// bounds 4 and 16, the values 8 and 12 both give `Some(1)`, since no selector can tell them apart.
     Other(Option<usize>),
 }
 

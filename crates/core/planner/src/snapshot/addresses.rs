@@ -100,7 +100,8 @@ pub(crate) fn possible_occupants(snapshot: &Snapshot) -> BTreeMap<(&CloudId, &Of
         .collect()
 }
 
-/// Whether the node's address is the only hint as to which of the `listed` machines it runs on.
+/// Whether the node's address is the only hint as to which of the `listed` machines it runs on. That is so for a worker
+/// that names none of them, and for a head whose address is not the loopback one.
 fn may_run_on_any_machine(node: &Node, listed: &BTreeSet<&CloudId>) -> bool {
     if node.head {
         // In a cluster on a single host, every machine has the loopback address.

@@ -1,4 +1,4 @@
-//! Indexes the notices that providers attach to listed machines: that a machine will be taken away (such as a spot
+//! Indexes the notices that providers attach to listed machines: that a machine will be terminated (such as in a spot
 //! interruption), that it cannot be terminated, or that it is outdated. A record, or instance, is Ostler's stored state
 //! of one machine, and `cloud` is the provider's id of that machine.
 
@@ -88,7 +88,7 @@ impl<'a> Notices<'a> {
     /// draining, so that the policies launch a replacement for its work.
     pub(crate) fn stage(&self, instance: &Instance) -> Stage {
         let stage = fleet::stage(instance.state().name());
-        // Stages are ordered along the lifecycle, so `max` keeps only `Terminating`, which comes after `Draining`.
+        // Stages are ordered along the lifecycle, so `max` turns every stage into `Draining`, except for `Terminating`.
         if self.termination_notice(instance).is_some() { stage.max(Stage::Draining) } else { stage }
     }
 }

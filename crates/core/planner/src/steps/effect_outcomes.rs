@@ -82,7 +82,8 @@ fn apply_outcome(draft: &mut Draft<'_>, serial: Serial, report: &EffectReport) {
 /// Handles an accepted launch whose machine the provider was to list by the time `listed_by`.
 ///
 /// If a listing had shown the machine, [`sync_machines`](super::sync_machines()) would already have advanced the
-/// record. So a listing that began after `listed_by` proves that the machine is gone.
+/// record. So a listing that began after `listed_by` proves that the machine is gone. The launch is then queued again,
+/// or fails after `request_retries` retries.
 fn retry_if_machine_never_appeared(draft: &mut Draft<'_>, serial: Serial, listed_by: Timestamp) {
     let record = &draft.instances[&serial];
     let policy = &draft.snapshot.policy;
@@ -118,8 +119,8 @@ fn fail_launch(draft: &mut Draft<'_>, serial: Serial, failure: &Failure, reason:
     withdraw_queued_launches(draft, &offering);
 }
 
-/// Remembers how many machines the offering had when one more was refused. Only Ray's placement groups use this, to
-/// avoid launching a part of a group that cannot be completed.
+/// Remembers how many machines the offering had when one more was refused. Ray's placement groups use this to avoid
+/// launching a part of a group that cannot be completed. Does nothing for other workloads.
 fn remember_shortage(draft: &mut Draft<'_>, refused: Serial) {
     let policy = &draft.snapshot.policy;
     // `Scoring::Ray` is Ostler's default policy for Ray, as opposed to the exact copy of Ray's own autoscaler.

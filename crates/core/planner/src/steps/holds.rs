@@ -28,7 +28,6 @@ pub(crate) fn confirm_membership(draft: &mut Draft<'_>, cluster_match: &ClusterM
     }
     transfer_adoptions(draft);
 
-    // `awaits_a_node` is set from a switch of clusters until the first machine has a node in the new one.
     let identity = &draft.memory.identity;
     if identity.unconfirmed.is_empty() && !identity.awaits_a_node {
         return;
@@ -136,10 +135,10 @@ fn hold_overdue_machines(draft: &mut Draft<'_>) {
         }
         let Some(hold) = members::membership_hold(draft, record) else { continue };
 
-        // Stop counting the machine as capacity (`written_off`), so that the scaling policy launches a replacement. Do
-        // not if the whole offering is unconfirmed, because the replacement would be held too.
+        // Stop counting the machine as capacity, so that the scaling policy launches a replacement. The exception is an
+        // offering that is unconfirmed as a whole, because the replacement would be held too.
         if hold == Hold::Unconfirmed && !unconfirmed_offerings.contains(record.offering()) {
-            draft.written_off.insert(serial);
+            draft.excluded_from_capacity.insert(serial);
         }
         draft.hold(serial, &hold);
     }

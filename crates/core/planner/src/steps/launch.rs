@@ -72,8 +72,9 @@ fn request_launch(draft: &mut Draft<'_>, serial: Serial, offering: OfferingIx) {
     draft.apply(serial, Event::LaunchRequested { launch_hash }, Reason::LaunchTurn);
 }
 
-/// Stops the timer for unneeded starting machines in each offering whose queue is now empty. Without the setting
-/// `pending_idle_timeout`, that timer covers only queued launches.
+/// Resets `pending_unneeded_since`, the time since which no demand has needed an offering's starting machines, for each
+/// offering that has no queued launch left. This applies only to Ray without `pending_idle_timeout`, where that timer
+/// is used only to withdraw queued launches.
 fn reset_pending_unneeded_timers(draft: &mut Draft<'_>) {
     if draft.snapshot.policy.ray().is_none_or(|ray| ray.pending_idle_timeout.is_some()) {
         return;

@@ -12,7 +12,8 @@ use alloc::collections::BTreeSet;
 use ostler_lifecycle::{Instance, StateName};
 use ostler_model::{RemovalCause, Timestamp};
 
-/// Starts the drains that operators have requested, even while scaling is paused.
+/// Starts the drains that operators have requested, even while scaling is paused. A request waits while the cluster or
+/// the machine's provider cannot be reached.
 ///
 /// Each drain is tried only once, because [`prune_and_report_overrides`] drops the request when the record leaves
 /// `Running`.
@@ -82,7 +83,7 @@ fn prune_overrides(draft: &mut Draft<'_>) {
     overrides.caps.retain(|pool, _| draft.snapshot.offerings.iter().any(|offering| pool.selects(offering)));
 }
 
-/// Whether an override can keep the machine, which it cannot if the provider is about to take the machine away.
+/// Whether an override can keep the machine: it is running, and its provider is not about to terminate it.
 fn can_be_kept(draft: &Draft<'_>, record: &Instance) -> bool {
     is_running(record) && draft.notices.termination_notice(record).is_none()
 }

@@ -1,4 +1,4 @@
-//! Drains the machines that their provider is about to take away, such as spot instances with an interruption notice.
+//! Drains the machines that their provider is about to terminate, such as spot instances with an interruption notice.
 //!
 //! The scaling policy sees such a machine as draining, so it has already launched a replacement if one is needed. This
 //! step only picks the moment of the drain: when the replacement is up, or else when there is just enough time left
@@ -26,7 +26,8 @@ const POLARS_NOTICE_MIN: Millis = Millis::secs(120);
 /// The time from the decision to drain a node to the eviction of its pods, including a margin.
 const EVICTION_DELAY: Millis = Millis::secs(15);
 
-/// Reports each machine with a termination notice, and starts its removal when that is due.
+/// Reports each machine with a termination notice, and starts its removal when that is due. If the machine is already
+/// in a voluntary drain that may outlast the deadline, cancels that drain instead.
 pub(crate) fn drain_reclaimed_machines(draft: &mut Draft<'_>, observed_at: Timestamp) {
     let known_notices = core::mem::take(&mut draft.memory.interruption_notices);
     keep_notices_of_unlisted_machines(draft, &known_notices);
@@ -123,7 +124,8 @@ fn runs_only_ray_workers(draft: &Draft<'_>, serial: Serial) -> bool {
         && draft.memory.kube.nodes.get(node).drain_failed_at.is_none()
 }
 
-/// How long before the deadline the drain must begin.
+/// How long before the deadline the drain must begin. Outside Kubernetes, that is the drain timeout (`drain_grace`).
+/// `notice_period` is the time from the first sight of the notice to its deadline.
 fn drain_lead_time(draft: &Draft<'_>, serial: Serial, notice_period: Millis) -> Millis {
     let drain_grace = draft.snapshot.policy.drain_grace;
     if draft.snapshot.kubernetes().is_none() {

@@ -127,7 +127,8 @@ fn withdraw_launch(draft: &mut Draft<'_>, serial: Serial) {
     draft.apply(serial, Event::Withdrawn { cause: CAUSE }, reason);
 }
 
-/// Drains the machine's node if that is possible and there is time left, and terminates the machine otherwise.
+/// Drains the machine's node if that is possible and there is time left, and terminates the machine otherwise. A drain
+/// in progress continues until the deadline.
 fn remove_machine(draft: &mut Draft<'_>, serial: Serial, is_past_deadline: bool) {
     let snapshot = draft.snapshot;
     let record = &draft.instances[&serial];

@@ -128,8 +128,8 @@ fn follows_an_overdue_launch(draft: &Draft<'_>, record: &Instance) -> bool {
         })
 }
 
-/// How many times in a row the offering has timed out. A machine that was launched by the same plan as `record` does
-/// not count, or the first timeout of a batch would extend the timeouts of all the others.
+/// How many times in a row the offering has timed out. The result is one less if a machine that was launched by the
+/// same plan as `record` has timed out, or the first timeout of a batch would extend the timeouts of all the others.
 fn earlier_timeouts(draft: &Draft<'_>, record: &Instance, offering: &OfferingId) -> u32 {
     let timeouts = draft.memory.offerings.get(offering).map_or(0, |memory| memory.timeout_doublings);
     let is_timed_out_sibling = |other: &Instance| {

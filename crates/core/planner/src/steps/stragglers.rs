@@ -33,7 +33,7 @@ pub(super) struct Stragglers<'a> {
 }
 
 impl<'a> Stragglers<'a> {
-    /// Records a failed launch if a machine that has been starting for `waited` is overdue.
+    /// Records a failed launch if a machine that has been starting for `waited` is overdue, and runs no work.
     pub(super) fn record_if_overdue(&mut self, draft: &mut Draft<'a>, serial: Serial, waited: Millis) {
         let record = &draft.instances[&serial];
         let Some(offering) = draft.offering(record.offering()) else { return };
@@ -78,15 +78,15 @@ impl<'a> Stragglers<'a> {
 }
 
 /// Makes the scaling policies ignore the overdue machines as capacity.
-pub(super) fn write_off_overdue(draft: &mut Draft<'_>) {
+pub(super) fn exclude_overdue_from_capacity(draft: &mut Draft<'_>) {
     let overdue = draft.serials_where(|record| is_overdue(draft, record));
-    draft.written_off.extend(overdue);
+    draft.excluded_from_capacity.extend(overdue);
 }
 
 /// Reports the overdue machines. This must run after the scaling policy, and replaces its reason: the policy sees these
 /// machines as terminating, so that they do not count as capacity.
 pub(super) fn report_overdue(draft: &mut Draft<'_>) {
-    for serial in draft.written_off.clone() {
+    for serial in draft.excluded_from_capacity.clone() {
         let id = draft.instances[&serial].id().clone();
         if draft.memory.attempts.is_overdue(&id) && is_booting(&draft.instances[&serial]) {
             draft.explain_kept(serial, KeepReason::Starting);

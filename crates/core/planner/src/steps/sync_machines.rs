@@ -143,8 +143,8 @@ fn catch_up_outdated_store(draft: &mut Draft<'_>, machines: &[&CloudInstance]) -
     true
 }
 
-/// An outdated store repeats the launches that were in flight when it was copied. Puts those back into the queue that
-/// would now exceed a limit.
+/// Moves the launches in flight that would now exceed a limit back into the queue. An outdated store would otherwise
+/// repeat all launches that were in flight when it was copied.
 fn requeue_launches_over_limit(draft: &mut Draft<'_>) {
     let mut limits = draft.launch_limits(|record| record.state().cloud().is_some());
     let offering_indexes = draft.offering_indexes();
@@ -210,7 +210,8 @@ fn allocate(draft: &mut Draft<'_>, serial: Serial, machine: &CloudInstance) {
 }
 
 /// Whether `machine` can safely be taken for the record's machine under a new id. After several launch attempts it may
-/// be a second machine with work on it, which must not inherit the record's dead node or termination.
+/// be a second machine with work on it, which must not inherit the record's dead node or termination. So one of these
+/// must hold: there was only one attempt, the record has had no node yet, or the record's node runs on `machine`.
 fn may_be_renamed(draft: &Draft<'_>, record: &Instance, machine: &CloudInstance) -> bool {
     record.attempt() == 1
         || fleet::stage(record.state().name()).is_starting()
@@ -261,7 +262,8 @@ fn machine_keys<'m>(machines: &[&'m CloudInstance]) -> BTreeSet<(&'m CloudId, &'
     machines.iter().map(|machine| (&machine.id, &machine.offering)).collect()
 }
 
-/// Moves the records of machines that are no longer listed to `Terminated`.
+/// Moves the records of machines that are no longer listed to `Terminated`. A record stays until a successful listing
+/// has begun after its last transition (see `ListingTimes::has_vanished`).
 fn close_records_of_vanished_machines(
     draft: &mut Draft<'_>,
     machines: &[&CloudInstance],
@@ -385,7 +387,8 @@ fn terminated_records(draft: &Draft<'_>) -> BTreeMap<(CloudId, OfferingId), Seri
     terminated
 }
 
-/// Whether the machine's record was terminated after the listing began, so that the listing is out of date.
+/// Whether the listing shows a machine whose record was terminated after that listing began. The machine must then not
+/// be adopted again.
 fn is_stale_entry(
     draft: &Draft<'_>,
     terminated: &BTreeMap<(CloudId, OfferingId), Serial>,

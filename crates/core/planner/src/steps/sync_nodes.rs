@@ -158,8 +158,7 @@ fn is_repeated_setup(draft: &Draft<'_>, serial: Serial) -> bool {
     let record = &draft.instances[&serial];
     let was_adopted =
         record.launch_cause().is_none() && draft.snapshot.policy.installs_machines(record.offering());
-    // `session_since` is the serial number of the newest record at the time when the Ray head last restarted.
-    let predates_head = serial <= draft.memory.identity.session_since;
+    let predates_head = serial <= draft.memory.identity.last_serial_of_former_session;
     was_adopted || (record.state().name() == StateName::Installing && predates_head)
 }
 
@@ -196,8 +195,8 @@ fn should_replace_node(
     keeps_machine && state.node().is_none_or(|old_node| !up_nodes.contains(old_node))
 }
 
-/// Whether `node` is busy, or has been idle since before the record's drain began. Otherwise it is taken to be the
-/// drained node after a restart.
+/// Whether `node` already existed when the record's drain began, and so is a second node on the same machine. That is
+/// assumed if it is busy, or has been idle since before the drain. Otherwise it is the drained node after a restart.
 fn predates_drain(draft: &Draft<'_>, record: &Instance, node: &Node) -> bool {
     let drain = record.history().iter().rfind(|entered| entered.state == StateName::DrainRequested);
     let drain_began_at = drain.map_or(record.since(), |entered| entered.at);
@@ -338,12 +337,12 @@ pub(crate) fn awaits_setup(draft: &Draft<'_>, record: &Instance) -> bool {
     draft.memory.missing_since.contains_key(record.id()) && can_be_set_up_again(draft, record.serial())
 }
 
-/// Whether the node may have been lost in a restart of the head, and the machine is worth setting up for the new head.
+/// Whether the node may have been lost in a restart of the Ray head, and the machine is worth setting up for the new
+/// head: Ostler runs its setup commands, it has the current configuration, and it is not about to be terminated.
 fn can_be_set_up_again(draft: &Draft<'_>, serial: Serial) -> bool {
     let policy = &draft.snapshot.policy;
     let record = &draft.instances[&serial];
-    // `session_since` is the serial number of the newest record at the time when the Ray head last restarted.
-    let predates_head = serial <= draft.memory.identity.session_since;
+    let predates_head = serial <= draft.memory.identity.last_serial_of_former_session;
     let is_up_to_date =
         draft.offering(record.offering()).is_some_and(|offering| !fleet::is_outdated(record, offering));
     predates_head

@@ -14,8 +14,8 @@ use crate::plan::{Severity, Subject};
 use crate::reason::{HoldReason, Reason};
 use ostler_model::WorkloadState;
 
-/// Accepts the observed session, unless it may be that of another cluster. Also warns about the parts of the
-/// observation that could not be read.
+/// Accepts the observed session, and warns about the parts of the observation that could not be read. If the session
+/// may be that of another cluster, only marks the cluster as disputed, and resets what the dispute invalidates.
 pub(crate) fn sync_session(draft: &mut Draft<'_>, state: &WorkloadState, cluster_match: &ClusterMatch) {
     let was_disputed = draft.memory.identity.disputed;
     draft.memory.identity.disputed = matches!(cluster_match, ClusterMatch::Disputed(_));
@@ -33,7 +33,7 @@ pub(crate) fn sync_session(draft: &mut Draft<'_>, state: &WorkloadState, cluster
         begin_session(draft, state);
     }
     remember_cluster_location(draft, state);
-    // The mark is a short hash of the cluster's identity. New machines carry it as proof of ownership.
+    // New machines carry this short hash of the cluster's identity as proof of ownership.
     draft.memory.mark = ownership::cluster_mark(&draft.snapshot.policy, &draft.memory, Some(state));
     remember_sites(draft);
 
@@ -52,7 +52,7 @@ fn begin_session(draft: &mut Draft<'_>, state: &WorkloadState) {
         // Give the existing nodes their full time to register with the new control plane.
         draft.memory.missing_since.clear();
         // Records are numbered in order, so the newest serial number separates the machines of the two sessions.
-        draft.memory.identity.session_since = draft.memory.serial;
+        draft.memory.identity.last_serial_of_former_session = draft.memory.serial;
     }
     draft.memory.session = state.session.clone();
     draft.memory.identity.head = None;

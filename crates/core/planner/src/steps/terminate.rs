@@ -22,7 +22,8 @@ pub(crate) fn terminate_machines(draft: &mut Draft<'_>) {
     report_failed_terminations(draft);
 }
 
-/// Puts machines back into service if their termination has failed and the reason for it no longer holds.
+/// Puts machines back into service if their termination has failed and the reason for it no longer holds. Does nothing
+/// during `ostler down`.
 pub(crate) fn cancel_failed_terminations(draft: &mut Draft<'_>) {
     if draft.snapshot.policy.shutdown.is_some() {
         return;
@@ -117,7 +118,8 @@ fn report_failed_terminations(draft: &mut Draft<'_>) {
     }
 }
 
-/// Moves the records that have nothing left but their machine to `Terminating`.
+/// Moves the records whose node has been drained or never came up, or whose termination has failed, to `Terminating`.
+/// If another record now uses the same machine, only closes the old record.
 fn request_terminations(draft: &mut Draft<'_>) {
     use StateName::{AllocationTimedOut, Drained, InstallFailed, TerminationFailed};
     let finished = draft.serials_where(|record| {

@@ -37,7 +37,7 @@ enum BootStart {
 /// The boot starts by the provider's id of each machine (`cloud`) and its offering, which is its kind of machine.
 type BootStarts<'a> = BTreeMap<(&'a CloudId, &'a OfferingId), BootStart>;
 
-/// Retries or gives up each operation that has timed out.
+/// Retries or gives up each operation that has timed out, and excludes the overdue machines from capacity.
 pub(crate) fn handle_timeouts(draft: &mut Draft<'_>) {
     let waits = measure_waits(draft);
     if waits.is_empty() {
@@ -62,7 +62,7 @@ pub(crate) fn handle_timeouts(draft: &mut Draft<'_>) {
             give_up(draft, serial, waited);
         }
     }
-    stragglers::write_off_overdue(draft);
+    stragglers::exclude_overdue_from_capacity(draft);
 }
 
 /// Measures the wait of each record that is neither running nor final.
@@ -101,6 +101,7 @@ fn time_waited(draft: &Draft<'_>, record: &Instance, boot_starts: &BootStarts<'_
         // The node may have joined, or the machine may have got a new id, so the older of both observations counts.
         StateName::Allocated => {
             let listed_at = listed_at?;
+            // Without an observation of the cluster, no time counts.
             let known_until = observed_at.map(|observed_at| observed_at.min(listed_at));
             let waited = known_until.map_or(Millis(0), |known_until| known_until.since(called_at));
 
@@ -202,7 +203,8 @@ fn give_up(draft: &mut Draft<'_>, serial: Serial, waited: Millis) {
 }
 
 /// Keeps a node that runs pods although it lacks something that its offering (its configured kind of machine) declares,
-/// such as a GPU. The launch still counts as failed, so that other offerings are preferred.
+/// such as a GPU. If the node is up, it counts as joined from now on. Either way, the launch counts as failed, so that
+/// other offerings are preferred.
 fn keep_uninitialized_node(draft: &mut Draft<'_>, serial: Serial, waited: Millis) {
     let record = &draft.instances[&serial];
     let offering = draft.offering(record.offering());

@@ -12,7 +12,8 @@ use ostler_scaling::decision::Launch;
 const PREMIUM_PERCENT: u64 = 1;
 
 /// The price of each offering for the purpose of ranking. An older type is made slightly more expensive than its
-/// successor, so that the successor wins: by the smallest unit of price for each generation between them.
+/// successor, so that the successor wins. In the smallest unit of price, if `m5` costs 1000 and `m7` costs 1005, `m5`
+/// ranks at 1007: one unit more for each generation between them.
 pub(crate) fn ranking_prices(offerings: &[Offering]) -> Vec<Price> {
     let mut prices: Vec<Price> = offerings.iter().map(|offering| offering.price).collect();
     for Upgrade { older, newer, generations } in find_upgrades(offerings) {

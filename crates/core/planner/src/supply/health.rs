@@ -111,12 +111,13 @@ impl<'m> OfferingHealth<'m> {
             .filter(move |suspect| suspect.implicates(self.offering))
     }
 
-    /// How long ago a machine of the offering timed out during startup. `None` if a node has joined since.
+    /// How long ago a machine of the offering timed out during startup. `None` if none has, or a node has joined since.
     pub(crate) fn since_timeout(self) -> Option<Millis> {
         Some(self.now.since(self.offering_memory()?.timed_out_at?))
     }
 
-    /// Until when the offering is a last resort because its machines keep being taken away. `None` if it is not.
+    /// Until when the offering is a last resort because its machines keep being preempted or lost soon after their
+    /// start. `None` if it is not.
     pub(crate) fn avoided_for_losses_until(self) -> Option<Timestamp> {
         let losses = self
             .memory
@@ -149,14 +150,20 @@ impl<'m> OfferingHealth<'m> {
         // counts the refusals of all of them, and the shortage only those of this one.
         let shortage_attempts = self.recorded_shortage().map_or(0, |shortage| shortage.attempts);
         self.refusals()
-            .any(|suspect| suspect.in_a_row.max(shortage_attempts) > Shortage::ATTEMPTS_WITH_NODES_KEPT)
+            .any(|suspect| suspect.backoff_level.max(shortage_attempts) > Shortage::ATTEMPTS_WITH_NODES_KEPT)
     }
 
     fn recorded_shortage(self) -> Option<&'m Shortage> {
         self.offering_memory()?.shortage.as_ref()
     }
 
-    /// How Ray placement groups should treat the offering during a shortage. `None` if no special rule applies.
+    /// How Ray placement groups should treat the offering after its provider has refused to grow it:
+    ///
+    /// - `Only(n)`: the offering has shrunk since, and may not be relaunched yet, so count on at most `n` machines.
+    /// - `Probe`: no backoff is running, so launch a single machine as a test.
+    /// - `Hold`: a backoff is running, but the idle nodes are worth keeping until it ends.
+    /// - `None`: there was no such refusal, or no special rule applies.
+    ///
     /// `active_machines` counts the offering's machines that are not being removed.
     pub(crate) fn placement_group_advice(
         self,

@@ -96,7 +96,7 @@ fn is_larger_substitute(large: &Offering, small: &Offering) -> bool {
         return false;
     }
 
-    // The prices per CPU are compared by cross-multiplication, to avoid a division by the CPUs.
+    // Test `large.price / cpus(large) <= 1.25 * small.price / cpus(small)`, with both sides multiplied by the CPUs.
     let large_price = i128::from(large.price.0).saturating_mul(cpus(small));
     let small_price = i128::from(small.price.0).saturating_mul(cpus(large));
     let has_similar_price = large_price / PRICE_PERCENT_MAX <= small_price / 100;

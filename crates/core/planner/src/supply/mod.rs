@@ -180,8 +180,8 @@ impl<'a> Draft<'a> {
             && self.health(offering).active_backoff().is_none()
     }
 
-    /// Whether the machine is running or starting, and is neither given up as capacity (see `Draft::written_off`) nor
-    /// about to be removed.
+    /// Whether the machine is running or starting, and is neither in `Draft::excluded_from_capacity` nor about to be
+    /// removed.
     fn counts_as_capacity(&self, record: &Instance) -> bool {
         let stage = self.stage(record);
         stage == Stage::Running || stage.is_starting()

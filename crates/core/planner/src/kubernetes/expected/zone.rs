@@ -164,7 +164,7 @@ impl<'a> ZoneSearch<'a, '_> {
         // A suspect is a group of related failed launches.
         self.draft.memory.attempts.with_fault(LaunchFault::Unusable).any(|suspect| {
             let free_guesses = TYPICAL_ZONE_COUNT as u32 - 1;
-            let excess_failures = suspect.failures.saturating_sub(free_guesses);
+            let excess_failures = suspect.total_failures.saturating_sub(free_guesses);
             suspect.has_failed(offering)
                 && self.draft.snapshot.now
                     < suspect.backoff_started_at + TRIAL_BACKOFF.delay_after(excess_failures)
@@ -201,6 +201,7 @@ impl<'a> ZoneSearch<'a, '_> {
             zone_by_empty_node.remove(node);
         }
 
+        // Fewer zones than nodes means that two of the nodes share a zone.
         let distinct_zones: BTreeSet<_> = zone_by_empty_node.values().collect();
         distinct_zones.len() < zone_by_empty_node.len()
     }

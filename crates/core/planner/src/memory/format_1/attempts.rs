@@ -5,7 +5,8 @@
 //! The current release groups related failures into a [`Suspect`], with one [`Attempt`] for each failed offering.
 //!
 //! Both formats separate older machines from newer ones by the serial numbers of their records. A legacy `serial` is
-//! the last number before the boundary, and `Attempt::batch` is the first one after it, so they differ by one.
+//! the last number before the boundary, and `Attempt::first_disproving_serial` is the first one after it, so they
+//! differ by one.
 
 use super::is_default;
 use crate::attempts::attributes::Attributes;
@@ -69,6 +70,7 @@ pub(super) struct Trials {
 pub(super) struct PoolBackoff {
     pool: PoolName,
     failure: Failure,
+    /// Whether the machines were created and then crashed. Otherwise the provider refused the launches.
     during_startup: bool,
     at: Timestamp,
     rounds: u32,
@@ -124,7 +126,7 @@ pub(super) fn to_stored_offerings(
     }
 
     for suspect in &attempts.suspects {
-        let Suspect { backoff_started_at: at, in_a_row, .. } = *suspect;
+        let Suspect { backoff_started_at: at, backoff_level: in_a_row, .. } = *suspect;
         for attempt in &suspect.failed {
             let Some(stored) = stored_offerings.get_mut(&attempt.offering) else { continue };
             match (suspect.fault, &suspect.refusal) {
@@ -134,7 +136,11 @@ pub(super) fn to_stored_offerings(
                         Some(Refusal { at, in_a_row, failure, provider: suspect.provider.clone() });
                 }
                 (LaunchFault::Lost, _) => {
-                    stored.losses = Some(Losses { at, in_a_row, serial: attempt.batch.saturating_sub(1) });
+                    stored.losses = Some(Losses {
+                        at,
+                        in_a_row,
+                        serial: attempt.first_disproving_serial.saturating_sub(1),
+                    });
                 }
                 (LaunchFault::Reclaimed, _) => stored.reclaimed_at = Some(at),
                 _ => {}
@@ -150,7 +156,7 @@ pub(super) fn to_stored_trials(attempts: &FailedAttempts) -> BTreeMap<PoolName, 
         .with_fault(LaunchFault::Unusable)
         .filter_map(|suspect| attempts.trial_suspect(&suspect.pool))
         .map(|suspect| {
-            (suspect.pool.clone(), Trials { at: suspect.backoff_started_at, in_a_row: suspect.in_a_row })
+            (suspect.pool.clone(), Trials { at: suspect.backoff_started_at, in_a_row: suspect.backoff_level })
         })
         .collect()
 }
@@ -181,7 +187,7 @@ impl super::StoredMemory {
             }
             if let Some(Losses { at, in_a_row, serial }) = stored.losses {
                 let mut suspect = self.suspect_from_offering_failure(id, LaunchFault::Lost, at, in_a_row);
-                suspect.failed[0].batch = serial.saturating_add(1);
+                suspect.failed[0].first_disproving_serial = serial.saturating_add(1);
                 suspects.push(suspect);
             }
             if let Some(at) = stored.reclaimed_at {
@@ -192,31 +198,34 @@ impl super::StoredMemory {
             }
         }
         for (pool, &Trials { at, in_a_row }) in &self.trials {
-            suspects.push(Suspect { in_a_row, ..Suspect::new(pool.clone(), LaunchFault::Unusable, at) });
+            let suspect = Suspect::new(pool.clone(), LaunchFault::Unusable, at);
+            suspects.push(Suspect { backoff_level: in_a_row, ..suspect });
         }
         FailedAttempts { suspects, ..FailedAttempts::default() }
     }
 
+    /// Converts the legacy backoff of a whole pool. It has one time and one round for all of its attempts.
     fn suspect_from_pool_backoff(&self, backoff: &PoolBackoff) -> Suspect {
         let to_attempt = |stored: &PoolAttempt| Attempt {
             attributes: stored.attributes.clone(),
             round: backoff.rounds,
-            batch: stored.serial.saturating_add(1),
+            first_disproving_serial: stored.serial.saturating_add(1),
             ..Attempt::new(&self.offering_or_placeholder(&stored.offering), backoff.at)
         };
         let fault = if backoff.during_startup { LaunchFault::Crashed } else { LaunchFault::Refused };
         Suspect {
             refusal: if backoff.during_startup { None } else { Some(backoff.failure.clone()) },
-            in_a_row: backoff.rounds,
-            failures: backoff.failed.len() as u32,
+            backoff_level: backoff.rounds,
+            total_failures: backoff.failed.len() as u32,
             round: backoff.rounds,
-            tries: backoff.failures_in_round,
+            attempts_in_round: backoff.failures_in_round,
             failed: backoff.failed.iter().map(to_attempt).collect(),
             working: backoff.working.iter().map(to_attempt).collect(),
             ..Suspect::new(backoff.pool.clone(), fault, backoff.at)
         }
     }
 
+    /// A suspect with one failed offering, in `failed[0]`. Only a machine that is launched from now on can clear it.
     fn suspect_from_offering_failure(
         &self,
         id: &OfferingId,
@@ -225,12 +234,14 @@ impl super::StoredMemory {
         in_a_row: u32,
     ) -> Suspect {
         let offering = self.offering_or_placeholder(id);
-        let failed =
-            alloc::vec![Attempt { batch: self.serial.saturating_add(1), ..Attempt::new(&offering, at) }];
+        let failed = alloc::vec![Attempt {
+            first_disproving_serial: self.serial.saturating_add(1),
+            ..Attempt::new(&offering, at)
+        }];
         Suspect {
-            in_a_row,
-            failures: in_a_row,
-            tries: 1,
+            backoff_level: in_a_row,
+            total_failures: in_a_row,
+            attempts_in_round: 1,
             failed,
             ..Suspect::new(offering.pool.name.clone(), fault, at)
         }

@@ -27,7 +27,7 @@ use serde::{Deserialize, Serialize};
 pub(in crate::memory) struct StoredKube {
     /// The unneeded timers that are counting up.
     unneeded_since: BTreeMap<NodeId, Timestamp>,
-    /// The nodes with an unneeded timer whose utilization is above the scale-down threshold.
+    /// The nodes that have an unneeded timer although their utilization is above the scale-down threshold.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     used: BTreeSet<NodeId>,
     /// When each decaying unneeded timer reaches zero.
@@ -42,6 +42,7 @@ pub(in crate::memory) struct StoredKube {
     unready_since: BTreeMap<NodeId, Timestamp>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     partition: Option<Partition>,
+    /// [`KubeMemory::partition_ended_at`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     healed_at: Option<Timestamp>,
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]

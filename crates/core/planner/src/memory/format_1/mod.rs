@@ -35,6 +35,7 @@ use serde::{Deserialize, Serialize};
 pub(super) struct StoredMemory {
     seed: u64,
     serial: u64,
+    /// [`Memory::cluster_mark`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     mark: Option<ClusterMark>,
     /// For each pool, where its provider looks for machines.
@@ -64,6 +65,7 @@ pub(super) struct StoredMemory {
     measured: BTreeMap<OfferingId, crate::ray::sizes::MeasuredSize>,
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     needed: BTreeSet<NodeId>,
+    /// [`RayMemory::last_needed_at`].
     #[serde(default, skip_serializing_if = "Timers::is_empty")]
     needed_until: Timers<NodeId>,
     #[serde(default, skip_serializing_if = "Timers::is_empty")]
@@ -129,7 +131,7 @@ impl From<Memory> for StoredMemory {
             known_pools: memory.known_offerings,
             measured: memory.ray.measured,
             needed: memory.ray.needed,
-            needed_until: memory.ray.needed_until,
+            needed_until: memory.ray.last_needed_at,
             unneeded_since: memory.ray.unneeded_since,
             passed_over: memory.ray.unscheduled_tasks,
             task_retries: memory.ray.task_retries,
@@ -174,7 +176,7 @@ impl From<StoredMemory> for Memory {
             ray: RayMemory {
                 measured: stored.measured,
                 needed: stored.needed,
-                needed_until: stored.needed_until,
+                last_needed_at: stored.needed_until,
                 unneeded_since: stored.unneeded_since,
                 unscheduled_tasks: stored.passed_over,
                 task_retries: stored.task_retries,

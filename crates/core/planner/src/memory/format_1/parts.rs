@@ -160,10 +160,10 @@ stored_as! {
         fault: LaunchFault = fault,
         refusal: Option<Failure> = refusal,
         at: Timestamp = backoff_started_at,
-        in_a_row: u32 = in_a_row,
-        failures: u32 = failures,
+        in_a_row: u32 = backoff_level,
+        failures: u32 = total_failures,
         round: u32 = round,
-        tries: u32 = tries,
+        tries: u32 = attempts_in_round,
         failed: Vec<Attempt> = failed,
         working: Vec<Attempt> = working,
     }
@@ -174,7 +174,7 @@ stored_as! {
         price: Price = price,
         at: Timestamp = at,
         round: u32 = round,
-        batch: u64 = batch,
+        batch: u64 = first_disproving_serial,
         #[serde(default, skip_serializing_if = "Option::is_none")]
         scope: Option<Box<FailureScope>> = scope,
     }
@@ -216,7 +216,7 @@ stored_as! {
         #[serde(skip_serializing_if = "is_default")]
         disputed: bool = disputed,
         #[serde(skip_serializing_if = "is_default")]
-        session_since: u64 = session_since,
+        session_since: u64 = last_serial_of_former_session,
         #[serde(skip_serializing_if = "is_default")]
         awaits_a_node: bool = awaits_a_node,
         #[serde(skip_serializing_if = "Option::is_none")]

@@ -42,8 +42,10 @@ pub(crate) fn report_launch_cost(draft: &mut Draft<'_>, quote: Option<Quote>) {
     }
 }
 
-/// Starts to remove a machine in the way that its state allows. Does nothing if the machine cannot be removed now.
-/// `observed_at` is when the workload was observed.
+/// Starts to remove a machine in the way that its state allows. `observed_at` is when the workload was observed.
+///
+/// Does nothing if an operator's override keeps the machine, its provider would refuse the termination, its launch is
+/// still in flight, its removal has already begun, or its node has not been observed since its record last changed.
 pub(crate) fn start_removal(
     draft: &mut Draft<'_>,
     serial: Serial,
@@ -135,7 +137,7 @@ fn drain_deadline(draft: &Draft<'_>, serial: Serial, cause: RemovalCause) -> Opt
         RemovalCause::Reclaimed => policy.drain_grace.max(time_to_stop_pods(draft, serial)),
         _ => policy.drain_grace,
     };
-    // The drain cannot last beyond the time at which the provider takes the machine away.
+    // The drain cannot last beyond the time at which the provider has announced that it will terminate the machine.
     match draft.notices.termination_notice(&draft.instances[&serial]).and_then(|notice| notice.at) {
         Some(reclaimed_at) if reclaimed_at > now => Some(reclaimed_at.min(now + duration)),
         _ => Some(now + duration),

@@ -75,8 +75,8 @@ fn withdraw_blocked_launches(draft: &mut Draft<'_>) {
         .iter()
         .map(|offering| is_kubernetes && draft.active_backoff(&offering.id).is_some())
         .collect();
-    // `Scoring::Ray` is Ostler's default policy for Ray, as opposed to `Scoring::RayExact`. It queues launches that fit
-    // the limits only once it has removed other machines, and withdraws those itself if necessary.
+    // Ostler's default policy for Ray (`Scoring::Ray`) may queue launches that will fit the limits only after it has
+    // removed other machines. It withdraws those launches itself if necessary.
     let may_exceed_limits = snapshot.policy.ray().is_some_and(|ray| ray.scoring == Scoring::Ray);
 
     // Go from the newest launch to the oldest, so that the oldest ones remain within a limit.

@@ -1,5 +1,6 @@
-//! Predicts the nodes of an offering that has had none yet, from the nodes of other offerings in its pool. An offering
-//! is one kind of machine of a pool, and a *sample* is what was observed on the nodes of one offering.
+//! Predicts the allocatable resources, labels and taints of an offering that has had no node yet, from the nodes of
+//! other offerings in its pool. An offering is one kind of machine of a pool, and a *sample* is what was observed on
+//! the nodes of one offering.
 //!
 //! Real nodes can differ from what their offering declares, for example by reserved memory or an extra taint. One node
 //! is evidence for its instance type in all zones. A prediction for another type needs nodes of two different types,
@@ -11,7 +12,7 @@ use alloc::vec::Vec;
 use ostler_model::{Offering, Quantity, Resources};
 
 /// The attributes that a sample must share with an offering, from the closest match to the loosest. The last level
-/// accepts any offering of the pool.
+/// accepts any offering of the pool. `Platform` is the architecture and the capacity type together.
 const SIMILARITY_LEVELS: [&[Attribute]; 3] =
     [&[Attribute::Family, Attribute::Accelerators], &[Attribute::Platform, Attribute::Accelerators], &[]];
 
@@ -25,10 +26,10 @@ struct Sample<'a, T> {
 /// Observations of nodes, one for each offering, the newest first. `T` is the observed data, such as the resources.
 pub(crate) struct Samples<'a, T>(Vec<Sample<'a, T>>);
 
-/// How well an offering is covered by the samples. When Ostler launches one machine to test its predictions, it prefers
-/// the lowest value: that reveals the most, and avoids the price of accelerators. The fields are compared in order.
+/// Ranks the candidates for a trial launch, a single machine that tests the predictions. The lowest rank wins, and the
+/// fields are compared in order: avoid the price of accelerators, and then prefer what has not been sampled yet.
 #[derive(Default, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct Familiarity {
+pub(crate) struct TrialLaunchRank {
     has_accelerators: bool,
     /// Whether a sample has the same architecture and capacity type.
     is_platform_sampled: bool,
@@ -50,22 +51,23 @@ impl<'a, T> Samples<'a, T> {
         self.closest_samples(offering).into_iter().map(|sample| &sample.observed).collect()
     }
 
-    /// The observations of the offering's own instance type, followed by all of its pool, each the newest first.
-    pub(crate) fn closest_first(&self, offering: &Offering) -> impl Iterator<Item = &T> {
+    /// The observations of the offering's own instance type, followed by all of its pool, each the newest first. The
+    /// former therefore occur twice.
+    pub(crate) fn same_type_then_pool(&self, offering: &Offering) -> impl Iterator<Item = &T> {
         self.of_same_type(offering).chain(self.of_same_pool(offering)).map(|sample| &sample.observed)
     }
 
-    /// Whether the offering has accelerators, and which of its attributes occur among the samples of its pool.
-    pub(crate) fn familiarity(&self, offering: &Offering) -> Familiarity {
+    /// The offering's rank for a trial launch. A pool with a single offering has no samples, and gets the lowest rank.
+    pub(crate) fn trial_launch_rank(&self, offering: &Offering) -> TrialLaunchRank {
         if offering.pool.is_plain() {
-            return Familiarity::default();
+            return TrialLaunchRank::default();
         }
 
         let attributes = Attributes::from_offering(offering);
         let is_sampled = |attribute| {
             self.of_same_pool(offering).any(|sample| attributes.shares(attribute, &sample.attributes))
         };
-        Familiarity {
+        TrialLaunchRank {
             has_accelerators: attributes.has_accelerators,
             is_platform_sampled: is_sampled(Attribute::Platform),
             is_family_sampled: is_sampled(Attribute::Family),
@@ -84,8 +86,12 @@ impl<'a, T> Samples<'a, T> {
     /// if neither exists.
     fn closest_samples(&self, offering: &Offering) -> Vec<&Sample<'a, T>> {
         let same_type: Vec<_> = self.of_same_type(offering).take(2).collect();
-        if !same_type.is_empty() || self.of_same_pool(offering).nth(1).is_none() {
+        if !same_type.is_empty() {
             return same_type;
+        }
+        let has_fewer_than_two_samples = self.of_same_pool(offering).nth(1).is_none();
+        if has_fewer_than_two_samples {
+            return Vec::new();
         }
 
         let attributes = Attributes::from_offering(offering);
@@ -146,13 +152,14 @@ impl Samples<'_, Resources> {
             return declared.min(sample_amount);
         }
 
-        // Otherwise, a part is reserved. A larger type loses at least the same amount, and a smaller one at least the
-        // same share. If the sample has 14 of 16 GiB, a type with 32 GiB gets 30, and one with 8 GiB about 7.
+        // Otherwise, a part is reserved. Assume that a larger type loses the same amount, and a smaller one the same
+        // share. If the sample has 14 of 16 GiB, a type with 32 GiB gets 30, and one with 8 GiB about 7.
         if declared >= sample_declared {
             return declared - (sample_declared - sample_amount);
         }
 
-        // The share is rounded up to the next thousandth, so that the estimate is never too low.
+        // The division rounds down, so add one thousandth to keep the estimate from being too low: 14 of 16 gives 876.
+        // Ten-thousandths are only the unit of `Quantity`, and cancel out in the share.
         let share_in_thousandths = sample_amount.as_ten_thousandths().saturating_mul(1000)
             / sample_declared.as_ten_thousandths().max(1)
             + 1;

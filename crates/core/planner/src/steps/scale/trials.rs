@@ -45,7 +45,7 @@ pub(crate) fn end_finished_trial(draft: &mut Draft<'_>) {
 
 /// How many trials in a row have failed in the offering's pool.
 fn failed_trials(draft: &Draft<'_>, offering: &Offering) -> u32 {
-    draft.memory.attempts.trial_suspect(&offering.pool.name).map_or(0, |suspect| suspect.in_a_row)
+    draft.memory.attempts.trial_suspect(&offering.pool.name).map_or(0, |suspect| suspect.backoff_level)
 }
 
 /// Whether the record is the current trial. No work is planned for its machine, but it must not be withdrawn.
@@ -98,7 +98,7 @@ fn most_promising_offering(
                 // A last resort is sold out, or is avoided after recent failures.
                 draft.health(offering).is_last_resort(),
                 failed_trials(draft, offering),
-                samples.familiarity(offering),
+                samples.trial_launch_rank(offering),
                 has_failed_in_its_zone(draft, offering),
                 offering.price,
             )
