@@ -4,8 +4,8 @@
 //! The replay verifies that every step is a legal transition, and that the plan commits exactly the records that its
 //! steps lead to. The invariants then inspect the records before and after the plan.
 //!
-//! A *listing* is the machines that a provider reports. `cloud` is the provider's id of a machine, and an *offering* is
-//! one kind of machine of a pool.
+//! A *workload* is one autoscaled cluster, and a *listing* is the machines that a provider reports. `cloud` is the
+//! provider's id of a machine, and an *offering* is one kind of machine of a pool.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::format;
@@ -67,6 +67,7 @@ impl<'a> ReplayedPlan<'a> {
             states_before_steps.push(after.get(&step.instance).map(|record| record.state().clone()));
             replay_step(snapshot, &changed, &mut after, step)?;
         }
+        // `changed` has the records that the plan writes to the store. Each must equal the result of the replay.
         for (id, record) in &changed {
             if after.get(*id) != Some(*record) {
                 return Err(format!("the record of {id} is not what its steps lead to"));
@@ -165,8 +166,8 @@ pub(crate) fn listed_machines(snapshot: &Snapshot) -> impl Iterator<Item = &Clou
     snapshot.listings.values().flat_map(|listing| listing.result.iter().flatten())
 }
 
-/// Checks that the plan deletes only records in a final state (terminated, or failed to launch), and commits every
-/// other record that it has a step for. Losing a record would leak its machine.
+/// Checks that the plan deletes (`forgotten`) only records in a final state, which is terminated or failed to launch,
+/// and commits every other record that it has a step for. Losing a record would leak its machine.
 fn check_no_record_is_lost(
     plan: &Plan,
     changed: &BTreeMap<&InstanceId, &Instance>,
@@ -205,7 +206,8 @@ fn replay_step(
     };
 
     let record = records.get_mut(id).ok_or_else(|| format!("{id} has no record for {event}"))?;
-    // The provider may have launched another offering of the same pool, which its listing must confirm.
+    // The provider may have launched another offering of the same pool, such as an alternative spot type. The record
+    // takes that offering only if the provider's listing confirms it.
     if let Event::Allocated { cloud } = event
         && step.offering != *record.offering()
         && step.offering.presumed_pool() == record.offering().presumed_pool()

@@ -1,6 +1,6 @@
 //! Dispatches the effects, such as launches and drains, that a workload's committed records require. A *record* is
-//! Ostler's stored state of one machine, and an *effect* is the call to a provider or a workload that the record's
-//! state requires.
+//! Ostler's stored state of one machine, and an *effect* is the call to a provider or a workload (the autoscaled
+//! cluster) that the record's state requires.
 //!
 //! Each effect is identified by its record and that record's epoch (its number of state changes), and is dispatched
 //! once its backoff has ended. The engine remembers dispatched effects only in memory. After a restart it dispatches
@@ -82,6 +82,9 @@ impl WorkloadSession {
 
     /// Polls providers ahead of their interval while launches are queued. Queued launches wait until the machines of
     /// earlier launches are listed, so this speeds up a large scale-up.
+    ///
+    /// Early polls stop when no launch is queued, or none that was requested within [`EARLY_POLL_WINDOW`] is still
+    /// waiting for its machine.
     fn poll_providers_early(&mut self, now: Timestamp, outputs: &mut Vec<Output>) {
         if self.next_early_poll_at.is_some_and(|at| now < at) {
             return;

@@ -97,6 +97,7 @@ impl Engine {
     }
 
     /// The worker counts to report to a Polars scheduler. `None` for other workloads, and until the records are loaded.
+    /// Before the first plan with a new store, the desired count is at least the number of listed workers.
     pub fn scale(&self, now: Timestamp, workload: &WorkloadId) -> Option<Scale> {
         let session = self.sessions.get(workload)?;
         if !session.is_loaded || session.setup.policy.polars().is_none() {
@@ -282,9 +283,10 @@ impl Engine {
         session.throttle_next_plan(now, snapshot.now, plan.is_quiet(&snapshot.memory));
 
         // The audit checks the planner's safety invariants independently of the planner.
-        let findings = ostler_audit::check(&snapshot, &plan);
-        if !findings.is_empty() {
-            outputs.push(Output::Alarm(Alarm::PlanDropped { workload: workload.clone(), findings }));
+        let violations = ostler_audit::check(&snapshot, &plan);
+        if !violations.is_empty() {
+            outputs
+                .push(Output::Alarm(Alarm::PlanDropped { workload: workload.clone(), findings: violations }));
             return;
         }
 
@@ -301,6 +303,7 @@ impl Engine {
         }
     }
 
+    /// Raises an alarm for a failed plan, unless the session is no longer waiting for a plan.
     fn handle_plan_failure(&mut self, workload: WorkloadId, message: String, outputs: &mut Vec<Output>) {
         if let Some(session) = self.sessions.get_mut(&workload)
             && matches!(session.stage, Stage::Planning(_))
@@ -335,6 +338,7 @@ impl Engine {
     }
 
     /// Stores the result of an effect for the next plan, and requests a poll of the source that the effect has changed.
+    /// The report is ignored if its record no longer requires that effect.
     fn handle_effect_report(
         &mut self,
         workload: &WorkloadId,
@@ -343,7 +347,7 @@ impl Engine {
     ) {
         let Some(session) = self.sessions.get_mut(workload) else { return };
         let Some(effect) = session.records.get(&report.instance).and_then(due_effect) else { return };
-        // The report is stale if the record has made another transition since the effect began.
+        // A record's epoch counts its state changes. If it differs, the record has changed since the effect began.
         if effect.epoch != report.epoch {
             return;
         }

@@ -1,7 +1,8 @@
 //! The inputs of the engine: configuration changes, poll results, requests, timer ticks, and the results of the work
 //! that the engine has requested with an [`Output`](crate::Output).
 //!
-//! An *instance record* is Ostler's stored state of one machine. A *listing* is the machines that a provider reports.
+//! A *workload* is one autoscaled Ray, Kubernetes or Polars cluster. An *instance record* is Ostler's stored state of
+//! one machine. A *listing* is the machines that a provider reports.
 
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -19,20 +20,21 @@ pub enum Input {
     /// The configuration was loaded or reloaded. The engine stops managing the workloads that are no longer in it, and
     /// leaves their machines running.
     Configured(Vec<WorkloadSetup>),
-    /// The result of an [`Output::Load`](crate::Output::Load).
+    /// A workload's state has been read from the store, as an [`Output::Load`](crate::Output::Load) requested.
     Loaded {
         workload: WorkloadId,
-        /// The store version, which the next commit must expect.
+        /// The store version that was read, for the compare-and-swap of the next commit.
         version: u64,
         instances: Vec<Instance>,
         /// The planner's stored state.
         memory: Memory,
     },
-    /// A poll of a workload has finished.
+    /// A poll of a workload's nodes and demand has finished, successfully or not. The [`Observed`] wrapper has the
+    /// result, and the time at which the poll began.
     Observed { workload: WorkloadId, observation: Observed<WorkloadState> },
-    /// A poll of a provider's machines has finished.
+    /// A poll of a provider's machines has finished, successfully or not.
     Listed { provider: ProviderId, listing: Observed<Vec<CloudInstance>>, caveats: ListingCaveats },
-    /// The result of an [`Output::Plan`](crate::Output::Plan).
+    /// The planner has returned the plan that an [`Output::Plan`](crate::Output::Plan) requested.
     Planned { workload: WorkloadId, plan: Plan },
     /// The planner failed with an internal error. The engine plans again only after another observation or tick.
     PlanFailed { workload: WorkloadId, message: String },
@@ -45,7 +47,8 @@ pub enum Input {
     /// An [`Output::Commit`](crate::Output::Commit) has failed, because another process wrote first or the store had an
     /// error. The engine reloads the records and plans again.
     CommitRefused { workload: WorkloadId },
-    /// The result of an [`Output::Run`](crate::Output::Run).
+    /// A call to a provider or a workload, such as a launch or a drain, has finished. The engine requested it with an
+    /// [`Output::Run`](crate::Output::Run).
     EffectEnded { workload: WorkloadId, report: EffectReport },
     /// A scheduler or an operator has sent a request. The engine [replies](crate::Output::Reply) once the resulting
     /// change is committed.
@@ -54,12 +57,15 @@ pub enum Input {
     Tick,
 }
 
-/// The ways in which a provider's listing may be incomplete. The engine resolves them with the instance records.
+/// The ways in which a provider's listing may be incomplete. The engine compares such a listing with its instance
+/// records before any plan uses it.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct ListingCaveats {
-    /// Machines that have the workload's tags, but are outside of the configured groups or locations.
+    /// Machines that have the workload's tags, but are outside of the configured groups or locations. One is added to
+    /// the listing only if a record shows that Ostler launched it.
     pub strays: Vec<CloudInstance>,
-    /// Whether the provider can omit machines without reporting an error.
+    /// Whether the provider can omit machines without reporting an error. If so, a listing from which many machines
+    /// have just disappeared counts as failed.
     pub may_omit_machines: bool,
 }
 
@@ -86,6 +92,7 @@ pub struct Request {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct WorkloadSetup {
     pub workload: WorkloadId,
+    /// The scaling settings, such as limits and timeouts.
     pub policy: Policy,
     /// The kinds of machine that the pools can launch, in the order of the configuration.
     pub offerings: Vec<Offering>,

@@ -5,7 +5,7 @@
 use alloc::string::String;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
-use ostler_audit::Finding;
+use ostler_audit::Violation;
 use ostler_lifecycle::Effect;
 use ostler_model::{ProviderId, Timestamp, WorkloadId};
 use ostler_planner::{Plan, ScaleRefusal, Snapshot};
@@ -72,7 +72,7 @@ pub enum Source {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Alarm {
     /// The audit found that the plan would violate invariants, so the plan was dropped.
-    PlanDropped { workload: WorkloadId, findings: Vec<Finding> },
+    PlanDropped { workload: WorkloadId, findings: Vec<Violation> },
     /// The planner did not return a plan.
     PlanFailed { workload: WorkloadId, message: String },
 }

@@ -53,7 +53,8 @@ impl WorkloadSession {
         }
     }
 
-    /// Evaluates all queued requests, and requests one commit for their changes. The session must be idle.
+    /// Evaluates all queued requests, and requests one commit for their changes. If they change nothing, the replies
+    /// are sent at once. Expired requests are declined. The session must be idle.
     pub(crate) fn process_requests(
         &mut self,
         now: Timestamp,
@@ -83,13 +84,14 @@ impl WorkloadSession {
             plan: plan.clone(),
         });
         self.stage = Stage::CommittingRequests { plan, replies };
-        // A pause of the process (a stall) can make a scheduler time out on a reply. One from before this point cannot
-        // have delayed these replies.
+        // A stall (the process handled no input for several seconds) can make a scheduler time out on a reply. An
+        // earlier stall cannot delay the replies to these requests, so forget it.
         self.stalled_at = None;
     }
 
     /// Processes the requests that arrived while `plan` was being made. Returns `true` if they change anything, in
-    /// which case the caller must drop the plan, because it does not account for them.
+    /// which case the caller must drop the plan, because it does not account for them. If the previous plan was dropped
+    /// too, the requests usually stay queued instead.
     pub(crate) fn preempt_plan_for_requests(
         &mut self,
         now: Timestamp,
@@ -198,7 +200,7 @@ fn evaluate(view: &SnapshotView<'_>, kind: &RequestKind) -> Evaluation {
 }
 
 /// Merges the plans of two consecutive requests, which change only the planner's state. The result has the later state,
-/// and the notes of both.
+/// and the notes (messages for users) of both.
 fn merge_plans(earlier: Option<Plan>, later: Option<Plan>) -> Option<Plan> {
     match (earlier, later) {
         (Some(mut earlier), Some(later)) => {

@@ -1,4 +1,5 @@
-//! The engine's state for one workload: its committed records, its latest observation, and the work in progress.
+//! The engine's state for one workload (an autoscaled cluster): its committed records, its latest observation, and the
+//! work in progress.
 //!
 //! A session collects inputs between plans, and turns them into the [`Snapshot`] for the next plan. A changed input
 //! triggers a plan at once. Unchanged polls also trigger plans, so that timers can expire, but those plans are
@@ -37,8 +38,8 @@ const REPORTS_MAX: usize = 10_000;
 const THROTTLE_FACTOR: u64 = 200;
 /// The longest pause between plans, so that one slow plan on a busy host does not delay the next by minutes.
 const THROTTLE_MAX: Millis = Millis::secs(30);
-/// How many serial numbers of records are skipped if the store may have been restored from a backup. This is more than
-/// the number of machines that are launched between a backup and its restore.
+/// Records are numbered as they are created, and this serial number is part of their id. If the store may have been
+/// restored from a backup, this many numbers are skipped, which is more than are used between a backup and its restore.
 const SERIALS_TO_SKIP: u64 = 100_000;
 
 /// Everything that the engine knows about one workload.
@@ -90,7 +91,8 @@ pub(crate) struct WorkloadSession {
     /// Time in which the host was suspended, and which has yet to be excluded from timeouts. The correction waits while
     /// the records are being loaded or committed.
     unobserved_time: Option<Millis>,
-    /// A Polars scheduler's requests may have been missed until this time.
+    /// Until when requests of a Polars scheduler may have been missed, because Ostler was not running or was stalled.
+    /// A stored request from before this time may no longer be the scheduler's latest.
     missed_requests_until: Timestamp,
     /// When the process first stalled (handled no input for several seconds) after the latest request. Only that stall
     /// can have delayed the reply.
@@ -251,8 +253,8 @@ impl WorkloadSession {
         self.memory.record_stall(since);
     }
 
-    /// Records that a Polars scheduler's requests may have been missed until `now`, and abandons a plan in progress if
-    /// there is a stored request (`target`).
+    /// Records that a Polars scheduler's requests may have been missed until `now`. If the planner's state has a
+    /// request of the scheduler (`target`), this also abandons a plan in progress.
     pub(crate) fn record_missed_requests(&mut self, now: Timestamp) {
         self.missed_requests_until = now;
         self.memory.record_missed_requests(now);
@@ -330,7 +332,7 @@ impl WorkloadSession {
         }
     }
 
-    /// Notes that one of the workload's providers has a new listing.
+    /// Schedules a plan for a new listing of one of the workload's providers, unless the listing cannot matter.
     pub(crate) fn record_listing(&mut self, is_unchanged: bool) {
         // An unchanged listing matters only while a machine is starting or being removed. All other timers are served
         // by the polls of the workload.
@@ -392,20 +394,21 @@ impl WorkloadSession {
         outputs: &mut Vec<Output>,
     ) {
         self.drop_processed_reports(snapshot);
-        // After a restart, effects are repeated only from here on, because the plan has given overdue ones a new
-        // attempt.
+        // Only now may effects be repeated after a restart: the plan has checked each record against the cluster, and
+        // has given overdue effects a new attempt.
         self.is_reconciled = true;
         self.dispatch_effects(now, outputs);
         outputs.push(Output::Publish { workload: self.setup.workload.clone(), plan });
     }
 
-    /// Whether the effect of a record may run now. The effect was decided for the cluster in the planner's state, but
-    /// Ostler may since have been pointed at another cluster.
+    /// Whether the effect of a record may run now. The effect was decided for the cluster whose id is stored in the
+    /// planner's state, but Ostler may since have been pointed at another cluster.
     pub(crate) fn may_act_on(&self, record: &Instance) -> bool {
         match record.state().name() {
             // A termination involves only the provider, so it does not depend on the cluster.
             StateName::Terminating => true,
-            // `disputed` means that the observed cluster may be a different one, which a new machine would join.
+            // `disputed` means that the planner suspects a different cluster. Even a launch must then wait, because the
+            // new machine would join that cluster.
             _ if self.memory.identity.disputed => false,
             StateName::Requested => true,
             // In another cluster, a setup would take a busy machine away from its own cluster, and a drain would hit an
@@ -479,7 +482,8 @@ impl WorkloadSession {
         self.reports.push(report);
     }
 
-    /// Drops the effect reports that the plan for this snapshot has processed.
+    /// Drops the effect reports that the plan for this snapshot has processed, except those that
+    /// [await a poll](awaits_observation). Drops none if the poll of the workload had failed.
     fn drop_processed_reports(&mut self, snapshot: &Snapshot) {
         // Without a successful observation, a plan decides nothing, except during `ostler down`.
         let is_unobserved = snapshot.state.as_ref().is_none_or(|observation| observation.result.is_err());

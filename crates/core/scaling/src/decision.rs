@@ -42,6 +42,7 @@ pub enum Unfit {
         declared: Option<Box<Quantity>>,
     },
     /// The pod would fit on an empty machine, but not beside the machine's DaemonSet pods.
+    #[serde(rename = "taken_by_daemons")]
     TakenByDaemons {
         resource: String,
         /// The requested amount.
@@ -58,17 +59,18 @@ pub enum Unfit {
     },
     /// The offering's labels match none of the request's label selectors.
     Labels,
-    /// The request should fit, but the scheduler did not place it on a machine of the offering.
+    /// The request should fit, but kube-scheduler or Ray did not place it on a machine of the offering.
+    #[serde(rename = "not_taken")]
     NotTaken,
-    /// The offering has reached its maximum number of machines. Despite the name, this is the offering's own maximum;
-    /// `GroupAtMax` is the pool's.
+    /// The offering has reached its own maximum number of machines.
+    #[serde(rename = "pool_at_max")]
     PoolAtMax { max: u32 },
     /// The cluster has reached its maximum number of machines.
     TotalAtMax {
         /// The maximum, including the head of a Ray cluster.
         max: u64,
     },
-    /// Another machine would exceed one of the workload's `limits`.
+    /// Another machine would exceed one of the configured `limits` on total resources or cost.
     AtLimit { limit: LimitKind },
     /// Launches of the offering are paused, because the provider refused one recently.
     BackingOff,
@@ -82,6 +84,7 @@ pub enum Unfit {
     /// whose launch failed and will soon be retried.
     AwaitsRetry,
     /// The offerings of the pool have together reached the pool's maximum number of machines.
+    #[serde(rename = "group_at_max")]
     GroupAtMax { max: u32 },
     /// The node does not have enough of a resource free.
     NoRoom {
@@ -124,6 +127,7 @@ pub enum Unfit {
         topology: String,
     },
     /// One of the pod's volumes cannot be reached from the node.
+    #[serde(rename = "volume_place")]
     VolumePlace {
         /// The name of the volume or claim.
         volume: String,
@@ -140,6 +144,7 @@ pub enum Unfit {
     /// The node does not declare a feature that the pod needs.
     Feature { feature: String },
     /// Ostler cannot simulate whether the pod fits.
+    #[serde(rename = "cannot_judge")]
     CannotJudge {
         /// A description of what Ostler cannot simulate.
         what: String,

@@ -1,5 +1,5 @@
 //! Tracks how many more machines may be launched under every limit: the maximums of offerings, of pools and of the
-//! cluster, and the workload's `limits` on resources and prices.
+//! cluster, and the configured `limits` on total resources and prices, which are called *weighted limits*.
 //!
 //! A policy reserves each machine that it plans, and releases the machine if it revises the plan. So a decision never
 //! exceeds a limit, and work that needs several machines gets either all of them or none.
@@ -26,7 +26,7 @@ pub struct LaunchLimits {
 /// A limit on a sum, such as CPUs or the hourly price, to which each offering's machines add a different amount.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct WeightedLimit {
-    /// The entry of the workload's `limits` that this stands for.
+    /// The entry of the configured `limits` that this stands for.
     pub limit: LimitKind,
     /// The amount that the counted machines leave. It is negative if they exceed the limit.
     pub remaining: i128,
@@ -155,7 +155,9 @@ impl LaunchLimits {
         limit.last_resort = limit.last_resort.saturating_add(machines);
     }
 
-    /// The limits without the room that is a last resort. `None` if there is no such room.
+    /// A copy of the limits in which each offering's own maximum is lowered by its [last-resort
+    /// room](Self::mark_last_resort). For example, with room for 5 machines of which 2 are a last resort, the copy
+    /// allows 3. `None` if no offering has such room.
     pub(crate) fn without_last_resort(&self) -> Option<Self> {
         if self.offerings.iter().all(|limit| limit.last_resort == 0) {
             return None;
@@ -245,7 +247,6 @@ impl LaunchLimits {
     /// All limits that allow no further machine of the offering: its own maximum, then the weighted limits, then the
     /// maximum of its pool, then that of the cluster.
     pub(crate) fn blocking_limits(&self, offering: OfferingIx) -> impl Iterator<Item = Unfit> {
-        // The variants have released names: `PoolAtMax` is the offering's maximum, and `GroupAtMax` is the pool's.
         let max_as_u32 = |max: u64| u32::try_from(max).unwrap_or(u32::MAX);
         let own = self.offerings[offering]
             .machines
@@ -283,17 +284,18 @@ impl LaunchLimits {
         self.weighted_limits.iter().all(|limit| limit.weight(other) <= limit.weight(offering))
     }
 
-    /// Whether the limits always allow replacing up to `count` planned machines of `offering` with machines of `other`.
+    /// Whether the limits always allow replacing up to `count` planned machines of `offering` with machines of `other`:
+    /// the maximum of `other` has room for them, and no other limit is used more than before.
     pub(crate) fn can_replace(&self, offering: OfferingIx, other: OfferingIx, count: u64) -> bool {
-        // The replacement must not add machines to another pool that has a maximum.
         let other_pool = self.offerings[other].pool;
+        let adds_to_another_pool = other_pool.is_some() && other_pool != self.offerings[offering].pool;
         self.remaining_in_offering(other) >= count
-            && (other_pool.is_none() || other_pool == self.offerings[offering].pool)
+            && !adds_to_another_pool
             && self.weighs_no_more(other, offering)
     }
 
     /// Whether `other` can be launched in place of `offering` until the maximum of `offering`'s pool is reached. Always
-    /// false for an offering of a plain pool.
+    /// false if `offering` is the only one of a plain pool, which has no shared maximum.
     pub(crate) fn can_replace_within_pool(&self, offering: OfferingIx, other: OfferingIx) -> bool {
         self.pool_counter(offering).is_some_and(|pool| self.can_replace(offering, other, pool.remaining()))
     }

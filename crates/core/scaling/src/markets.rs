@@ -54,7 +54,8 @@ pub fn price_ceiling(planned: Price) -> Price {
 }
 
 impl SpotMarkets {
-    /// Groups the offerings by market. No machine is counted yet.
+    /// Groups the offerings by market. No machine is counted yet. Nothing is tracked if there is no spot offering, or
+    /// if `share_percent` is 100 or more.
     pub fn new(offerings: &[Offering], share_percent: Option<u32>) -> Self {
         let is_share_unlimited = share_percent.is_some_and(|percent| percent >= 100);
         if is_share_unlimited || offerings.iter().all(|offering| offering.spot_market().is_none()) {
@@ -76,6 +77,7 @@ impl SpotMarkets {
             infos.push(OfferingInfo { pool, cores, price: offering.price, market });
         }
 
+        // A pool with only one or two markets has too few to spread its machines over, so they have no limit.
         for info in &mut infos {
             if info.market.is_some() && markets_by_pool[&info.pool].len() < MARKETS_PER_POOL_MIN {
                 info.market = None;
@@ -99,6 +101,7 @@ impl SpotMarkets {
         self.update_counts(offering, machines, Cores::saturating_sub);
     }
 
+    /// Applies `operation`, an addition or a subtraction, to the cores of the offering's market and of its pool.
     fn update_counts(&mut self, offering: OfferingIx, machines: u64, operation: fn(Cores, Cores) -> Cores) {
         let Some(info) = self.offerings.get(offering.0) else { return };
         if machines == 0 {
@@ -114,6 +117,7 @@ impl SpotMarkets {
         *pool_cores = operation(*pool_cores, cores);
     }
 
+    /// The first offering of this offering's market. `None` if the offering is not in a market with a limit.
     fn market(&self, offering: OfferingIx) -> Option<OfferingIx> {
         self.offerings.get(offering.0)?.market
     }
@@ -163,7 +167,8 @@ impl SpotMarkets {
         self.share(offering) - self.share(offering) / 4
     }
 
-    /// How many more machines of the offering fit before its market has more than `limit` cores.
+    /// How many more machines of the offering fit before its market has more than `limit` cores. An empty market always
+    /// has room for one [small](SMALL_MACHINE_CORES) machine. `u64::MAX` if the market has no limit.
     pub fn machines_allowed(&self, offering: OfferingIx, limit: Cores) -> u64 {
         if !self.has_limit(offering) {
             return u64::MAX;

@@ -5,6 +5,9 @@ use core::fmt;
 use ostler_model::Price;
 use serde::{Deserialize, Serialize};
 
+/// A cost is displayed as a multiple of this many millionths, that is, with at most four decimal places.
+const DISPLAY_STEP: u64 = 100;
+
 /// The cost of the machines that one plan launches for demand.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Quote {
@@ -13,6 +16,7 @@ pub struct Quote {
     /// The hourly price of all the machines.
     pub cost: Price,
     /// A lower bound on the price of any machines that hold the same demand. It is zero if none was proven.
+    #[serde(rename = "bound")]
     pub bound: Price,
     /// Why the bound is missing or may be far too low. `None` if the search finished.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -23,20 +27,25 @@ pub struct Quote {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Caveat {
-    /// An offering (a kind of machine) that suits the demand has no price.
+    /// An offering (a kind of machine) that suits the demand has no price. The message names its pool, because users
+    /// configure prices there.
     MissingPrice,
     /// An offering that suits the demand has an implausibly high price.
+    #[serde(rename = "absurd_price")]
     AbsurdPrice,
     /// The demand has too many different requests.
     TooLarge,
-    /// The search used up its budget of steps.
+    /// The search reached its step limit. The limit is derived from a search time, which is why the message speaks of
+    /// time. Counting steps gives the same result on every computer.
+    #[serde(rename = "out_of_time")]
     OutOfTime,
 }
 
 impl fmt::Display for Quote {
     /// Writes, for example, `0.42 per hour, at most 0.6 % above the cheapest possible`.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let rounded_cost = Price(self.cost.0.saturating_add(50) / 100 * 100);
+        // Round to the nearest step: 0.123456 is shown as 0.1235.
+        let rounded_cost = Price(self.cost.0.saturating_add(DISPLAY_STEP / 2) / DISPLAY_STEP * DISPLAY_STEP);
         write!(f, "{rounded_cost} per hour, ")?;
 
         if self.bound.is_zero() {
@@ -44,6 +53,7 @@ impl fmt::Display for Quote {
         } else if self.bound >= self.cost {
             f.write_str("the cheapest possible")?;
         } else {
+            // The gap is in tenths of a percent, and is rounded up so that "at most" stays true.
             let gap_permille = (u128::from((self.cost - self.bound).0) * 1000).div_ceil(self.bound.0.into());
             write!(f, "at most {}.{} % above the cheapest possible", gap_permille / 10, gap_permille % 10)?;
         }

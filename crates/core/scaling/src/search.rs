@@ -6,7 +6,8 @@
 //! costs as much as the best solution. It stops after a given number of steps.
 //!
 //! Identical requests form a *group*. A *dimension* is anything that requests use up on a machine, usually a resource.
-//! An *offering* is a kind of machine that can be launched.
+//! An *offering* is a kind of machine that can be launched, and a [`Bin`] is an offering or a set of identical existing
+//! machines. A machine's `counts` say how many requests of each group it receives.
 
 use crate::limits::LaunchLimits;
 use alloc::collections::BTreeSet;
@@ -175,7 +176,8 @@ struct Search<'a> {
     /// The branches to explore, each with the request counts to try on its next machine.
     stack: Vec<(Branch, Vec<u64>)>,
     visited: BTreeSet<State>,
-    /// Every machine that any branch has filled.
+    /// Every machine that any branch has filled. The entries form a tree, so that a branch stores only the index of its
+    /// last machine instead of a list.
     trail: Vec<TrailEntry>,
     /// The cheapest solution so far.
     best: Option<Solution>,
@@ -216,7 +218,8 @@ impl<'a> Search<'a> {
         }
     }
 
-    /// Records a branch that is complete, or pushes it on the stack if it may still lead to a cheaper solution.
+    /// Records a branch that has placed every request as the best solution. Pushes any other branch on the stack,
+    /// unless it costs as much as the best solution, cannot hold its pending requests, or repeats a visited state.
     fn visit(&mut self, mut branch: Branch) {
         if self.best.is_some_and(|best| best.price <= branch.price) {
             return;
@@ -240,7 +243,8 @@ impl<'a> Search<'a> {
         }
     }
 
-    /// Fills the branch's next machine with `counts`, after pushing the next way to fill that machine on the stack.
+    /// Takes one step of the search. Pushes the next way to fill the branch's next machine on the stack. Then, if
+    /// `counts` fills that machine completely, adds it to the branch and visits the result.
     fn expand(&mut self, mut branch: Branch, mut counts: Vec<u64>) {
         let bin = self.bin_order[branch.state.bin_position];
         // No group is refilled here, so this only tests whether `counts` leaves room.

@@ -46,7 +46,8 @@ pub(crate) fn check(replay: &ReplayedPlan<'_>) -> Vec<String> {
         violations.push(format!("{workers} workers in all, at most {max} may exist"));
     }
 
-    // If the limit on concurrent launches was already exceeded, their number just must not grow.
+    // A record is `Requested` while its launch is in progress. If the limit on concurrent launches was already exceeded
+    // before the plan, only a further increase is a violation.
     let is_requested = |record: &&Instance| record.state().name() == StateName::Requested;
     let requested = replay.after.values().filter(is_requested).count() as u64;
     let requested_before = replay.before.values().copied().filter(is_requested).count() as u64;
@@ -84,8 +85,10 @@ fn check_offering_max(replay: &ReplayedPlan<'_>, id: &OfferingId) -> Option<Stri
 }
 
 /// Checks the maximum that a launched offering shares with the other offerings of its pool, including offerings that
-/// were removed from the configuration. If the pool has replaced a single-offering (plain) pool of the same name, the
-/// machines of that earlier pool do not count.
+/// were removed from the configuration. `None` if the maximum is kept, or the pool has none.
+///
+/// A *plain* pool consists of a single offering. If the pool was plain in an earlier configuration, the machines from
+/// that time do not count.
 fn check_pool_max(replay: &ReplayedPlan<'_>, id: &OfferingId) -> Option<String> {
     let pool = &replay.offering(id)?.pool;
     let max = pool.max?;
@@ -129,7 +132,7 @@ fn check_pool_limits(replay: &ReplayedPlan<'_>, id: &OfferingId) -> Option<Strin
     None
 }
 
-/// Checks the workload's `limits` on resources and cost.
+/// Checks the `limits` on resources and cost that apply to all pools of the cluster together.
 fn check_workload_limits(replay: &ReplayedPlan<'_>, launched: &BTreeSet<&OfferingId>) -> Vec<String> {
     let snapshot = replay.snapshot;
     let Some(limits) = &snapshot.policy.limits else { return Vec::new() };

@@ -11,11 +11,13 @@ use alloc::vec::Vec;
 use ostler_lifecycle::{Event, State};
 use ostler_model::{InstanceId, NodeStatus, RemovalCause};
 
-/// Reports busy nodes that are drained as if they were idle, and running machines that are terminated without a drain.
+/// Reports busy nodes that are drained as if they were idle, Ray nodes whose consolidation could lose work, and running
+/// machines that are terminated without a drain.
 pub(crate) fn check(replay: &ReplayedPlan<'_>) -> Vec<String> {
     replay.transitions().filter_map(|transition| check_transition(replay, transition)).collect()
 }
 
+/// Returns a message if the transition violates the invariant.
 fn check_transition(replay: &ReplayedPlan<'_>, transition: Transition<'_>) -> Option<String> {
     let id = &transition.step.instance;
     let policy = &replay.snapshot.policy;

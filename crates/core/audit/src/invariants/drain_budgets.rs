@@ -1,6 +1,7 @@
-//! The invariant `drain_budgets_kept`: the Kubernetes drains that Ostler chooses to begin stay within every drain
-//! budget. Like a disruption budget of Karpenter, a drain budget limits how many nodes are drained at once, or within a
-//! period.
+//! The invariant `drain_budgets_kept`: voluntary drains of Kubernetes nodes stay within every drain budget. Like a
+//! disruption budget of Karpenter, a drain budget limits how many nodes are drained at once, or within a period.
+//!
+//! `replay` holds the plan, and Ostler's stored *record* of each machine before and after the plan.
 
 use crate::replay::{ReplayedPlan, Transition};
 use alloc::collections::BTreeMap;
@@ -66,17 +67,16 @@ fn check_budget(
     new_drains: &[NewDrain<'_>],
     node_labels: &BTreeMap<&NodeId, &Labels>,
 ) -> Option<String> {
-    let domain = |labels: &Labels| budget.per.as_ref().and_then(|key| labels.get(key)).cloned();
+    let per_label_value = |labels: &Labels| budget.per.as_ref().and_then(|key| labels.get(key)).cloned();
     let selected_labels = |node: &NodeId| node_labels.get(node).filter(|labels| budget.selects(labels));
     let mut usages: BTreeMap<Option<Arc<str>>, Usage> = BTreeMap::new();
 
-    // Count the selected nodes and their drains in progress, from Ostler's record of each machine. A budget with a
-    // period (`within`) does not count drains in progress. Neither does a budget that exempts empty nodes, because a
-    // draining node may already be empty.
+    // Count the selected nodes and their drains in progress. Two kinds of budget ignore drains in progress: one with a
+    // period (`within`), and one that does not apply to empty nodes, because a draining node may be empty by now.
     let counts_ongoing_drains = budget.within.is_none() && budget.covers(DrainReason::Empty);
     for record in replay.after.values() {
         let Some(labels) = record.state().node().and_then(selected_labels) else { continue };
-        let usage = usages.entry(domain(labels)).or_default();
+        let usage = usages.entry(per_label_value(labels)).or_default();
         usage.nodes += 1;
         let was_draining = replay.before.get(record.id()).is_some_and(|before| is_draining(before));
         if counts_ongoing_drains && was_draining && is_draining(record) {
@@ -87,16 +87,17 @@ fn check_budget(
     // A budget with `within` counts the drains that began recently instead.
     for drain in &replay.snapshot.memory.kube.recent_drains {
         if budget.counts(drain, replay.snapshot.now) {
-            usages.entry(domain(&drain.labels)).or_default().earlier_drains += 1;
+            usages.entry(per_label_value(&drain.labels)).or_default().earlier_drains += 1;
         }
     }
 
     for drain in new_drains.iter().filter(|drain| budget.covers(drain.reason)) {
         if let Some(labels) = selected_labels(drain.node) {
-            usages.entry(domain(labels)).or_default().new_drains += 1;
+            usages.entry(per_label_value(labels)).or_default().new_drains += 1;
         }
     }
 
+    // A percentage is rounded up, so 10 % of 15 nodes allow 2 drains. Earlier drains alone are no violation.
     for usage in usages.into_values() {
         let allowed = match budget.nodes {
             NodeAllowance::Count(count) => count.into(),

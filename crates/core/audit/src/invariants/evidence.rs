@@ -44,8 +44,9 @@ pub(crate) fn check(replay: &ReplayedPlan<'_>) -> Vec<String> {
     violations
 }
 
-/// Returns a message if the step drains a machine that cannot be terminated, or acts on a missing node without
-/// evidence. A machine that its provider reclaims (`Reclaimed`) is lost anyway, and is exempt from both rules.
+/// Returns a message if the step drains a machine that cannot be terminated, or if it terminates or sets up a machine
+/// for having no node, without evidence. Machines that the provider does not list are not checked. A machine that its
+/// provider reclaims (`Reclaimed`) is lost anyway, and is exempt from both rules.
 fn check_transition(replay: &ReplayedPlan<'_>, transition: Transition<'_>) -> Option<String> {
     let Transition { step, event, from } = transition;
     let id = &step.instance;
@@ -77,7 +78,7 @@ fn check_transition(replay: &ReplayedPlan<'_>, transition: Transition<'_>) -> Op
         .then(|| format!("{id} may belong to another cluster, and would be removed by {event}"))
 }
 
-/// Whether the event gives up, sets up or terminates a machine on the assumption that it has no node.
+/// Whether the event times out, sets up or terminates a machine on the assumption that it has no node.
 fn assumes_no_node(event: &Event, from: &State) -> bool {
     if !matches!(from, State::Allocated { .. } | State::Installing { .. }) {
         return false;
@@ -120,18 +121,20 @@ fn has_evidence(replay: &ReplayedPlan<'_>, record: &Instance, machine: &CloudIns
         || replay.machines.values().any(|other| has_same_origin(machine, other) && replay.has_node(other))
 }
 
-/// Whether being listed by its provider is evidence enough for the machine.
+/// Whether being listed by its provider is evidence enough for the machine. False if no provider lists it.
 fn is_confirmed_by_provider(replay: &ReplayedPlan<'_>, machine: &CloudInstance) -> bool {
     let ownership = &replay.snapshot.policy.ownership;
     for (provider, listing) in &replay.snapshot.listings {
         if listing.result.iter().flatten().any(|listed| listed == machine) {
-            // A machine that needs proof of ownership has given that proof before it got its record.
+            // A provider that is shared with other clusters requires proof of ownership, which the invariant
+            // `machines_are_ours` checked when the machine got its record.
             if ownership.needs_proof(provider, machine) {
                 return true;
             }
-            // The machine's tags show that some Ostler launched it. That must be this Ostler, unless the provider is
-            // also `reachable` from other clusters.
-            return machine.launched_for.is_some() && !ownership.reachable.contains(provider);
+            // Tags with a launch name (`launched_for`) show that some installation of Ostler launched the machine. That
+            // must be this one, unless other installations can reach the same provider.
+            let may_serve_other_installations = ownership.reachable.contains(provider);
+            return machine.launched_for.is_some() && !may_serve_other_installations;
         }
     }
     false

@@ -1,7 +1,8 @@
 //! The invariant `held_is_held`: nothing is launched or removed while the poll of the workload, or of the machine's
 //! provider, has failed. The name refers to scaling being on hold in that case.
 //!
-//! A *record* is Ostler's stored state of one machine, and an *offering* is a kind of machine in a pool. A *listing* is
+//! A *workload* is one autoscaled cluster. A *record* is Ostler's stored state of one machine, and each *step* of the
+//! plan creates a record or applies an event to one. An *offering* is a kind of machine in a pool, and a *listing* is
 //! the result of polling a provider for its machines.
 
 use crate::replay::ReplayedPlan;

@@ -1,6 +1,6 @@
-//! The invariant `ids_are_new`: a new record has a serial number, and therefore an id, that has never been used. A
-//! *record* is Ostler's stored state of one machine. The planner's stored state (`memory`) has the highest serial
-//! number so far.
+//! The invariant `ids_are_new`: a new record has an id that has never been used. A *record* is Ostler's stored state of
+//! one machine. Records are numbered as they are created, and this *serial number* is part of the id. The planner's
+//! stored state (`memory`) has a counter with the highest serial number so far.
 
 use crate::replay::ReplayedPlan;
 use alloc::format;

@@ -51,9 +51,11 @@ fn is_removal(event: &Event) -> bool {
     )
 }
 
-/// The name by which the scheduler knows the worker: the id in its machine's tags, or else the name in Ostler's stored
-/// record of the machine. `cloud` is the provider's id of the machine, and `offering` its kind of machine.
+/// The name by which the scheduler knows the worker: the name in its machine's tags, or else the name in Ostler's
+/// stored record of the machine.
 fn worker_name<'r>(replay: &'r ReplayedPlan<'_>, record: &'r Instance) -> &'r InstanceId {
+    // `cloud` is the provider's id of the machine. It is unique only within a provider, so the kind of machine (the
+    // offering) must match too.
     let launch_tag = listed_machines(replay.snapshot)
         .filter(|machine| {
             Some(&machine.id) == record.state().cloud() && machine.offering == *record.offering()

@@ -16,7 +16,8 @@ use ostler_lifecycle::Instance;
 use ostler_model::{LaunchCause, NodeId, Policy, WorkloadState};
 
 /// Reports new records whose launch cause has no matching demand, and launches for a minimum that exceed that minimum.
-/// `replay` holds the plan, its input (the snapshot), and the records before and after the plan.
+/// Checks nothing if the poll of the cluster has failed, because `held_is_held` then forbids all launches. `replay`
+/// holds the plan, its input (the snapshot), and the records before and after the plan.
 pub(crate) fn check(replay: &ReplayedPlan<'_>) -> Vec<String> {
     let Some(state) = replay.state else { return Vec::new() };
     let policy = &replay.snapshot.policy;

@@ -12,7 +12,8 @@ use alloc::vec::Vec;
 use ostler_lifecycle::{Event, State, StateName};
 use ostler_model::{NodeId, OfferingId, RemovalCause};
 
-/// Reports the offerings and pools that the plan scales down to below their minimum.
+/// Reports the offerings and pools that the plan scales down to below their minimum. Checks nothing if the minimums
+/// cannot all be met within `max_workers`.
 pub(crate) fn check(replay: &ReplayedPlan<'_>) -> Vec<String> {
     let scaled_down: BTreeSet<&OfferingId> =
         replay.transitions().filter(is_scale_down).map(|transition| &transition.step.offering).collect();
@@ -58,7 +59,8 @@ fn check_pool_minimums(
         // An offering's id begins with the name of its pool, which `presumed_pool` extracts.
         let left: u64 =
             remaining.iter().filter(|(id, _)| id.presumed_pool() == pool_name).map(|(_, count)| count).sum();
-        // A pool whose minimum equals its maximum may drop one node below it, to make room for another offering.
+        // A pool of a fixed size, such as exactly 4 nodes, may drop to 3. Otherwise it could never replace a node with
+        // one of another offering.
         let allowed_shortfall = u64::from(offering.pool.max == Some(min));
         if left + allowed_shortfall < u64::from(min) {
             violations.insert(format!("pool {} would be left with {left}, its minimum is {min}", pool_name));

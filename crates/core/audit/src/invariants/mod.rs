@@ -1,7 +1,9 @@
-//! The invariants that every plan must satisfy. Each has its own module, whose `check` function returns one message for
-//! each violation. A plan is the result of one planning pass: the launches, drains and terminations to commit. In the
-//! descriptions, a record is Ostler's stored state of one machine, an offering is a kind of machine of a pool, and a
-//! floor is a `request_resources` call.
+//! The invariants that every plan must satisfy. A plan is the result of one planning pass: the launches, drains and
+//! terminations to commit. Each invariant has its own module, whose `check` function returns one message for each
+//! violation, and whose first comment lists the exceptions, such as `ostler down`.
+//!
+//! The codes appear in alarms and cannot change, so some differ from the name of their module. In the descriptions, a
+//! *workload* is one autoscaled cluster, and an *offering* is one kind of machine that a pool can launch.
 
 mod bounds;
 mod busy_nodes;
@@ -27,87 +29,104 @@ use crate::Invariant;
 pub const INVARIANTS: &[Invariant] = &[
     Invariant {
         code: "bounds_kept",
-        description: "No launch takes a pool, the offerings of a pool, all pools together, or the launches under way above their maximum, or exceeds one of the `limits`.",
+        description: "No launch exceeds the maximum of its offering, its pool or the workload, the limit on \
+                      concurrent launches, or the configured `limits` on resources and cost.",
         check: bounds::check,
     },
     Invariant {
         code: "busy_nodes_stay",
-        description: "A busy node is removed only for a limit, a new configuration, its age, an announced termination, an operator or `ostler down`, and is always drained first.",
+        description: "A busy node is never removed as idle, only for causes such as an exceeded maximum, an outdated \
+                      configuration, consolidation or a spot interruption. Except in Polars, it is drained first.",
         check: busy_nodes::check,
     },
     Invariant {
         code: "pods_are_drained",
-        description: "No machine is terminated while pods run on its node, unless the node has not been ready for `unready`.",
+        description: "No machine is terminated while pods run on its Kubernetes node, unless the node is drained or \
+                      has been NotReady for longer than the configured `unready` timeout.",
         check: drain_before_termination::check,
     },
     Invariant {
         code: "work_survives",
-        description: "Without a deadline, no node is drained that has actors, bundles, or a pod that runs to completion.",
+        description: "A node with Ray actors, placement group bundles or, with `let_jobs_finish`, batch pods is \
+                      drained only if it is broken, its provider is reclaiming it, or the drain was requested.",
         check: stateful_work::check,
     },
     Invariant {
         code: "lost_nodes_get_their_time",
-        description: "A node that is not ready or missing is given up only after `unready`, which does not run while too many are.",
+        description: "The running machine of a NotReady or missing Kubernetes node is terminated only after the \
+                      `unready` timeout, and never while so many nodes are lost that a network partition is likely.",
         check: partition::check,
     },
     Invariant {
         code: "addressed_machines_stay",
-        description: "No machine is terminated as one without a node, or set up, while a live node has its address.",
+        description: "While a live node has a machine's IP address, the machine is neither terminated for failing to \
+                      register, nor has the workload's software installed on it.",
         check: node_addresses::check,
     },
     Invariant {
         code: "cluster_is_ours",
-        description: "Nothing is decided in a cluster with another identity while machines may be running in the former one.",
+        description: "If the polled cluster's id differs from the stored one, nothing is launched or drained while \
+                      machines of the previous cluster may still be running.",
         check: cluster_identity::check,
     },
     Invariant {
         code: "ends_need_evidence",
-        description: "A missing node counts only against a machine of the observed cluster, and no machine is drained that its provider cannot remove.",
+        description: "A machine is terminated for having no node only if it is known to belong to the polled cluster. \
+                      Also, a machine is not drained if its provider could not terminate it afterwards.",
         check: evidence::check,
     },
     Invariant {
         code: "kept_workers_stay",
-        description: "A worker that the scheduler's last request wants to keep is not terminated, unless its provider takes it away.",
+        description: "A worker in the `keep` list of the Polars scheduler's last request is not removed, unless its \
+                      provider reclaims the machine.",
         check: kept_workers::check,
     },
     Invariant {
         code: "minimum_kept",
-        description: "No idle machine is removed below the minimum of its pool.",
+        description: "Removing idle or underused machines never takes a pool or an offering below its minimum.",
         check: minimum::check,
     },
     Invariant {
         code: "launches_owed",
-        description: "Every launch serves an observed demand, floor or minimum.",
+        description: "Every launch has a reason that the snapshot shows, such as pending work, a `request_resources` \
+                      call, a minimum or configured spare capacity.",
         check: launch_demand::check,
     },
     Invariant {
+        // "Held" means that scaling is on hold.
         code: "held_is_held",
-        description: "Nothing is launched or removed for a workload or a provider that could not be seen.",
+        description: "Nothing is launched or removed if the last poll of the workload, or of the machine's provider, \
+                      has failed.",
         check: failed_polls::check,
     },
     Invariant {
         code: "pods_may_move",
-        description: "No node is drained to save money while a pod on it may not be moved, and a node that is removed as empty has no pods.",
+        description: "No node is consolidated, expired or repaired while one of its pods blocks eviction, and a node \
+                      that is removed as empty has no pods.",
         check: eviction_blockers::check,
     },
     Invariant {
         code: "machines_are_ours",
-        description: "No machine is managed, and so none is terminated, without proof that it belongs to this cluster.",
+        description: "If a provider may also list machines of other clusters, Ostler manages one of its machines only \
+                      with proof that the machine belongs to this cluster.",
         check: ownership::check,
     },
     Invariant {
         code: "drain_budgets_kept",
-        description: "No drain that Ostler chooses to begin exceeds one of the `budgets`.",
+        description: "Voluntary drains of Kubernetes nodes stay within the configured `budgets`, which limit how many \
+                      nodes are drained at once or within a period.",
         check: drain_budgets::check,
     },
     Invariant {
         code: "operators_obeyed",
-        description: "Nothing is launched or scaled down during a pause, and no protected node is scaled down.",
+        description: "Nothing is launched or scaled down while an operator has paused scaling, and no node that an \
+                      operator has protected is scaled down.",
         check: operator_overrides::check,
     },
     Invariant {
         code: "ids_are_new",
-        description: "A new record has an id and a serial number that were never used.",
+        description: "The id of a new machine was never used before: it has a higher serial number than the stored \
+                      counter of machines, and that counter never decreases.",
         check: ids::check,
     },
 ];

@@ -19,8 +19,10 @@ struct UnmatchedNodes<'a> {
     heads: BTreeMap<&'a str, &'a NodeId>,
 }
 
-/// Reports machines that the plan terminates or sets up although an unmatched node has their address.
+/// Reports machines that the plan terminates or sets up although an unmatched node has their address. Checks nothing
+/// once the grace period of `ostler down` is over.
 pub(crate) fn check(replay: &ReplayedPlan<'_>) -> Vec<String> {
+    // Collect the machines that the plan treats as having no node, each with the event that does so.
     let mut events: BTreeMap<MachineKey<'_>, &Event> = BTreeMap::new();
     for Transition { step, event, from } in replay.transitions() {
         if assumes_no_node(event, from)

@@ -13,7 +13,7 @@ use ostler_lifecycle::Event;
 use ostler_model::RemovalCause;
 use ostler_planner::{Reason, Step};
 
-/// Reports launches and removals during a pause, and removals of protected nodes.
+/// Reports launches and removals during a pause, and removals of protected nodes. Checks nothing during `ostler down`.
 pub(crate) fn check(replay: &ReplayedPlan<'_>) -> Vec<String> {
     if replay.snapshot.policy.shutdown.is_some() {
         return Vec::new();

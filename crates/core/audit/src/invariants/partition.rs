@@ -1,9 +1,10 @@
-//! The invariant `lost_nodes_get_their_time`: a Kubernetes node that is not ready or missing is given up only after the
-//! `unready` timeout. That timeout is suspended while so many nodes are lost that a network partition is likely.
+//! The invariant `lost_nodes_get_their_time`: the machine of a lost Kubernetes node is terminated only after the
+//! configured `unready` timeout. A node is *lost* if it is NotReady or is missing from the cluster. The timeout is
+//! suspended while so many nodes are lost that a network partition is likely, and starts again afterwards.
 //!
-//! To give a node up is to treat it as gone, after which its machine is terminated. A node is *lost* if it is not ready
-//! or is missing from the cluster. `replay` holds the plan, and Ostler's stored *record* of each machine before and
-//! after the plan. `memory` is the planner's stored state.
+//! A plan *gives up* a lost node with the event `NodeGone`, which leads to the termination without a drain. `replay`
+//! holds the plan, and Ostler's stored *record* of each machine before and after the plan. `memory` is the planner's
+//! stored state.
 
 use crate::replay::{ReplayedPlan, Transition};
 use alloc::format;
@@ -25,7 +26,7 @@ pub(crate) fn check(replay: &ReplayedPlan<'_>) -> Vec<String> {
     let now = replay.snapshot.now;
     let mut violations = Vec::new();
     for Transition { step, event, from } in replay.transitions() {
-        // `NodeGone` gives a node up. Find out since when that node has been not ready, or missing (`NodeLost`).
+        // Find out since when the node has been NotReady (`Unready`), or missing (`NodeLost`).
         let lost_at = match (event, from.node()) {
             (Event::NodeGone { cause: RemovalCause::Unready }, Some(node)) => {
                 memory.kube.nodes.get(node).unready_since.as_ref()
@@ -40,7 +41,7 @@ pub(crate) fn check(replay: &ReplayedPlan<'_>) -> Vec<String> {
             continue;
         }
 
-        // The timeout starts again when a partition ends.
+        // The timeout starts again when a partition ends. If no start was stored, the node has only just been lost.
         let timeout_started_at = lost_at.copied().unwrap_or(now).max(partition_ended_at(replay));
         if is_partitioned(replay, policy, cluster) {
             violations

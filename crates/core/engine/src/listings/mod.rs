@@ -5,8 +5,8 @@
 //! groups (`strays.rs`). It treats the listing as failed if suspiciously many machines are missing
 //! (`missing_machines.rs`). It also replaces creation times that lie in the future.
 //!
-//! A *session* is the engine's state for one workload. A listing's [`ListingCaveats`] say in which ways it may be
-//! incomplete.
+//! A *workload* is one autoscaled cluster, and a *session* is the engine's state for it. A listing's [`ListingCaveats`]
+//! say in which ways it may be incomplete.
 
 mod missing_machines;
 mod strays;
@@ -63,7 +63,7 @@ impl ListingValidator {
         sessions: &mut BTreeMap<WorkloadId, WorkloadSession>,
         listings: &mut Listings,
     ) {
-        // Caveats are resolved with the records, so a listing with caveats waits until all records have been loaded.
+        // The first two corrections need the records. So a listing with caveats stays pending until all are loaded.
         let are_all_loaded = sessions.values().all(|session| session.is_loaded);
         let ready = self
             .pending

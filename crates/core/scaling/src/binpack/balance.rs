@@ -16,7 +16,8 @@ pub(super) fn spread_over_types(packer: &Packer<'_>, limits: &mut LaunchLimits, 
         return;
     }
 
-    // Count only the machines whose type is settled, and release the others from the limits.
+    // Count the machines that will not move: the existing ones, and new ones of a type without alternatives. Release
+    // the movable ones from the limits, because they are reserved again below.
     let (mut movable, fixed): (Vec<Batch>, Vec<Batch>) = core::mem::take(&mut packing.batches)
         .into_iter()
         .partition(|batch| packer.types[batch.machine_type].interchangeable.len() > 1);
@@ -43,20 +44,21 @@ pub(super) fn spread_over_types(packer: &Packer<'_>, limits: &mut LaunchLimits, 
             candidates.sort_by_key(|&type_ix| (machine_counts[type_ix], type_ix));
             // The original type is the fallback, because the batch already fitted within the launch limits on that
             // type.
-            let rarest = candidates.first().copied().unwrap_or(batch.machine_type);
+            let least_used = candidates.first().copied().unwrap_or(batch.machine_type);
 
-            // Catch up with the second rarest type in one step. After that, the types take turns. For example, if two
-            // types have 1 and 4 machines, the first gets 3 at once, and then each gets one at a time.
-            let gap =
-                candidates.get(1).map_or(remaining, |&next| machine_counts[next] - machine_counts[rarest]);
+            // Catch up with the next least used type in one step. After that, the types take turns. For example, if
+            // two types have 1 and 4 machines, the first gets 3 at once, and then each gets one at a time.
+            let gap = candidates
+                .get(1)
+                .map_or(remaining, |&next| machine_counts[next] - machine_counts[least_used]);
             let wanted = gap.clamp(1, remaining);
             // The fallback may be at its limit, and must still take a machine for the loop to end.
-            let allowed = limits.remaining(rarest).max(1);
+            let allowed = limits.remaining(least_used).max(1);
             let count = wanted.min(allowed);
-            limits.reserve(rarest, count);
-            machine_counts[rarest] += count;
+            limits.reserve(least_used, count);
+            machine_counts[least_used] += count;
             remaining -= count;
-            *reassigned.entry((rarest, batch.load.clone())).or_default() += count;
+            *reassigned.entry((least_used, batch.load.clone())).or_default() += count;
         }
     }
 

@@ -9,6 +9,9 @@
 //!
 //! The search is a coordinate ascent over the *weights* of the resources, which are their prices up to a common factor.
 //! It is exact if only two resources matter, and with more it is close enough for comparing how well machines are used.
+//!
+//! All arithmetic is in fixed point. A *scaled* amount is a fraction of the largest capacity of its resource, with 20
+//! fractional bits: if the largest machine has 64 CPUs, then 16 CPUs are `1 << 18`.
 
 use super::packer::PRICE_MAX;
 use alloc::vec::Vec;
@@ -42,9 +45,10 @@ struct Offer {
     weighted_capacity: u128,
 }
 
-/// The hourly price of the cheapest fractions of these offerings' nodes that together provide `requests`. An offering
-/// is a kind of machine that can be launched.
+/// The hourly price of the cheapest fractions of machines that together provide `requests`. Each offering is a
+/// kind of machine that can be launched. For example, 6 CPUs cost 1.5 times the price of a machine with 4.
 pub fn price_floor<'p>(offerings: impl Iterator<Item = &'p Offering>, requests: &Resources) -> Price {
+    // Express every amount as a multiple of its request, so that bytes and CPUs have a similar magnitude.
     let mut capacities = Vec::new();
     let mut machine_prices = Vec::new();
     for offering in offerings {
@@ -141,7 +145,8 @@ pub(super) fn resource_prices(machines: &[Machine<'_>], demand: &[i128]) -> Vec<
     weights_to_prices(machines, &weights)
 }
 
-/// Drops each machine for which another gives at least as much of every resource per price. It is never the best offer.
+/// Drops each machine for which another gives at least as much of every resource per price, because it can never be
+/// the only [`best_offer`].
 fn undominated<'c>(machines: &[Machine<'c>]) -> Vec<Machine<'c>> {
     let mut kept = Vec::new();
     for &machine in machines {

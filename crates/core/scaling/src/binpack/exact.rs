@@ -62,7 +62,8 @@ struct Search<'s, 'a> {
 }
 
 /// Adds the best machines for the unplaced requests to a copy of `packing`. Only requests that an active type accepts
-/// are considered. Returns `None` if there are none, or more than [`EXACT_REQUESTS_MAX`].
+/// are considered. Returns `None` if there are none, or more than [`EXACT_REQUESTS_MAX`]. If the steps run out, the
+/// result is the best packing so far.
 pub(super) fn search(packer: &Packer<'_>, limits: &LaunchLimits, packing: &Packing) -> Option<Solution> {
     let groups: Vec<usize> =
         (0..packing.unplaced.len()).filter(|&group| packer.has_active_type_for(group)).collect();
@@ -119,8 +120,8 @@ impl Machine {
 }
 
 impl Search<'_, '_> {
-    /// Tries every way to place the requests from index `request` on. That request skips the machines before
-    /// `first_machine`.
+    /// Tries every way to place the requests from index `request` on, and records each better packing in `best`.
+    /// `cost` is that of the earlier requests. The first request is not tried on the machines before `first_machine`.
     fn place_from(&mut self, request: usize, limits: &mut LaunchLimits, cost: Cost, first_machine: usize) {
         if !self.could_improve(cost) {
             return;

@@ -53,7 +53,8 @@ pub(crate) fn fill_existing(
             let Some(group) = best else { break };
             let request = &groups[group].request;
 
-            // Take only an eighth of what fits, because each addition shifts the proportions of the free room.
+            // Take only an eighth of what fits, because each addition shifts the proportions of the free room. For
+            // example, if 40 requests fit, take 5 and then choose a group again.
             let count = (how_many_fit(request, &free).min(unplaced[group]) / 8).max(1);
             for (free, request) in free.iter_mut().zip(request) {
                 *free -= request * count as i64;
@@ -130,7 +131,8 @@ fn dot_product(request: &[i64], free: &[i64], initially_free: &[i64]) -> u64 {
 /// `amount / total`, with 20 fractional bits.
 fn share(amount: i64, total: i64) -> u64 {
     let amount = amount.unsigned_abs();
-    // Large amounts, such as bytes, lose their low bits first, so that the shift cannot overflow.
+    // The shift by 20 needs 21 leading zeros to spare. A larger amount, such as one in bytes, first loses as many low
+    // bits as are missing, and so does `total`.
     let dropped_bits = 21_u32.saturating_sub(amount.leading_zeros());
     ((amount >> dropped_bits) << 20) / (total.unsigned_abs() >> dropped_bits).max(1)
 }

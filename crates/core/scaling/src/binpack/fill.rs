@@ -96,8 +96,8 @@ impl Packer<'_> {
     fn fill(&self, unplaced: &[u64], rule: FillRule, scratch: &mut Scratch) -> FilledMachine {
         let Scratch { candidates, free, scaled_free, weights } = scratch;
 
-        // The dot product multiplies two amounts, so its weight is `1 / free²`, with 40 fractional bits. The balance
-        // needs only `1 / free`.
+        // The rules compare amounts as shares of the room that is free now. The dot product multiplies two amounts, so
+        // its weight is `1 / free²`, with 40 fractional bits. `Balanced` needs `1 / free`, which is the square root.
         weights.clear();
         weights
             .extend(scaled_free.iter().map(|&free| if free > 0 { (1_i64 << 40) / free / free } else { 0 }));
@@ -125,6 +125,7 @@ impl Packer<'_> {
                 candidates.retain(|&other| other != group);
             }
         }
+        // The first two resources are CPU and memory.
         filled.unused = scaled_free.iter().take(2).map(|&free| free.max(0)).sum();
         filled.load.sort_unstable();
         filled
@@ -160,7 +161,7 @@ impl Packer<'_> {
                 let room = cpu_and_memory(scaled_free);
                 let weights = cpu_and_memory(weights);
                 self.best_fitting(candidates, free, |group| {
-                    // The shift makes the value so small that the imbalance normally decides alone.
+                    // The lowest imbalance wins. The request's value is shifted so far that it matters only if huge.
                     (self.values[group] >> 40)
                         - imbalance_after(self.scaled_cpu_and_memory[group], room, weights)
                 })
@@ -179,7 +180,8 @@ impl Packer<'_> {
         let mut best = None;
         let mut best_score = i64::MIN;
         candidates.retain(|&group| {
-            // The score is computed first, because that is faster than comparing all resources.
+            // Most groups lose by their score, which is cheaper to compute than whether they fit. Those stay candidates
+            // without that test.
             let score = score(group);
             if score <= best_score {
                 return true;

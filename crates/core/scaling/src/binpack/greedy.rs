@@ -91,7 +91,13 @@ fn best_fill(
     best
 }
 
-/// Rates a filled machine by three criteria in order, which depend on the objective. The highest score wins.
+/// Rates a filled machine by three criteria that are compared in order. The highest score wins. The criteria depend on
+/// the objective:
+///
+/// - `Cost` and `Priority`: value per price, then utilization, then value. [`Heuristic::prefers_large`] swaps the last
+///   two.
+/// - `LeastWaste`: utilization, then value per price, then value.
+/// - `MostPods`: the number of requests, then value per price, then utilization.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 struct Score(i64, i64, i64);
 

@@ -64,7 +64,8 @@ impl Candidate {
     }
 }
 
-/// Adds machines of the active types for the unplaced requests of `packing`, and counts them in `limits`.
+/// Adds machines of the active types for the unplaced requests of `packing`, and counts them in `limits`. Without
+/// search time, or if the objective ignores prices, this is a single greedy run.
 pub(super) fn add_machines(packer: &Packer<'_>, limits: &mut LaunchLimits, packing: Packing) -> Packing {
     let mut best = Candidate::from_greedy(packer, limits, &packing, &HEURISTICS[0]);
     if packer.input.search_time.is_none()
@@ -171,6 +172,7 @@ fn compare_efficiency(packer: &Packer<'_>, values: &[i64], a: &Batch, b: &Batch)
         batch.load.iter().map(|&(group, count)| i128::from(values[group]) * i128::from(count)).sum()
     };
     let price = |batch: &Batch| i128::from(packer.types[batch.machine_type].price);
+    // Compare the two ratios by cross-multiplying, to avoid a division.
     (value(a) * price(b))
         .cmp(&(value(b) * price(a)))
         .then_with(|| (a.machine_type, &a.load).cmp(&(b.machine_type, &b.load)))

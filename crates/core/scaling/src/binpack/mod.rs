@@ -4,8 +4,8 @@
 //! [`Batch`], so the time depends on the variety of the requests and not on their number. [`pack`] works in these
 //! steps:
 //!
-//! 1. [`dual_prices`] gives each request a *value*. A machine is well used if the value of its load is close to its
-//!    price.
+//! 1. [`dual_prices`] gives each request a *value*, which is its estimated share of a machine's price. A machine is
+//!    well used if the value of its load is close to its price.
 //! 2. [`greedy`] adds the best used machine until all requests are placed, and [`downsize`] switches each machine to
 //!    the cheapest type that holds its load.
 //! 3. [`local_search`] repacks the worst machines. For a few requests, [`exact`] tries every assignment.
@@ -78,7 +78,7 @@ pub(crate) struct PackingInput<'a> {
     pub(crate) search_time: Option<Millis>,
 }
 
-/// What makes one machine better than another. These correspond to the expanders of a Kubernetes policy.
+/// What makes one machine better than another. These correspond to the expanders of the Kubernetes Cluster Autoscaler.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Objective {
     /// The lowest price for the value of the load.
@@ -114,6 +114,7 @@ pub(crate) struct Packing {
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 struct Tier {
     is_last_resort: bool,
+    /// Negated so that the highest priority sorts first. It is 0 unless the objective is [`Objective::Priority`].
     negated_priority: i32,
 }
 

@@ -130,7 +130,8 @@ impl<'a> Packer<'a> {
 
         for same_price in by_price.chunk_by(|&a, &b| originals[a].price == originals[b].price) {
             for (position, &type_ix) in same_price.iter().enumerate() {
-                // The same instance type in another zone gives the same result, so copy that.
+                // An earlier type may have exactly this capacity, and already list this type as interchangeable. That
+                // is typically the same instance type in another zone. The result would be the same, so copy it.
                 let twin = same_price[..position].iter().rfind(|&&earlier| {
                     self.types[earlier].interchangeable.contains(&type_ix)
                         && originals[earlier].capacity == originals[type_ix].capacity
@@ -215,8 +216,9 @@ impl<'a> Packer<'a> {
             (0..group_count).filter(|&group| !types_of_group[group].is_empty()).collect();
         groups.sort_by_key(|&group| (&types_of_group[group], group));
 
-        // Groups that run on the same types share one price for each resource. A GPU pod's CPU may cost more than
-        // another's.
+        // Resources are priced separately for each set of groups that run on the same types. For example, a CPU may
+        // cost more for pods that need a GPU machine than for others. `highest_prices` has, for each type, the highest
+        // price that any of its groups pays for each resource.
         self.values = alloc::vec![0; group_count];
         let mut highest_prices = alloc::vec![alloc::vec![0_i64; self.resource_count]; self.types.len()];
         for same_types in groups.chunk_by(|&a, &b| types_of_group[a] == types_of_group[b]) {

@@ -1,5 +1,8 @@
 //! Computes the minimum and the maximum number of workers of a whole Polars cluster. The Polars scheduler sees only
 //! these two numbers, and not the limits of individual offerings (the kinds of machine that can be launched).
+//!
+//! A *weighted limit* is an entry of the configured `limits`: one on total resources or on the hourly price, of which
+//! each offering's workers use a different amount.
 
 use super::scale_up::offerings_by_limit_usage;
 use super::{Decision, Offering, ScalingInput, launch_limits, retained_by_offering, saturating_u32};
@@ -13,15 +16,18 @@ pub struct Bounds {
 }
 
 impl Bounds {
-    /// Sums up the offerings' minimums and maximums, within the cluster's maximum and the workload's `limits`.
+    /// Sums up the offerings' minimums and maximums. Both sums are capped at the cluster's maximum, and the second also
+    /// by the weighted limits.
     pub fn from_input(input: &ScalingInput) -> Self {
         let min = min_workers(input);
         let max = capped_sum(input, |offering| offering.max).min(max_within_weighted_limits(input));
+        // The weighted limits may allow fewer workers than the minimum. Callers clamp requests to this range, which
+        // must not be empty, so `max` is raised. The launches themselves still respect the limits.
         Self { min, max: max.max(min) }
     }
 }
 
-/// The sum of the offerings' minimums. Where a minimum is above a maximum, the maximum wins.
+/// The sum of the offerings' minimums. Each is capped at its offering's maximum, and the sum at the cluster's.
 pub(super) fn min_workers(input: &ScalingInput) -> u32 {
     capped_sum(input, |offering| offering.min.min(offering.max))
 }
@@ -32,13 +38,13 @@ fn capped_sum(input: &ScalingInput, value: fn(&Offering) -> u32) -> u32 {
     sum.min(input.max_total.unwrap_or(u32::MAX))
 }
 
-/// The existing workers, plus as many as the weighted limits (those on total resources and prices) still allow. The
-/// offerings share those limits, so this simulates launches instead of adding up what each offering could launch on its
-/// own.
+/// The existing workers, plus as many as the weighted limits still allow. `u32::MAX` if there are no such limits. The
+/// offerings share them, so this simulates launches instead of adding up what each offering could launch on its own.
 fn max_within_weighted_limits(input: &ScalingInput) -> u32 {
     if input.weighted_limits.is_empty() {
         return u32::MAX;
     }
+    // With a decision that removes nothing, the retained workers are simply the existing ones.
     let no_changes = Decision::default();
     let mut limits = launch_limits(input, &no_changes);
     let existing = retained_by_offering(input, &no_changes);
@@ -49,7 +55,8 @@ fn max_within_weighted_limits(input: &ScalingInput) -> u32 {
         // it is gone.
         total = total.saturating_add(offering.terminating);
 
-        // As in a real scale-up, minimums use the limits first, except those of offerings whose launches are paused.
+        // As in a real scale-up, minimums use the limits first. An offering whose launches are paused after a provider
+        // error launches nothing for its minimum.
         if !offering.unavailable {
             let missing = offering.min.saturating_sub(existing[index]);
             total = total.saturating_add(limits.reserve_up_to(index, missing.into()) as u32);

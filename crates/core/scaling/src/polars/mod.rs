@@ -31,7 +31,7 @@ pub struct ScalingInput {
     pub requested: Option<u32>,
     /// The maximum number of workers over all offerings. `None` means no limit.
     pub max_total: Option<u32>,
-    /// What the workload's `limits` on resources and prices still allow, given the existing machines.
+    /// What the configured `limits` on total resources and on the hourly price still allow, given the existing workers.
     pub weighted_limits: Vec<WeightedLimit>,
     /// The offerings in order of preference.
     pub offerings: Vec<Offering>,
@@ -70,8 +70,8 @@ pub struct Worker {
     pub may_be_busy: bool,
     /// Whether the scheduler asked to delete the worker. It is replaced if the cluster would otherwise be too small.
     pub delete_requested: bool,
-    /// Whether the worker cannot be terminated at the moment, because its provider is unreachable or termination is
-    /// blocked. If so, the worker is not removed.
+    /// Whether the worker cannot be terminated at the moment, because its provider is unreachable or blocks the
+    /// termination.
     pub provider_unreachable: bool,
 }
 
@@ -90,7 +90,8 @@ pub struct Decision {
     pub unremovable_surplus: u32,
 }
 
-/// Decides which workers to launch and to remove. After the decision has been applied, the next one changes nothing.
+/// Decides which workers to launch and to remove. Once the decision has been applied, deciding again with the same
+/// request launches and removes nothing.
 pub fn decide(input: &ScalingInput) -> Decision {
     let mut decision = Decision::default();
     scale_down::remove_regardless_of_goal(input, &mut decision);

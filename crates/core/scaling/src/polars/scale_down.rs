@@ -62,8 +62,9 @@ pub(super) fn remove_surplus(input: &ScalingInput, decision: &mut Decision) {
     decision.unremovable_surplus = surplus;
 }
 
-/// Removes a worker, and returns whether it did. A running worker is removed only if it is known to be idle, and the
-/// cluster has more workers than both the scheduler's request and the minimum.
+/// Adds a worker to the decision's removals, and returns whether it did. A starting worker is always added. A running
+/// one is added only if it is known to be idle, and the cluster has more workers than both the scheduler's request and
+/// the minimum. So no running worker is removed before the first request.
 fn try_remove(input: &ScalingInput, decision: &mut Decision, index: usize, cause: RemovalCause) -> bool {
     let worker = &input.workers[index];
     if worker.stage == Stage::Running {
@@ -101,8 +102,8 @@ const fn startup_progress(stage: Stage) -> u8 {
     }
 }
 
-/// Whether the worker may be removed: the scheduler has not asked to keep (protect) it, its provider is reachable, and
-/// the removal cannot hit a protected worker instead.
+/// Whether the worker may be removed: the scheduler has not asked to keep (protect) it, its provider can terminate it,
+/// and the removal cannot hit a protected worker instead.
 fn is_removable(input: &ScalingInput, worker: &Worker) -> bool {
     if worker.protected || worker.provider_unreachable {
         return false;

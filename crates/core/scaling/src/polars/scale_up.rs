@@ -55,14 +55,16 @@ impl LaunchPlan {
     }
 }
 
-/// Plans the missing workers, and tries the offerings in the given order.
+/// Plans the missing workers: first for the minimums, then from the offerings in the given order. Offerings whose
+/// launches are paused are skipped.
 fn plan_launches(input: &ScalingInput, decision: &Decision, mut order: Vec<OfferingIx>) -> LaunchPlan {
     let mut plan = LaunchPlan {
         launches: Vec::new(),
         missing: decision.goal.saturating_sub(retained_count(input, decision)),
         limits: launch_limits(input, decision),
     };
-    // Terminating workers still count toward their offering's maximum, so launches in their place come last.
+    // Terminating workers still count toward their offering's maximum. So a launch in their place is a last resort,
+    // because it has to wait until they are gone.
     for (index, offering) in OfferingIx::enumerate(&input.offerings) {
         plan.limits.mark_last_resort(index, offering.terminating.into());
     }

@@ -6,7 +6,8 @@
 //! maximums remove nothing, because this policy handles all of those itself.
 //!
 //! An *offering* is a kind of machine, which Ray calls a node type. A *gang* is a placement group, and a *floor* is a
-//! `request_resources` call. Machines have the same *label class* if the same requests may run on them.
+//! `request_resources` call. The *fleet* is the retained machines. Machines have the same *label class* if the same
+//! requests may run on them.
 
 use super::context::Context;
 use super::demand::DemandId;
@@ -106,6 +107,7 @@ fn run_ray_scheduler(ctx: &Context<'_>, fleet: &Rc<RetainedFleet>, priorities: P
             .count(ctx, offering)
             .saturating_add(for_minimum)
             .saturating_add(fleet.limits.remaining(offering));
+        // Ray's `max_workers` does not count the head.
         let head_count = u64::from(ctx.head_offering() == Some(offering));
 
         node_type.priority = node_type.priority.saturating_mul(priorities as i64);
@@ -119,6 +121,7 @@ fn run_ray_scheduler(ctx: &Context<'_>, fleet: &Rc<RetainedFleet>, priorities: P
         let current = (known + instances.for_minimums.len()) as u64;
         ray_input.max_nodes = Some(current.saturating_add(fleet.limits.remaining_in_total()));
     }
+    // Turn off all other removals.
     ray_input.idle_timeout_s = None;
     ray_input.pending_idle = None;
     ray_input.disable_launch_config_check = true;
@@ -159,8 +162,8 @@ fn record_placements(
     let mut counted_pack_nodes = BTreeSet::new();
 
     for placed in &decision.placed {
-        // Count each new node of a PACK group with accelerators once. Plans are compared by this number, because such a
-        // group runs faster on fewer nodes.
+        // Count each new node of a PACK placement group with accelerators once. Plans are compared by this number,
+        // because such a group runs faster on fewer nodes.
         if let Demand::Gang(gang) = placed.demand
             && let NodeRef::New(node, _) = placed.node
             && ctx.pack_accelerator_mask(gang) != 0

@@ -2,11 +2,12 @@
 //!
 //! The candidates are one plan for each [`Heuristic`], and the [`baseline`] that Ray itself would choose. If machines
 //! are starting, each plan is also built [as if they were not](starting). Candidates that leave something pending
-//! which the baseline places are dropped. Of the rest, the one with the lowest [`Objectives`] wins, and among equals
-//! the one by Ray's documented score, which comes first.
+//! which the baseline places are dropped. Of the rest, the one with the lowest [`Objectives`] wins. Among equals the
+//! first wins, which is the plan of [`Heuristic::Score`].
 //!
 //! An *offering* is a kind of machine that a pool can launch, and a *gang* is a placement group. The *fleet* is the
-//! machines that are running or starting, and are not being removed.
+//! machines that are running or starting, and are not being removed. A plan's *shortfall* is the number of requests
+//! that it leaves pending, plus the machines that are missing from minimums.
 
 use super::builder::{Heuristic, build_plan};
 use super::cluster::{CapacityView, group_machines};
@@ -28,7 +29,8 @@ pub(super) enum AllowedPlans {
     Repeatable,
 }
 
-/// The best plan, in which the machines in [`Context::assumed_removals`] are treated as already removed.
+/// The best plan, in which the machines in [`Context::assumed_removals`] are treated as already removed. If the first
+/// plan places everything, and launches only for minimums, no other is built.
 pub(super) fn find(ctx: &Context<'_>, allowed: AllowedPlans) -> Plan {
     let fleet = Rc::new(RetainedFleet::new(ctx));
     let groups = group_machines(ctx, &fleet.is_retained, CapacityView::Free);
@@ -95,11 +97,11 @@ fn plans_ignoring_starting(
     plans
 }
 
-/// The wasted accelerator cost of the plan that spends least on machines with accelerators.
+/// The waste of the plan that spends least on machines with accelerators, among the plans with the lowest shortfall.
+/// *Waste* is the cost of the new machines with accelerators that nothing on them requests.
 ///
-/// Only the plans with the least pending demand count. When plans are compared, lower waste is raised to this value. A
-/// plan with less waste has saved no accelerators: it has only spread the work that needs them over more expensive
-/// machines.
+/// When plans are compared, lower waste is raised to this value. A plan with less waste has saved no accelerators: it
+/// has only spread the work that needs them over more expensive machines.
 fn unavoidable_accelerator_waste(ctx: &Context<'_>, plans: &[Plan]) -> u128 {
     let accelerator_spend = |plan: &Plan| {
         plan.launches

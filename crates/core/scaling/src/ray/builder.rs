@@ -208,8 +208,8 @@ impl<'c, 'a> PlanBuilder<'c, 'a> {
     fn place_tasks_and_bundles(&mut self, gang_bundles: Vec<PendingRequest>) -> bool {
         let ctx = self.ctx;
 
-        // When bin packing, requests that need machines with custom resources or accelerators come first, and the
-        // others fill the room beside them.
+        // When bin packing, requests for custom resources come first. So do those for accelerators, if `conserve_gpu`
+        // is on and there are no prices. The other requests then fill the room beside them.
         let needs_special_machine = |pending: &PendingRequest| {
             self.heuristic == Heuristic::BinPacking
                 && ctx.requests.all[pending.request].resource_mask & ctx.packed_first_mask != 0

@@ -36,8 +36,8 @@ pub(super) struct MachineGroup {
     pub(super) free: Vec<i128>,
     /// The number of machines.
     pub(super) count: u64,
-    /// Machine indices in the order in which to fill them, shared by the groups that were split from one another.
-    /// The list is empty for machines that the plan launches.
+    /// Machine indices in the order in which to fill them. Groups that were split from one another share the list, so
+    /// that splitting copies nothing. The list is empty for machines that the plan launches.
     members: Rc<[usize]>,
     /// This group's machines are the `count` entries of `members` from this position on.
     first_member: usize,

@@ -20,7 +20,8 @@ use ostler_model::{LaunchCause, OfferingIx, Quantity};
 /// How many price thresholds are tried, the highest first. Each one takes a plan of its own.
 const PRICE_THRESHOLDS_MAX: usize = 3;
 
-/// Returns a cheaper plan in which floors use other machines, or `current` if none is found.
+/// Returns a cheaper plan in which floors use other machines, or `current` if none is found. The new plan still keeps
+/// the old machines if their replacements are not running yet.
 pub(super) fn move_floors_to_cheaper_machines(
     ctx: &mut Context<'_>,
     allowed: AllowedPlans,
@@ -30,7 +31,7 @@ pub(super) fn move_floors_to_cheaper_machines(
         return current;
     }
 
-    // Find the machines that would be removed if no floor needed them, and the prices of those that one does need.
+    // Find the unused machines that only a floor could keep. The prices of those that one does keep are the thresholds.
     let unused = removable_above_minimum(ctx, &current, |machine| {
         current.needed_by[machine] != NeededBy::Demand && is_unused_past_timeout(ctx, machine)
     });
@@ -51,8 +52,8 @@ pub(super) fn move_floors_to_cheaper_machines(
             continue;
         }
 
-        // Skip a plan that only moves a floor between spot markets (instance types in zones). Its launches may later be
-        // spread back to the old markets.
+        // Skip a plan that only moves a floor from one spot market (an instance type in a zone) to another. A later
+        // step spreads spot launches over the markets, and could launch the old type again.
         let replaced = expensive
             .iter()
             .filter(|&&machine| {

@@ -2,10 +2,13 @@
 //!
 //! Resource names, requests and label sets become indices, and identical machines share one [`MachineSpec`]. Amounts
 //! are integers in ten-thousandths of a unit. A set of resources is a *mask*, with one [bit](resource_bit) for each.
-//! Every step of the policy reads the resulting [`Context`]. A *gang* is a placement group, and a *floor* is a
-//! `request_resources` call. An *offering* is a kind of machine that a pool can launch, and *headroom* is spare
-//! capacity that is kept free. With the setting `conserve_gpu`, machines with accelerators are the last choice for work
-//! that requests none.
+//! Every step of the policy reads the resulting [`Context`].
+//!
+//! A *gang* is a placement group, a *floor* is a `request_resources` call, and *headroom* is spare capacity that is
+//! kept free. An *offering* is a kind of machine that a pool can launch.
+//!
+//! A new machine *wastes* a custom resource or an accelerator if none of its work requests it. Accelerators count as
+//! waste only with the setting `conserve_gpu`.
 
 use super::demand::{self, DemandId};
 use super::fit::{PendingRequest, fits};
@@ -70,13 +73,14 @@ pub(super) struct Context<'a> {
     pub(super) soft_preferences: SoftPreferences,
     pub(super) resources: ResourceIndex<'a>,
 
+    /// The distinct requests (resources and label selectors). A *request index* is a position in this table.
     pub(super) requests: RequestTable<'a>,
     /// For each task, gang and floor, the alternative lists of requests that satisfy it, in order of preference.
     pub(super) demands: BTreeMap<DemandId, Vec<Vec<PendingRequest>>>,
     /// The request index of each entry of `input.headroom`.
     pub(super) headroom_requests: Vec<usize>,
-    /// For each request, whether it [fits a plain offering](Self::has_plain_offering).
-    pub(super) fits_plain_offering: Vec<bool>,
+    /// For each request, whether [some offering can run it without waste](Self::has_offering_without_waste).
+    pub(super) fits_without_waste: Vec<bool>,
     /// Requests for these resources are bin-packed before the others: the custom resources and, if there are no
     /// prices and GPUs are conserved, the accelerators.
     pub(super) packed_first_mask: u128,
@@ -87,7 +91,7 @@ pub(super) struct Context<'a> {
     pub(super) has_prices: bool,
     /// For each offering, the hourly price of one machine. All are zero if there are no prices.
     pub(super) prices: Vec<u64>,
-    /// For each offering, the [size](machine_size) of one machine. It stands in for missing or equal prices.
+    /// For each offering, the [size](machine_size) of one machine. Sizes are compared if prices are missing or equal.
     pub(super) sizes: Vec<i128>,
 
     /// The distinct label classes. Machines are in the same class if the same requests may run on them.
@@ -104,7 +108,8 @@ pub(super) struct Context<'a> {
     /// Machines that plans treat as removed: idle ones that this decision has already chosen, and those that a step
     /// leaves out temporarily to see whether the plan improves.
     pub(super) assumed_removals: Vec<Removal>,
-    /// How many steps the backtracking searches of the current plan may still take.
+    /// How many steps the backtracking searches of the current plan may still take. It is a `Cell` because placement
+    /// has only a shared reference to the context.
     pub(super) search_steps_left: Cell<u32>,
 }
 
@@ -125,7 +130,7 @@ impl<'a> Context<'a> {
             requests: RequestTable::default(),
             demands: BTreeMap::new(),
             headroom_requests: Vec::new(),
-            fits_plain_offering: Vec::new(),
+            fits_without_waste: Vec::new(),
             packed_first_mask: 0,
             templates: Vec::new(),
             has_prices: input.offerings.iter().any(|state| state.offering.price.0 > 0),
@@ -154,8 +159,8 @@ impl<'a> Context<'a> {
         let weights = size_weights(&ctx.resources);
         ctx.sizes = ctx.templates.iter().map(|spec| machine_size(&spec.total, &weights)).collect();
         ctx.packed_first_mask = if ctx.has_prices { ctx.resources.custom_mask } else { ctx.conserved_mask() };
-        ctx.fits_plain_offering =
-            ctx.requests.all.iter().map(|request| ctx.has_plain_offering(request)).collect();
+        ctx.fits_without_waste =
+            ctx.requests.all.iter().map(|request| ctx.has_offering_without_waste(request)).collect();
         ctx
     }
 
@@ -253,7 +258,8 @@ impl<'a> Context<'a> {
         Some((spec, free))
     }
 
-    /// The custom resources and accelerators in `resource_mask` if the offering's pool is reserved, and otherwise 0.
+    /// The resources of which work must request one to use the machine: the custom resources and accelerators in
+    /// `resource_mask` if the offering's pool is reserved. Otherwise 0, which allows any work.
     fn reserved_mask(&self, offering: Option<OfferingIx>, resource_mask: u128) -> u128 {
         let pool = offering.map(|offering| &self.input.offerings[offering].offering.pool);
         if pool.is_some_and(|pool| self.input.reserved.contains(&pool.name)) {
@@ -265,6 +271,7 @@ impl<'a> Context<'a> {
 
     /// Whether the offering's machines have any accelerator, and `conserve_gpu` is on.
     pub(super) fn has_conserved_accelerators(&self, offering: OfferingIx) -> bool {
+        // Work that requests nothing wastes every accelerator.
         let requested_mask = 0;
         self.wastes_accelerators(offering, requested_mask)
     }
@@ -276,11 +283,11 @@ impl<'a> Context<'a> {
         self.resources.custom_mask | accelerators
     }
 
-    /// Whether the request fits a *plain* offering: one with no [conserved](Self::conserved_mask) resource beyond those
-    /// that it requests. The offering must also be configured, allow workers, and match the request's label selectors.
+    /// Whether the request fits an offering that has no [conserved](Self::conserved_mask) resource beyond those that it
+    /// requests. The offering must also be configured, allow workers, and match the request's label selectors.
     ///
     /// Always false with [`SoftPreferences::Ignore`], so that no custom resource counts as wasted.
-    fn has_plain_offering(&self, request: &Request) -> bool {
+    fn has_offering_without_waste(&self, request: &Request) -> bool {
         if self.soft_preferences == SoftPreferences::Ignore {
             return false;
         }
@@ -344,23 +351,29 @@ impl<'a> Context<'a> {
         }
     }
 
-    /// Whether a new machine of the offering has a custom resource that its work does not request, although all of
-    /// that work would fit on [plain offerings](Self::has_plain_offering).
+    /// Whether a new machine of the offering has a custom resource that its work does not request, although that could
+    /// be avoided. `fits_without_waste` says whether each request of that work [could run on some offering without
+    /// waste](Self::has_offering_without_waste).
     pub(super) fn wastes_custom_resource(
         &self,
         offering: OfferingIx,
         requested_mask: u128,
-        fits_plain_offering: bool,
+        fits_without_waste: bool,
     ) -> bool {
-        fits_plain_offering
-            && self.templates[offering].resource_mask & self.resources.custom_mask & !requested_mask != 0
+        fits_without_waste
+            && self.unrequested_mask(offering, requested_mask) & self.resources.custom_mask != 0
     }
 
     /// Whether a new machine of the offering has a kind of accelerator that its work does not request. Always false
     /// if `conserve_gpu` is off.
     pub(super) fn wastes_accelerators(&self, offering: OfferingIx, requested_mask: u128) -> bool {
         self.input.conserve_gpu
-            && self.templates[offering].resource_mask & self.resources.accelerator_mask & !requested_mask != 0
+            && self.unrequested_mask(offering, requested_mask) & self.resources.accelerator_mask != 0
+    }
+
+    /// The resources that a new machine of the offering has, and that are not in `requested_mask`.
+    fn unrequested_mask(&self, offering: OfferingIx, requested_mask: u128) -> u128 {
+        self.templates[offering].resource_mask & !requested_mask
     }
 
     /// The preferred list of requests that satisfies the demand.
@@ -430,8 +443,9 @@ impl<'a> Context<'a> {
     }
 }
 
-/// The size of a machine, in 2⁻²⁰ ten-thousandths of a CPU. The machine itself counts as two CPUs, for its system
-/// processes and because more machines fragment the free capacity.
+/// The size of a machine, which estimates its cost in CPUs if there are no prices. The machine itself counts as two
+/// CPUs, for its system processes and because more machines fragment the free capacity. For example, 8 CPUs with 32 GiB
+/// have the size 2 + 8 + 4 = 14. The result is in 2⁻²⁰ ten-thousandths of a CPU.
 fn machine_size(total: &[i128], weights: &[i128]) -> i128 {
     /// Two CPUs, in ten-thousandths.
     const OVERHEAD: i128 = 20_000;
@@ -445,7 +459,7 @@ fn machine_size(total: &[i128], weights: &[i128]) -> i128 {
 }
 
 /// What one unit of each resource adds to a machine's size, in 2⁻⁴⁰ CPUs. 8 GiB of memory count as one CPU and an
-/// accelerator as 16, which is about what clouds charge. Other resources mark a machine, and cost nothing.
+/// accelerator as 16, which is about what clouds charge. Other resources, such as custom ones, add nothing.
 fn size_weights(resources: &ResourceIndex<'_>) -> Vec<i128> {
     const ONE_CPU: i128 = 1 << WEIGHT_FRACTION_BITS;
     const MEMORY_BYTES_PER_CPU: i128 = 8 << 30;

@@ -61,8 +61,8 @@ pub(super) fn alternatives<'a>(
 
 /// Merges the bundles of a STRICT_PACK group into a single request.
 ///
-/// Ray merges only bundles that have the same label selectors, so it may put the group on several nodes. If the
-/// selectors differ, Ray's way of merging is the second alternative.
+/// Ray merges only bundles that have the same label selectors, so it may put the group on several nodes. So if the
+/// selectors differ, there are two alternatives: a single request, and then one request for each set of selectors.
 fn strict_pack_alternatives(
     requests: &mut RequestTable<'_>,
     bundles: &[PendingRequest],

@@ -56,7 +56,9 @@ pub(super) fn downsize_all(
 /// The best offering for the load of `launch`, or `None` if that is the current one.
 ///
 /// The best offering wastes no accelerators, then wastes no custom resources, then is the cheapest, then the smallest.
-/// Among offerings with equal amounts of all requested resources, a higher `priority` wins whatever the price.
+/// Among offerings with equal amounts of all requested resources, a higher `priority` wins whatever the price. An
+/// offering qualifies only if the load fits, the limits allow another machine, and the label selectors match as well as
+/// before.
 pub(super) fn better_offering(
     ctx: &Context<'_>,
     limits: &LaunchLimits,
@@ -75,7 +77,7 @@ pub(super) fn better_offering(
     let cost = |offering: OfferingIx| {
         (
             ctx.wastes_accelerators(offering, usage.resource_mask),
-            ctx.wastes_custom_resource(offering, usage.resource_mask, usage.fits_plain_offering),
+            ctx.wastes_custom_resource(offering, usage.resource_mask, usage.fits_without_waste),
             ctx.prices[offering],
             ctx.sizes[offering],
         )

@@ -46,16 +46,18 @@ fn reasons_by_offering(ctx: &Context<'_>, plan: &Plan, demand: DemandId) -> Vec<
             .filter(|pending| pending.count > 0)
             .find_map(|pending| why_not_on_offering(ctx, &limits, offering, pending.request));
 
-        // If the provider has refused machines of the offering (a shortage), report that for a gang, unless there is
-        // another reason than the offering's own maximum. `PoolAtMax` is the released name for that maximum.
+        // If the provider has refused machines of the offering (a shortage), the offering's maximum may have been
+        // lowered to stop launches. So for a gang, report the refusal, unless there is a reason besides that maximum.
         let has_shortage = ctx.input.shortages.contains_key(&offering);
         if is_gang && has_shortage && matches!(reason, None | Some(Unfit::PoolAtMax { .. })) {
             reason = Some(Unfit::BackingOff);
         } else if is_gang && reason.is_none() && plan.is_unplaced(demand) {
-            // Each bundle fits on its own, so the gang needs more machines than some limit allows. Find the limit that
-            // is reached before every bundle has a machine. The gang could combine all offerings that get here, so
-            // their machines stay reserved. For example, 5 bundles, two offerings with a maximum of 3, and a cluster
-            // with a maximum of 4: the second offering reports the cluster's maximum, which is the real obstacle.
+            // Each bundle fits on its own, so the gang needs more machines than some limit allows. To find that limit,
+            // reserve a machine for every bundle but one, and see what blocks the last.
+            //
+            // The gang could combine offerings, so these machines stay reserved for the next offering. For example,
+            // take 5 bundles, two offerings with a maximum of 3, and a cluster with a maximum of 4. The first offering
+            // reserves 3, so the second reports the cluster's maximum, which is the real obstacle.
             let all_bundles_but_one = ctx.input.gangs[demand.index].size().saturating_sub(1);
             limits.reserve_up_to(offering, all_bundles_but_one);
             reason = blocking_limit(ctx, &limits, offering);

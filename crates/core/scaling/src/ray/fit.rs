@@ -38,8 +38,8 @@ pub(super) struct RequestBatch {
 #[derive(Clone)]
 struct ActiveRequest {
     position: usize,
-    /// For each resource that this request and all later ones need, the smallest amount. A machine with less than
-    /// that fits none of them.
+    /// Pairs of a resource index and an amount. For each resource that this request and all later ones need, this is
+    /// the smallest amount. A machine with less than that fits none of them.
     min_amounts: Vec<(usize, i128)>,
 }
 
@@ -53,6 +53,7 @@ impl RequestBatch {
     /// Rebuilds the list of active requests. This is required after a count was raised, and saves time after one
     /// has reached zero.
     pub(super) fn refresh(&mut self, ctx: &Context<'_>) {
+        // Go from the last request to the first, so that each minimum builds on that of the next request.
         let mut active: Vec<ActiveRequest> = Vec::with_capacity(self.pending.len());
         for (position, pending) in self.pending.iter().enumerate().rev() {
             if pending.count == 0 {
@@ -141,7 +142,7 @@ pub(super) fn fill_machine(
         load.push((active.position, count));
         free_has_changed = true;
 
-        // A machine receives only one bundle of a spread gang, and the batch holds nothing but that gang.
+        // A machine receives only one bundle of a gang that must be spread. Such a batch has no other requests.
         if pending.spread_gang.is_some() {
             break;
         }

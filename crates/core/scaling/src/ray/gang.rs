@@ -7,10 +7,10 @@
 //! and be launched again. To avoid that, an *offering* (a kind of machine) that the provider has refused has a
 //! [`Shortage`], in one of three states:
 //!
-//! - `Hold`: the launch will soon be retried. Until then, the gang keeps the nodes that it has.
+//! - `AwaitsRetry`: the launch will soon be retried. Until then, the gang keeps the nodes that it has.
 //! - `Probe`: the refused machines are launched first, as a *probe* of the provider's capacity. The gang's other
 //!   launches wait for them.
-//! - `Only(n)`: the gang must be planned with at most `n` machines of the offering.
+//! - `AtMost(n)`: the gang must be planned with at most `n` machines of the offering.
 
 use super::builder::{Heuristic, PlanBuilder};
 use super::cluster::{CapacityView, FillOrder, group_machines};
@@ -92,8 +92,7 @@ fn place_gang(builder: &mut PlanBuilder<'_, '_>, gang: usize) {
     }
 }
 
-/// The plan's current limits, lowered to the machine counts of [`Shortage::Only`]. That variant caps how many machines
-/// of a refused offering a gang may count on.
+/// The plan's current limits, with each refused offering capped at its [`Shortage::AtMost`].
 pub(super) fn limits_for_gangs(builder: &PlanBuilder<'_, '_>) -> LaunchLimits {
     let ctx = builder.ctx;
     let mut limits = builder.plan.cluster.limits.clone();
@@ -102,7 +101,7 @@ pub(super) fn limits_for_gangs(builder: &PlanBuilder<'_, '_>) -> LaunchLimits {
     }
     for (&offering, &shortage) in &ctx.input.shortages {
         if let Shortage::Only(max) = shortage {
-            // For example, with `Only(5)` and 3 machines that exist or are planned, the gang may launch 2 more.
+            // For example, with `AtMost(5)` and 3 machines that exist or are planned, the gang may launch 2 more.
             let used = ctx.max_machines(offering).saturating_sub(limits.remaining_in_offering(offering));
             limits.cap(offering, max.saturating_sub(used));
         }
@@ -201,7 +200,8 @@ fn try_place_gang(
     feasible.min_by_key(|found| (!found.placement.on_new.is_empty(), found.placement.launch_cost(ctx)))
 }
 
-/// Places one list of bundles according to the gang's strategy. `None` unless all of them fit.
+/// Places one list of bundles according to the gang's strategy. `None` unless all of them fit. A PACK group with
+/// accelerators gets as few new nodes as possible.
 fn try_place_alternative(
     builder: &PlanBuilder<'_, '_>,
     gang: usize,

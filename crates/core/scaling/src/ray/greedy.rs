@@ -50,8 +50,9 @@ struct QueueEntry {
 
 /// Assigns the requests of `batch` to the candidates, best score first, and leaves the rest in `batch`.
 ///
-/// For new machines, pass `limits`, in which the chosen machines are then reserved. In that case `groups` must have one
-/// entry for each offering (kind of machine that can be launched), in order.
+/// For existing machines, `limits` is `None`, and each assignment's `Target` is an index into `groups`. For new
+/// machines, pass `limits`, in which the chosen machines are then reserved. In that case `groups` must have one entry
+/// for each offering (kind of machine that can be launched), in order, and `Target` is that offering.
 pub(super) fn assign_by_score<Target: From<usize>>(
     ctx: &Context<'_>,
     groups: &[MachineGroup],
@@ -131,6 +132,7 @@ impl Ranking<'_, '_> {
             return;
         }
 
+        // Rebuild the index for this request. It may have duplicates, and candidates whose load has changed since.
         let mut affected = core::mem::take(&mut self.candidates_by_request[position]);
         affected.sort_unstable();
         affected.dedup();
@@ -176,7 +178,7 @@ impl Ranking<'_, '_> {
         let (wastes_accelerators, wastes_custom_resource) = match group.origin {
             Origin::New(offering) => (
                 ctx.wastes_accelerators(offering, usage.resource_mask),
-                ctx.wastes_custom_resource(offering, usage.resource_mask, usage.fits_plain_offering),
+                ctx.wastes_custom_resource(offering, usage.resource_mask, usage.fits_without_waste),
             ),
             Origin::Existing(_) => {
                 let has_gpu = ctx.resources.gpu.is_some_and(|gpu| spec.total[gpu] > 0);

@@ -52,7 +52,8 @@ struct Host {
     load: Load,
 }
 
-/// Marks the machines that headroom needs in `plan`, and returns the headroom that does not fit on them.
+/// Marks the machines that headroom needs in `plan`, and returns the headroom that is still missing. That includes the
+/// headroom on a machine that should be replaced with a much cheaper one.
 pub(super) fn keep_machines(ctx: &Context<'_>, plan: &mut Plan) -> Vec<HeadroomBatch> {
     if ctx.input.headroom.is_empty() {
         return Vec::new();
@@ -169,8 +170,8 @@ fn find_hosts(ctx: &Context<'_>, plan: &Plan) -> Vec<Host> {
         let cost = ctx.offering_of[host.machine].map(|offering| ctx.cost(offering));
         let order = MemberOrder::new(ctx, host.machine);
         // At equal cost, prefer machines that Ostler may not remove anyway, then those closest to running, then those
-        // that ran work most recently (`unused`). A node's `idle` time also restarts whenever headroom needs the node,
-        // so sorting by that would choose other machines in the next decision.
+        // that ran work most recently. `unused` is the time since then. The node's other clock, `idle`, restarts
+        // whenever headroom needs the node, so sorting by it would choose other machines in the next decision.
         let node = ctx.input.machines[host.machine].node.as_ref();
         let unused = node.filter(|node| !node.busy).map(|node| node.unused);
         (cost, order.is_unprotected, order.stages_until_running, unused)

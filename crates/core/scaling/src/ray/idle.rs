@@ -140,8 +140,8 @@ impl IdleMachines {
             self.removals.push(idle_removal(machine));
         }
 
-        // Report the offering if it keeps an unneeded starting machine. Without `pending_idle_timeout`, report it only
-        // if that machine is a queued launch, and the minimum allows cancelling it.
+        // If an unneeded starting machine stays, its offering's timer must run. Without `pending_idle_timeout`, that
+        // matters only for a queued launch that the minimum allows cancelling.
         let needs_timer = unneeded_starting.clone().any(|machine| {
             let is_kept = keep_reasons[machine].is_some();
             is_kept && (pending_timeout.is_some() || (above_minimum > 0 && can_cancel(ctx, machine)))

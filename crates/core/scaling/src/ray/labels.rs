@@ -73,6 +73,7 @@ impl LabelClassifier {
         reserved_mask: u128,
         requests: &RequestTable<'_>,
     ) -> usize {
+        // Without selectors or STRICT_SPREAD groups, which is the usual case, all unreserved machines share one class.
         let labels_are_ignored = requests.selector_lists.is_empty() && self.spread_labels.is_empty();
         let is_unlabelled = reserved_mask == 0 && (labels.is_empty() || labels_are_ignored);
         if is_unlabelled && let Some(index) = self.unlabelled_class {

@@ -58,7 +58,8 @@ impl LaunchCost {
         }
     }
 
-    /// Counts requests on machines that are launched for `cause`, if those are [for work](is_for_work).
+    /// Counts requests on machines that are launched for `cause`, if those are [for work](is_for_work). The count is
+    /// capped at what the bin packer accepts, which can only lower the bound.
     pub(super) fn add_requests(&mut self, cause: LaunchCause, request: usize, count: u64) {
         if is_for_work(cause) {
             let total = self.request_counts.entry(request).or_default();

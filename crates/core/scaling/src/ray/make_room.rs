@@ -7,8 +7,8 @@
 //! An *offering* is a kind of machine that can be launched. It is *backing off* while its launches are paused after a
 //! refusal. A *floor* is a `request_resources` call, and *headroom* is spare capacity that is kept free.
 //!
-//! A plan's `needed_by` says which kind of demand it has placed on each machine. A node *takes no work* if it is
-//! running but reports no capacity, so that it occupies room under the limits to no purpose.
+//! A plan's `needed_by` says which kind of demand it has placed on each machine. A running node may report no capacity
+//! at all, and then occupies room under the limits to no purpose.
 
 use super::best_plan::{self, AllowedPlans};
 use super::context::Context;
@@ -30,11 +30,13 @@ struct Proposal {
     plan: Plan,
 }
 
-/// The machines to remove now, so that the next round can place more than `plan`. `None` if no removal helps.
+/// The machines to remove now, so that the next planning round can place more than `plan`. `None` if no removal helps.
 ///
-/// If the better plan depends on an offering that the provider refused before, a single launch (a probe) tests it
-/// first. That launch may be added to `plan`, and the list may then be empty. A list that is not empty also has the
-/// removals that `plan` already makes for outdated machines and exceeded limits.
+/// The better plan may depend on an offering that the provider refused before. A single launch (a *probe*) then tests
+/// that offering first, and only the machines that block the probe are removed. The list is empty if none does, and the
+/// probe may have been added to `plan`.
+///
+/// A list that is not empty also repeats the removals that `plan` makes for outdated machines and exceeded limits.
 pub(super) fn find_early_removals(
     ctx: &mut Context<'_>,
     allowed: AllowedPlans,
@@ -43,7 +45,7 @@ pub(super) fn find_early_removals(
     // There is nothing to gain unless the plan falls short of something.
     plan.shortfalls().next()?;
 
-    // Nodes that accept no work are removed first, and then those that the plan needs the least.
+    // Nodes without capacity are removed first, and then those that the plan needs the least.
     let mut idle = removable_above_minimum(ctx, plan, |machine| may_remove_early(ctx, plan, machine));
     idle.sort_by_key(|&machine| (!ctx.input.machines[machine].takes_no_work(), plan.needed_by[machine]));
 
@@ -97,7 +99,7 @@ fn may_remove_early(ctx: &Context<'_>, plan: &Plan, index: usize) -> bool {
         return true;
     }
 
-    // A node that accepts work blocks other offerings only through a limit that they share: the cluster's maximum, or a
+    // A node with capacity blocks other offerings only through a limit that they share: the cluster's maximum, or a
     // limit on total resources or prices. Without an idle timeout it is meant to stay, unless it provides headroom.
     let has_shared_limit = ctx.input.max_machines.is_some() || !ctx.input.weighted_limits.is_empty();
     let may_expire = plan.needed_by[index] == NeededBy::Headroom
@@ -240,8 +242,8 @@ fn limit_to_probe(ctx: &Context<'_>, current: &mut Plan, proposal: &Proposal) ->
     let current_launches = current.launches_per_offering(ctx);
     let proposed_launches = proposal.plan.launches_per_offering(ctx);
 
-    // `probed` has the offerings whose last launch was refused. `gangs_awaiting_probe` has the placement groups whose
-    // other launches wait for a probe.
+    // Find a refused offering of which the proposal launches more. A placement group whose launches wait for a probe
+    // also makes the proposal depend on one.
     let probe = proposal.plan.launches.keys().copied().find(|&(offering, _)| {
         ctx.input.probed.contains(&offering) && proposed_launches[offering] > current_launches[offering]
     });

@@ -16,8 +16,8 @@
 //! For speed, identical machines and identical requests are one entry with a count. All arithmetic is on integers.
 //! `docs/internals/ray-differences.md` explains where and why the result differs from that of Ray 2.60.0.
 //!
-//! [`decide`] may make several decisions and return one of them. [`plan_until_no_idle_removals`] runs the steps for
-//! each.
+//! [`decide`] may run all steps several times, with and without some preferences, and return one of the results.
+//! [`plan_until_no_idle_removals`] is the function that runs them.
 #![deny(clippy::float_arithmetic)]
 
 mod baseline;
@@ -160,7 +160,8 @@ fn decide_with_context(mut ctx: Context<'_>, allowed: AllowedPlans) -> Decision 
     let unmet_headroom = headroom::launch_missing(&ctx, &mut plan, missing_headroom);
     let mut decision = Decision { unmet_headroom, ..Decision::default() };
 
-    // A gang's launches are withheld while it waits for a machine of an offering that the provider refused before.
+    // Some launches for a gang are planned but withheld, until the provider has launched a machine that it refused
+    // before. Leave those out.
     for (&(offering, cause), &planned) in &plan.launches {
         let mut count = planned;
         if cause == LaunchCause::Gang

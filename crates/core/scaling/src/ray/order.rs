@@ -36,7 +36,7 @@ struct Difficulty<'c> {
     wants_gpu: bool,
     /// The number of different resources that the request needs.
     resource_count: usize,
-    /// The largest fraction of a machine that the request needs of any one resource.
+    /// The largest fraction of the biggest machine's capacity that the request needs of any one resource.
     dominant_share: i128,
     /// `amounts` and `selectors` only break ties, so that the order of the input does not matter.
     amounts: &'c [(usize, i128)],

@@ -71,7 +71,8 @@ fn pack_one_round(ctx: &Context<'_>, limits: &LaunchLimits, batch: &RequestBatch
             capacity: dimensions.scale_capacity(&ctx.templates[offering].total),
             price: ctx.cost(offering),
             max_new: limits.remaining_in_offering(offering),
-            // Distinct priorities make the bin packer fill offerings of equal cost one after the other.
+            // The bin packer spreads machines evenly over equal offerings, unless their priorities differ. Distinct
+            // priorities make it fill them one after the other. With `Objective::Cost`, they have no other effect.
             priority: index as i32,
             is_last_resort: false,
             existing: 0,
@@ -148,7 +149,7 @@ impl Drawbacks {
             wastes_custom_resource: ctx.wastes_custom_resource(
                 offering,
                 mask,
-                ctx.fits_plain_offering[request],
+                ctx.fits_without_waste[request],
             ),
         })
     }
@@ -196,6 +197,7 @@ impl Dimensions {
         for &Dimension { resource, shift } in &self.0 {
             let amount =
                 amounts.iter().find(|&&(other, _)| other == resource).map_or(0, |&(_, amount)| amount);
+            // Round up if the shift drops a bit that is set, so that scaling never makes a request fit.
             let dropped_bits = amount & ((1 << shift) - 1);
             let rounded_up = (amount >> shift) + i128::from(dropped_bits != 0);
             scaled.push(rounded_up.min(1 << (AMOUNT_BITS + 1)) as i64);

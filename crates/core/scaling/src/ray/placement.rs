@@ -29,8 +29,8 @@ pub(super) struct Assignment<Target = usize> {
 }
 
 impl Assignment<OfferingIx> {
-    /// The cause that the launch is reported with. `request_resources` or a placement group takes precedence over
-    /// tasks, because its machines are launched all at once.
+    /// The cause that the launch is reported with. If the machines hold several kinds of demand, `request_resources` or
+    /// a placement group takes precedence over tasks, because their machines must be launched all at once.
     pub(super) fn launch_cause(&self, batch: &RequestBatch) -> LaunchCause {
         // `LaunchCause` is ordered by that precedence, and `Demand` stands for tasks.
         batch.causes(&self.load).min().unwrap_or(LaunchCause::Demand)
@@ -154,7 +154,7 @@ fn place_on_groups(
 }
 
 /// Cancels the launches of machines whose accelerators nothing on them requests, and returns their requests to the
-/// batch. Room that is a last resort is the better choice for them, and has not been tried yet.
+/// batch. For those requests, even a last-resort launch without accelerators is better, and the caller tries that next.
 fn undo_launches_wasting_accelerators(
     ctx: &Context<'_>,
     launches: &mut Vec<Assignment<OfferingIx>>,

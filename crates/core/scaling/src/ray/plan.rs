@@ -1,6 +1,6 @@
 //! A [`Plan`] is one possible placement of all demand: what it launches, which machines it needs, what stays pending
 //! and what it costs. The policy builds several plans, and [`best_plan`](super::best_plan) compares them. An *offering*
-//! is a kind of machine that can be launched.
+//! is a kind of machine that can be launched, and a *gang* is a placement group.
 
 use super::cluster::{MachineGroup, SimulatedCluster};
 use super::context::Context;
@@ -100,7 +100,7 @@ impl Plan {
 
     /// Records the custom resources and accelerators that stay unused on `count` new machines with this usage.
     pub(super) fn record_waste(&mut self, ctx: &Context<'_>, offering: OfferingIx, count: u64, usage: Usage) {
-        if ctx.wastes_custom_resource(offering, usage.resource_mask, usage.fits_plain_offering) {
+        if ctx.wastes_custom_resource(offering, usage.resource_mask, usage.fits_without_waste) {
             self.machines_wasting_custom += count;
         }
         if ctx.wastes_accelerators(offering, usage.resource_mask) {

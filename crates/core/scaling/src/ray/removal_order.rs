@@ -3,8 +3,8 @@
 //! Launches that have no machine yet are removed first, and busy machines last. The head, machines that Ostler does not
 //! manage or cannot reach, and machines with actors or bundles are never chosen.
 //!
-//! An *offering* is one kind of machine of a pool. Both the offering and the pool can have a minimum. A node *takes no
-//! work* if it is running but reports no capacity.
+//! An *offering* is one kind of machine of a pool. Both the offering and the pool can have a minimum. The *fleet* is
+//! the machines that are running or starting, and are not being removed.
 
 use super::context::Context;
 use super::plan::Plan;
@@ -108,8 +108,8 @@ pub(super) fn choose_excess(
 /// The running machines that `is_candidate` accepts, and that can all be removed without falling below a minimum. The
 /// first to remove is in front.
 ///
-/// A node that takes no work counts toward no minimum. It is also included below the minimum, unless the plan already
-/// cannot launch enough machines for its offering's minimum.
+/// A running node that reports no capacity counts toward no minimum. It is included even below the minimum, unless the
+/// plan already cannot launch enough machines for its offering's minimum.
 pub(super) fn removable_above_minimum(
     ctx: &Context<'_>,
     plan: &Plan,
@@ -136,16 +136,16 @@ pub(super) fn removable_above_minimum(
             removable.push(machine);
             continue;
         };
-        let takes_no_work = ctx.input.machines[machine].takes_no_work();
+        let has_no_capacity = ctx.input.machines[machine].takes_no_work();
         let surplus =
             surplus_by_minimum.entry(minimum_key(&ctx.input.offerings[offering].offering)).or_default();
-        if !takes_no_work {
+        if !has_no_capacity {
             *surplus -= 1;
         }
 
-        // A node that takes no work may be removed even below the minimum, if its replacement can be launched.
+        // A node without capacity may be removed even below the minimum, if its replacement can be launched.
         let stays_at_minimum = *surplus >= 0;
-        if stays_at_minimum || (takes_no_work && !plan.fleet.unmet_minimums.contains_key(&offering)) {
+        if stays_at_minimum || (has_no_capacity && !plan.fleet.unmet_minimums.contains_key(&offering)) {
             removable.push(machine);
         }
     }

@@ -34,6 +34,8 @@ pub(super) struct RetainedFleet {
 }
 
 impl RetainedFleet {
+    /// Applies the steps that the module's comment lists. It also cancels queued launches above a weighted limit, and
+    /// restricts the offerings whose launches have failed recently.
     pub(super) fn new(ctx: &Context<'_>) -> Self {
         let input = ctx.input;
 
@@ -130,7 +132,8 @@ impl RetainedFleet {
     }
 
     /// If `replace_outdated` is set, removes machines with an older configuration, and starting machines whose offering
-    /// is no longer configured. The head, protected machines, and those with actors or bundles stay.
+    /// is no longer configured. The head, machines that Ostler does not manage or cannot reach, and those with actors
+    /// or bundles stay.
     fn remove_outdated(&mut self, ctx: &Context<'_>) {
         if !ctx.input.replace_outdated {
             return;

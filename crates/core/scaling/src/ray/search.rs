@@ -25,7 +25,8 @@ const SEARCH_STEPS: u32 = 100_000;
 /// choose new machines.
 const MACHINE_GROUPS_MAX: usize = 64;
 
-/// Tries to place the demand that `plan` leaves pending, by rearranging all demand at once.
+/// Tries to place the demand that `plan` leaves pending, by rearranging all demand at once. Returns `plan` unchanged if
+/// nothing more can be placed, or if there are too many demands or machine groups to search.
 pub(super) fn place_leftovers(ctx: &Context<'_>, mut plan: Plan) -> Plan {
     if plan.unplaced.is_empty() || ctx.demands.len() > REQUEST_GROUPS_MAX {
         return plan;
@@ -87,7 +88,8 @@ fn replan_with(
     Some(builder.finish())
 }
 
-/// Places all of `batch` on `groups` and on new machines. `None` if the search finds no way within its budget.
+/// Places all of `batch` on `groups` and on new machines. `None` if the search finds no way within its budget, or if
+/// the batch has more than [`REQUEST_GROUPS_MAX`] different requests.
 ///
 /// To the search, a machine has three sets of dimensions: its free amounts, for tasks and placement groups (gangs); its
 /// total amounts, for `request_resources`; and one unit for each STRICT_SPREAD gang, so that it receives at most one

@@ -44,8 +44,8 @@ pub(super) fn subtract_from_launches(
     for Substitution { planned, substitute } in substitutions(ctx, starting) {
         // A starting machine inherits the need of the launch that it replaces, which keeps it from being cancelled. A
         // launch for a minimum does not record which demand it holds, so it gets the strongest need among its
-        // offering's launches. For example, with 2 launches for the minimum and 1 for tasks, the first 2 hold tasks
-        // too, because they are filled first.
+        // offering's launches. For example, if an offering launches 2 machines for its minimum and 1 for tasks, then
+        // all 3 hold tasks, because the machines for the minimum are filled first.
         let need_of_minimum = plan
             .launches
             .iter()

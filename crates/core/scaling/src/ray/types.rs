@@ -2,7 +2,8 @@
 //! [`ray_exact`](crate::ray_exact), use these types.
 //!
 //! A pool is a named group of machines in the configuration. An *offering* is one kind of machine that a pool can
-//! launch, and corresponds to one of Ray's node types.
+//! launch, and corresponds to one of Ray's node types. As in Ray's autoscaler, a *gang* is a placement group. A *floor*
+//! is a `request_resources` call, and *headroom* is spare capacity that is kept free.
 
 use crate::decision::{Launch, Removal, Unfit};
 use crate::fleet::{MachineIx, Stage};
@@ -28,7 +29,7 @@ pub struct ScalingInput {
     pub head_offering: Option<OfferingId>,
     /// The maximum number of machines in the cluster, including the head. `None` means no limit.
     pub max_machines: Option<u64>,
-    /// What the workload's `limits` on resources and prices still allow, given the existing `machines`.
+    /// What the configured `limits` on total resources and prices still allow, given the existing `machines`.
     pub weighted_limits: Vec<WeightedLimit>,
     /// The offerings whose provider launched fewer machines than were requested.
     pub shortages: BTreeMap<OfferingIx, Shortage>,
@@ -89,10 +90,11 @@ pub struct Headroom {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct OfferingState {
     pub offering: Offering,
-    /// A score from 0 to 1. It is 1 if no launch ever timed out, and lower the more recently one did.
+    /// A score from 0 to 1. It is 1 if no launch ever timed out, and lower the more recently one did. It decides only
+    /// between offerings of equal `priority`.
     pub availability: Quantity,
     /// A score that is 0 after a launch timed out, and rises to 1 over
-    /// [`ostler_model::Policy::availability_recovery`].
+    /// [`ostler_model::Policy::availability_recovery`]. It takes precedence over `priority`.
     pub recoverable_availability: Quantity,
     /// Whether launches are paused, because the provider refused one or cannot be reached.
     pub backing_off: bool,
@@ -153,7 +155,7 @@ pub struct RunningNode {
 }
 
 impl Machine {
-    /// Whether the machine's node is running, but has no capacity for work.
+    /// Whether the machine's node is running, but reports no resources, so that no work can be placed on it.
     pub fn takes_no_work(&self) -> bool {
         self.node.as_ref().is_some_and(|node| node.total.0.is_empty())
     }
@@ -181,9 +183,9 @@ pub struct Decision {
     /// For each machine that is not removed, the reason to keep it.
     pub kept: Vec<(MachineIx, KeepReason)>,
     /// The offerings with starting machines that nothing needs. The planner remembers since when, and passes the
-    /// duration back in [`OfferingState::pending_unneeded`].
+    /// duration back in [`OfferingState::unneeded_launches_for`].
     pub pending_unneeded: Vec<OfferingId>,
-    /// The invalid records in the input.
+    /// The invalid machines, minimums and requests in the input.
     pub faults: Vec<Fault>,
 }
 
@@ -238,15 +240,16 @@ pub enum KeepReason {
     ShuttingDown,
 }
 
-/// An invalid record in the input, which the policy ignored or corrected.
+/// An invalid item of the input, which the policy ignored or corrected.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Fault {
-    /// The name of the record: an instance, an offering, a placement group or a request.
+    /// The name of the item: a machine, an offering, a placement group or a request.
+    #[serde(rename = "record")]
     pub record: String,
     pub kind: FaultKind,
 }
 
-/// What is wrong with an invalid record.
+/// What is wrong with an invalid item of the input.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum FaultKind {

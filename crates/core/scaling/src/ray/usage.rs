@@ -13,7 +13,7 @@ pub(super) struct Usage {
     pub(super) wants_gpu: bool,
     /// Whether every request would also fit on a kind of machine (an offering) that has no accelerators or custom
     /// resources beyond those that the request needs.
-    pub(super) fits_plain_offering: bool,
+    pub(super) fits_without_waste: bool,
     /// The [`label_preference`] of the first request that has label selectors, or 0 if none has.
     pub(super) label_preference: i32,
 }
@@ -21,7 +21,7 @@ pub(super) struct Usage {
 impl Usage {
     /// The usage of a machine without requests.
     pub(super) const EMPTY: Self =
-        Self { resource_mask: 0, wants_gpu: false, fits_plain_offering: true, label_preference: 0 };
+        Self { resource_mask: 0, wants_gpu: false, fits_without_waste: true, label_preference: 0 };
 
     /// Summarizes the requests with these indices. The label preference stays 0, because it depends on the machine.
     pub(super) fn from_requests(ctx: &Context<'_>, requests: impl IntoIterator<Item = usize>) -> Self {
@@ -53,7 +53,7 @@ impl Usage {
     fn add(&mut self, ctx: &Context<'_>, request: usize) {
         self.resource_mask |= ctx.requests.all[request].resource_mask;
         self.wants_gpu |= ctx.requests.all[request].wants_gpu;
-        self.fits_plain_offering &= ctx.fits_plain_offering[request];
+        self.fits_without_waste &= ctx.fits_without_waste[request];
     }
 }
 

@@ -10,7 +10,7 @@ use super::input::{Amounts, Input, Request};
 use super::intern::NameInterner;
 use super::labels::{Label, LabelTable};
 use super::order::{self, SortKey};
-use super::validate::ExcludedRecords;
+use super::validate::ExcludedItems;
 
 /// Every node has one unit of each resource whose name has this prefix. Ray calls it `IMPLICIT_RESOURCE_PREFIX`.
 const IMPLICIT_PREFIX: &str = "node:__internal_implicit_resource_";
@@ -19,8 +19,10 @@ const IMPLICIT_PREFIX: &str = "node:__internal_implicit_resource_";
 #[derive(Debug)]
 pub(super) struct Catalog<'a> {
     resources: NameInterner<'a>,
-    /// By resource id, the amount of a node that does not list the resource: 1.0 if it is implicit, and otherwise 0.0.
-    pub(super) default_amounts: Vec<f64>,
+    /// By resource id, the amount that a node has if it does not list the resource: 1.0 if the resource is
+    /// [implicit](IMPLICIT_PREFIX), and otherwise 0.0.
+    pub(super) amounts_if_unlisted: Vec<f64>,
+    /// The ids of label selectors, and of the label sets of nodes.
     pub(super) labels: LabelTable<'a>,
     /// The shapes, by shape id. Each run has its own, so two ids may have equal shapes.
     pub(super) shapes: Vec<Shape>,
@@ -54,12 +56,14 @@ pub(super) struct RequestRun {
     /// An index into [`Catalog::shapes`].
     pub(super) shape: u32,
     pub(super) count: u64,
-    /// The demands that the requests belong to, in order, each with its number of requests.
+    /// The demands (entries of the input, such as one placement group) that the requests belong to, in order, each with
+    /// its number of requests.
     pub(super) demands: Vec<(Demand, u64)>,
 }
 
 impl RequestRun {
-    /// The demands that the last `count` requests of the run belong to, each with its share, the last one first.
+    /// The demands that the last `count` requests of the run belong to, each with its share, the last one first. For
+    /// example, in a run with 5 requests of demand A and then 2 of B, the last 3 are `[(B, 2), (A, 1)]`.
     pub(super) fn demands_of_last(&self, count: u64) -> Vec<(Demand, u64)> {
         let mut remaining = count;
         let mut shares = Vec::new();
@@ -87,10 +91,10 @@ pub(super) struct SortedDemand {
 
 impl<'a> Catalog<'a> {
     /// Indexes and sorts all demand that is not excluded. Demand is excluded if Ray would raise an exception on it.
-    pub(super) fn build(input: &Input<'a>, excluded: &ExcludedRecords) -> (Self, SortedDemand) {
+    pub(super) fn build(input: &Input<'a>, excluded: &ExcludedItems) -> (Self, SortedDemand) {
         let mut catalog = Self {
             resources: NameInterner::default(),
-            default_amounts: Vec::new(),
+            amounts_if_unlisted: Vec::new(),
             labels: LabelTable::new(),
             shapes: Vec::new(),
         };
@@ -121,7 +125,7 @@ impl<'a> Catalog<'a> {
 
     /// Whether every node has one unit of the resource, even if it does not list it.
     pub(super) fn is_implicit(&self, resource_id: u32) -> bool {
-        self.default_amounts[resource_id as usize] > 0.0
+        self.amounts_if_unlisted[resource_id as usize] > 0.0
     }
 
     /// Sorts requests in Ray's order, and merges consecutive ones that have the same shape.
@@ -140,7 +144,7 @@ impl<'a> Catalog<'a> {
 
         let mut runs: Vec<RequestRun> = Vec::new();
         for (_, demand, request) in sorted {
-            let shape = self.intern_shape(request);
+            let shape = self.build_shape(request);
             if let Some(last) = runs.last_mut()
                 && self.shapes[last.shape as usize] == shape
             {
@@ -156,7 +160,7 @@ impl<'a> Catalog<'a> {
     }
 
     /// Converts a request to its shape, and gives ids to its resources and labels.
-    fn intern_shape(&mut self, request: &Request<'a>) -> Shape {
+    fn build_shape(&mut self, request: &Request<'a>) -> Shape {
         Shape {
             amounts: self.intern_amounts(&request.resources),
             names_gpu: request.resources.iter().any(|&(name, _)| name == "GPU"),
@@ -166,12 +170,14 @@ impl<'a> Catalog<'a> {
         }
     }
 
+    /// Replaces resource names with ids, assigning new ones as needed, and sorts the amounts by id.
     fn intern_amounts(&mut self, amounts: &Amounts<'a>) -> Box<[(u32, f64)]> {
         let mut interned = Vec::new();
         for &(name, amount) in amounts {
             let resource = self.resources.intern(name);
-            if resource as usize == self.default_amounts.len() {
-                self.default_amounts.push(if name.starts_with(IMPLICIT_PREFIX) { 1.0 } else { 0.0 });
+            let is_new_resource = resource as usize == self.amounts_if_unlisted.len();
+            if is_new_resource {
+                self.amounts_if_unlisted.push(if name.starts_with(IMPLICIT_PREFIX) { 1.0 } else { 0.0 });
             }
             interned.push((resource, amount));
         }
@@ -184,7 +190,7 @@ impl<'a> Catalog<'a> {
 fn included_requests<'r, 'a>(
     requests: &'r [Request<'a>],
     to_demand: fn(usize) -> Demand,
-    excluded: &ExcludedRecords,
+    excluded: &ExcludedItems,
 ) -> impl Iterator<Item = (Demand, &'r Request<'a>)> {
     requests
         .iter()

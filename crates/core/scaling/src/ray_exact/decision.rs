@@ -1,7 +1,7 @@
 //! The result of the `ray-exact` policy in Ray's own terms, and the state that it keeps between decisions.
 //!
 //! As in Ray's autoscaler, a *gang* is a placement group, the *cluster resource constraint* is what `request_resources`
-//! asks for, and a *pending* node is one that is still starting. A [`Record`] is any entry of the input.
+//! asks for, and a *pending* node is one that is still starting.
 
 use alloc::collections::BTreeMap;
 use alloc::string::String;
@@ -26,7 +26,7 @@ pub struct Decision {
     pub infeasible_constraint: bool,
     /// Which node received which demand, in the order in which the nodes were chosen.
     pub placed: Vec<Placed>,
-    /// The records on which Ray would raise an exception. The decision was made without them.
+    /// The items of the input on which Ray would raise an exception. The decision was made without them.
     pub faults: Vec<Fault>,
 }
 
@@ -104,14 +104,14 @@ pub enum Demand {
     Constraint(usize),
 }
 
-/// A record on which Ray would raise an exception, and so decide nothing in that round.
+/// An item of the input on which Ray would raise an exception, and so decide nothing in that round.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Fault {
     pub record: Record,
     pub code: FaultCode,
 }
 
-/// A record of the input.
+/// Identifies a node type, an instance or a demand of the input.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Record {
     /// The index of a node type.
@@ -122,7 +122,7 @@ pub enum Record {
     Demand(Demand),
 }
 
-/// What is wrong with a record.
+/// What is wrong with an item of the input.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum FaultCode {
     /// `min_workers` is above `max_workers`.
@@ -162,7 +162,8 @@ impl fmt::Display for FaultCode {
 /// The state that the scheduler keeps between decisions: since when pending nodes have been unneeded.
 #[derive(Debug, Clone, PartialEq, Default)]
 pub struct Memory {
-    /// For each node type, one timer for each unneeded pending node. Entry `k` is the time since which more than `k`
-    /// such nodes have been unneeded without a break, in seconds on the clock of [`PendingIdle`](super::PendingIdle).
+    /// For each node type, one timer for each unneeded pending node, oldest first. A timer is a start time in seconds
+    /// on the clock of [`PendingIdle`](super::PendingIdle). For example, `[10, 40]` means that at least one node has
+    /// been unneeded since time 10, and at least two since time 40.
     pub unneeded_since_s: BTreeMap<String, Vec<f64>>,
 }

@@ -6,7 +6,7 @@
 use alloc::borrow::ToOwned;
 use alloc::vec::Vec;
 
-use super::context::{Entry, NodeStatus, ScheduleContext, SchedulingNode};
+use super::context::{ListEntry, NodeStatus, ScheduleContext, SchedulingNode};
 use super::decision::{Memory, TerminationCause};
 use super::input::InstanceStatus;
 use super::limits::TerminationRank;
@@ -15,7 +15,7 @@ use super::limits::TerminationRank;
 /// below its `min_workers`, toward which the nodes to launch count too.
 pub(super) fn terminate_idle(ctx: &mut ScheduleContext<'_, '_>) {
     let mut counts = ctx.node_counts_by_type();
-    let mut expired: Vec<Entry> = ctx
+    let mut expired: Vec<ListEntry> = ctx
         .entries
         .iter()
         .copied()
@@ -62,7 +62,8 @@ fn cancellation_order(node: &SchedulingNode) -> Option<u8> {
     }
 }
 
-/// Sets the idle time of unneeded pending nodes from the timers in `memory`, and starts or drops timers as needed.
+/// Sets the idle time of unneeded pending nodes from the timers in `memory`, and starts or drops timers as needed. Does
+/// nothing if no timeout for pending nodes is configured.
 ///
 /// Timers belong to a node type, not to a node, because it is arbitrary which of several equal nodes receives demand.
 /// The oldest timer is applied to the node that is cheapest to cancel.
@@ -85,6 +86,8 @@ pub(super) fn update_pending_timers(ctx: &mut ScheduleContext<'_, '_>, memory: &
         }
         entries.sort_by_key(|&entry| cancellation_order(ctx.node(entry)));
 
+        // Keep one timer for each unneeded node, oldest first. For example, at time 90 the timers [10, 40] become
+        // [10, 40, 90] for three nodes, and [10] for one.
         let mut timers = old_timers.remove(config.name).unwrap_or_default();
         timers.resize(entries.len(), pending_idle.now_s);
         for (entry, since_s) in entries.into_iter().zip(&timers) {

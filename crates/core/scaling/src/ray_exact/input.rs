@@ -38,9 +38,11 @@ pub struct Input<'a> {
     pub gangs: Vec<Gang<'a>>,
     /// The cluster resource constraint: what `request_resources` asks the cluster to be able to hold. It may be empty.
     pub constraint: Vec<Request<'a>>,
-    /// By node type, a score from 0 to 1 for how likely the provider is to have capacity. The default is 1.
+    /// By node type, a score from 0 to 1 for how likely the provider is to have capacity. It is compared after
+    /// `priority`. The default is 1.
     pub availabilities: Vec<(&'a str, f64)>,
-    /// By node type, a score from 0 to 1 that recovers over time after an allocation timed out. The default is 1.
+    /// By node type, a score that drops to 0 when an allocation times out, and recovers to 1 over time. It is compared
+    /// before `priority`. The default is 1.
     pub recoverable_availabilities: Vec<(&'a str, f64)>,
 }
 

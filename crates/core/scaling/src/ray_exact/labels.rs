@@ -1,6 +1,9 @@
 //! Interns node labels and label selectors, and caches how well they match. This is part of the `ray-exact` policy,
 //! which reproduces the decisions of Ray's own autoscaler.
 //!
+//! Keys and values become ids, and so do a request's whole list of selectors and a node's whole set of labels. So a
+//! match has to be computed only once for each pair of a list id and a set id.
+//!
 //! A node's label set keeps only the keys that some selector or placement constraint names. Nodes that differ in other
 //! labels get the same set.
 
@@ -120,6 +123,7 @@ impl<'a> LabelTable<'a> {
     where
         'a: 'l,
     {
+        // No request depends on labels, so all nodes get the empty set.
         if self.keys.len() == 0 {
             return self.intern_set(&[]);
         }
@@ -132,6 +136,7 @@ impl<'a> LabelTable<'a> {
         self.intern_set(&set.into_iter().collect::<Vec<_>>())
     }
 
+    /// Returns the id of a label set that is sorted by key. A new set also gets its row in `score_cache`.
     fn intern_set(&mut self, labels: &[Label]) -> u32 {
         let id = self.sets.intern(labels);
         if id as usize == self.score_cache.len() {

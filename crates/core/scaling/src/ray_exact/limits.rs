@@ -1,13 +1,13 @@
 //! The steps of Ray's scheduler that enforce the configuration before any demand is placed: terminating outdated nodes,
 //! `min_workers`, the maximum of each node type, and the maximum of the cluster.
 //!
-//! Each step also reorders the node list (`ctx.entries`) as Ray does, because that order breaks ties later. An
-//! [`Entry`] has an `id`, which for an existing node is the index of its instance, and points to a node in `ctx.nodes`.
+//! Each step also reorders the node list (`ctx.entries`) as Ray does, because that order breaks ties later. A
+//! [`ListEntry`] points to a node in `ctx.nodes`. For an existing node, the entry's `id` is the index of its instance.
 
 use alloc::vec::Vec;
 use core::cmp::Reverse;
 
-use super::context::{Entry, NodeStatus, ScheduleContext};
+use super::context::{ListEntry, NodeStatus, ScheduleContext};
 use super::decision::TerminationCause;
 use super::input::{InstanceStatus, Node};
 use super::score::OrderedFloat;
@@ -33,7 +33,7 @@ pub(super) fn terminate_outdated(ctx: &mut ScheduleContext<'_, '_>) {
 
 /// The hash of a node's launch configuration. It is empty for a node that is not running, unless
 /// [`knows_launch_config`](super::Input::knows_launch_config) is set.
-fn launch_config_hash<'a>(ctx: &ScheduleContext<'_, 'a>, entry: Entry) -> &'a str {
+fn launch_config_hash<'a>(ctx: &ScheduleContext<'_, 'a>, entry: ListEntry) -> &'a str {
     match ctx.input.instances.get(entry.id as usize) {
         Some(instance) if instance.status == InstanceStatus::Running || ctx.input.knows_launch_config => {
             instance.launch_config_hash
@@ -58,7 +58,7 @@ pub(super) fn enforce_min_workers(ctx: &mut ScheduleContext<'_, '_>) {
         let node = ctx.node_to_launch(node_type);
         ctx.nodes.push(node);
         for _ in 0..missing {
-            entries.push(Entry { id: ctx.next_new_node_id(node_type), node: shared_node });
+            entries.push(ListEntry { id: ctx.next_new_node_id(node_type), node: shared_node });
         }
     }
     entries.append(&mut ctx.entries);
@@ -89,7 +89,7 @@ pub(super) fn enforce_max_per_type(ctx: &mut ScheduleContext<'_, '_>) {
         let max = ctx.type_config(node_type).map_or(u64::MAX, |config| ctx.input.max_nodes_of(config));
         let excess = (entries.len() as u64).saturating_sub(max);
         if excess > 0 {
-            terminating.extend(terminate_first(
+            terminating.extend(terminate_lowest_ranked(
                 ctx,
                 &mut entries,
                 excess as usize,
@@ -102,7 +102,8 @@ pub(super) fn enforce_max_per_type(ctx: &mut ScheduleContext<'_, '_>) {
     ctx.entries = terminating;
 }
 
-/// Terminates the nodes above the cluster's maximum. As in Ray, a maximum of 0 means no limit in this step.
+/// Terminates the nodes above the cluster's maximum, and moves all nodes to terminate to the front of the list. If the
+/// maximum is not exceeded, the order is unchanged. As in Ray, a maximum of 0 means no limit in this step.
 pub(super) fn enforce_max_nodes(ctx: &mut ScheduleContext<'_, '_>) {
     let (mut terminating, mut remaining) = partition_by_termination(ctx);
     let max = ctx.input.max_nodes.filter(|&max| max > 0).unwrap_or(u64::MAX);
@@ -110,7 +111,7 @@ pub(super) fn enforce_max_nodes(ctx: &mut ScheduleContext<'_, '_>) {
     if excess == 0 {
         return;
     }
-    terminating.extend(terminate_first(
+    terminating.extend(terminate_lowest_ranked(
         ctx,
         &mut remaining,
         excess as usize,
@@ -121,23 +122,23 @@ pub(super) fn enforce_max_nodes(ctx: &mut ScheduleContext<'_, '_>) {
 }
 
 /// Splits the node list into the nodes that are to be terminated, and the others.
-fn partition_by_termination(ctx: &ScheduleContext<'_, '_>) -> (Vec<Entry>, Vec<Entry>) {
+fn partition_by_termination(ctx: &ScheduleContext<'_, '_>) -> (Vec<ListEntry>, Vec<ListEntry>) {
     ctx.entries.iter().partition(|&&entry| ctx.node(entry).is_to_terminate())
 }
 
 /// Sorts `entries` by [`TerminationRank`], and terminates, removes and returns the first `count`. The head is never
 /// terminated, and moves to the end of `entries`.
-fn terminate_first(
+fn terminate_lowest_ranked(
     ctx: &mut ScheduleContext<'_, '_>,
-    entries: &mut Vec<Entry>,
+    entries: &mut Vec<ListEntry>,
     count: usize,
     cause: TerminationCause,
-) -> Vec<Entry> {
+) -> Vec<ListEntry> {
     entries.sort_by_cached_key(|&entry| TerminationRank::new(ctx, entry));
     let head_position = entries.iter().position(|&entry| ctx.node(entry).is_head);
     let head = head_position.map(|position| entries.remove(position));
 
-    let terminated: Vec<Entry> = entries.drain(..count.min(entries.len())).collect();
+    let terminated: Vec<ListEntry> = entries.drain(..count.min(entries.len())).collect();
     entries.extend(head);
     for entry in &terminated {
         ctx.nodes[entry.node as usize].status = NodeStatus::ToTerminate(cause);
@@ -145,7 +146,8 @@ fn terminate_first(
     terminated
 }
 
-/// Ray's sort key for terminations. The fields are compared in order, and the lowest rank is terminated first.
+/// Ray's sort key for terminations. The fields are compared in order, and the lowest rank is terminated first: nodes on
+/// which Ray is not running, then those that have been idle the longest, then the least utilized.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct TerminationRank {
     is_running_ray: bool,
@@ -154,7 +156,7 @@ pub(super) struct TerminationRank {
 }
 
 impl TerminationRank {
-    pub(super) fn new(ctx: &ScheduleContext<'_, '_>, entry: Entry) -> Self {
+    pub(super) fn new(ctx: &ScheduleContext<'_, '_>, entry: ListEntry) -> Self {
         let node = ctx.node(entry);
         let instance = node.instance.map(|index| &ctx.input.instances[index as usize]);
         let running = instance.filter(|instance| instance.status == InstanceStatus::Running);
@@ -170,7 +172,8 @@ impl TerminationRank {
 
 /// The mean utilization over all of a node's resources. One that is missing from the available ones is fully used.
 ///
-/// The reported amounts are enough, because nodes are ranked either before demand is placed, or have received none.
+/// This reads the amounts that the GCS reported, without the requests that this decision places. That makes no
+/// difference: nodes are ranked for a maximum before demand is placed, and as idle only if they have received none.
 fn mean_utilization(node: &Node<'_>) -> f64 {
     let mut totals: Vec<_> = node.total.iter().filter(|&&(_, total)| total > 0.0).collect();
     if totals.is_empty() {

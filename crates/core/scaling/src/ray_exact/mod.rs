@@ -13,8 +13,8 @@
 //! places Ray follows the order of a protobuf map, which differs between processes: the sum by which requests are
 //! sorted, and means over a running node's resources. There, this module uses alphabetical order.
 //!
-//! Where Ray would raise an exception and decide nothing, this module excludes the offending record (a node type, an
-//! instance or a request), and lists it in [`Decision::faults`].
+//! Where Ray would raise an exception and decide nothing, this module excludes the offending item of the input (a node
+//! type, an instance or a request), and lists it in [`Decision::faults`].
 
 pub mod adapter;
 mod catalog;
@@ -50,10 +50,10 @@ pub use input::{
 
 use catalog::Catalog;
 use context::{NodeStatus, ScheduleContext};
-use validate::ExcludedRecords;
+use validate::ExcludedItems;
 
-/// Up to this many faults, records are excluded one at a time, as if somebody fixed Ray's errors one after the other.
-/// After that, all records on which an attempt fails are excluded together, so that a bad input cannot take forever.
+/// Until this many faults are known, each failed pass excludes only its first offending item, because Ray stops at
+/// the first exception. After that, a pass excludes all of its offending items, to bound the number of passes.
 const SINGLE_EXCLUSIONS_MAX: usize = 32;
 
 /// Decides which nodes to launch and which to terminate.
@@ -62,10 +62,10 @@ const SINGLE_EXCLUSIONS_MAX: usize = 32;
 /// [`Input::pending_idle`] is set.
 pub fn decide(input: &Input<'_>, memory: &Memory) -> (Decision, Memory) {
     let mut faults = validate::find_faults(input);
-    let mut excluded = ExcludedRecords::default();
+    let mut excluded = ExcludedItems::default();
     excluded.add_all(&faults);
 
-    // Some faults show only during scheduling. Each of those starts the decision again without the record.
+    // Some faults show only during scheduling. Each of those starts the decision again without the item.
     loop {
         let mut next_memory = memory.clone();
         match try_decide(input, &excluded, &mut next_memory) {
@@ -81,10 +81,10 @@ pub fn decide(input: &Input<'_>, memory: &Memory) -> (Decision, Memory) {
     }
 }
 
-/// Runs Ray's steps without the excluded records. Fails with the records on which Ray would raise an exception.
+/// Runs Ray's steps without the excluded items. Fails with the items on which Ray would raise an exception.
 fn try_decide(
     input: &Input<'_>,
-    excluded: &ExcludedRecords,
+    excluded: &ExcludedItems,
     memory: &mut Memory,
 ) -> Result<Decision, Vec<Fault>> {
     let (catalog, sorted_demand) = Catalog::build(input, excluded);

@@ -2,7 +2,10 @@
 //! `SchedulingNode.try_schedule`, including its floating-point rounding.
 //!
 //! A request's *shape* is what it needs from a node. A *run* ([`RequestRun`]) is a number of requests with the same
-//! shape that are consecutive in Ray's order.
+//! shape that are consecutive in Ray's order. A node's *load* is the requests that it would receive.
+//!
+//! Resources, shapes and label sets are referred to by the ids that the [`Catalog`] has assigned. A [`ResolvedState`]
+//! describes the node: its free amounts, its labels, and the shapes that were placed on it before.
 
 use alloc::vec::Vec;
 use core::ops::Range;
@@ -52,17 +55,19 @@ pub(super) struct NodeFitter<'r> {
     finished_count: usize,
     /// The resource ids and amounts of all active runs, concatenated.
     amounts: Vec<(u32, f64)>,
-    /// A matrix with a row for each active run and a column for each resource. A cell has the smallest amount that this
-    /// run or any later one needs.
+    /// A matrix with a row for each active run and a column for each resource, stored row by row. A cell has the
+    /// smallest amount that this run or any later one needs. For example, runs that need 4, 1 and 2 CPUs have 1, 1 and
+    /// 2 in the CPU column. A node with less than a cell fits no run from that row on.
     min_amounts: Vec<f64>,
 
     /// By resource id, what the last evaluated node has free after receiving its load.
     pub(super) free: Vec<f64>,
     /// The id of the last evaluated node's label set after receiving its load.
     pub(super) labels: u32,
-    /// By resource id, the number of the last evaluation in which it was requested. This saves clearing a set.
+    /// By resource id, the value of `evaluation` when the resource was last requested. A resource is requested on the
+    /// current node if the two are equal, so incrementing `evaluation` clears this set without touching it.
     last_requested_in_evaluation: Vec<u32>,
-    /// The number of the current evaluation.
+    /// Counts the nodes that have been scored.
     evaluation: u32,
 }
 
@@ -109,6 +114,7 @@ impl<'r> NodeFitter<'r> {
         }
     }
 
+    /// Rebuilds `active`, `amounts` and `min_amounts` from the runs that still have pending requests.
     fn rebuild_active(&mut self, catalog: &Catalog<'_>) {
         self.finished_count = 0;
         self.active.clear();
@@ -238,7 +244,8 @@ impl<'r> NodeFitter<'r> {
         min_amounts.iter().zip(&self.free).any(|(&amount, &free)| amount > free.max(0.0))
     }
 
-    /// Scores the node by the requests that it already has, together with `load`.
+    /// Scores the node by the requests that it already has, together with `load`. `self.free` and `self.labels` must
+    /// already include the load.
     fn score(
         &mut self,
         catalog: &mut Catalog<'_>,
@@ -313,8 +320,8 @@ fn subtract_up_to(free: &mut [f64], amounts: &[(u32, f64)], max_count: u64) -> u
     count
 }
 
-/// A shortcut for [`subtract_up_to`] that divides. Returns `None`, and changes nothing, unless all amounts are
-/// [`ExactAmounts`].
+/// A shortcut for [`subtract_up_to`] that divides instead of looping, and gives the same result. Returns `None`, and
+/// changes nothing, if the loop could round: that is, unless all amounts are [`ExactAmounts`].
 fn subtract_in_one_step(free: &mut [f64], amounts: &[(u32, f64)], max_count: u64) -> Option<u64> {
     let positive_amounts = amounts.iter().filter(|&&(_, amount)| amount > 0.0);
 
@@ -348,6 +355,7 @@ impl ExactAmounts {
             let free_units = free / unit;
             let requested_units = requested / unit;
             let exact = Self { free: free_units as u64, requested: requested_units as u64, unit };
+            // The casts to `u64` truncate, so converting back tests whether both are whole numbers of units.
             if free_units < EXACT_INTEGER_MAX
                 && requested_units <= free_units
                 && exact.free as f64 == free_units

@@ -61,7 +61,8 @@ pub(super) fn sort_gangs(gangs: &[Gang<'_>]) -> Vec<usize> {
     order
 }
 
-/// The number of placement constraints and the number of bundles, as far as they are in the legacy field `requests`.
+/// The number of placement constraints and the number of bundles. Ray counts them in a legacy field of its message,
+/// `requests`, so both are 0 for a gang whose message does not fill that field.
 fn gang_sort_key(gang: &Gang<'_>) -> (u64, u64) {
     if !gang.in_requests_field {
         return (0, 0);
@@ -72,8 +73,8 @@ fn gang_sort_key(gang: &Gang<'_>) -> (u64, u64) {
     (constraint_count, bundle_count)
 }
 
-/// The bundles of a gang, after merging those with the same affinity and the same selectors into one request. The
-/// merged requests come last.
+/// The bundles of a gang, after merging those with the same affinity (STRICT_PACK) and the same selectors into one
+/// request. For example, four such bundles of 2 CPUs become one request for 8. The merged requests come last.
 pub(super) fn merge_affine_bundles<'a>(gang: &Gang<'a>) -> Vec<Request<'a>> {
     let mut requests = Vec::new();
     let mut merged: Vec<Request<'a>> = Vec::new();

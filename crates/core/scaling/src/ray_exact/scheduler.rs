@@ -4,16 +4,21 @@
 //! Ray evaluates every node again after each choice. This module gets the same result with far fewer evaluations.
 //! Equivalent nodes form a [`NodeGroup`], of which only the first is evaluated, and identical requests form a
 //! [`RequestRun`]. A group's *load* is the requests that it would receive. Its score stays valid as long as each run
-//! still has as many pending requests as the load contains, so the group is evaluated again only after that.
+//! still has as many pending requests as the load contains, so the group is evaluated again only after that. For
+//! example, a load with 4 requests of a run is valid until fewer than 4 are pending.
+//!
+//! A node's free amounts, labels and placed requests are interned in the context, and a [`StateId`] stands for them.
+//! Placing a load on a node gives the node another state id.
 
 use alloc::collections::BinaryHeap;
 use alloc::vec::Vec;
 use core::cmp::Reverse;
 
 use super::catalog::RequestRun;
-use super::context::{Entry, RequestSource, ScheduleContext, SchedulingNode};
+use super::context::{ListEntry, RequestSource, ScheduleContext, SchedulingNode, StableNodeId, TypeIndex};
 use super::decision::{Demand, Fault, FaultCode, NodeRef, Record};
 use super::node_fit::{FitError, Load, NodeFitter};
+use super::node_state::StateId;
 use super::score::Score;
 
 /// Marks the absence of a position in the node list.
@@ -23,7 +28,7 @@ const NO_POSITION: u32 = u32::MAX;
 #[derive(Debug)]
 pub(super) struct Schedule {
     /// The new node list: the existing nodes that were chosen, in that order, then the others, then the new nodes.
-    pub(super) entries: Vec<Entry>,
+    pub(super) entries: Vec<ListEntry>,
     /// For each run, how many requests were not placed.
     pub(super) unplaced: Vec<u64>,
     pub(super) assignments: Vec<Assignment>,
@@ -33,8 +38,7 @@ pub(super) struct Schedule {
 /// placement group.
 #[derive(Debug)]
 pub(super) struct Assignment {
-    /// The node's [`Entry::id`].
-    pub(super) node_id: u32,
+    pub(super) node_id: StableNodeId,
     pub(super) demand: Demand,
     pub(super) count: u64,
 }
@@ -65,11 +69,13 @@ pub(super) fn try_schedule(
 struct Scheduler<'c, 'i, 'a, 'r> {
     ctx: &'c mut ScheduleContext<'i, 'a>,
     source: RequestSource,
+    /// Counts the pending requests of each run, and computes the load and the score of one node.
     fitter: NodeFitter<'r>,
     /// The number of pending requests over all runs.
     total_pending: u64,
 
     groups: Vec<NodeGroup>,
+    /// The groups with a load, the best on top. Entries that are out of date stay until they are popped.
     queue: BinaryHeap<QueueEntry>,
     /// For each run, the groups whose load has requests of it, with the largest count on top.
     claims_by_run: Vec<BinaryHeap<Claim>>,
@@ -77,7 +83,7 @@ struct Scheduler<'c, 'i, 'a, 'r> {
     stale_groups: Vec<u32>,
 
     /// The new node list, as far as it is known.
-    entries: Vec<Entry>,
+    entries: Vec<ListEntry>,
     assignments: Vec<Assignment>,
     /// For each run, how far its requests have been assigned to their demands.
     cursors: Vec<RunCursor>,
@@ -87,16 +93,17 @@ struct Scheduler<'c, 'i, 'a, 'r> {
 struct NodeGroup {
     /// The position of the representative in the node list, which breaks ties.
     position: u32,
-    /// The state id of the representative.
-    state: u32,
+    /// The state of the representative.
+    state: StateId,
     /// The requests that the representative would receive.
     load: Load,
     /// `None` if the load is empty.
     score: Option<Score>,
     /// The representative's state id after receiving the load. It is computed when it is first needed.
-    state_after_load: Option<u32>,
+    state_after_load: Option<StateId>,
     /// Incremented on every evaluation. Queue entries and claims with another version are out of date.
     version: u32,
+    /// Whether `load` and `score` must be computed again. If so, the group is listed in `stale_groups`.
     is_stale: bool,
 }
 
@@ -132,9 +139,9 @@ struct RunCursor {
 #[derive(Clone, Copy)]
 enum Phase<'p> {
     /// A group's position is an index into these entries.
-    ExistingNodes(&'p [Entry]),
+    ExistingNodes(&'p [ListEntry]),
     /// A group's index is also one into these node types.
-    NewNodes(&'p [u32]),
+    NewNodes(&'p [TypeIndex]),
 }
 
 impl<'c, 'i, 'a, 'r> Scheduler<'c, 'i, 'a, 'r> {
@@ -169,10 +176,11 @@ impl<'c, 'i, 'a, 'r> Scheduler<'c, 'i, 'a, 'r> {
             let node = self.ctx.node(entry).clone();
             self.push_node(entry.id, node, new_state);
 
+            // The next equivalent node, if there is one, now represents the group.
             match next_in_group[position] {
                 NO_POSITION => self.remove_group(best.group),
                 next => {
-                    let state = self.ctx.node(candidates[next as usize]).state(self.source);
+                    let state = self.ctx.node(candidates[next as usize]).state_id(self.source);
                     self.advance_group(best.group, next, state);
                 }
             }
@@ -187,19 +195,21 @@ impl<'c, 'i, 'a, 'r> Scheduler<'c, 'i, 'a, 'r> {
         Ok(())
     }
 
-    /// Splits the node list into the candidates, and the running nodes on which no request fits.
-    fn split_off_exhausted(&self) -> (Vec<Entry>, Vec<Entry>) {
+    /// Splits the node list into the candidates, and the *exhausted* nodes: running nodes on which no request fits.
+    /// These end up behind the candidates in the new list. If no request is pending, all nodes are candidates.
+    fn split_off_exhausted(&self) -> (Vec<ListEntry>, Vec<ListEntry>) {
         if self.total_pending == 0 {
             return (self.ctx.entries.clone(), Vec::new());
         }
 
-        let states = &self.ctx.states;
+        // Equal nodes share a state, so test each state only once.
+        let states = &self.ctx.state_table;
         let mut is_exhausted_by_state = alloc::vec![None; states.state_count()];
         let mut candidates = Vec::new();
         let mut exhausted = Vec::new();
         for &entry in &self.ctx.entries {
-            let state = self.ctx.node(entry).state(self.source);
-            let is_exhausted = *is_exhausted_by_state[state as usize].get_or_insert_with(|| {
+            let state = self.ctx.node(entry).state_id(self.source);
+            let is_exhausted = *is_exhausted_by_state[state.index()].get_or_insert_with(|| {
                 states.is_running(state) && !self.fitter.any_request_fits(states.resolve(state).free)
             });
             if is_exhausted {
@@ -212,14 +222,14 @@ impl<'c, 'i, 'a, 'r> Scheduler<'c, 'i, 'a, 'r> {
     }
 
     /// Creates one group for each set of equivalent candidates. Returns, for each position, the next position in the
-    /// same group, or [`NO_POSITION`].
-    fn group_equivalent_nodes(&mut self, candidates: &[Entry]) -> Vec<u32> {
+    /// same group, or [`NO_POSITION`]. For example, the candidates A, B, A give `[2, NO_POSITION, NO_POSITION]`.
+    fn group_equivalent_nodes(&mut self, candidates: &[ListEntry]) -> Vec<u32> {
         self.reset_groups();
         let mut next_in_group = alloc::vec![NO_POSITION; candidates.len()];
-        let mut last_by_equivalence = alloc::vec![NO_POSITION; self.ctx.states.equivalence_count()];
+        let mut last_by_equivalence = alloc::vec![NO_POSITION; self.ctx.state_table.equivalence_count()];
         for (position, &entry) in candidates.iter().enumerate() {
-            let state = self.ctx.node(entry).state(self.source);
-            let last = &mut last_by_equivalence[self.ctx.states.equivalence_id(state)];
+            let state = self.ctx.node(entry).state_id(self.source);
+            let last = &mut last_by_equivalence[self.ctx.state_table.equivalence_id(state)];
             match *last {
                 NO_POSITION => self.add_group(position as u32, state),
                 previous => next_in_group[previous as usize] = position as u32,
@@ -239,7 +249,7 @@ impl<'c, 'i, 'a, 'r> Scheduler<'c, 'i, 'a, 'r> {
         // Each node type is one group.
         self.reset_groups();
         for (position, &node_type) in node_types.iter().enumerate() {
-            let state = self.ctx.node_to_launch(node_type).state(self.source);
+            let state = self.ctx.node_to_launch(node_type).state_id(self.source);
             self.add_group(position as u32, state);
         }
 
@@ -250,7 +260,7 @@ impl<'c, 'i, 'a, 'r> Scheduler<'c, 'i, 'a, 'r> {
             let node_id = self.ctx.next_new_node_id(node_type);
             let new_state = self.commit_load(best.group, node_id);
             let node = self.ctx.node_to_launch(node_type);
-            let empty_state = node.state(self.source);
+            let empty_state = node.state_id(self.source);
             self.push_node(node_id, node, new_state);
 
             // Ray appends the type's next node to its list, so types with equal scores are launched in turns.
@@ -274,7 +284,7 @@ impl<'c, 'i, 'a, 'r> Scheduler<'c, 'i, 'a, 'r> {
     }
 
     /// Adds a group that has not been evaluated yet.
-    fn add_group(&mut self, position: u32, state: u32) {
+    fn add_group(&mut self, position: u32, state: StateId) {
         self.stale_groups.push(self.groups.len() as u32);
         self.groups.push(NodeGroup {
             position,
@@ -287,7 +297,8 @@ impl<'c, 'i, 'a, 'r> Scheduler<'c, 'i, 'a, 'r> {
         });
     }
 
-    /// Takes the group with the best score from the queue. `None` if nothing more can be placed.
+    /// Evaluates the stale groups, and takes the group with the best score from the queue. `None` if nothing more can
+    /// be placed.
     fn pop_best(&mut self, phase: Phase<'_>) -> Result<Option<QueueEntry>, Vec<Fault>> {
         if self.total_pending == 0 {
             return Ok(None);
@@ -314,7 +325,7 @@ impl<'c, 'i, 'a, 'r> Scheduler<'c, 'i, 'a, 'r> {
             group.version += 1;
             group.state_after_load = None;
 
-            let state = self.ctx.states.resolve(group.state);
+            let state = self.ctx.state_table.resolve(group.state);
             match self.fitter.evaluate(&mut self.ctx.catalog, state, &mut group.load) {
                 Ok(score) => {
                     group.score = score;
@@ -339,8 +350,9 @@ impl<'c, 'i, 'a, 'r> Scheduler<'c, 'i, 'a, 'r> {
     }
 
     /// Places the group's load on the node with this id, and returns the node's new state id.
-    fn commit_load(&mut self, group: u32, node_id: u32) -> u32 {
+    fn commit_load(&mut self, group: u32, node_id: StableNodeId) -> StateId {
         let new_state = self.state_after_load(group);
+        // Move the load out for the loop, which borrows all of `self`. The group's next node may reuse it.
         let load = core::mem::take(&mut self.groups[group as usize].load);
         for &(run, count) in &load {
             self.fitter.mark_placed(run, count);
@@ -354,17 +366,17 @@ impl<'c, 'i, 'a, 'r> Scheduler<'c, 'i, 'a, 'r> {
     }
 
     /// The state id of the group's representative after it has received its load.
-    fn state_after_load(&mut self, index: u32) -> u32 {
+    fn state_after_load(&mut self, index: u32) -> StateId {
         let group = &mut self.groups[index as usize];
         if let Some(state) = group.state_after_load {
             return state;
         }
 
         // The fitter has evaluated other groups since, so evaluate this one again to get its free amounts and labels.
-        let resolved = self.ctx.states.resolve(group.state);
+        let resolved = self.ctx.state_table.resolve(group.state);
         let mut placed_shapes = resolved.placed_shapes.to_vec();
         let result = self.fitter.evaluate(&mut self.ctx.catalog, resolved, &mut group.load);
-        assert!(result.is_ok(), "it went well when it was tried the first time");
+        assert!(result.is_ok(), "the same state and requests were evaluated without an error before");
         for &(run, _) in &group.load {
             let shape = self.fitter.runs[run as usize].shape;
             if !placed_shapes.contains(&shape) {
@@ -372,11 +384,12 @@ impl<'c, 'i, 'a, 'r> Scheduler<'c, 'i, 'a, 'r> {
             }
         }
 
-        let mut state = self.ctx.states.get(group.state);
+        // Intern the new state. Only the score class stays the same.
+        let mut state = self.ctx.state_table.get(group.state);
         state.labels = self.fitter.labels;
-        state.free = self.ctx.states.intern_free(&self.fitter.free);
-        state.placed_shapes = self.ctx.states.intern_shapes(&placed_shapes);
-        let id = self.ctx.states.intern(state);
+        state.free = self.ctx.state_table.intern_free(&self.fitter.free);
+        state.placed_shapes = self.ctx.state_table.intern_shapes(&placed_shapes);
+        let id = self.ctx.state_table.intern(state);
         group.state_after_load = Some(id);
         id
     }
@@ -398,7 +411,7 @@ impl<'c, 'i, 'a, 'r> Scheduler<'c, 'i, 'a, 'r> {
     }
 
     /// Records that a node receives the run's next `count` requests, which may belong to several demands.
-    fn record_assignments(&mut self, node_id: u32, run: u32, mut count: u64) {
+    fn record_assignments(&mut self, node_id: StableNodeId, run: u32, mut count: u64) {
         let demands = &self.fitter.runs[run as usize].demands;
         let cursor = &mut self.cursors[run as usize];
         while count > 0 && cursor.demand < demands.len() {
@@ -413,10 +426,11 @@ impl<'c, 'i, 'a, 'r> Scheduler<'c, 'i, 'a, 'r> {
         }
     }
 
-    /// Appends a node with a new state to the new node list.
-    fn push_node(&mut self, id: u32, mut node: SchedulingNode, new_state: u32) {
+    /// Appends a copy of a node, with a new state, to the new node list. The original is unchanged, because other
+    /// entries may share it, and because the caller may discard the schedule.
+    fn push_node(&mut self, id: StableNodeId, mut node: SchedulingNode, new_state: StateId) {
         self.ctx.set_state(&mut node, self.source, new_state);
-        self.entries.push(Entry { id, node: self.ctx.nodes.len() as u32 });
+        self.entries.push(ListEntry { id, node: self.ctx.nodes.len() as u32 });
         self.ctx.nodes.push(node);
     }
 
@@ -428,7 +442,7 @@ impl<'c, 'i, 'a, 'r> Scheduler<'c, 'i, 'a, 'r> {
     }
 
     /// Makes the node at `position` the group's representative. If its state is the same, the score is reused.
-    fn advance_group(&mut self, index: u32, position: u32, state: u32) {
+    fn advance_group(&mut self, index: u32, position: u32, state: StateId) {
         let group = &mut self.groups[index as usize];
         group.position = position;
         if group.state != state && !group.is_stale {
@@ -454,7 +468,8 @@ impl<'c, 'i, 'a, 'r> Scheduler<'c, 'i, 'a, 'r> {
         }
     }
 
-    /// Names the record that is to blame for an error in the evaluation of a group.
+    /// Names the item of the input that is to blame for an error in the evaluation of a group: the demand for a label
+    /// conflict, and otherwise the group's instance or node type.
     fn to_fault(&self, phase: Phase<'_>, group: u32, error: FitError) -> Fault {
         if let FitError::LabelConflict { run } = error {
             let (demand, _) = self.fitter.runs[run as usize].demands[self.cursors[run as usize].demand];

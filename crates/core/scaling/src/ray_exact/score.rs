@@ -6,15 +6,15 @@ use super::score_class::{Term, UtilizationTerms};
 /// Ray's score. The fields are compared in order, and greater is better.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Score {
-    /// For the first request with a matching label selector, how early in its list that selector is. Otherwise 0.
+    /// How well the node matches the first of its requests that has label selectors. With three selectors in order of
+    /// preference, matching the first gives 3, and matching only the last gives 1. It is 0 without selectors.
     pub(super) selector_score: i32,
     /// False if GPU nodes are conserved, the node has GPUs, and none of its requests names the resource `GPU`.
     pub(super) gpu_ok: bool,
     /// How many of the node's resource types are requested.
     pub(super) requested_resource_types: u32,
     pub(super) utilization: UtilizationScore,
-    /// The rank of the node type by recoverable availability, then priority, then availability. Both availabilities are
-    /// Ray's scores for how likely a launch is to succeed.
+    /// The rank of the node type by how recently its launches timed out, and by its `priority`.
     pub(super) type_rank: u32,
 }
 
@@ -49,8 +49,10 @@ impl PartialEq for OrderedFloat {
 
 impl Eq for OrderedFloat {}
 
-/// Evaluates the terms for a node with these free amounts, by resource id. Returns `None` if a utilization is below 0
-/// or above 1, in which case Ray raises an exception. There is one term for each of the node's resources.
+/// Computes the utilization score of a node with these free amounts, by resource id. Each *term* is the contribution
+/// `total * utilization³` of one resource. `is_requested` says whether any request on the node needs a resource.
+///
+/// Returns `None` if a utilization is below 0 or above 1, in which case Ray raises an exception.
 pub(super) fn utilization_score(
     terms: &UtilizationTerms,
     free: &[f64],
@@ -67,6 +69,8 @@ pub(super) fn utilization_score(
         match *term {
             Term::Constant(value) => sum += value,
             Term::Variable { resource, total, only_if_requested } => {
+                // Ray gives every node one unit of each implicit resource. If the node does not list it as available,
+                // it counts toward the score only once a request uses it.
                 if only_if_requested {
                     if !is_requested(resource) {
                         continue;
@@ -87,7 +91,7 @@ pub(super) fn utilization_score(
     if count == 0 {
         return Some(UtilizationScore { min: OrderedFloat(0.0), mean: OrderedFloat(0.0) });
     }
-    // Adding 0.0 turns -0.0 into 0.0.
+    // Adding 0.0 turns -0.0 into 0.0. Python treats the two as equal, but `OrderedFloat` would not.
     Some(UtilizationScore { min: OrderedFloat(min + 0.0), mean: OrderedFloat(sum / f64::from(count) + 0.0) })
 }
 

@@ -1,7 +1,11 @@
-//! Precomputes the parts of a node's score that do not change during a `ray-exact` decision.
+//! Precomputes the parts of a node's score that do not change during a decision of the `ray-exact` policy, which
+//! reproduces Ray's own autoscaler. The node with the best score is the next to receive requests.
 //!
-//! Ray's utilization score has one term `total * utilization³` for each resource of a node. For a resource that no
-//! request names, the term is constant. Nodes with the same constant parts share a [`ScoreClass`].
+//! Ray's utilization score is the minimum and the mean of one *term* for each resource of a node, which is
+//! `total * utilization³`. For example, 4 of 8 CPUs in use give 8 * 0.5³ = 1. For a resource that no request names, the
+//! term is constant. Nodes with the same constant parts share a [`ScoreClass`].
+//!
+//! Only the resources that some request names have a *resource id*, which the [`Catalog`] assigns.
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;
@@ -13,14 +17,13 @@ use super::score::cubed;
 /// Nodes of one class have equal scores if they have equal free amounts, labels and requests.
 #[derive(Debug)]
 pub(super) struct ScoreClass {
-    /// The rank of the node type by recoverable availability, then priority, then availability. Higher is better. Both
-    /// availabilities are Ray's scores for how likely a launch is to succeed.
+    /// The rank of the node type by how recently its launches timed out, and by its `priority`. Higher is better.
     pub(super) type_rank: u32,
     pub(super) has_gpu: bool,
     /// By resource id, whether the node lists the resource among its totals, even with an amount of zero.
     pub(super) has_resource: Box<[bool]>,
-    /// The terms for each [`RequestSource`](super::context::RequestSource). For the cluster resource constraint
-    /// (`request_resources`), all of the node's resources count as free.
+    /// The terms for each [`RequestSource`](super::context::RequestSource): first for tasks, actors and placement
+    /// groups, then for `request_resources`, for which all of the node's resources count as free.
     pub(super) terms: [UtilizationTerms; 2],
 }
 
@@ -54,7 +57,7 @@ pub(super) struct UtilizationTerms {
     pub(super) count: u32,
     /// The smallest constant term, or infinity if there is none.
     pub(super) min_constant: f64,
-    /// Whether the utilization behind a constant term is below 0 or above 1.
+    /// Whether the utilization behind a constant term is below 0 or above 1. Ray raises an exception on such a node.
     pub(super) is_out_of_range: bool,
 }
 
@@ -75,6 +78,7 @@ pub(super) enum Term {
 }
 
 impl UtilizationTerms {
+    /// Builds the terms of a node's resources, in order. A resource with a total of 0 has no term.
     fn new<'a>(catalog: &Catalog<'_>, resources: impl Iterator<Item = NodeResource<'a>>) -> Self {
         let mut terms = Self { min_constant: f64::INFINITY, ..Self::default() };
         for resource in resources.filter(|resource| resource.total != 0.0) {
@@ -159,10 +163,16 @@ pub(super) fn list_resources<'a>(
     }
 }
 
-/// Overwrites `key` with an encoding of a running node. Nodes with equal keys have equal score classes.
+/// Overwrites `key` with an encoding of a running node. Nodes with equal keys have equal score classes. The key is only
+/// compared, and never decoded. It consists of these words:
 ///
-/// The key omits the names of resources that no request names. So nodes that differ only in a resource such as
-/// `node:10.0.0.1` share a class.
+/// - for each requested resource, two: its id with a flag bit for being available, and its total;
+/// - for each other resource whose term is not 0, three: a tag, its utilization, and the term;
+/// - at the end, three: the type's rank with a flag bit for having GPUs, the number of unrequested resources, and how
+///   many of those have a term of 0.
+///
+/// The key omits the names of unrequested resources. So nodes that differ only in a resource such as `node:10.0.0.1`
+/// share a class.
 pub(super) fn write_class_key(resources: &[NodeResource<'_>], type_rank: u32, key: &mut Vec<u64>) {
     /// Begins the entry of a constant term. The first word of a requested resource's entry is always smaller.
     const CONSTANT_TERM_TAG: u64 = u64::MAX;
@@ -175,11 +185,10 @@ pub(super) fn write_class_key(resources: &[NodeResource<'_>], type_rank: u32, ke
     for resource in resources {
         has_gpu |= resource.is_gpu();
         if let Some(id) = resource.id {
-            // A requested resource is identified by its id, whether it is among the available ones, and its total.
             let id_and_is_available = (u64::from(id) << 1) | u64::from(resource.free.is_some());
             key.extend([id_and_is_available, resource.total.to_bits()]);
         } else if resource.total != 0.0 {
-            // Of any other resource, only the term matters. A term of 0 adds nothing to the sum, so it is only counted.
+            // Of an unrequested resource, only the term matters. A term of 0 does not change the sum, so just count it.
             unrequested_count += 1;
             match resource.constant_term() {
                 Some(constant) if constant.value == 0.0 => zero_term_count += 1,

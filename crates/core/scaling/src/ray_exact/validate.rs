@@ -1,4 +1,4 @@
-//! Finds the records of the input (node types, instances, requests and placement groups) on which Ray's scheduler would
+//! Finds the items of the input (node types, instances, requests and placement groups) on which Ray's scheduler would
 //! raise an exception. The `ray-exact` policy excludes them and decides about the rest. Faults that show only during
 //! placement are found by [`super::scheduler`].
 
@@ -8,19 +8,19 @@ use alloc::vec::Vec;
 use super::decision::{Demand, Fault, FaultCode, Record};
 use super::input::{Gang, Input, Instance, InstanceStatus, NodeKind, NodeType, Request};
 
-/// The records that a decision ignores because they have a fault.
+/// The items of the input that a decision ignores because they have a fault.
 #[derive(Debug, Default)]
-pub(super) struct ExcludedRecords {
-    records: BTreeSet<Record>,
+pub(super) struct ExcludedItems {
+    items: BTreeSet<Record>,
 }
 
-impl ExcludedRecords {
+impl ExcludedItems {
     pub(super) fn add_all(&mut self, faults: &[Fault]) {
-        self.records.extend(faults.iter().map(|fault| fault.record));
+        self.items.extend(faults.iter().map(|fault| fault.record));
     }
 
     pub(super) fn contains(&self, record: Record) -> bool {
-        self.records.contains(&record)
+        self.items.contains(&record)
     }
 }
 

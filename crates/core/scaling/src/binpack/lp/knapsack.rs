@@ -96,6 +96,7 @@ impl<'a> Knapsack<'a> {
     pub(super) fn new(packer: &'a Packer<'a>, demand: &'a [u64], values: &'a [f64]) -> Self {
         let mut by_value: Vec<usize> = (0..demand.len()).collect();
         by_value.retain(|&group| demand[group] > 0 && values[group] > 0.0);
+        // Positive floats have the same order as their bits.
         by_value.sort_by_key(|&group| Reverse(values[group].to_bits()));
         Self { packer, demand, values, by_value }
     }
@@ -317,11 +318,9 @@ impl Branch {
             }
 
             pivots += 1;
-            if bound <= cutoff
-                || violation.abs() < EPSILON
-                || pivots > PIVOTS_MAX
-                || !self.pivot(leaving_row, violation)
-            {
+            let is_pruned = bound <= cutoff;
+            let is_optimal = violation.abs() < EPSILON;
+            if is_pruned || is_optimal || pivots > PIVOTS_MAX || !self.pivot(leaving_row, violation) {
                 return bound;
             }
             self.items[basis[leaving_row]].row = None;
@@ -354,6 +353,7 @@ impl Branch {
         let mut candidates = BinaryHeap::from(candidates);
         let mut remaining = violation.abs();
         while let Some(Reverse(ratio_and_index)) = candidates.pop() {
+            // The cast keeps the low bits, which are the index.
             let item = &mut self.items[ratio_and_index as usize];
             let rate = dot(&direction, &item.size);
             remaining -= rate.abs() * item.max_count as f64;
@@ -377,6 +377,7 @@ fn is_whole(count: f64) -> bool {
     count - ((count + EPSILON) as i64 as f64) < EPSILON
 }
 
+/// The dot product. The order of the additions fixes its rounding, on which the resulting packing depends.
 fn dot(a: &Vector, b: &Vector) -> f64 {
     (a[0] * b[0] + a[2] * b[2]) + (a[1] * b[1] + a[3] * b[3])
 }

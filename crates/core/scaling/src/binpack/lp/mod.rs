@@ -3,6 +3,8 @@
 //!
 //! Floating-point arithmetic is used only to propose *loads*, the sets of requests on single machines. Whether a load
 //! fits, and whether a packing beats the greedy one, is decided with integers.
+//!
+//! A *group* is a number of equal requests, and a [`Batch`] is a number of machines with the same type and load.
 
 mod knapsack;
 mod relaxation;
@@ -63,10 +65,11 @@ fn reason_to_skip(packer: &Packer<'_>) -> Option<Caveat> {
     (packer.input.groups.len() > GROUPS_MAX).then_some(Caveat::TooLarge)
 }
 
-/// The price of `batches`, which must hold all requests of the input, and a lower bound on the price of any packing.
+/// The price of `batches`, which must hold all requests of the input, and a lower bound on the price of any packing. If
+/// a usable machine type has no price, or an implausible one, the bound is zero and the returned list is empty.
 ///
-/// Also returns the dual prices with which the bound can be checked, in millionths of a [`Price`]: first the value of
-/// one request of each group, and then the highest value that a machine of each type can hold.
+/// Otherwise the list has the dual prices with which the bound can be checked, in millionths of a [`Price`]: first the
+/// value of one request of each group, and then the highest value that a machine of each type can hold.
 pub(crate) fn quote(input: &PackingInput<'_>, batches: Vec<Batch>) -> (Quote, Vec<u64>) {
     let packing = Packing { batches, unplaced: Vec::new() };
     let mut packer = Packer::new(input);
@@ -96,7 +99,7 @@ pub(crate) fn quote(input: &PackingInput<'_>, batches: Vec<Batch>) -> (Quote, Ve
         .map(|type_ix| input.machine_types[type_ix].price as f64 / packer.types[type_ix].price as f64);
     let price_unit = lp.price_unit * rates.reduce(f64::min).unwrap_or(1.0);
 
-    // With too many groups, the weaker initial bound is used.
+    // With too many groups, skip the solver, and keep the weaker bound that `Relaxation::new` has computed.
     if quote.caveat.is_none() {
         lp.reset(&all_unplaced.unplaced, &limits, &packing.batches);
         let target_gap = cost.0 as f64 / price_unit * GAP / 2.0;
@@ -106,7 +109,8 @@ pub(crate) fn quote(input: &PackingInput<'_>, batches: Vec<Batch>) -> (Quote, Ve
         }
     }
 
-    // Every packing costs a multiple of the prices' greatest common divisor, so the bound can be rounded up to one.
+    // Every packing costs a multiple of the prices' greatest common divisor, so the bound can be rounded up to one. For
+    // example, with prices of 20 and 30, a bound of 43 becomes 50.
     let divisor = packer.usable_types().map(|type_ix| input.machine_types[type_ix].price).fold(0, gcd).max(1);
     // The factor just below 1 keeps a rounding error from raising the bound to the next multiple.
     let fractional_bound = (lp.lower_bound() * price_unit * (1.0 - 1e-9)) as u64;

@@ -154,6 +154,7 @@ impl<'a> Relaxation<'a> {
         self.dual_objective(&self.feasible_duals)
     }
 
+    /// The objective of the dual program: the value of the demand at these duals, minus that of the maximums.
     fn dual_objective(&self, duals: &[f64]) -> f64 {
         self.right_hand_side().zip(duals).map(|(bound, dual)| bound * dual).sum()
     }
@@ -285,6 +286,7 @@ impl<'a> Relaxation<'a> {
         budget: &mut WorkBudget,
     ) -> Vec<Pattern> {
         let mut patterns = Vec::new();
+        // For each group, the highest ratio of value to cost that a machine which accepts the group can reach.
         let mut divisors = vec![1.0_f64; self.demand.len()];
         let knapsack = Knapsack::new(self.packer, &self.demand, &duals);
         for &type_ix in &self.types {

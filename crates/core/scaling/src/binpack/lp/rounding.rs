@@ -26,7 +26,8 @@ const FEE_PER_MACHINE: f64 = 0.002;
 const COMPLETION_HEURISTIC: &Heuristic = &local_search::HEURISTICS[2];
 
 /// Replaces the machines of the active types in `best` with cheaper ones, if it finds any, and updates `limits` to
-/// match.
+/// match. Does nothing if the budget is used up, a price is missing or implausible, or there are too many groups of
+/// equal requests.
 pub(in crate::binpack) fn improve(
     packer: &Packer<'_>,
     limits: &mut LaunchLimits,

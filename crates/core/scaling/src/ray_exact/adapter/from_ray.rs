@@ -72,8 +72,9 @@ fn add_unplaced(input: &ScalingInput, ray_decision: &ray::Decision, decision: &m
 }
 
 /// Ray's launches by offering and cause. A new node's cause is the first demand that it received. A node that received
-/// none is for the minimum.
+/// none was launched for `min_workers`.
 fn launches(ray_decision: &ray::Decision) -> Vec<Launch> {
+    // By the number of each new node that received demand: its offering's index, and its cause.
     let mut causes_by_node: BTreeMap<usize, (usize, LaunchCause)> = BTreeMap::new();
     for placed in &ray_decision.placed {
         if let ray::NodeRef::New(node, offering) = placed.node {

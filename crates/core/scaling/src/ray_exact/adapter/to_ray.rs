@@ -12,8 +12,8 @@ use ostler_model::{
     Gang, Labels, Millis, NodeKind, Operator, Quantity, Resources, Selector, Shape, Strategy, Task, Term,
 };
 
-/// The current time of every decision, in seconds. Only durations matter, so any value works that leaves room before
-/// it.
+/// The current time of every decision, in seconds. Only durations matter, so the value is arbitrary. It is large so
+/// that the start times of timers, which are computed by subtracting from it, stay positive.
 const NOW_S: f64 = 1e9;
 
 /// For each placement group, the label that Ray puts on the nodes of its bundles. Ray's input borrows these strings.
