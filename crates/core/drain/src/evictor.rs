@@ -122,7 +122,8 @@ impl Evictor {
         steps
     }
 
-    /// Records the API server's response to a step.
+    /// Records the API server's response to a step. Does nothing for a [`Step::RequestMove`], or if the drain has ended
+    /// in the meantime.
     pub fn record_response(&mut self, step: &Step, response: ApiResponse, now: Timestamp) {
         let (Step::Evict { node, .. }
         | Step::RequestMove { node, .. }
@@ -221,7 +222,8 @@ impl Evictor {
         self.replicas.update(cluster, pods, drains, |uid| evicted_uids.contains(uid), now);
     }
 
-    /// Adds a [`Step::Cancel`] for each drain that has failed, and returns the drains that continue.
+    /// Adds a [`Step::Cancel`] for each drain that has failed, and returns the drains that continue. A drain whose
+    /// earlier cancellation is in flight or backing off neither continues nor gets another step.
     fn cancel_failed_drains<'d>(
         &mut self,
         statuses: Vec<DrainStatus<'d>>,
@@ -433,11 +435,11 @@ impl Evictor {
     }
 }
 
-/// Whether the engine permits the drain, and the node is not marked as one to keep (`is_held`), for example by an
-/// annotation. Such a mark stops only the drains that an operator may stop (`is_voluntary`).
+/// Whether the engine permits the drain, and the node is not protected from removal, for example by an annotation.
+/// Protection stops only voluntary drains, which are those that an operator may stop.
 ///
-/// The mark is checked here too, because the engine learns of it only with its next observation, which may be delayed
-/// by a burst of changes.
+/// The protection is checked here too, because the engine learns of it only with its next observation, which may be
+/// delayed by a burst of changes.
 fn is_permitted(drain: &Drain, permitted: &PermittedDrains) -> bool {
     let Some(cause) = permitted.get(&drain.node) else { return false };
     let is_vetoed = drain.is_held && cause.is_voluntary();

@@ -56,7 +56,8 @@ impl Default for Settings {
 }
 
 impl Settings {
-    /// Takes the eviction rules and the timeout from a workload's policy.
+    /// Takes the eviction rules and the timeout from a workload's policy. If the workload is not a Kubernetes cluster,
+    /// the eviction rules are the defaults.
     pub fn from_policy(policy: &Policy, settle: Millis, termination_delays: TerminationDelays) -> Self {
         let general = Self { settle, termination_delays, timeout: policy.drain_grace, ..Self::default() };
         let Some(kube) = policy.kubernetes() else { return general };
@@ -79,7 +80,8 @@ impl Settings {
     }
 
     /// Returns why a drain must not begin on a node that runs this pod, or `None` if the pod is no obstacle.
-    /// `must_be_empty` is set if the node is being removed because it was empty.
+    /// `must_be_empty` is set if the node is being removed because it was empty. No pod is an obstacle to the drain of
+    /// an interrupted machine.
     pub fn reason_not_to_drain(
         &self,
         pod: &DrainPod,
@@ -116,7 +118,8 @@ impl Settings {
 }
 
 impl TerminationDelays {
-    /// The earliest time at which the machine of an empty node may be terminated. `Timestamp(0)` means immediately.
+    /// The earliest time at which the machine of an empty node may be terminated. `Timestamp(0)`, which means
+    /// immediately, is returned for an unreachable node and for a drain without a start time.
     ///
     /// The delay `load_balancers` runs from the node's exclusion from load balancers, or else from `empty_since`. If
     /// the node has volumes or DaemonSet pods to evict, the delay `detach` must also have passed since `empty_since`.

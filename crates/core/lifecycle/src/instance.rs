@@ -105,7 +105,8 @@ impl Instance {
     }
 
     /// Replaces timestamps in the future with `now`. Such timestamps remain after the clock was set back, and would
-    /// make timeouts last too long. A drain deadline is moved back by the same amount.
+    /// make timeouts last too long. A drain deadline is moved back by the same amount as the start of the current
+    /// state.
     pub fn clamp_times_to(&mut self, now: Timestamp) {
         let ahead = self.0.since.since(now);
         if ahead.0 == 0 {

@@ -28,6 +28,10 @@ impl core::error::Error for IllegalTransition {}
 impl Instance {
     /// Applies an event to the record. This is the only way to change its state.
     ///
+    /// Every legal event increments the record's [epoch](Self::epoch). Every event but `Renamed` also restarts the
+    /// state's timeout, and is added to the history. `LaunchRequested` counts a launch attempt and stores its launch
+    /// hash, and `TerminationFailed` stores its error.
+    ///
     /// # Errors
     /// Returns [`IllegalTransition`] and leaves the record unchanged if the event is not legal in the current state.
     pub fn transition(&mut self, event: &Event, now: Timestamp) -> Result<(), IllegalTransition> {

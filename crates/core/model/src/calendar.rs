@@ -59,6 +59,7 @@ impl Window {
         let duration = i128::from(self.duration.0);
         self.openings_near(zone.local_time(now)).any(|opening| {
             let start = zone.resolve(opening);
+            // If 02:00 becomes 03:00, the window `02:30-03:00` is open from 03:30 to 04:00.
             let end = if start.change == Some(ClockChange::Skips) {
                 start.unix_millis + duration
             } else {

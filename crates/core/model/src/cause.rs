@@ -11,12 +11,14 @@ pub enum LaunchCause {
     /// The pool is below its minimum.
     Min,
     /// Capacity was requested explicitly, with Ray's `request_resources`.
+    #[serde(rename = "floor")]
     Floor,
     /// A Ray placement group is pending.
     Gang,
     /// Tasks, actors or pods are pending.
     Demand,
     /// A Polars scheduler requested more workers.
+    #[serde(rename = "target")]
     Target,
     /// Spare capacity is below the configured headroom.
     Headroom,
@@ -35,6 +37,7 @@ pub enum RemovalCause {
     /// The node is ready, but has lost a device or reports a fault.
     Broken,
     /// The pool was removed from the configuration.
+    #[serde(rename = "pool_gone")]
     PoolGone,
     /// The pool exceeds its maximum.
     MaxPerPool,
@@ -43,6 +46,7 @@ pub enum RemovalCause {
     /// The node has been idle for longer than the timeout, and no demand needs it.
     Idle,
     /// The machine is still starting, and is no longer needed.
+    #[serde(rename = "pending_idle")]
     PendingIdle,
     /// The provider refused a launch for the pool, so other pools take over the demand.
     PoolRefused,
@@ -61,6 +65,7 @@ pub enum RemovalCause {
     /// Another node now runs on the same machine.
     Replaced,
     /// A Polars scheduler or an operator requested the removal.
+    #[serde(rename = "asked")]
     Asked,
     /// There are more workers than the Polars scheduler requested.
     Surplus,

@@ -38,6 +38,7 @@ pub struct Demand {
     /// Pending placement groups.
     pub gangs: Vec<Gang>,
     /// Capacity that must exist even if it is not used (`request_resources`).
+    #[serde(rename = "floors")]
     pub floors: Vec<Floor>,
 }
 
@@ -104,10 +105,10 @@ pub struct Floor {
     pub tasks: Vec<Task>,
 }
 
-/// A common view of a [`Task`], a [`Gang`] or a [`Floor`].
+/// A common view of a [`Task`], a [`Gang`] or an [`ExplicitRequest`].
 #[derive(Debug, Clone, Copy)]
 pub struct DemandRequest<'a> {
-    /// The kind of request: [`LaunchCause::Demand`], [`LaunchCause::Gang`] or [`LaunchCause::Floor`].
+    /// The kind of request: [`LaunchCause::Demand`], [`LaunchCause::Gang`] or [`LaunchCause::ExplicitRequest`].
     pub cause: LaunchCause,
     /// The index of the request in the list of its kind.
     pub index: usize,
@@ -117,8 +118,12 @@ pub struct DemandRequest<'a> {
 }
 
 impl<'a> DemandRequest<'a> {
-    /// Iterates over all requests: first the tasks, then the placement groups, then the floors.
-    pub fn all(tasks: &'a [Task], gangs: &'a [Gang], floors: &'a [Floor]) -> impl Iterator<Item = Self> {
+    /// Iterates over all requests: first the tasks, then the placement groups, then the `request_resources` calls.
+    pub fn all(
+        tasks: &'a [Task],
+        gangs: &'a [Gang],
+        explicit_requests: &'a [Floor],
+    ) -> impl Iterator<Item = Self> {
         let tasks = tasks.iter().enumerate().map(|(index, task)| Self {
             cause: LaunchCause::Demand,
             index,
@@ -131,13 +136,13 @@ impl<'a> DemandRequest<'a> {
             bundles: &gang.bundles,
             gang: Some(gang),
         });
-        let floors = floors.iter().enumerate().map(|(index, floor)| Self {
+        let explicit_requests = explicit_requests.iter().enumerate().map(|(index, request)| Self {
             cause: LaunchCause::Floor,
             index,
-            bundles: &floor.tasks,
+            bundles: &request.tasks,
             gang: None,
         });
-        tasks.chain(gangs).chain(floors)
+        tasks.chain(gangs).chain(explicit_requests)
     }
 
     /// The request's bundles, followed by its fallback bundles in order of preference.

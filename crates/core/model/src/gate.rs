@@ -75,13 +75,15 @@ impl DrainMotive {
 
 impl Pod {
     /// Whether the pod is a batch job whose progress an eviction would lose, because its replacement starts from
-    /// scratch.
+    /// scratch. That is assumed if its `restartPolicy` is not `Always`, or its controller is a RayCluster or has a kind
+    /// that ends in `Job`.
     pub fn runs_to_completion(&self) -> bool {
         let kind = self.owner_kind().unwrap_or_default();
         self.eviction.runs_once || kind.ends_with("Job") || kind == "RayCluster"
     }
 
     /// Returns why the pod may not be evicted, or `None` if it may. PodDisruptionBudgets are not checked here.
+    /// DaemonSet pods, mirror pods and terminating pods never block a drain, so they always give `None`.
     pub fn eviction_blocker(&self, rules: &DrainRules, now: Timestamp) -> Option<EvictionBlocker> {
         if !self.is_movable() {
             return None;

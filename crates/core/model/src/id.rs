@@ -142,6 +142,7 @@ impl From<PrefixedStr> for Arc<str> {
 impl Ord for PrefixedStr {
     #[inline]
     fn cmp(&self, other: &Self) -> Ordering {
+        // Big-endian integers compare in the same order as their bytes.
         match u128::from_be_bytes(self.prefix).cmp(&u128::from_be_bytes(other.prefix)) {
             // The prefix holds all of `self`, so the shorter string is a prefix of the longer one.
             Ordering::Equal if self.whole.len() <= PREFIX_LEN => self.whole.len().cmp(&other.whole.len()),

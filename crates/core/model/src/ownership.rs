@@ -14,10 +14,11 @@ use serde::{Deserialize, Serialize};
 #[serde(default)]
 pub struct Ownership {
     /// Providers that may also list machines of other clusters with the same tags.
+    #[serde(rename = "shared")]
     pub shared: BTreeSet<ProviderId>,
     /// Providers that another cluster's Ostler can also reach. A wrong or copied setting would list that cluster's
     /// machines.
-    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    #[serde(rename = "reachable", skip_serializing_if = "BTreeSet::is_empty")]
     pub reachable: BTreeSet<ProviderId>,
     /// Where Ostler runs and how it reaches the cluster. `None` for Kubernetes, whose API reports the cluster's
     /// identity.

@@ -98,6 +98,7 @@ impl Pools {
             // If a plain pool was replaced by a pool of the same name with several offerings, the two stay separate, so
             // that the old machines do not count toward the new pool's bounds.
             let index = *indices.entry((&pool.name, pool.is_plain())).or_insert(PoolIx(grouped.pools.len()));
+            // Only the first offering of a pool gets an index beyond the end of the list.
             if index.0 == grouped.pools.len() {
                 grouped.pools.push((pool.clone(), Vec::new()));
             }

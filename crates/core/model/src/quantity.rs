@@ -51,6 +51,7 @@ impl Quantity {
             return Some(Self(whole.saturating_mul(PER_UNIT)));
         }
         let scaled = value * PER_UNIT as f64;
+        // The cast truncates toward zero, so adding half a step away from zero rounds to the nearest.
         Some(Self(if scaled < 0.0 { scaled - 0.5 } else { scaled + 0.5 } as i128))
     }
 

@@ -62,6 +62,7 @@ impl MonthlySpend {
     /// The amount spent from the start of the current month until `now`.
     pub fn total_at(&self, now: Timestamp) -> Price {
         let start = month(now).start;
+        // If the rate last changed in an earlier month, only the time since the start of this month counts.
         let before = if self.since < start { Price::ZERO } else { self.before };
         let span = now.since(self.since.max(start));
         before + saturating_price((u128::from(self.rate.0) * u128::from(span.0)).div_ceil(HOUR))

@@ -117,6 +117,7 @@ fn corrections<P>(set: &[Replica<'_, P>], order: &NodeOrder) -> Vec<Correction> 
     let max_gap = 2 * VICTIMS as i32;
     let mut corrections = Vec::new();
     let mut costs = Vec::new();
+    // Start a little below the lowest cost, which leaves room for new victims in front of the existing ones.
     let mut previous = lowest.unwrap_or(FIRST_COST) - VICTIMS as i32;
     for (position, &replica) in victims.iter().enumerate() {
         let is_in_order = (previous + 1..=previous + max_gap).contains(&current_cost(replica));
@@ -140,6 +141,7 @@ fn corrections<P>(set: &[Replica<'_, P>], order: &NodeOrder) -> Vec<Correction> 
 }
 
 /// The indices of the replicas that should be deleted next, in order. The last remaining replica is never chosen.
+/// Returns none if somebody else has set a cost on any replica, or if no replica runs on a node that Ostler manages.
 fn choose_victims<P>(set: &[Replica<'_, P>], order: &NodeOrder) -> Vec<usize> {
     // If somebody else has set a cost on one replica, lower costs on the others would override that choice. And costs
     // are useless if no replica runs on a node that Ostler manages.

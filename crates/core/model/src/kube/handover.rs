@@ -92,5 +92,6 @@ pub enum HandoverVerdict {
     /// A pod could not be scheduled. The message names the pod and the reason.
     Unplaced(String),
     /// Ostler launches no nodes at present, for this reason.
+    #[serde(rename = "held")]
     Held(String),
 }

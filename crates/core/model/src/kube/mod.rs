@@ -107,15 +107,16 @@ pub struct Cluster {
     pub namespaces: BTreeMap<Arc<str>, Labels>,
     #[serde(rename = "daemons")]
     pub daemon_sets: Vec<DaemonSetTemplate>,
-    /// PodDisruptionBudgets.
+    #[serde(rename = "budgets")]
     pub budgets: Vec<DisruptionBudget>,
     /// CapacityBuffers, which request spare capacity.
+    #[serde(rename = "headroom")]
     pub headroom: Vec<Headroom>,
     /// ProvisioningRequests, in the order in which they are served.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[serde(rename = "requests", default, skip_serializing_if = "Vec::is_empty")]
     pub requests: Vec<ProvisioningRequest>,
     /// The PodGroups that could be read.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[serde(rename = "groups", default, skip_serializing_if = "Vec::is_empty")]
     pub groups: Vec<PodGroup>,
     /// For each node that has one of [`RepairPolicy::conditions`], the first such condition.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
@@ -167,7 +168,8 @@ impl Cluster {
         nodes.chain(self.pods.iter().map(|pod| pod.created_at)).max().unwrap_or_default()
     }
 
-    /// The number of nodes that are not ready, without those that are still booting.
+    /// The number of nodes that are NotReady after having booted. A node has booted if it was ready once
+    /// ([`KubeNode::is_lost`]), or if it has a pod other than a DaemonSet, mirror or terminating pod.
     pub fn lost_node_count(&self) -> usize {
         let mut lost = 0;
         let mut maybe_booting: BTreeSet<&NodeId> = BTreeSet::new();
@@ -216,7 +218,7 @@ pub struct DaemonSetTemplate {
     pub spec: SpecIx,
 }
 
-/// A PodGroup, which pods name in [`PodSpec::group`].
+/// A PodGroup, which pods name in [`PodSpec::pod_group`].
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PodGroup {
     pub namespace: Arc<str>,

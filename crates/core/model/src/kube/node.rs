@@ -38,6 +38,7 @@ pub struct KubeNode {
     /// Whether the node has Ostler's drain taint.
     pub draining: bool,
     /// Why Ostler must not remove the node: an annotation, another autoscaler's taint, or a pod that cannot be parsed.
+    #[serde(rename = "held")]
     pub held: Option<Arc<str>>,
 }
 
@@ -98,7 +99,8 @@ pub struct NodeTemplate {
 
 impl KubeNode {
     /// Whether the node was ready once and no longer is. It counts as having been ready if its `Ready` condition last
-    /// changed at least a minute after its creation. That of a booting node has not changed since its creation.
+    /// changed at least a minute after its creation. A booting node's `Ready` condition has not changed since the node
+    /// was created.
     pub fn is_lost(&self) -> bool {
         !self.ready && self.ready_since.since(self.created_at) >= BOOT_CLOCK_SKEW
     }

@@ -61,7 +61,7 @@ pub struct PodSpec {
     /// `spec.schedulerName`.
     pub scheduler: Arc<str>,
     /// The PodGroup that the pod is scheduled with (`spec.schedulingGroup`).
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(rename = "group", default, skip_serializing_if = "Option::is_none")]
     pub group: Option<Arc<str>>,
     /// Why Ostler cannot simulate the scheduling of this pod, for example because it uses a shared device. Ostler
     /// reports such pods instead of guessing.
@@ -209,6 +209,7 @@ pub struct Pod {
     /// Whether the pod is being deleted. A terminating pod still uses its node's resources, and needs no other node.
     pub terminating: bool,
     /// Why the pod is pending regardless of capacity, such as a scheduling gate or a quota. No node is launched for it.
+    #[serde(rename = "ignored")]
     pub ignored: Option<Arc<str>>,
     /// The pod's controller, or `None` for a bare pod.
     pub owner: Option<Arc<Owner>>,
@@ -236,6 +237,7 @@ pub struct Eviction {
     #[serde(default, skip_serializing_if = "core::ops::Not::not")]
     pub is_exempt_from_budget: bool,
     /// Whether an annotation allows (`true`) or forbids (`false`) eviction. `None` without such an annotation.
+    #[serde(rename = "safe")]
     pub safe: Option<bool>,
     /// The earliest time of an eviction, from `do-not-disrupt` with a duration.
     pub not_before: Option<Timestamp>,
@@ -250,8 +252,8 @@ pub struct Eviction {
     /// The termination grace period.
     pub grace: Millis,
     /// Set for a Ray worker whose autoscaler reports in annotations whether it is busy. The do-not-disrupt annotations
-    /// that this autoscaler adds do not affect `safe`.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    /// that this autoscaler adds do not affect `safe_to_evict`.
+    #[serde(rename = "worker", default, skip_serializing_if = "Option::is_none")]
     pub worker: Option<RayWorker>,
     /// Set for the only pod of a Deployment that requires its replacement to start first. A drain starts the
     /// replacement instead of evicting the pod.

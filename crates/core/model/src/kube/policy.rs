@@ -30,10 +30,11 @@ pub struct KubePolicy {
     pub empty: Option<Millis>,
     /// How long a node must have been not ready before it is removed.
     pub unready: Millis,
-    /// With at most this many unready nodes, each of them may be removed.
+    /// Up to this many NotReady nodes are always treated as single failures, and may be removed.
     #[serde(default = "default_ok_unready")]
     pub ok_unready: u32,
-    /// If more than `ok_unready` nodes and more than this percentage are not ready, none of them is removed.
+    /// If more than `ok_unready` nodes and more than this percentage of all nodes are NotReady, an outage is assumed,
+    /// and no NotReady node is removed.
     #[serde(default = "default_max_unready_percent")]
     pub max_unready_percent: u32,
     /// How long scale-down pauses after a node was added.
@@ -77,6 +78,7 @@ pub struct KubePolicy {
     #[serde(default = "default_node_settle")]
     pub node_settle: Millis,
     /// Limits on drains. A drain begins only if every applicable budget allows it.
+    #[serde(rename = "budgets")]
     pub budgets: Vec<DrainBudget>,
     /// Which pods may be evicted.
     pub drain: DrainRules,
@@ -106,6 +108,7 @@ pub struct KubePolicy {
 #[serde(default)]
 pub struct PoolRules {
     /// Whether scale-down is disabled for the pool.
+    #[serde(rename = "keep")]
     pub keep: bool,
     /// Overrides [`KubePolicy::utilization_threshold_percent`].
     pub utilization_threshold_percent: Option<u32>,
@@ -194,6 +197,7 @@ impl DrainRules {
 #[serde(rename_all = "snake_case")]
 pub enum EvictionBlocker {
     /// An annotation forbids the eviction.
+    #[serde(rename = "not_safe")]
     NotSafe,
     /// The pod's `disruption-window` annotation allows eviction only at other hours.
     OutsideWindow,
@@ -202,20 +206,27 @@ pub enum EvictionBlocker {
     /// The pod must run to completion.
     MustComplete,
     /// No controller would recreate the pod.
+    #[serde(rename = "uncontrolled")]
     Uncontrolled,
     /// The pod uses local storage.
     LocalStorage,
     /// A PodDisruptionBudget allows no further disruption.
+    #[serde(rename = "budget")]
     Budget,
     /// More than one PodDisruptionBudget covers the pod, and the API server never evicts such pods.
+    #[serde(rename = "budgets")]
     Budgets,
     /// The pod is a Ray worker that may have work.
+    #[serde(rename = "busy")]
     Busy,
     /// The pod is a Ray worker that was requested to leave, and still has work.
+    #[serde(rename = "finishing")]
     Finishing,
     /// The pod is a Ray worker with actors or placement group bundles, which would not survive a move.
+    #[serde(rename = "stateful")]
     Stateful,
     /// The pod's replacement must start first, but cannot.
+    #[serde(rename = "no_surge")]
     NoSurge,
 }
 

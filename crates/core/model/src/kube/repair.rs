@@ -14,7 +14,7 @@ pub struct RepairPolicy {
     pub conditions: BTreeSet<Arc<str>>,
     /// How long a node must have been broken before it is replaced.
     pub after: Millis,
-    /// If several nodes and more than this percentage are broken, none of them is replaced.
+    /// If at least two nodes, and more than this percentage of all nodes, are broken, no broken node is replaced.
     pub max_broken_percent: u32,
 }
 

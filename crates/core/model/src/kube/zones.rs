@@ -25,7 +25,8 @@ impl ZoneLabels {
         Self(cluster.specs.iter().flat_map(node_label_keys).filter(is_derived).cloned().collect())
     }
 
-    /// Returns the collected labels that are not in `labels`, with values derived from the node's zone.
+    /// Returns the collected labels that are not in `labels`, with values derived from the node's zone. Returns none if
+    /// the node has no zone label, and omits the region labels if the zone's name has an unknown format.
     pub fn missing(&self, labels: &Labels) -> Labels {
         let Some(zone) = labels.get(ZONE) else { return Labels::new() };
         let with_value = |key: &Arc<str>| {
@@ -58,6 +59,7 @@ fn node_label_keys(spec: &PodSpec) -> impl Iterator<Item = &Arc<str>> {
 /// (AWS).
 fn region(zone: &str) -> Option<&str> {
     let (start, end) = zone.rsplit_once('-')?;
+    // Azure and Google Cloud append `-` and one character to the region. AWS appends only a letter.
     if end.len() == 1 { Some(start) } else { zone.strip_suffix(|c: char| c.is_ascii_lowercase()) }
 }
 

@@ -127,6 +127,7 @@ impl From<StoredOffering> for Offering {
         // A capacity of one `machines` marks a Ray or Polars pool, whose maximum is stored as a limit.
         if node.capacity_type.is_some() && node.capacity == machines(1) {
             let max = core::mem::take(&mut node.limits).get(MACHINES);
+            // Quantities are in ten-thousandths, so this is the whole number of machines.
             node.group_max = u32::try_from(max.as_ten_thousandths() / 10_000).ok();
             node.capacity = Resources::default();
             is_kubernetes = false;

@@ -20,7 +20,7 @@ pub(super) struct BoundPod {
     pub(super) blocker: Option<EvictionBlocker>,
     /// Whether a drain starts a replacement pod first instead of evicting this one. No PodDisruptionBudget applies
     /// then.
-    pub(super) surges: bool,
+    pub(super) moves_by_surge: bool,
     /// Whether the pod is not ready, and its PodDisruptionBudget allows unready pods to be evicted at any time.
     pub(super) is_exempt_from_budget: bool,
 }
@@ -66,7 +66,7 @@ impl Simulation<'_> {
                 spec: pod.spec,
                 role: self.pod_role(pod, machine),
                 blocker: input.eviction_blocker_on(machine, pod),
-                surges: pod.eviction.surge.is_some(),
+                moves_by_surge: pod.eviction.surge.is_some(),
                 is_exempt_from_budget: pod.eviction.is_exempt_from_budget,
             };
             self.pods[machine].push(bound);

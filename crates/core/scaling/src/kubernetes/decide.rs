@@ -67,7 +67,6 @@ fn scale_up_decision(sim: &mut Simulation<'_>, result: &ScaleUpResult) -> Decisi
         placed: core::mem::take(&mut sim.placed),
         unplaced: result.unplaced.clone(),
         has_displaced_pods: result.has_displaced_pods,
-        // The status to report for each ProvisioningRequest.
         requests: result.provisioning_statuses.clone(),
         missing_headroom: result.missing_headroom.clone(),
         missing_pool_headroom: scale_up::explain_headroom(sim, &result.missing_headroom),
@@ -92,7 +91,8 @@ fn count_launches(sim: &Simulation<'_>) -> Vec<Launch> {
     counts.into_iter().map(|((offering, cause), count)| Launch { offering, count, cause }).collect()
 }
 
-/// Adds launches for the offerings that the decision's removals would leave below their minimums.
+/// Adds launches for the offerings that the decision's removals would leave below their minimums. Unavailable offerings
+/// get none, and the launch limits still apply.
 ///
 /// Scale-down removes an outdated machine even if its offering is at its minimum, so a new one is launched at once.
 fn restore_minimums(sim: &mut Simulation<'_>, decision: &mut Decision) {
@@ -102,9 +102,10 @@ fn restore_minimums(sim: &mut Simulation<'_>, decision: &mut Decision) {
             continue;
         }
 
-        // A lost machine (NotReady for too long) is not in the offering's count, so its removal changes nothing.
+        // A machine that has been NotReady for too long is not in the offering's count, so its removal changes nothing.
         let lowers_count = |removal: &&Removal| {
-            input.machines[removal.machine].offering == Some(offering) && !sim.is_lost[removal.machine]
+            input.machines[removal.machine].offering == Some(offering)
+                && !sim.is_unready_too_long[removal.machine]
         };
         let removed = decision.removals.iter().filter(lowers_count).count() as u64;
         let missing = (u64::from(offering_info.min) + removed).saturating_sub(sim.machine_count(offering));

@@ -4,8 +4,8 @@
 //! Scale-up calls [`place`] and launches nodes for what is missing. Scale-down calls it for the cluster that a removal
 //! would leave behind. If they used different rules, scale-down would remove the node that scale-up launches again.
 //!
-//! A [`Claim`] is the room that one source asks for, and has nothing to do with NodeClaims or volume claims. Each of
-//! its placeholder pods that gets a node becomes a [`Reservation`].
+//! A [`HeadroomClaim`] is the room that one source, such as a CapacityBuffer, asks for. Each of its placeholder pods
+//! that gets a node becomes a [`Reservation`].
 
 use super::scale_up::existing_nodes;
 use super::scale_up::pending::PendingGroup;
@@ -19,27 +19,26 @@ use ostler_model::{PoolIx, SpecIx};
 /// How many orders of the claims are tried to find one without a conflict.
 const ORDERS_MAX: usize = 4;
 
-/// What asks for headroom, with its index in the list of its kind. Claims are placed in the order of the variants.
+/// The object or setting that asks for headroom, with its index among those of its kind. Claims are placed in the order
+/// of the variants.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum ClaimSource {
-    /// A ProvisioningRequest.
-    Request(usize),
+pub(super) enum HeadroomSource {
+    ProvisioningRequest(usize),
     /// The headroom setting of a pool. It comes early, because only the nodes of that pool can hold it.
     Pool(usize),
-    /// A CapacityBuffer.
-    Buffer(usize),
+    CapacityBuffer(usize),
     /// One pod shape of `headroom: auto`.
     Auto(usize),
 }
 
 /// The room that one source asks for, expressed as placeholder pods.
 #[derive(Clone)]
-pub(super) struct Claim {
-    pub(super) source: ClaimSource,
+pub(super) struct HeadroomClaim {
+    pub(super) source: HeadroomSource,
     pub(super) groups: Vec<PendingGroup>,
 }
 
-impl Claim {
+impl HeadroomClaim {
     /// How many of the placeholder pods have no node yet.
     pub(super) fn unplaced_count(&self) -> u64 {
         self.groups.iter().map(PendingGroup::unplaced_count).sum()
@@ -47,7 +46,7 @@ impl Claim {
 
     /// Whether the claim comes from a ProvisioningRequest.
     pub(super) const fn is_provisioning_request(&self) -> bool {
-        matches!(self.source, ClaimSource::Request(_))
+        matches!(self.source, HeadroomSource::ProvisioningRequest(_))
     }
 }
 
@@ -58,7 +57,7 @@ pub(super) struct Reservation {
     pub(super) spec: SpecIx,
     /// The pool in which the room must be. `None` if any pool will do.
     pub(super) required_pool: Option<PoolIx>,
-    source: ClaimSource,
+    source: HeadroomSource,
 }
 
 /// The nodes that may hold headroom.
@@ -79,14 +78,14 @@ pub(super) struct HeadroomNodes<'h> {
 pub(super) struct HeadroomPlacement {
     pub(super) reservations: Vec<Reservation>,
     /// The parts of the claims that found no room.
-    pub(super) missing: Vec<Claim>,
+    pub(super) missing: Vec<HeadroomClaim>,
 }
 
 /// Places the claims in the simulated cluster. `overflow` is called with the groups of a claim that do not fit on the
 /// running nodes, and may place them on starting or new nodes.
 pub(super) fn place<'a>(
     sim: &mut Simulation<'a>,
-    claims: Vec<Claim>,
+    claims: Vec<HeadroomClaim>,
     hosts: &HeadroomNodes<'_>,
     mut overflow: impl FnMut(&mut Simulation<'a>, &mut Vec<PendingGroup>),
 ) -> HeadroomPlacement {
@@ -94,7 +93,8 @@ pub(super) fn place<'a>(
     let mut nodes = [&hosts.running[..], &hosts.last_resort, &hosts.starting].concat();
 
     // ProvisioningRequests are answered one after the other, so their order is fixed.
-    let (requests, others): (Vec<_>, Vec<_>) = claims.into_iter().partition(Claim::is_provisioning_request);
+    let (requests, others): (Vec<_>, Vec<_>) =
+        claims.into_iter().partition(HeadroomClaim::is_provisioning_request);
     for claim in requests {
         place_claim(sim, claim, hosts, &mut overflow, &mut nodes, &mut placement);
     }
@@ -108,7 +108,7 @@ pub(super) fn place<'a>(
 /// extended by those that `overflow` adds.
 fn place_claim<'a>(
     sim: &mut Simulation<'a>,
-    mut claim: Claim,
+    mut claim: HeadroomClaim,
     hosts: &HeadroomNodes<'_>,
     overflow: &mut impl FnMut(&mut Simulation<'a>, &mut Vec<PendingGroup>),
     nodes: &mut Vec<NodeIx>,
@@ -141,10 +141,11 @@ fn place_claim<'a>(
 }
 
 /// Removes the reservations from the simulated cluster, and returns claims with which they can be placed again.
-pub(super) fn release(sim: &mut Simulation<'_>, reservations: &[Reservation]) -> Vec<Claim> {
-    let mut counts_by_source: BTreeMap<ClaimSource, BTreeMap<_, u64>> = BTreeMap::new();
+pub(super) fn release(sim: &mut Simulation<'_>, reservations: &[Reservation]) -> Vec<HeadroomClaim> {
+    let mut counts_by_source: BTreeMap<HeadroomSource, BTreeMap<_, u64>> = BTreeMap::new();
     for reservation in reservations {
         sim.cluster.unplace(reservation.spec, reservation.node);
+        // The key begins with the spec's rank, so that the order of the groups does not depend on that of the input.
         let key = (sim.spec_rank[reservation.spec], reservation.spec, reservation.required_pool);
         *counts_by_source.entry(reservation.source).or_default().entry(key).or_default() += 1;
     }
@@ -155,7 +156,7 @@ pub(super) fn release(sim: &mut Simulation<'_>, reservations: &[Reservation]) ->
             .into_iter()
             .map(|((_, spec, pool), count)| PendingGroup::from_count(spec, count).with_required_pool(pool))
             .collect();
-        claims.push(Claim { source, groups });
+        claims.push(HeadroomClaim { source, groups });
     }
     claims
 }
@@ -164,9 +165,9 @@ pub(super) fn release(sim: &mut Simulation<'_>, reservations: &[Reservation]) ->
 /// node on which another fits. `None` if no such order was found, or there is nothing to reorder.
 fn order_without_conflict(
     sim: &mut Simulation<'_>,
-    claims: &[Claim],
+    claims: &[HeadroomClaim],
     hosts: &HeadroomNodes<'_>,
-) -> Option<Vec<Claim>> {
+) -> Option<Vec<HeadroomClaim>> {
     if claims.len() < 2 {
         return None;
     }
@@ -200,7 +201,7 @@ fn order_without_conflict(
 
 impl HeadroomNodes<'_> {
     /// Places the claim on running and starting nodes. Returns how many of its pods would need a launch.
-    fn place_and_count_missing(&self, sim: &mut Simulation<'_>, claim: &Claim) -> u64 {
+    fn place_and_count_missing(&self, sim: &mut Simulation<'_>, claim: &HeadroomClaim) -> u64 {
         let mut claim = claim.clone();
         let mut nodes = self.fullest_first(sim, &claim);
         nodes.extend(&self.starting);
@@ -210,13 +211,13 @@ impl HeadroomNodes<'_> {
 
     /// The running nodes that can hold some of the claim, fullest first, with those of last resort at the end. Nodes
     /// that cannot hold any of it do not affect the order, so a caller may leave them out.
-    fn fullest_first(&self, sim: &Simulation<'_>, claim: &Claim) -> Vec<NodeIx> {
+    fn fullest_first(&self, sim: &Simulation<'_>, claim: &HeadroomClaim) -> Vec<NodeIx> {
         let machine_of = |node: NodeIx| match sim.origin(node) {
             NodeOrigin::Machine(machine) => Some(machine),
             NodeOrigin::New(_) | NodeOrigin::Unknown => None,
         };
         let can_hold = |&node: &NodeIx| {
-            let is_too_costly = matches!(claim.source, ClaimSource::Auto(_))
+            let is_too_costly = matches!(claim.source, HeadroomSource::Auto(_))
                 && machine_of(node).is_some_and(|machine| self.costlier_than_spares.contains(&machine));
             !is_too_costly && claim.groups.iter().any(|group| existing_nodes::may_fit(sim, group, node))
         };

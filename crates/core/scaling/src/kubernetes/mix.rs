@@ -109,7 +109,9 @@ impl PodCounts {
     }
 }
 
-/// Computes the mix of each spec that belongs to one. Only the `launchable` offerings are considered.
+/// Computes the mix of each spec that belongs to one. Only the `launchable` offerings are considered. There are no
+/// mixes unless the expander is `cost` or `priority`. Expendable pods, and pods that need separate hosts, belong to
+/// none.
 pub(super) fn mixes_by_spec(
     sim: &mut Simulation<'_>,
     templates: &mut TemplateNodes,
@@ -361,6 +363,8 @@ impl PodClass<'_, '_> {
         };
         let cost_on_best = cost_when_full(best);
         let cost_on_base = cost_when_full(base);
+
+        // The mix keeps the smallest discount of any zone. Costs of 95 on `base` and 100 on `best` give 950.
         let permille = (cost_on_base * 1000 / cost_on_best.max(1)).min(1000);
         mix.base_cost_permille = mix.base_cost_permille.max(permille as u64);
 

@@ -33,32 +33,42 @@ pub struct Overspend {
 }
 
 impl Overspend {
-    /// Computes the machine's current overspend from its previous one and its hourly target price. `None` if it has not
-    /// overspent, or if Ostler would not replace it for that.
+    /// Computes the machine's current overspend from its previous one and its hourly target price. Returns `None` in
+    /// these cases:
+    ///
+    /// - The machine is not overspending, and its total is zero.
+    /// - The machine is not running, is part of a replacement in progress, or may not be consolidated.
+    /// - The machine is a spot machine, or one of the two prices is unknown.
     pub(super) fn update(sim: &Simulation<'_>, machine: MachineIx, target_price: u64) -> Option<Self> {
         let input = sim.input;
-        let info = sim.machine(machine);
+        let machine_info = sim.machine(machine);
 
         // Launching a replacement clears the total, so a replacement that fails is not repeated at once.
-        let is_changing = info.stage != Stage::Running || info.is_being_replaced() || info.is_replacement();
-        if is_changing || target_price == 0 || info.price.is_zero() || !input.may_consolidate(machine) {
+        let is_changing = machine_info.stage != Stage::Running
+            || machine_info.is_being_replaced()
+            || machine_info.is_replacement();
+        if is_changing || target_price == 0 || machine_info.price.is_zero() || !input.may_consolidate(machine)
+        {
             return None;
         }
 
         // Spot machines are not tracked, because a small price difference between spot types does not last.
-        if info.is_spot {
+        if machine_info.is_spot {
             return None;
         }
 
-        // Within the tolerance, the total runs down.
-        let price = i64::try_from(info.price.0).ok()?;
+        // Within the tolerance, the total runs down. With a price of 100 and a tolerance of 4, a target price of 90
+        // adds 10 per hour, and one of 97 subtracts 4 per hour.
+        let price = i64::try_from(machine_info.price.0).ok()?;
         let target_price = i64::try_from(target_price).ok()?;
         let one_percent = price / 100;
         let tolerance = one_percent * i64::from(SMALL_SAVING_PERCENT);
         let per_hour = if price - target_price > tolerance { price - target_price } else { -tolerance };
 
-        let previous =
-            info.overspend.filter(|previous| previous.per_hour > 0 || previous.total_at(input.now) > 0);
+        // A previous value whose total has run down to zero is discarded, so that `since` starts again.
+        let previous = machine_info
+            .overspend
+            .filter(|previous| previous.per_hour > 0 || previous.total_at(input.now) > 0);
         // The setting `move_cost` is a duration: moving pods costs as much as running them for that long.
         let move_cost_duration = input.policy.move_cost;
         let mut current = Self {

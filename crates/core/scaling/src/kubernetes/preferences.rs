@@ -33,13 +33,14 @@ pub(super) fn decide<T>(
 ) -> Option<(Decision, T)> {
     let mut strict = StrictCluster::new(input)?;
     strict.assign_specs();
+    // Each call drops one more preference of the pods that stay pending, until there is none left to drop.
     while strict.relax_unplaced_pods() {}
 
     let (mut decision, mut stats) = decide(&strict.scaling_input());
 
     // A preference must not keep a node that has to be removed. So decide again without the preferences of the pods on
     // such nodes, if either of these fits nowhere: an evicted or preempted pod (`has_displaced_pods`), or a pod on a
-    // node that must be removed (`Due`).
+    // node that must be removed regardless of cost.
     if decision.has_displaced_pods
         || decision.kept.iter().any(|(_, reason)| matches!(reason, KeepReason::Due { .. }))
     {

@@ -42,8 +42,8 @@ pub enum KeepReason {
     },
     /// Moving the node's pods would cost more than the removal saves.
     MovesCostMore,
-    /// The last move of the node's pods saved nothing, because they needed a new machine again. So they are not moved
-    /// for a while.
+    /// The last move of the node's pods saved nothing, because the evicted pods triggered another scale-up. These pods
+    /// are not moved again until a backoff has passed.
     #[serde(rename = "bounced")]
     MoveBackoff,
     /// The node is to receive the pods of other nodes that will be removed.
@@ -58,37 +58,49 @@ pub enum KeepReason {
         why: Option<NoPlaceReason>,
     },
     /// Without the node, all replicas with a topology spread constraint would be in one domain.
+    #[serde(rename = "spread")]
     Spread {
         /// One of the replicas.
         pod: Arc<str>,
     },
-    /// The node must be removed for `cause`, but a pod on it fits on no other node.
+    /// The node must be removed regardless of cost, for example because it has expired, but `pod` fits on no other
+    /// node.
+    #[serde(rename = "due")]
     Due { cause: RemovalCause, pod: Arc<str> },
     /// The node will be removed or replaced for `cause`, once other nodes that its pods could use have finished
     /// starting or draining.
+    #[serde(rename = "awaits_turn")]
     AwaitsTurn { cause: RemovalCause },
     /// A pod on the node may not be evicted.
+    #[serde(rename = "blocked")]
     Blocked { pod: Arc<str>, by: EvictionBlocker },
-    /// The node is unneeded, but has not been so for long enough.
+    /// The node is unneeded, but its wait (such as the setting `scale_down.unneeded`) has not ended yet.
+    #[serde(rename = "not_long_enough")]
     NotLongEnough,
     /// Scale-down is in its cooldown after a scale-up or a failed drain.
     #[serde(rename = "quiet")]
     Cooldown,
     /// A pending pod could run on the node. With `while_pending: strict`, any pending pod counts.
     PendingPod { pod: Arc<str> },
-    /// A drain budget is used up.
+    /// A drain budget, which limits how many nodes are drained at once or within a period, is used up.
+    #[serde(rename = "drain_budget")]
     DrainBudget,
-    /// The instance is protected, or its node has an annotation that keeps it, the taint of another autoscaler, or a
-    /// pod that Ostler cannot parse.
+    /// The machine is protected from scale-down, for one of these causes:
+    ///
+    /// - An operator has protected it.
+    /// - Its node has an annotation that forbids removal, or the taint of another autoscaler.
+    /// - Its node runs a pod that Ostler cannot parse.
+    #[serde(rename = "held")]
     Held,
     /// A drain of the node failed recently.
     DrainFailed,
-    /// The node is NotReady, but so are too many others for the node to be the likely cause.
+    /// The node is NotReady, but the number of NotReady nodes is so high that a cluster-wide outage is likely.
     TooManyUnready,
     /// Ostler has no current observation of the machine's provider, pool or node.
     #[serde(rename = "unseen")]
     NotObserved,
     /// The provider would refuse to terminate the machine.
+    #[serde(rename = "cannot_remove")]
     CannotRemove,
     /// Scale-down is switched off.
     #[serde(rename = "off")]
@@ -103,6 +115,7 @@ pub enum KeepReason {
         taint: Arc<str>,
     },
     /// The machine was launched to replace others that have not been removed yet.
+    #[serde(rename = "replacing")]
     Replacing,
     /// The node will be removed once the machine that is to run its pods has started.
     #[serde(rename = "replacement_coming")]
@@ -120,10 +133,13 @@ pub enum KeepReason {
 #[serde(rename_all = "snake_case")]
 pub enum NoPlaceReason {
     /// There is no other node.
+    #[serde(rename = "alone")]
     Alone,
     /// No other node has labels and taints that allow the pod.
+    #[serde(rename = "unsuitable")]
     Unsuitable,
     /// No suitable node has enough free resources.
+    #[serde(rename = "full")]
     Full,
     /// Some nodes have room, but the pods that move before this one use it up.
     TakenByOthers,
@@ -137,11 +153,13 @@ pub enum NoPlaceReason {
     Port,
     /// The pod fits only on nodes that are likely to be removed soon, or that were launched for the pods of other
     /// nodes.
+    #[serde(rename = "short_lived")]
     ShortLived,
 }
 
 impl KeepReason {
-    /// Whether a replacement in progress continues even though this reason keeps one of its old machines for now.
+    /// Whether this reason only postpones a replacement in progress that is to remove the machine, rather than
+    /// cancelling it.
     pub const fn only_delays_a_replacement(&self) -> bool {
         matches!(self, Self::BeingRemoved | Self::NeededByPending | Self::DrainFailed)
     }

@@ -27,14 +27,14 @@ pub(super) struct Simulation<'a> {
     pub(super) nodes: Vec<Option<NodeIx>>,
     /// For each simulated node, the machine that it stands for.
     pub(super) origins: Vec<NodeOrigin>,
-    /// For each machine, whether it is *lost*: its node has been NotReady for so long that it no longer counts as
-    /// capacity.
-    pub(super) is_lost: Vec<bool>,
-    /// Whether so many nodes are NotReady that none of them counts as lost.
+    /// For each machine, whether its node has been NotReady for at least the setting `unready`, so that it no longer
+    /// counts as capacity. Always false while `too_many_unready` is set.
+    pub(super) is_unready_too_long: Vec<bool>,
+    /// Whether so many nodes are NotReady that a cluster-wide outage is likely.
     pub(super) too_many_unready: bool,
     /// Scale-up may cancel a drain to make room for pods. If this is set, it spares the drains that have already caused
     /// launches or evicted all their pods.
-    pub(super) finishes_drains: bool,
+    pub(super) finishes_advanced_drains: bool,
     /// For each machine, whether pods may be placed on it: it is running and ready, or starting.
     pub(super) accepts_pods: Vec<bool>,
     /// All machines, sorted by name, so that results do not depend on the order of the input.
@@ -47,7 +47,8 @@ pub(super) struct Simulation<'a> {
     pub(super) new_machines: Vec<NewMachine>,
     /// For each offering, how many machines are to be launched.
     new_per_offering: Vec<usize>,
-    /// For each offering, how many machines are running or starting. Lost machines do not count.
+    /// For each offering, how many machines are running or starting. Those that have been NotReady for too long do not
+    /// count.
     existing_per_offering: Vec<usize>,
     /// How many more machines the maximums and limits allow.
     pub(super) limits: LaunchLimits,
@@ -108,15 +109,15 @@ impl<'a> Simulation<'a> {
         by_name.sort_by_key(|&machine| (&input.machines[machine].name, machine));
 
         let too_many_unready = input.too_many_unready;
-        let is_lost = |machine| !too_many_unready && is_unready_for_too_long(input, machine);
+        let is_unready_too_long = |machine| !too_many_unready && has_exceeded_unready_time(input, machine);
         let pools = Pools::from_offerings(input.offerings.iter().map(|offering| &offering.pool));
         let mut sim = Self {
             input,
             cluster,
             nodes,
             origins,
-            is_lost: input.machine_indices().map(is_lost).collect(),
-            finishes_drains: false,
+            is_unready_too_long: input.machine_indices().map(is_unready_too_long).collect(),
+            finishes_advanced_drains: false,
             too_many_unready,
             accepts_pods: alloc::vec![false; input.machines.len()],
             machines_by_name: by_name,
@@ -140,17 +141,17 @@ impl<'a> Simulation<'a> {
     fn apply_machine_stages(&mut self) {
         let input = self.input;
         for machine in self.machines_by_name.clone() {
-            let info = &input.machines[machine];
-            let is_capacity =
-                (info.stage.is_starting() || info.stage == Stage::Running) && !self.is_lost[machine];
+            let machine_info = &input.machines[machine];
+            let is_capacity = (machine_info.stage.is_starting() || machine_info.stage == Stage::Running)
+                && !self.is_unready_too_long[machine];
             if is_capacity
-                && let Some(offering) = info.offering
+                && let Some(offering) = machine_info.offering
                 && let Some(count) = self.existing_per_offering.get_mut(offering.0)
             {
                 *count += 1;
             }
 
-            match info.stage {
+            match machine_info.stage {
                 Stage::Running => {
                     // A node whose drain was cancelled accepts pods too, although it is still marked as draining.
                     self.accepts_pods[machine] = input.node(machine).is_some_and(|node| node.ready);
@@ -169,12 +170,14 @@ impl<'a> Simulation<'a> {
     }
 
     /// Simulates a starting machine by the template node of its offering, with the pods that are already bound to it.
+    /// If the machine has no known offering, it is left without a simulated node.
     fn use_template_node(&mut self, machine: MachineIx) {
-        let info = &self.input.machines[machine];
+        let machine_info = &self.input.machines[machine];
         if let Some(node) = self.nodes[machine].take() {
             self.cluster.remove_node(node);
         }
-        let Some(offering_info) = info.offering.and_then(|offering| self.input.offerings.get(offering.0))
+        let Some(offering_info) =
+            machine_info.offering.and_then(|offering| self.input.offerings.get(offering.0))
         else {
             return;
         };
@@ -217,6 +220,8 @@ impl<'a> Simulation<'a> {
         let node = self.cluster.add_node(&self.input.offerings[offering].template);
         let index_in_offering = self.new_per_offering[offering];
         self.new_per_offering[offering] += 1;
+        // Drop the origins of nodes that were reverted in the cluster alone, so that the new entry has the node's
+        // index.
         self.origins.truncate(node.0 as usize);
         self.origins.push(NodeOrigin::New(self.new_machines.len()));
         self.new_machines.push(NewMachine { offering, index_in_offering, node, cause });
@@ -254,7 +259,8 @@ impl<'a> Simulation<'a> {
         self.placed.truncate(checkpoint.placed_count);
     }
 
-    /// How many machines of the offering are running, starting or to be launched. Lost machines do not count.
+    /// How many machines of the offering are running, starting or to be launched. Those that have been NotReady for too
+    /// long do not count.
     pub(super) fn machine_count(&self, offering: OfferingIx) -> u64 {
         (self.existing_per_offering[offering] + self.new_per_offering[offering]) as u64
     }
@@ -320,12 +326,12 @@ impl<'a> Simulation<'a> {
 }
 
 /// Whether the machine has finished starting, and its node has been NotReady for at least the `unready` time.
-fn is_unready_for_too_long(input: &ScalingInput<'_>, machine: MachineIx) -> bool {
+fn has_exceeded_unready_time(input: &ScalingInput<'_>, machine: MachineIx) -> bool {
     let node = input.node(machine);
-    let info = &input.machines[machine];
-    let since = info.unready_since.unwrap_or(input.now);
+    let machine_info = &input.machines[machine];
+    let since = machine_info.unready_since.unwrap_or(input.now);
     let has_timed_out = input.now.since(since) >= input.policy.unready;
-    info.stage == Stage::Running && has_timed_out && node.is_some_and(|node| !node.ready)
+    machine_info.stage == Stage::Running && has_timed_out && node.is_some_and(|node| !node.ready)
 }
 
 /// The rank of each spec in sorted order. Equal specs have equal ranks.

@@ -5,7 +5,8 @@
 //!
 //! A *pool* is a group of nodes that the user configures, and an *offering* is one kind of machine that a pool can
 //! launch. A *replacement* spans several plans: one launches the new machines, and later ones drain the old. *Headroom*
-//! is room that is kept free for future pods. Prices are in millionths of the currency unit.
+//! is room that is kept free for future pods. Prices are in millionths of the currency unit. *The policy* is the
+//! scaling algorithm, whereas the field `policy` holds the user's settings.
 
 use super::overspend::Overspend;
 use super::tuning::Tuning;
@@ -256,7 +257,7 @@ pub struct Machine {
     /// The hourly price.
     pub price: Price,
     pub is_spot: bool,
-    /// Why the machine must be replaced regardless of cost: `PoolGone`, `Broken`, `Expired` or `Outdated`.
+    /// Why the machine must be replaced regardless of cost: `RemovedFromConfig`, `Broken`, `Expired` or `Outdated`.
     pub forced_replacement: Option<RemovalCause>,
     /// Why the planner forbids removing the machine, whatever the policy finds.
     pub keep_reason: Option<KeepReason>,
@@ -384,12 +385,12 @@ pub struct Decision {
     pub unplaced: Vec<UnplacedPods>,
     /// Whether some pods that fit nowhere still have a node: they are on a draining machine, or would be preempted.
     pub has_displaced_pods: bool,
-    /// The response to each ProvisioningRequest in [`Cluster::requests`].
+    /// The response to each ProvisioningRequest in [`Cluster::provisioning_requests`].
     pub requests: Vec<ProvisioningStatus>,
     /// Where scale-down resumes in the next plan.
     pub scan_cursor: ScanCursor,
     /// Headroom that no pool can provide: an index, and the number of pods without room. The index counts through
-    /// [`Cluster::headroom`], and then through the headroom of the policy.
+    /// [`Cluster::capacity_buffers`], and then through the headroom of the policy.
     pub missing_headroom: Vec<(usize, u32)>,
     /// The missing headroom that the policy configures for pools, with a reason for each offering of the pool.
     pub missing_pool_headroom: Vec<UnplacedPods>,
@@ -415,14 +416,17 @@ pub struct Change {
     pub add: Vec<(OfferingIx, u64)>,
 }
 
-/// The avoidable cost of an unneeded machine, and how long the machine waits before it is removed.
+/// How long an unneeded machine waits before it is removed or replaced, and what that will save.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Waste {
     /// The start of the machine's unneeded timer.
+    #[serde(rename = "since")]
     pub since: Timestamp,
     /// When the wait ends.
+    #[serde(rename = "until")]
     pub until: Timestamp,
     /// What removing or replacing the machine would save per hour.
+    #[serde(rename = "per_hour")]
     pub per_hour: Price,
 }
 
@@ -462,6 +466,7 @@ pub enum CloseReason {
     /// Other nodes, or cheaper new ones, can run the node's pods.
     Unneeded,
     /// The node must be removed regardless of cost, for example because it has expired.
+    #[serde(rename = "due")]
     Due {
         cause: RemovalCause,
         /// Whether the node also gets the cordon taint. That is done if only a PodDisruptionBudget blocks the drain,
@@ -475,7 +480,7 @@ pub enum CloseReason {
         #[serde(rename = "worth")]
         cost_percent: u32,
         /// Whether the node should get pods only after the spare nodes, the empty ones that `headroom: auto` keeps.
-        #[serde(default, skip_serializing_if = "core::ops::Not::not")]
+        #[serde(rename = "last", default, skip_serializing_if = "core::ops::Not::not")]
         last: bool,
     },
     /// The node is among the emptiest of its zone, and should get only pods that fit nowhere else. Small pods then fill
@@ -488,6 +493,7 @@ pub enum CloseReason {
     },
     /// The node starts together with cheaper nodes, which the scheduler should fill first. Otherwise small pods would
     /// take the room that was launched for large ones.
+    #[serde(rename = "reserved")]
     Reserved {
         /// The number of taints, which is the number of cheaper price tiers.
         rank: usize,

@@ -42,16 +42,18 @@ pub(super) struct Candidate {
     /// Names a pod that may not be evicted now, but is likely to finish or become evictable soon.
     pub(super) temporary_blocker: Option<KeepReason>,
     /// Names a pending pod that could run on the machine, and so delays its removal.
-    pub(super) pending_pod_hold: Option<KeepReason>,
+    pub(super) blocking_pending_pod: Option<KeepReason>,
     /// Whether a drain that is in progress, or begins in this plan, moves pods to the machine.
-    pub(super) expects_pods: bool,
-    /// What the machine's pods would cost on the cheapest new nodes, in thousandths of a percent of its price.
+    pub(super) receives_evicted_pods: bool,
+    /// What the machine's pods would cost on the cheapest new nodes, in thousandths of a percent of its price. For
+    /// example, 40,000 means that they could run for 40 % of the price.
     pub(super) efficiency: u64,
     /// Whether the machine wastes more money than empty nodes for `headroom: auto` would cost. Its free room then does
     /// not count as that headroom, so that it can become empty.
-    pub(super) costs_more_than_spares: bool,
-    /// The possible saving per hour and the end of the wait, if the machine could be removed or replaced.
-    pub(super) waste: Option<Waste>,
+    pub(super) is_costlier_than_spares: bool,
+    /// When the machine's wait ends, and what its removal would save per hour. `None` unless it could be removed or
+    /// replaced.
+    pub(super) removal_wait: Option<Waste>,
     /// What the machine has cost so far beyond the best new nodes for its pods.
     pub(super) overspend: Option<Overspend>,
 }
@@ -61,11 +63,12 @@ impl Candidate {
     /// itself is tainted even then.
     pub(super) fn stays_open_as_destination(&self) -> bool {
         self.forced_removal.is_none()
-            && !self.costs_more_than_spares
+            && !self.is_costlier_than_spares
             && self.verdict != Verdict::Unneeded(KeepReason::AwaitsReplacement)
     }
 
-    /// The report for a machine that must be removed, but whose drain a pod blocks.
+    /// The report for a machine that must be removed, but whose drain a pod blocks. `None` for any other machine, and
+    /// if the pod is blocked only by its PodDisruptionBudget.
     fn overdue(&self, machine: MachineIx) -> Option<Overdue> {
         let cause = self.forced_removal.or(self.blocked_above_maximum)?;
         match self.temporary_blocker.as_ref().or(self.verdict.reason())? {
@@ -148,7 +151,7 @@ impl<'a> Candidates<'a> {
         let groups = PoolGroups::new(sim, templates, decision);
         let overspend = target_price::update_overspend(sim, templates, &pod_costs, &groups);
         let rules = RuleContext::new(sim, keep::machines_awaiting_pods(sim, &decision.placed));
-        let mut pending_pod_holds = keep::pending_pod_holds(sim, &decision.placed);
+        let mut blocking_pending_pods = keep::blocking_pending_pods(sim, &decision.placed);
 
         let mut machines = Vec::with_capacity(sim.input.machines.len());
         for machine in sim.input.machine_indices() {
@@ -167,11 +170,11 @@ impl<'a> Candidates<'a> {
                 forced_removal: sim.machine(machine).forced_replacement,
                 blocked_above_maximum: None,
                 temporary_blocker,
-                pending_pod_hold: pending_pod_holds.remove(&machine),
-                expects_pods: scale_up.drain_receivers.contains(&machine),
+                blocking_pending_pod: blocking_pending_pods.remove(&machine),
+                receives_evicted_pods: scale_up.drain_receivers.contains(&machine),
                 efficiency: efficiency(sim, &pod_costs, machine),
-                costs_more_than_spares: scale_up.costlier_than_spares.contains(&machine),
-                waste: None,
+                is_costlier_than_spares: scale_up.costlier_than_spares.contains(&machine),
+                removal_wait: None,
                 overspend: overspend[machine],
             });
         }
@@ -193,19 +196,19 @@ impl<'a> Candidates<'a> {
     }
 
     pub(super) fn removal_order<'s>(&self, sim: &Simulation<'s>, machine: MachineIx) -> RemovalOrder<'s> {
-        let info = sim.machine(machine);
+        let machine_info = sim.machine(machine);
         let node = sim.input.node(machine);
-        let unneeded_since = info.unneeded_since.filter(|&since| since < sim.input.now);
+        let unneeded_since = machine_info.unneeded_since.filter(|&since| since < sim.input.now);
 
         RemovalOrder {
-            lacks_replacement: !info.is_being_replaced(),
+            lacks_replacement: !machine_info.is_being_replaced(),
             has_blocking_pod: self.machines[machine].temporary_blocker.is_some()
                 && !unneeded_since.is_some_and(|since| blockers_only_interrupt_wait(sim, machine, since)),
             priority: sim.input.machine_priority(machine),
             efficiency: self.ranked_efficiency(sim, machine),
             unneeded_since,
             preference_loss: node.map(|node| sim.cluster.preference_loss(sim.movable_specs(machine), node)),
-            name: &info.name,
+            name: &machine_info.name,
         }
     }
 
@@ -219,8 +222,8 @@ impl<'a> Candidates<'a> {
         }
     }
 
-    /// The machine's efficiency, halved if its unneeded timer is already running. Otherwise similar nodes would
-    /// alternate at being unneeded, and none would be so for long enough.
+    /// The machine's efficiency, halved if its unneeded timer is already running. Otherwise similar nodes would take
+    /// turns at being the unneeded one, and no node's timer would ever run out.
     fn ranked_efficiency(&self, sim: &Simulation<'_>, machine: MachineIx) -> u64 {
         let efficiency = self.machines[machine].efficiency;
         let is_waiting = sim.machine(machine).unneeded_since.is_some_and(|since| since < sim.input.now);
@@ -260,8 +263,8 @@ impl<'a> Candidates<'a> {
         for (machine, candidate) in input.machine_indices().zip(self.machines) {
             let is_unneeded = match candidate.verdict {
                 Verdict::Unneeded(_) | Verdict::Drain => true,
-                // A blocked machine that must be removed gets a timer too, which later tells which Jobs were
-                // scheduled on it after it was tainted.
+                // A machine that must be removed, but has an unevictable pod, gets an unneeded timer too. Later plans
+                // compare the timer's start with the age of its Jobs, to see whether they arrived despite the taint.
                 _ => candidate.forced_removal.is_some() && candidate.temporary_blocker.is_some(),
             };
             if is_unneeded {
@@ -270,8 +273,8 @@ impl<'a> Candidates<'a> {
             if let Some(overdue) = candidate.overdue(machine) {
                 decision.overdue.push(overdue);
             }
-            if let Some(waste) = candidate.waste {
-                decision.waste.push((machine, waste));
+            if let Some(removal_wait) = candidate.removal_wait {
+                decision.waste.push((machine, removal_wait));
             }
             if let Some(overspend) = candidate.overspend {
                 decision.overspend.push((machine, overspend));

@@ -36,7 +36,7 @@ const NODES_MIN: usize = 4;
 /// Closing and reopening a node takes two API writes, so headroom on more nodes than this is not protected by taints.
 const HEADROOM_NODES_MAX: usize = 500;
 
-/// Returns the machines to close, sorted by machine, each with the reason.
+/// Returns the machines to close, sorted by machine, each with the reason. Returns none if `policy.close` is off.
 pub(super) fn closed_machines(
     sim: &mut Simulation<'_>,
     templates: &mut TemplateNodes,
@@ -95,6 +95,8 @@ pub(super) fn closed_machines(
 /// The machines that hold headroom when `tight_drains` packs the evicted pods as tightly as it can. Without taints,
 /// their free room would attract those pods. `selected` holds the machines that are selected for removal, but have no
 /// verdict yet.
+///
+/// Returns no machine if `policy.close` is off, or if more than [`HEADROOM_NODES_MAX`] would be closed.
 pub(super) fn closed_for_headroom(
     sim: &Simulation<'_>,
     candidates: &Candidates<'_>,
@@ -109,7 +111,7 @@ pub(super) fn closed_for_headroom(
     let headroom = &tight_drains.headroom;
     for node in headroom.nodes() {
         let NodeOrigin::Machine(machine) = sim.origin(node) else { continue };
-        let info = sim.machine(machine);
+        let machine_info = sim.machine(machine);
 
         // A starting node may become ready in the middle of a drain, so it is closed if it holds nothing but headroom.
         // A starting node with planned pods is ranked by `rank_starting_machines` instead.
@@ -117,9 +119,10 @@ pub(super) fn closed_for_headroom(
             let placeholder_pods = headroom.reservations_on(node).len();
             sim.cluster.pods_on(node).count() == sim.initial_pod_count[machine] + placeholder_pods
         };
-        let is_starting_spare = info.stage.is_starting() && info.keep_reason.is_none() && got_only_headroom();
+        let is_starting_spare =
+            machine_info.stage.is_starting() && machine_info.keep_reason.is_none() && got_only_headroom();
         let may_close = is_starting_spare || may_close_to_steer(candidates, selected, machine);
-        if !may_close || info.is_replacement() {
+        if !may_close || machine_info.is_replacement() {
             continue;
         }
 
@@ -165,8 +168,8 @@ pub(super) fn closed_during_drains(
     for (&machine, reason) in &drains.closed_for_headroom {
         // A pod that fits on no open node must prefer its planned destination to the nodes that are removed next, which
         // have all taints.
-        let expects_pods = candidates.machines[machine].expects_pods;
-        let max_rank = if expects_pods { CLOSED_TAINTS.len() - 1 } else { CLOSED_TAINTS.len() };
+        let receives_evicted_pods = candidates.machines[machine].receives_evicted_pods;
+        let max_rank = if receives_evicted_pods { CLOSED_TAINTS.len() - 1 } else { CLOSED_TAINTS.len() };
         closed.insert(machine, CloseReason::Spare { rank: reason.taints().len().min(max_rank) });
     }
     closed
@@ -223,6 +226,7 @@ fn rank_spare_machines(sim: &Simulation<'_>, candidates: &Candidates<'_>) -> Vec
 
     // The cheapest spares get one taint, and the others two. The highest rank is left for overpriced nodes.
     let max_rank = CLOSED_TAINTS.len() - 1;
+    // A spare's rank is the number of distinct prices up to its own.
     let rank = |machine| prices.range(..=sim.machine(machine).price).count().min(max_rank);
     spares.into_iter().map(|machine| (machine, CloseReason::Spare { rank: rank(machine) })).collect()
 }
@@ -237,7 +241,7 @@ fn reason_to_close_for_removal(
     let input = sim.input;
     let candidate = &candidates.machines[machine];
 
-    // A machine has no reason to be kept if it is undecided, or its drain begins now.
+    // A machine that is undecided, or whose drain begins now, has no keep reason and is not closed.
     let keep_reason = candidate.verdict.reason()?;
     let is_blocked = matches!(keep_reason, KeepReason::Blocked { .. });
 
@@ -268,15 +272,14 @@ fn reason_to_close_for_removal(
         && candidates.pod_costs.total_if_overpriced(sim, machine).is_some()
     {
         // `efficiency` is the pods' cost on the cheapest new nodes, in thousandths of a percent of this node's price.
-        // If the node wastes more than spare nodes cost, it gets all taints (`last`), so that spares are filled first.
+        // If the node wastes more than spare nodes cost, it gets all taints, so that spares are filled first.
         let cost_percent = u32::try_from(candidate.efficiency / 1_000).unwrap_or(u32::MAX);
-        return Some(CloseReason::Overpriced { cost_percent, last: candidate.costs_more_than_spares });
+        return Some(CloseReason::Overpriced { cost_percent, last: candidate.is_costlier_than_spares });
     }
 
     // Drains are simulated with all unneeded nodes closed, so during a drain these are closed before their wait ends.
-    // `waste.until` is the end of that wait.
     let is_unneeded = matches!(candidate.verdict, Verdict::Unneeded(_));
-    let has_waited = candidate.waste.is_some_and(|waste| waste.until <= input.now);
+    let has_waited = candidate.removal_wait.is_some_and(|removal_wait| removal_wait.until <= input.now);
     (has_waited || (is_unneeded && pods_are_moving)).then_some(CloseReason::Unneeded)
 }
 
@@ -288,7 +291,8 @@ fn is_blocked_only_by_pdb(sim: &Simulation<'_>, candidates: &Candidates<'_>, mac
 }
 
 /// The nodes of each zone that should become empty first. Only nodes that Ostler may consolidate, and that run a [mix]
-/// (many small pods that can use the same machine types), are considered.
+/// (many small pods that can use the same machine types), are considered. Nothing is closed for a mix that runs on
+/// fewer than [`NODES_MIN`] nodes, or if `policy.close` is off.
 fn emptiest_per_zone(
     sim: &mut Simulation<'_>,
     templates: &mut TemplateNodes,
@@ -341,6 +345,8 @@ fn emptiest_per_zone(
 
 /// Ranks by price the starting machines that pending pods wait for, so that the scheduler fills the cheap ones first.
 /// Otherwise small pods would take the room that was launched for large ones.
+///
+/// Ranks nothing if any placed pending pod has a required pod affinity, or needs a host apart from its replicas.
 fn rank_starting_machines(sim: &Simulation<'_>, decision: &Decision) -> BTreeMap<MachineIx, CloseReason> {
     let pods = &sim.input.cluster.pods;
 

@@ -15,7 +15,7 @@ use super::topology_spread::{self, ProtectedSpreads};
 use super::verdict::Verdict;
 use crate::fleet::MachineIx;
 use crate::kubernetes::bound_pods::BoundPod;
-use crate::kubernetes::headroom::Claim;
+use crate::kubernetes::headroom::HeadroomClaim;
 use crate::kubernetes::scale_down::keep;
 use crate::kubernetes::scale_up::{existing_nodes, has_room};
 use crate::kubernetes::scheduler::cluster::NodeIx;
@@ -135,33 +135,34 @@ impl Destinations {
         let mut accepts = alloc::vec![Accepts::Nothing; sim.cluster.len()];
         let mut sorted = Vec::new();
         for &machine in &sim.machines_by_name {
-            let info = sim.machine(machine);
+            let machine_info = sim.machine(machine);
             let candidate = &candidates.machines[machine];
 
             // Pods do not move to a machine that is starting or being replaced, unless it is a replacement itself.
-            let is_being_replaced = info.is_being_replaced()
+            let is_being_replaced = machine_info.is_being_replaced()
                 || candidate.verdict == Verdict::Unneeded(KeepReason::AwaitsReplacement);
-            let is_eligible = info.is_replacement() || !(info.stage.is_starting() || is_being_replaced);
+            let is_eligible =
+                machine_info.is_replacement() || !(machine_info.stage.is_starting() || is_being_replaced);
             if !sim.accepts_pods[machine] || !is_eligible {
                 continue;
             }
             let Some(node) = sim.nodes[machine] else { continue };
 
             let is_removable = !matches!(candidate.verdict, Verdict::KeptByRule(_));
-            accepts[node.0 as usize] = if info.is_replacement() {
+            accepts[node.0 as usize] = if machine_info.is_replacement() {
                 Accepts::ReplacedPods
-            } else if candidate.costs_more_than_spares
+            } else if candidate.is_costlier_than_spares
                 || (is_removable && is_kept_only_by_young_jobs(sim, machine))
             {
-                // `costs_more_than_spares` marks a machine that only unevictable pods keep, and that wastes more
-                // money than empty nodes for `headroom: auto` would cost. Such a machine should become empty.
+                // A machine is costlier than spares if only unevictable pods keep it, and it wastes more money than
+                // empty nodes for `headroom: auto` would cost. That machine should become empty.
                 Accepts::ShortLivedOrForcedPods
             } else {
                 Accepts::AnyPod
             };
             let order = DestinationOrder {
-                is_not_replacement: !info.is_replacement(),
-                must_be_replaced: info.must_be_replaced(),
+                is_not_replacement: !machine_info.is_replacement(),
+                must_be_replaced: machine_info.must_be_replaced(),
                 is_removable,
                 removal_order: Reverse(candidates.removal_order(sim, machine)),
             };
@@ -286,10 +287,10 @@ impl Destinations {
         &mut self,
         sim: &Simulation<'_>,
         from: MachineIx,
-        claims: &[Claim],
+        claims: &[HeadroomClaim],
     ) -> Result<Vec<NodeIx>, WorkLimitReached> {
         let is_forced = topology_spread::must_be_removed(sim, from);
-        let pod_count = claims.iter().map(Claim::unplaced_count).sum::<u64>() as usize;
+        let pod_count = claims.iter().map(HeadroomClaim::unplaced_count).sum::<u64>() as usize;
 
         let mut nodes: BTreeSet<NodeIx> = self.new_nodes.iter().copied().collect();
         for group in claims.iter().flat_map(|claim| &claim.groups) {
@@ -398,8 +399,8 @@ impl Destinations {
         let shortlist = self.shortlists.get(&self.shape_of_spec[spec])?;
         let shortlisted = shortlist.nodes.iter().filter(is_other_destination).take(SCORED_NODES_MAX);
 
-        // A node with enough free resources was rejected either by a filter, or by its `Accepts`. `ShortLived` stands
-        // for the latter, even if the node is only reserved for the pods of replaced machines.
+        // A node with enough free resources was rejected either by a filter, or by its `Accepts`. `OnlyShortLivedNodes`
+        // stands for the latter, even if the node is only reserved for the pods of replaced machines.
         let mut first_reason = None;
         for &node in shortlisted.clone().filter(|&&node| has_free_resources(sim, spec, node)) {
             match sim.cluster.rejection_category(spec, node) {
@@ -416,8 +417,8 @@ impl Destinations {
             return Some(NoPlaceReason::TakenByOthers);
         }
 
-        // No node had room to begin with. Find out whether any has suitable labels and taints (`Full`), none has
-        // (`Unsuitable`), or there is no other node at all (`Alone`).
+        // No node had room to begin with. Find out whether any has suitable labels and taints, none has, or there is no
+        // other node at all.
         let mut others = self.nodes.iter().take(EXPLAIN_NODES_MAX).filter(is_other_destination);
         if others.clone().any(|&node| sim.cluster.passes_static_filters(spec, node)) {
             return Some(NoPlaceReason::Full);

@@ -10,8 +10,8 @@
 //! The result is a [`Trial`], which the caller either commits, so that later changes start from it, or undoes.
 //!
 //! A [`Change`] is a set of machines to remove, with the machines to launch in their place, if any. *Headroom* is room
-//! that is kept free for future pods. It is simulated with placeholder pods, and a [`Claim`] is the headroom that one
-//! source, such as a CapacityBuffer, asks for.
+//! that is kept free for future pods. It is simulated with placeholder pods, and a [`HeadroomClaim`] is the headroom
+//! that one source, such as a CapacityBuffer, asks for.
 
 use super::candidates::Candidates;
 use super::destinations::{Accepts, Destinations, MovingPod, WorkLimitReached};
@@ -21,7 +21,7 @@ use super::proposal::PlannedMove;
 use super::topology_spread::{self, ProtectedSpreads};
 use crate::fleet::MachineIx;
 use crate::kubernetes::bound_pods::BoundPod;
-use crate::kubernetes::headroom::{self, Claim, Reservation};
+use crate::kubernetes::headroom::{self, HeadroomClaim, Reservation};
 use crate::kubernetes::scale_up::ScaleUpResult;
 use crate::kubernetes::scheduler::cluster::NodeIx;
 use crate::kubernetes::scheduler::predict::score::{self, ScoreFn};
@@ -71,7 +71,7 @@ pub(super) struct Trial {
     /// Where the released headroom was placed afterwards.
     placed_headroom: Vec<Reservation>,
     /// The headroom whose room the pods are likely to take, and that would then need new nodes.
-    pub(super) displaced_headroom: Vec<Claim>,
+    pub(super) displaced_headroom: Vec<HeadroomClaim>,
 }
 
 impl Trial {
@@ -92,13 +92,13 @@ enum ReleaseScope {
 
 /// One pod, or the headroom for one pod, that needs room on a new machine.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) struct Demand {
+pub(super) struct NeededRoom {
     pub(super) spec: SpecIx,
     /// The pool in which the room must be. Only headroom can have one.
     pub(super) required_pool: Option<PoolIx>,
 }
 
-impl Demand {
+impl NeededRoom {
     const fn for_pod(spec: SpecIx) -> Self {
         Self { spec, required_pool: None }
     }
@@ -224,7 +224,7 @@ impl DrainSimulator {
         sim: &mut Simulation<'_>,
         change: &Change,
         score: ScoreFn,
-    ) -> Result<Vec<Claim>, DrainFailure> {
+    ) -> Result<Vec<HeadroomClaim>, DrainFailure> {
         let usual_score = core::mem::replace(&mut self.score, score);
         let trial = self.try_change(sim, change);
         self.score = usual_score;
@@ -236,7 +236,7 @@ impl DrainSimulator {
     }
 
     /// Counts how many of the pending pods would fit on the change's new nodes, or, if it adds none, on the nodes to
-    /// which it moves pods. Leaves the simulation unchanged.
+    /// which it moves pods. Returns 0 if the change is not feasible. Leaves the simulation unchanged.
     pub(super) fn count_schedulable_after(
         &mut self,
         sim: &mut Simulation<'_>,
@@ -289,7 +289,7 @@ impl DrainSimulator {
         machines: &[MachineIx],
         remove_nodes: bool,
         pending: Option<PendingPods>,
-    ) -> Option<(Trial, Vec<Demand>)> {
+    ) -> Option<(Trial, Vec<NeededRoom>)> {
         let trial = self.begin_trial(sim, machines, ReleaseScope::DrainedNodes).ok()?;
         let Ok(leftover) = self.pack_tightly(sim, machines, &trial.released_headroom, remove_nodes, pending)
         else {
@@ -307,7 +307,7 @@ impl DrainSimulator {
         reservations: &[Reservation],
         remove_nodes: bool,
         pending: Option<PendingPods>,
-    ) -> Result<Vec<Demand>, WorkLimitReached> {
+    ) -> Result<Vec<NeededRoom>, WorkLimitReached> {
         let claims = headroom::release(sim, reservations);
         let spreads = ProtectedSpreads::new(sim, machines);
 
@@ -323,7 +323,7 @@ impl DrainSimulator {
 
         // The pending pods are left for the new machines. The others try the remaining nodes first.
         let mut leftover = match pending {
-            Some(pending) => alloc::vec![Demand::for_pod(pending.spec); pending.count],
+            Some(pending) => alloc::vec![NeededRoom::for_pod(pending.spec); pending.count],
             None => Vec::new(),
         };
         let specs = pods.iter().map(|pod| pod.spec).chain(pending.map(|pending| pending.spec));
@@ -334,21 +334,21 @@ impl DrainSimulator {
             let is_affinity_target =
                 dependents.iter().any(|&dependent| sim.cluster.has_affinity_to(dependent, pod.spec));
             if is_affinity_target || topology_spread::spreads_over_hosts(sim, pod.spec) {
-                leftover.push(Demand::for_pod(pod.spec));
+                leftover.push(NeededRoom::for_pod(pod.spec));
                 continue;
             }
 
             if let Some(node) = self.destinations.best_node(sim, pod, &spreads, score::best_fit)? {
                 sim.cluster.place(pod.spec, node);
             } else {
-                leftover.push(Demand::for_pod(pod.spec));
+                leftover.push(NeededRoom::for_pod(pod.spec));
             }
         }
 
         // The headroom gets the room that the pods leave.
         let placement = self.headroom.place_again(sim, &mut self.destinations, machines, claims)?;
         for group in placement.missing.iter().flat_map(|claim| &claim.groups) {
-            let demand = Demand { spec: group.spec, required_pool: group.required_pool };
+            let demand = NeededRoom { spec: group.spec, required_pool: group.required_pool };
             leftover.extend(core::iter::repeat_n(demand, group.unplaced_count() as usize));
         }
         Ok(leftover)

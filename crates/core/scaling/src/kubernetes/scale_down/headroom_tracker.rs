@@ -4,12 +4,13 @@
 //! releases the headroom, then moves its pods, and then places the headroom again as the next scale-up would. If some
 //! is left over, [`is_worthwhile_after_restoring`] checks whether the change saves enough to pay for further nodes.
 //!
-//! A *change* removes machines, and may launch others in their place. A [`Claim`] is the headroom that one source, such
-//! as a CapacityBuffer, asks for, and a [`Reservation`] is the room for one of its placeholder pods on a node.
+//! A *change* removes machines, and may launch others in their place. A [`HeadroomClaim`] is the headroom that one
+//! source, such as a CapacityBuffer, asks for, and a [`Reservation`] is the room for one of its placeholder pods on a
+//! node.
 
 use super::destinations::{Destinations, WorkLimitReached};
 use crate::fleet::MachineIx;
-use crate::kubernetes::headroom::{self, Claim, HeadroomNodes, HeadroomPlacement, Reservation};
+use crate::kubernetes::headroom::{self, HeadroomClaim, HeadroomNodes, HeadroomPlacement, Reservation};
 use crate::kubernetes::scale_up::template_nodes::TemplateNodes;
 use crate::kubernetes::scale_up::{ScaleUpResult, new_nodes};
 use crate::kubernetes::scheduler::cluster::NodeIx;
@@ -97,7 +98,7 @@ impl HeadroomTracker {
         sim: &mut Simulation<'_>,
         destinations: &mut Destinations,
         old: &[MachineIx],
-        claims: Vec<Claim>,
+        claims: Vec<HeadroomClaim>,
     ) -> Result<HeadroomPlacement, WorkLimitReached> {
         if claims.is_empty() {
             return Ok(HeadroomPlacement::default());
@@ -140,14 +141,14 @@ pub(super) fn is_worthwhile_after_restoring(
     templates: &mut TemplateNodes,
     destinations: &mut Destinations,
     change: &Change,
-    displaced: &[Claim],
+    displaced: &[HeadroomClaim],
 ) -> bool {
     if displaced.is_empty() {
         return true;
     }
 
     // No launch makes up for room that a ProvisioningRequest has booked.
-    if displaced.iter().any(Claim::is_provisioning_request) {
+    if displaced.iter().any(HeadroomClaim::is_provisioning_request) {
         return false;
     }
     if destinations.spend_work(sim.cluster.len() * displaced.len()).is_err() {

@@ -42,7 +42,8 @@ use headroom_tracker::HeadroomTracker;
 use keep::{MachineCounts, utilization};
 use replace::BusyOfferings;
 
-/// Adds to the decision which machines are removed or replaced, and why each of the others is kept.
+/// Adds to the decision which machines are removed or replaced, and why each of the others is kept. If scale-down is
+/// disabled, every machine is kept for that reason, and no node is tainted.
 pub(super) fn run(sim: &mut Simulation<'_>, scale_up: &ScaleUpResult, decision: &mut Decision) {
     let input = sim.input;
     if !input.policy.scale_down {

@@ -134,6 +134,8 @@ impl PoolGroups {
             decision.placed.iter().map(|&(pod, _)| input.cluster.pods[pod].spec).collect();
         for machine in input.machine_indices().filter(|&machine| sim.machine(machine).offering.is_some()) {
             for spec in sim.movable_specs(machine) {
+                // A spec starts in a group of its own, so its first `union` returns true, and later pods can skip the
+                // insert.
                 if self.union(self.group_id(sim, machine), self.spec_element(spec)) {
                     specs.insert(spec);
                 }
@@ -155,7 +157,8 @@ impl PoolGroups {
             }
 
             // Specs that share a pod counter are connected by a topology spread constraint or an affinity.
-            for counter in sim.cluster.spec_info(spec).into_iter().flat_map(|info| info.counters()) {
+            for counter in sim.cluster.spec_info(spec).into_iter().flat_map(|spec_info| spec_info.counters())
+            {
                 self.union(element, *element_by_counter.entry(counter).or_insert(element));
             }
         }
@@ -181,21 +184,22 @@ impl PoolGroups {
     /// Sets the flags of each group that depend on its machines.
     fn record_machine_activity(&mut self, sim: &Simulation<'_>, decision: &Decision) {
         for machine in sim.input.machine_indices() {
-            let info = sim.machine(machine);
-            let is_still_marked_as_draining =
-                info.stage == Stage::Running && sim.input.node(machine).is_some_and(|node| node.draining);
+            let machine_info = sim.machine(machine);
+            let is_still_marked_as_draining = machine_info.stage == Stage::Running
+                && sim.input.node(machine).is_some_and(|node| node.draining);
             let id = self.group_id(sim, machine);
 
             let group = &mut self.groups[id];
             group.has_drain_in_transition |= is_still_marked_as_draining
-                || info.stage == Stage::DrainRequested
+                || machine_info.stage == Stage::DrainRequested
                 || decision.cancelled_drains.contains(&machine);
             group.awaits_untainted_spare |= !sim.input.policy.close
-                && info.stage.is_starting()
+                && machine_info.stage.is_starting()
                 && decision.with_headroom.contains(&machine);
-            group.has_starting_replacement |= info.is_replacement() && info.stage.is_starting();
-            group.awaits_replacement_launch |=
-                info.is_replacement() && matches!(info.stage, Stage::Queued | Stage::Requested);
+            group.has_starting_replacement |=
+                machine_info.is_replacement() && machine_info.stage.is_starting();
+            group.awaits_replacement_launch |= machine_info.is_replacement()
+                && matches!(machine_info.stage, Stage::Queued | Stage::Requested);
         }
     }
 

@@ -24,13 +24,13 @@ pub(super) enum Proposal {
     Remove { removal: Removal, moves: Vec<PlannedMove> },
     /// Drain a machine as soon as the budgets allow it, because that makes room for a pending pod or for a replacement.
     MakeRoom { removal: Removal, moves: Vec<PlannedMove> },
-    /// Remove a machine that is still starting. `waste` has its unneeded timer and the hourly saving.
-    CancelLaunch { machine: MachineIx, waste: Waste },
+    /// Remove a machine that is still starting.
+    CancelLaunch { machine: MachineIx, removal_wait: Waste },
     /// Launch the new machines of a replacement. A later plan removes the old ones. `quote_input` serves to report the
     /// price of the new machines with a lower bound.
     Replace { change: Change, quote_input: Option<Box<QuoteInput>> },
     /// The machine can be removed or replaced, but not yet.
-    Wait { machine: MachineIx, reason: KeepReason, waste: Option<Waste> },
+    Wait { machine: MachineIx, reason: KeepReason, removal_wait: Option<Waste> },
     /// The pass cannot remove the machine.
     Keep { machine: MachineIx, obstacle: Obstacle },
     /// The machine is one of those that have to be removed to meet a maximum.

@@ -101,7 +101,7 @@ fn confirm_removals(
                 sim.accepts_pods[removal.machine] = false;
                 Proposal::Remove { removal, moves }
             }
-            Err(_) if removes_lost_node(sim, removal) => Proposal::Remove { removal, moves: Vec::new() },
+            Err(_) if removes_timed_out_node(sim, removal) => Proposal::Remove { removal, moves: Vec::new() },
             Err(DrainFailure { machine, error }) => {
                 // The machine is kept, so the pods of the remaining machines may move to it.
                 if let Some((node, accepts)) = before {
@@ -165,7 +165,7 @@ impl Selection<'_, '_> {
             // The machine's replacement was sized for the scheduler's placement, not for this packing. So leave the
             // decision to `confirm_removals`.
             Err(_) if self.sim.machine(machine).is_being_replaced() => {}
-            Err(_) if removes_lost_node(self.sim, Removal { machine, cause }) => {}
+            Err(_) if removes_timed_out_node(self.sim, Removal { machine, cause }) => {}
             Err(failure) => {
                 self.reject(machine, Obstacle::CannotDrain(failure.error));
                 return false;
@@ -173,7 +173,7 @@ impl Selection<'_, '_> {
         }
 
         // A machine that has been NotReady for too long is not in the counts.
-        if !self.sim.is_lost[machine] {
+        if !self.sim.is_unready_too_long[machine] {
             self.counts.remove_running(offering);
         }
         self.is_undecided[machine] = false;
@@ -267,14 +267,15 @@ impl Selection<'_, '_> {
         // The others follow by name, starting at the cursor and wrapping around.
         if let Some(cursor) = &self.sim.input.scan_cursor.removal {
             machines.sort_by_cached_key(|&machine| {
-                let info = self.sim.machine(machine);
-                let is_in_progress = info.is_being_replaced() || info.unneeded_since.is_some();
+                let machine_info = self.sim.machine(machine);
+                let is_in_progress =
+                    machine_info.is_being_replaced() || machine_info.unneeded_since.is_some();
                 if is_in_progress {
                     // `None` sorts first, and the stable sort keeps the order of these machines.
                     return None;
                 }
-                let is_before_cursor = info.name < *cursor;
-                Some((is_before_cursor, info.name.clone()))
+                let is_before_cursor = machine_info.name < *cursor;
+                Some((is_before_cursor, machine_info.name.clone()))
             });
         }
 
@@ -297,7 +298,7 @@ impl Selection<'_, '_> {
         cause: RemovalCause,
     ) -> Option<Obstacle> {
         let sim = &*self.sim;
-        let info = sim.machine(machine);
+        let machine_info = sim.machine(machine);
 
         // The cause is `Consolidated` if the machine is not below its utilization threshold.
         if cause == RemovalCause::Consolidated && !sim.input.may_consolidate(machine) {
@@ -306,29 +307,29 @@ impl Selection<'_, '_> {
         if self.tight_drains.receivers.contains(&machine) {
             return Some(Obstacle::ReceivesPods);
         }
-        // A lost machine, which has been NotReady for too long, does not count toward a minimum.
-        if self.counts.is_at_minimum(offering) && !sim.is_lost[machine] {
+        // A machine that has been NotReady for too long does not count toward a minimum.
+        if self.counts.is_at_minimum(offering) && !sim.is_unready_too_long[machine] {
             return Some(Obstacle::Minimum);
         }
 
         // A machine that is not ready, or already has a replacement, is removed whether or not that saves money.
-        if cause == RemovalCause::Unready || info.is_being_replaced() {
+        if cause == RemovalCause::Unready || machine_info.is_being_replaced() {
             return None;
         }
 
         let cost_of_moves = sim.input.policy.cost.hourly_move_cost(sim.movable_pods(machine).count());
-        if !info.price.is_zero() && cost_of_moves >= info.price {
+        if !machine_info.price.is_zero() && cost_of_moves >= machine_info.price {
             return Some(Obstacle::NotWorthMoving(KeepReason::MovesCostMore));
         }
         // If the last move of these pods saved nothing, they are not moved again for a while.
-        info.in_move_backoff.then_some(Obstacle::NotWorthMoving(KeepReason::MoveBackoff))
+        machine_info.in_move_backoff.then_some(Obstacle::NotWorthMoving(KeepReason::MoveBackoff))
     }
 }
 
 /// Whether the removal is of a node that has been NotReady for too long. Its pods need no room elsewhere: they are
 /// recreated, and can cause a scale-up, only after the node is deleted.
-fn removes_lost_node(sim: &Simulation<'_>, removal: Removal) -> bool {
-    removal.cause == RemovalCause::Unready && sim.is_lost[removal.machine]
+fn removes_timed_out_node(sim: &Simulation<'_>, removal: Removal) -> bool {
+    removal.cause == RemovalCause::Unready && sim.is_unready_too_long[removal.machine]
 }
 
 /// The cause that is recorded if the machine is removed without being forced to.

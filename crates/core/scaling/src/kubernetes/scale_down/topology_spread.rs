@@ -1,7 +1,7 @@
 //! How scale-down respects topology spread constraints.
 //!
-//! A removal that only saves money never gathers all replicas of a spread workload in one domain, and never gives up a
-//! zone that a hard constraint needs. Neither rule keeps a machine that [must be removed](must_be_removed).
+//! A removal that only saves money never gathers all replicas of a topology spread constraint in one domain, and never
+//! gives up a zone that a hard constraint needs. Neither rule keeps a machine that [must be removed](must_be_removed).
 
 use crate::fleet::MachineIx;
 use crate::kubernetes::simulation::Simulation;
@@ -11,7 +11,7 @@ use ostler_model::SpecIx;
 use ostler_model::kube::HOSTNAME;
 
 /// The hard and soft topology spread constraints whose replicas are in several domains before a drain, and must still
-/// be so afterwards. Each is identified by the index of its replica counter in the simulated cluster.
+/// be in several afterwards. Each is identified by the index of its replica counter in the simulated cluster.
 #[derive(Default)]
 pub(super) struct ProtectedSpreads(BTreeSet<u32>);
 
@@ -63,10 +63,12 @@ pub(super) fn skew_limiting_machines(
 /// Whether the machine is removed for another reason than cost: it must be replaced (it is outdated, expired, broken or
 /// no longer configured), counts toward an exceeded maximum, or is not ready.
 pub(super) fn must_be_removed(sim: &Simulation<'_>, machine: MachineIx) -> bool {
-    let info = sim.machine(machine);
+    let machine_info = sim.machine(machine);
     let exceeds_maximum =
-        info.offering.is_some_and(|offering| sim.limits.exceeded_maximum(offering).is_some());
-    info.must_be_replaced() || exceeds_maximum || !sim.input.node(machine).is_some_and(|node| node.ready)
+        machine_info.offering.is_some_and(|offering| sim.limits.exceeded_maximum(offering).is_some());
+    machine_info.must_be_replaced()
+        || exceeds_maximum
+        || !sim.input.node(machine).is_some_and(|node| node.ready)
 }
 
 /// Whether a pod on the machine has a hard topology spread constraint on a label other than the hostname, such as the
@@ -88,7 +90,7 @@ pub(super) fn pods_may_wait_for_node_deletion(sim: &Simulation<'_>, machine: Mac
 /// Whether all pods on the machine can be evicted without waiting for a PodDisruptionBudget, or for a surge pod, which
 /// is a replacement that must start first.
 pub(super) fn can_evict_all_at_once(sim: &Simulation<'_>, machine: MachineIx) -> bool {
-    if sim.movable_pods(machine).any(|pod| pod.surges) {
+    if sim.movable_pods(machine).any(|pod| pod.moves_by_surge) {
         return false;
     }
     sim.input.cluster.budgets.iter().all(|pdb| {

@@ -58,11 +58,10 @@ impl<'a> Candidates<'a> {
             match proposal {
                 Proposal::Remove { removal, moves } => {
                     let machine = removal.machine;
-                    // The `Waste` holds the hourly saving, and the time at which the machine's wait ends.
-                    let waste = waiting::waste(sim, self, machine, sim.machine(machine).price);
-                    let delay = waiting::reason_to_delay_drain(sim, self, removal, &moves, waste);
+                    let removal_wait = waiting::removal_wait(sim, self, machine, sim.machine(machine).price);
+                    let delay = waiting::reason_to_delay_drain(sim, self, removal, &moves, removal_wait);
 
-                    self.machines[machine].waste = Some(waste);
+                    self.machines[machine].removal_wait = Some(removal_wait);
                     self.machines[machine].verdict = match delay {
                         Some(reason) => Verdict::Unneeded(reason),
                         None => self.try_begin_drain(sim, removal, &moves),
@@ -79,8 +78,8 @@ impl<'a> Candidates<'a> {
                         }
                     }
                 }
-                Proposal::CancelLaunch { machine, waste } => {
-                    self.machines[machine].waste = Some(waste);
+                Proposal::CancelLaunch { machine, removal_wait } => {
+                    self.machines[machine].removal_wait = Some(removal_wait);
                     self.machines[machine].verdict = Verdict::Drain;
                     self.removals.push(Removal { machine, cause: RemovalCause::PendingIdle });
                 }
@@ -93,8 +92,8 @@ impl<'a> Candidates<'a> {
                         self.last_quote_input = quote_input;
                     }
                 }
-                Proposal::Wait { machine, reason, waste } => {
-                    self.machines[machine].waste = waste;
+                Proposal::Wait { machine, reason, removal_wait } => {
+                    self.machines[machine].removal_wait = removal_wait;
                     self.machines[machine].verdict = Verdict::Unneeded(reason);
                 }
                 Proposal::Keep { machine, obstacle } => {
@@ -124,7 +123,7 @@ impl<'a> Candidates<'a> {
         self.removals.push(removal);
         for &PlannedMove { pod, destination } in moves {
             self.moved.push((pod as usize, destination));
-            self.machines[destination].expects_pods = true;
+            self.machines[destination].receives_evicted_pods = true;
         }
         Verdict::Drain
     }

@@ -1,7 +1,7 @@
 //! Decides when the drain of a removable machine may begin.
 //!
-//! A machine must first have been unneeded for some time, since the load may return. [`waste`] computes the end of that
-//! wait. [`reason_to_delay_drain`] also checks for blocking pods, pending pods, and other changes in progress.
+//! A machine must first have been unneeded for some time, since the load may return. [`removal_wait`] computes the end
+//! of that wait. [`reason_to_delay_drain`] also checks for blocking pods, pending pods, and other changes in progress.
 
 use super::candidates::Candidates;
 use super::proposal::PlannedMove;
@@ -16,19 +16,19 @@ use ostler_model::{Millis, Price, RemovalCause, Timestamp};
 ///
 /// A NotReady node waits for the setting `unready`. Any other waits for the setting `unneeded`, or for its
 /// [`extended_wait`] if that is longer, unless a recent drain of the same apps has already waited.
-pub(super) fn waste(
+pub(super) fn removal_wait(
     sim: &Simulation<'_>,
     candidates: &Candidates<'_>,
     machine: MachineIx,
     per_hour: Price,
 ) -> Waste {
     let input = sim.input;
-    let info = sim.machine(machine);
-    let since = info.unneeded_since.unwrap_or(input.now);
+    let machine_info = sim.machine(machine);
+    let since = machine_info.unneeded_since.unwrap_or(input.now);
 
     // A NotReady node has a timer of its own.
     if input.node(machine).is_some_and(|node| !node.ready) {
-        let until = info.unready_since.unwrap_or(input.now) + input.policy.unready;
+        let until = machine_info.unready_since.unwrap_or(input.now) + input.policy.unready;
         return Waste { since, until, per_hour };
     }
 
@@ -39,7 +39,7 @@ pub(super) fn waste(
     // The wait shows that the load stays low. `apps_moved_at` is set if drains have just moved pods of all apps (such
     // as Deployments) on this machine, and the load has not changed since. Those drains have already waited, so this
     // machine does not wait again.
-    if let Some(moved_at) = info.apps_moved_at
+    if let Some(moved_at) = machine_info.apps_moved_at
         && !is_empty
         && input.tuning.waits_once_at_a_steady_load
         && input.now < moved_at + unneeded_time
@@ -89,15 +89,15 @@ pub(super) fn reason_to_delay_drain(
     candidates: &Candidates<'_>,
     Removal { machine, cause }: Removal,
     moves: &[PlannedMove],
-    waste: Waste,
+    removal_wait: Waste,
 ) -> Option<KeepReason> {
-    let info = sim.machine(machine);
+    let machine_info = sim.machine(machine);
     let candidate = &candidates.machines[machine];
     // The group consists of the pools whose launches and drains can affect this machine's pods.
     let group = candidates.groups.group_of(sim, machine);
 
     // No pod is evicted before its new node is running.
-    let awaits_replacement = info.is_being_replaced() && group.has_starting_replacement;
+    let awaits_replacement = machine_info.is_being_replaced() && group.has_starting_replacement;
     if awaits_replacement
         || moves.iter().any(|pod_move| sim.machine(pod_move.destination).stage.is_starting())
     {
@@ -111,9 +111,9 @@ pub(super) fn reason_to_delay_drain(
 
     // A forced removal, such as that of an expired node, has no unneeded wait. But if nodes A and B are replaced
     // together, B's pods may fit only once A is draining. So B waits while a drain in the group has been requested or
-    // cancelled, and the cluster does not show that yet. `AwaitsTurn` means waiting for other launches or drains.
+    // cancelled, and the cluster does not show that yet.
     if candidate.forced_removal.is_some() {
-        if info.is_being_replaced() && group.has_drain_in_transition {
+        if machine_info.is_being_replaced() && group.has_drain_in_transition {
             return Some(KeepReason::AwaitsTurn { cause });
         }
         return None;
@@ -122,20 +122,20 @@ pub(super) fn reason_to_delay_drain(
     // The cooldown after a scale-up does not delay a replaced machine: the new node is its own replacement, and the
     // machine has waited before that was launched.
     if let Some(reason) = &candidates.global_delay
-        && !(info.is_being_replaced() && *reason == KeepReason::Cooldown)
+        && !(machine_info.is_being_replaced() && *reason == KeepReason::Cooldown)
     {
         return Some(reason.clone());
     }
 
     // Wait while a pending pod could still be scheduled on the machine.
-    if candidate.pending_pod_hold.is_some() {
-        return candidate.pending_pod_hold.clone();
+    if candidate.blocking_pending_pod.is_some() {
+        return candidate.blocking_pending_pod.clone();
     }
 
     // A replaced machine has waited before its replacement was launched. But a NotReady node is removed without a
     // drain, so it gets its full time to recover even then.
-    let waited_before_launch = info.is_being_replaced() && cause != RemovalCause::Unready;
-    let has_waited = waste.until <= sim.input.now || waited_before_launch;
+    let waited_before_launch = machine_info.is_being_replaced() && cause != RemovalCause::Unready;
+    let has_waited = removal_wait.until <= sim.input.now || waited_before_launch;
     if !has_waited {
         return Some(KeepReason::NotLongEnough);
     }

@@ -105,7 +105,7 @@ struct Score {
     above_max_share: u64,
     /// Whether all pods are placed, but with so little slack that the scheduler might leave one pending, for which the
     /// limits allow no further machine.
-    is_tight: bool,
+    lacks_slack_at_limit: bool,
     /// The price of the new machines.
     price: Price,
 }
@@ -162,7 +162,7 @@ impl LaunchSearch {
         templates: &mut TemplateNodes,
         current: Attempt,
     ) -> Attempt {
-        if !current.score.is_tight && !self.limit_went_to_other_pods(sim, templates, &current) {
+        if !current.score.lacks_slack_at_limit && !self.limit_went_to_other_pods(sim, templates, &current) {
             return current;
         }
         let offering_sets = maximums::larger_offering_sets(sim, templates, &self.start);
@@ -183,7 +183,7 @@ impl LaunchSearch {
                 best_score = attempt.score.clone();
                 best_offerings = self.preferred_offerings.clone();
             }
-            if attempt.unplaced.is_empty() && !attempt.score.is_tight {
+            if attempt.unplaced.is_empty() && !attempt.score.lacks_slack_at_limit {
                 break;
             }
         }
@@ -325,9 +325,14 @@ impl LaunchSearch {
             unplaced_by_priority,
             above_max_share: max_share::total_excess(sim, &max_share::machine_counts(sim)),
             price: new_machines.iter().map(|machine| sim.input.offerings[machine.offering].price).sum(),
-            is_tight: unplaced.is_empty()
+            lacks_slack_at_limit: unplaced.is_empty()
                 && sim.input.tuning.leaves_room_at_a_maximum
-                && maximums::is_tight(sim, templates, self.start.new_machine_count, &self.specs()),
+                && maximums::lacks_slack_at_limit(
+                    sim,
+                    templates,
+                    self.start.new_machine_count,
+                    &self.specs(),
+                ),
         }
     }
 

@@ -11,17 +11,22 @@ use crate::kubernetes::simulation::Simulation;
 use alloc::vec::Vec;
 use ostler_model::{LaunchCause, OfferingIx, SpecIx};
 
-/// Adds every machine of `batches`. A batch is a number of equal machines with the same load. A load counts pods by
-/// their index in `merged_groups`, each of which combines the `groups` whose pods are equal to the bin packer.
+/// Adds every machine of `batches` to the simulation, and places pods from `groups` on it.
+///
+/// - A batch is `count` identical machines. Its `machine_type` is the index of their offering, and its `load` lists the
+///   pods of each machine as (index into `merged_groups`, number of pods).
+/// - A merged group combines the pending `groups` that the bin packer cannot tell apart.
+/// - `offerings` describes each offering as the bin packer sees it.
 pub(super) fn add_machines(
     sim: &mut Simulation<'_>,
     batches: &[Batch],
-    types: &[MachineType],
+    offerings: &[MachineType],
     merged_groups: &[MergedGroup],
     groups: &mut [PendingGroup],
     cause: LaunchCause,
 ) {
-    // Count all machines against the limits first, so that a switch cannot take the quota that a later machine needs.
+    // Count all machines against the limits first, so that switching one to a preferred offering cannot take the quota
+    // that a later machine needs.
     let mut limits = sim.limits.clone();
     for batch in batches {
         limits.reserve(batch.machine_type, batch.count);
@@ -30,7 +35,7 @@ pub(super) fn add_machines(
     let has_preferences = groups.iter().any(|group| sim.cluster.has_preferences(group.spec));
     for batch in batches {
         let alternatives =
-            if has_preferences { equivalent_offerings(batch, types, merged_groups) } else { Vec::new() };
+            if has_preferences { equivalent_offerings(batch, offerings, merged_groups) } else { Vec::new() };
         for _ in 0..batch.count {
             let mut offering = batch.machine_type;
             if !alternatives.is_empty() {
@@ -61,22 +66,24 @@ fn most_preferred(
         .unwrap_or(original)
 }
 
-/// The other offerings whose machines hold the batch's pods at the same price.
+/// The other offerings whose machines can run the batch's pods, and have the same price, the same pool priority and
+/// nearly the same size.
 fn equivalent_offerings(
     batch: &Batch,
-    types: &[MachineType],
+    offerings: &[MachineType],
     merged_groups: &[MergedGroup],
 ) -> Vec<OfferingIx> {
-    let original = &types[batch.machine_type];
+    let original = &offerings[batch.machine_type];
     let mut total_request = alloc::vec![0; original.capacity.len()];
     for &(merged, count) in &batch.load {
-        for (total, request) in total_request.iter_mut().zip(&merged_groups[merged].requests.request) {
-            *total += request * count as i64;
+        let request_per_pod = &merged_groups[merged].requests.request;
+        for (total, amount) in total_request.iter_mut().zip(request_per_pod) {
+            *total += amount * count as i64;
         }
     }
 
     let mut equivalent = Vec::new();
-    for (offering, other) in OfferingIx::enumerate(types) {
+    for (offering, other) in OfferingIx::enumerate(offerings) {
         if offering != batch.machine_type
             && binpack::are_interchangeable(original, other)
             && has_room(&total_request, &other.capacity)
@@ -91,7 +98,7 @@ fn equivalent_offerings(
     equivalent
 }
 
-/// The pods that the next machine of the batch will get, as pairs of a spec and a count.
+/// The pods that the next machine of the batch will get, as pairs of a pod spec and a count.
 fn next_pods(batch: &Batch, merged_groups: &[MergedGroup], groups: &[PendingGroup]) -> Vec<(SpecIx, u64)> {
     let mut pods = Vec::new();
     for &(merged, mut count) in &batch.load {

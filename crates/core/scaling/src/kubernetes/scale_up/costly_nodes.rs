@@ -15,7 +15,8 @@ use alloc::collections::BTreeSet;
 use ostler_model::SpecIx;
 
 /// The machines that only unevictable pods keep, and that waste more than one spare node for each pod of `headroom`
-/// would cost. `headroom` has pairs of a spec and a count. Machines that a minimum size needs are left out.
+/// would cost. `headroom` has pairs of a spec and a count. Machines that a minimum size needs are left out. The result
+/// is empty if the spare nodes would cost nothing, or if Ostler may not taint nodes or scale down.
 ///
 /// For example, a node costs 10 an hour, and its pods would cost 3 on new nodes, so it wastes 7. It is returned if the
 /// headroom is two pods whose cheapest nodes cost 2 each, but not if it is four of them.
@@ -48,8 +49,7 @@ pub(super) fn costlier_than_spares(
     let counts = MachineCounts::new(sim);
     for index in input.machine_indices() {
         let machine = sim.machine(index);
-        // Ask scale-down's rules why the machine stays. `Blocked` means that one of its pods cannot be evicted,
-        // whether for good or only for now.
+        // Check with scale-down's rules whether an unevictable pod keeps the machine, permanently or temporarily.
         let keep_reason = rules.keep_reason(index).or_else(|| rules.temporary_blocker(index));
         let is_kept_by_pods = matches!(keep_reason, Some(KeepReason::Blocked { .. }));
         let is_above_minimum =

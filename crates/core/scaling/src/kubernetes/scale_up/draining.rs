@@ -268,8 +268,9 @@ fn can_cancel(sim: &Simulation<'_>, index: MachineIx) -> bool {
     if sim.input.node(index).is_some_and(|node| !node.ready) {
         return false;
     }
-    // Scale-up may run a second time with `finishes_drains`, to see whether launching for the pods is cheaper.
-    if sim.finishes_drains && is_worth_finishing(sim, index) {
+    // Scale-up may run a second time without cancelling drains that are worth finishing, to see whether launching
+    // machines for the pods is cheaper.
+    if sim.finishes_advanced_drains && is_worth_finishing(sim, index) {
         return false;
     }
 

@@ -15,7 +15,8 @@ use alloc::vec::Vec;
 use core::cmp::Reverse;
 use ostler_model::{OfferingIx, PoolIx, SpecIx};
 
-/// Places each nominated pod on its nominated node, where the scheduler has already preempted other pods for it.
+/// Places each nominated pod on its nominated node, where the scheduler has already preempted other pods for it. A pod
+/// whose nominated node accepts no pods, such as a draining one, is left to the later steps.
 pub(super) fn place_nominated(sim: &mut Simulation<'_>, pending_pods: &PendingPods) {
     let mut nominations = sim.cluster.nominations().to_vec();
     nominations.retain(|nomination| pending_pods.contains(nomination.pod));
@@ -153,7 +154,7 @@ pub(super) fn place_one_by_one(sim: &mut Simulation<'_>, group: &mut PendingGrou
 /// Whether the spec has a required pod affinity that no placed pod matches yet. If the pods match their own affinity,
 /// the first one then decides the domain for all of them.
 pub(super) fn awaits_first_affinity_match(sim: &Simulation<'_>, spec: SpecIx) -> bool {
-    let counter = sim.cluster.spec_info(spec).and_then(|info| info.affinity);
+    let counter = sim.cluster.spec_info(spec).and_then(|spec_info| spec_info.affinity);
     counter.is_some_and(|counter| sim.cluster.affinity_counter(counter).is_empty())
 }
 
@@ -278,6 +279,7 @@ pub(super) fn place_simple(sim: &mut Simulation<'_>, groups: &mut [PendingGroup]
         let offering = if any_requires_pool { sim.offering_of(node) } else { None };
         let next_id = accepted_by_class.len();
         let class = *class_ids.entry((sim.cluster.node_class(node), offering)).or_insert(next_id);
+        // Only the first node of a class gets `next_id`.
         if class == next_id {
             accepted_by_class.push(groups_accepted_by(sim, node, &merged_groups, groups));
         }

@@ -171,7 +171,7 @@ fn run_once<'a>(
     pending_pods: &PendingPods,
 ) -> Outcome<'a> {
     let mut sim = Simulation::new(input, specs_for_headroom);
-    sim.finishes_drains = advanced_drains == AdvancedDrains::Finish;
+    sim.finishes_advanced_drains = advanced_drains == AdvancedDrains::Finish;
     let result = run_steps(&mut sim, pending_pods);
     Outcome { sim, result }
 }

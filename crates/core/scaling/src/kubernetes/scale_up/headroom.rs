@@ -2,8 +2,8 @@
 //! little.
 //!
 //! Headroom is simulated with placeholder pods. It has three sources: the `headroom` setting of a pool, the cluster's
-//! CapacityBuffers, and `headroom: auto`, which follows the recent growth in demand. This file collects a [`Claim`],
-//! the room that is asked for, from each. The placement itself is in
+//! CapacityBuffers, and `headroom: auto`, which follows the recent growth in demand. This file collects a
+//! [`HeadroomClaim`], the room that is asked for, from each. The placement itself is in
 //! [`kubernetes::headroom`](crate::kubernetes::headroom), which scale-down uses too.
 
 use super::pending::PendingGroup;
@@ -12,7 +12,7 @@ use super::template_nodes::TemplateNodes;
 use super::{attempts, existing_nodes, explain};
 use crate::decision::Unfit;
 use crate::fleet::{MachineIx, Stage};
-use crate::kubernetes::headroom::{self, Claim, ClaimSource, HeadroomNodes, Reservation};
+use crate::kubernetes::headroom::{self, HeadroomClaim, HeadroomNodes, HeadroomSource, Reservation};
 use crate::kubernetes::simulation::{NodeOrigin, Simulation};
 use crate::kubernetes::types::{ScalingInput, UnplacedPods};
 use alloc::collections::BTreeSet;
@@ -86,9 +86,9 @@ pub(super) fn reserve(
     let mut missing = Vec::new();
     for claim in placement.missing {
         let position = match claim.source {
-            ClaimSource::Buffer(index) => index,
-            ClaimSource::Pool(index) => sim.input.cluster.headroom.len() + index,
-            ClaimSource::Request(_) | ClaimSource::Auto(_) => continue,
+            HeadroomSource::CapacityBuffer(index) => index,
+            HeadroomSource::Pool(index) => sim.input.cluster.headroom.len() + index,
+            HeadroomSource::ProvisioningRequest(_) | HeadroomSource::Auto(_) => continue,
         };
         missing.push((position, u32::try_from(claim.unplaced_count()).unwrap_or(u32::MAX)));
     }
@@ -114,7 +114,7 @@ fn collect_claims(
     sim: &mut Simulation<'_>,
     templates: &mut TemplateNodes,
     unplaceable: &[PendingGroup],
-) -> Vec<Claim> {
+) -> Vec<HeadroomClaim> {
     let input = sim.input;
     let mut claims = Vec::new();
 
@@ -122,14 +122,17 @@ fn collect_claims(
         let Some(pool) = find_pool(sim, &headroom.pool) else { continue };
         let group = PendingGroup::from_count(pool_headroom_spec(input, index), headroom.count.into())
             .with_required_pool(Some(pool));
-        claims.push(Claim { source: ClaimSource::Pool(index), groups: alloc::vec![group] });
+        claims.push(HeadroomClaim { source: HeadroomSource::Pool(index), groups: alloc::vec![group] });
     }
 
     let capacity_buffers = &input.cluster.headroom;
     for (index, buffer) in capacity_buffers.iter().enumerate() {
         if buffer.spec.index() < input.cluster.specs.len() {
             let group = PendingGroup::from_count(buffer.spec, buffer.count.into());
-            claims.push(Claim { source: ClaimSource::Buffer(index), groups: alloc::vec![group] });
+            claims.push(HeadroomClaim {
+                source: HeadroomSource::CapacityBuffer(index),
+                groups: alloc::vec![group],
+            });
         }
     }
 
@@ -139,7 +142,7 @@ fn collect_claims(
     {
         for (index, (spec, count)) in auto_headroom(input).enumerate() {
             let group = PendingGroup::from_count(spec, count);
-            claims.push(Claim { source: ClaimSource::Auto(index), groups: alloc::vec![group] });
+            claims.push(HeadroomClaim { source: HeadroomSource::Auto(index), groups: alloc::vec![group] });
         }
     }
     claims

@@ -1,6 +1,7 @@
 //! Handles a scale-up that reaches a maximum or a limit. Normally, the next plan launches another machine for a pod
-//! that the scheduler leaves pending. At a limit that is impossible, so [`is_tight`] detects a packing without slack,
-//! and [`larger_offering_sets`] lists larger offerings (kinds of machine) for [`attempts`](super::attempts) to try.
+//! that the scheduler leaves pending. At a limit that is impossible, so [`lacks_slack_at_limit`] detects a packing
+//! without slack, and [`larger_offering_sets`] lists larger offerings (kinds of machine) for
+//! [`attempts`](super::attempts) to try.
 
 use super::existing_nodes::how_many_fit;
 use super::template_nodes::TemplateNodes;
@@ -15,7 +16,7 @@ use ostler_model::{OfferingIx, SpecIx};
 ///
 /// The scheduler packs pods of different sizes less tightly than planned, and may waste the room for one pod on every
 /// machine but the last. For example, four machines need room for three more pods of each size.
-pub(super) fn is_tight(
+pub(super) fn lacks_slack_at_limit(
     sim: &mut Simulation<'_>,
     templates: &mut TemplateNodes,
     first_new: usize,

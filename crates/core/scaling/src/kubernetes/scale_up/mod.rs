@@ -119,7 +119,7 @@ pub(super) fn run<'a>(
     input: &'a ScalingInput<'a>,
     specs_for_headroom: &'a [PodSpec],
 ) -> (Simulation<'a>, ScaleUpResult) {
-    // This calls `run_steps`, more than once if, for example, a PodGroup was placed only in part.
+    // `run_with_complete_gangs` calls `run_steps`, and repeats it if, for example, a PodGroup was placed only in part.
     let mut best = gangs::run_with_complete_gangs(input, specs_for_headroom, AdvancedDrains::MayCancel);
 
     // Pods that need room normally cancel a drain. But if that drain has already caused launches or evictions, it may
@@ -199,6 +199,7 @@ fn run_steps(sim: &mut Simulation<'_>, pending_pods: &PendingPods) -> ScaleUpRes
 
     ScaleUpResult {
         unplaced: explain::explain_unplaced(sim, &unplaceable),
+        // Unplaced pods beyond the real pending ones are the successors of evicted or preempted pods.
         has_displaced_pods: unplaceable
             .iter()
             .any(|group| group.unplaced_count() > group.unplaced_pending_pods()),

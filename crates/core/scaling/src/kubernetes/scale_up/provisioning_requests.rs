@@ -6,7 +6,7 @@ use super::headroom::{candidate_nodes, launch_for_headroom};
 use super::pending::PendingGroup;
 use super::planned_placements::UnclaimedPlacements;
 use super::template_nodes::TemplateNodes;
-use crate::kubernetes::headroom::{self, Claim, ClaimSource, Reservation};
+use crate::kubernetes::headroom::{self, HeadroomClaim, HeadroomSource, Reservation};
 use crate::kubernetes::simulation::Simulation;
 use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
@@ -32,7 +32,7 @@ pub(super) fn reserve(
     for (index, request) in cluster.requests.iter().enumerate() {
         let pod_sets = request.pod_sets.iter().filter(|(spec, _)| spec.index() < cluster.specs.len());
         let groups = pod_sets.map(|&(spec, count)| PendingGroup::from_count(spec, count.into())).collect();
-        let claim = Claim { source: ClaimSource::Request(index), groups };
+        let claim = HeadroomClaim { source: HeadroomSource::ProvisioningRequest(index), groups };
 
         let mut status =
             reserve_one(sim, templates, planned, request.stage, claim, &mut provisioned.reservations);
@@ -58,7 +58,7 @@ fn reserve_one(
     templates: &mut TemplateNodes,
     planned: &mut UnclaimedPlacements,
     stage: RequestStage,
-    claim: Claim,
+    claim: HeadroomClaim,
     reservations: &mut Vec<Reservation>,
 ) -> ProvisioningStatus {
     if stage == RequestStage::Expired {

@@ -10,7 +10,8 @@ use alloc::vec::Vec;
 use ostler_model::kube::{PODS, PodSpec};
 use ostler_model::{OfferingIx, Quantity, SpecIx};
 
-/// The offering whose obstacles are the easiest to remove. `None` if no change is known to be enough.
+/// The offering whose obstacles are the easiest to remove. `None` if no change is known to be enough, or if the pod
+/// belongs to a PodGroup.
 pub(super) fn find_smallest(sim: &mut Simulation<'_>, spec_ix: SpecIx) -> Option<Remedy> {
     let input = sim.input;
     let spec = sim.cluster.spec(spec_ix)?;

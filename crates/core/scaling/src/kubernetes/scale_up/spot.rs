@@ -25,6 +25,9 @@ const ESTIMATES_MAX: usize = 2;
 
 /// Adds machines for `groups`, spread over spot markets. `add_cheapest` must add the cheapest machines that the
 /// simulation's limits allow, and place the pods. It may be called several times.
+///
+/// The cheapest machines are kept as they are if they exceed no market's target. They are also kept if spreading would
+/// leave more pods pending, or use up too much of a pool's maximum.
 pub(super) fn diversify<'a>(
     sim: &mut Simulation<'a>,
     templates: &mut TemplateNodes,

@@ -14,7 +14,7 @@ use alloc::vec::Vec;
 use ostler_model::SpecIx;
 use ostler_model::kube::{EvictionBlocker, Pod, PodSpec};
 
-/// For each pod spec, the PodDisruptionBudgets (PDBs) that cover it, as indices into the cluster's `budgets`.
+/// For each pod spec, the PodDisruptionBudgets (PDBs) that cover it, as indices into the cluster's `pdbs`.
 #[derive(Clone)]
 pub(in crate::kubernetes) struct PdbIndex(Vec<Vec<usize>>);
 
@@ -92,9 +92,10 @@ fn blocking_reason(context: &RuleContext<'_, '_>, machine: MachineIx, pod: Bound
 
 /// Why PDBs forbid evicting the pod now.
 fn pdb_blocker(context: &RuleContext<'_, '_>, machine: MachineIx, pod: BoundPod) -> Option<EvictionBlocker> {
-    // A pod that is moved by a surge, which starts its replacement first, is not evicted. Neither are the pods of a
-    // node that has been NotReady for too long, and they are the very pods that have used up their PDB.
-    if pod.surges || context.sim.is_lost[machine] {
+    // A pod that is moved by a surge, which starts its replacement first, is not evicted. The pods of a node that has
+    // been NotReady for too long are not evicted either. Being unready, they have used up their PDB themselves, which
+    // must not keep their node.
+    if pod.moves_by_surge || context.sim.is_unready_too_long[machine] {
         return None;
     }
 

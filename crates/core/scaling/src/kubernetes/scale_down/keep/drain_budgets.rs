@@ -3,8 +3,8 @@
 //! There are two kinds of limit. Ostler's drain budgets, like Karpenter's disruption budgets, count nodes.
 //! PodDisruptionBudgets (PDBs) count pods. A drain may begin only if every budget that applies to it has room.
 //!
-//! `policy.budgets` lists the drain budgets, and `cluster.budgets` the PDBs. In a drain budget, `within` is the period
-//! over which it counts drains, if any, and `per` is a label for whose values it counts separately.
+//! In a drain budget, `within` is the period over which it counts drains, if any, and `per` is a label for whose values
+//! it counts separately.
 
 use super::blocked::PdbIndex;
 use crate::fleet::{MachineIx, Stage};
@@ -105,11 +105,11 @@ impl<'a> DrainBudgets<'a> {
         for ActiveBudget { config, drains_left } in &mut budgets.budgets {
             let mut domains: BTreeMap<Domain<'a>, NodeCounts> = BTreeMap::new();
             for machine in counted_machines(sim, config) {
-                let info = sim.machine(machine);
-                let is_draining = info.stage.is_draining();
+                let machine_info = sim.machine(machine);
+                let is_draining = machine_info.stage.is_draining();
                 let counts = domains.entry(domain_of(sim, config, machine)).or_default();
-                counts.total += u64::from(!is_draining && !info.is_replacement());
-                counts.disrupted += u64::from(is_draining || info.is_being_replaced());
+                counts.total += u64::from(!is_draining && !machine_info.is_replacement());
+                counts.disrupted += u64::from(is_draining || machine_info.is_being_replaced());
             }
 
             for (domain, counts) in domains {
@@ -145,12 +145,12 @@ impl<'a> DrainBudgets<'a> {
         cause: RemovalCause,
     ) -> Result<(), KeepReason> {
         // A drain waits while earlier drains have used up a PDB of its pods, or it could time out. The pods of a
-        // NotReady node are not evicted, so PDBs do not delay its removal. A pod that `surges` is not evicted either:
-        // the drain starts its replacement first.
+        // NotReady node are not evicted, so PDBs do not delay its removal. A pod that moves by a surge, which starts
+        // its replacement first, is not evicted either.
         let is_exhausted = |&pdb: &usize| self.pdb_disruptions_left[pdb] == 0;
         let blocked_pod = sim
             .movable_pods(machine)
-            .filter(|pod| !pod.surges && !pod.is_exempt_from_budget)
+            .filter(|pod| !pod.moves_by_surge && !pod.is_exempt_from_budget)
             .find(|pod| self.pdbs.covering(pod.spec).iter().any(is_exhausted));
         if let Some(pod) = blocked_pod
             && cause != RemovalCause::Unready
@@ -250,9 +250,9 @@ impl<'a> ActiveBudget<'a> {
 /// The managed machines that are running or draining, and that the budget's labels select.
 fn counted_machines(sim: &Simulation<'_>, config: &DrainBudget) -> impl Iterator<Item = MachineIx> {
     sim.input.machine_indices().filter(move |&machine| {
-        let info = sim.machine(machine);
-        info.offering.is_some()
-            && (info.stage == Stage::Running || info.stage.is_draining())
+        let machine_info = sim.machine(machine);
+        machine_info.offering.is_some()
+            && (machine_info.stage == Stage::Running || machine_info.stage.is_draining())
             && selects_machine(sim, config, machine)
     })
 }

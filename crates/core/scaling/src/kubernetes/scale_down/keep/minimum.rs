@@ -27,20 +27,21 @@ impl MachineCounts {
         let offerings = &sim.input.offerings;
         let mut running = alloc::vec![0; offerings.len()];
         let mut running_or_starting = alloc::vec![0; offerings.len()];
-        for machine in sim.input.machine_indices().filter(|&machine| !sim.is_lost[machine]) {
-            let info = sim.machine(machine);
-            let Some(offering) = info.offering.filter(|&offering| offering.0 < offerings.len()) else {
+        for machine in sim.input.machine_indices().filter(|&machine| !sim.is_unready_too_long[machine]) {
+            let machine_info = sim.machine(machine);
+            let Some(offering) = machine_info.offering.filter(|&offering| offering.0 < offerings.len())
+            else {
                 continue;
             };
 
-            // A machine is *lost*, and skipped above, if it has been NotReady for too long. While too many nodes are
-            // NotReady, the cause is probably elsewhere, and none is lost. They still do not count as running, or they
-            // could justify removing a ready node.
+            // During a suspected outage, when too many nodes are NotReady, none counts as NotReady for too long, so the
+            // filter above skips none. These nodes must still not count as running, or they could justify removing a
+            // ready node.
             let is_unready = sim.input.node(machine).is_some_and(|node| !node.ready);
             let is_part_of_outage = sim.too_many_unready && is_unready;
-            running[offering] += u64::from(info.stage == Stage::Running && !is_part_of_outage);
+            running[offering] += u64::from(machine_info.stage == Stage::Running && !is_part_of_outage);
             running_or_starting[offering] +=
-                u64::from(info.stage == Stage::Running || info.stage.is_starting());
+                u64::from(machine_info.stage == Stage::Running || machine_info.stage.is_starting());
         }
 
         // A pool's minimum applies to the sum of its offerings.

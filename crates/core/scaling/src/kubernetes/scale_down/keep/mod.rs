@@ -18,7 +18,9 @@ pub(in crate::kubernetes) mod utilization;
 pub(in crate::kubernetes) use blocked::{PdbIndex, all_blockers_are_young};
 pub(in crate::kubernetes) use global_delay::global_delay;
 pub(in crate::kubernetes) use minimum::MachineCounts;
-pub(in crate::kubernetes) use pending::{is_within_pending_hold, machines_awaiting_pods, pending_pod_holds};
+pub(in crate::kubernetes) use pending::{
+    blocking_pending_pods, is_within_pending_hold, machines_awaiting_pods,
+};
 
 use crate::fleet::MachineIx;
 use crate::kubernetes::simulation::Simulation;

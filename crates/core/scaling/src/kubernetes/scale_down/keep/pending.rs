@@ -39,8 +39,9 @@ pub(super) fn keep_reason(context: &RuleContext<'_, '_>, machine: MachineIx) -> 
 }
 
 /// The machines that have room for one of the `placed` pending pods, even if it is planned for another machine, since
-/// the scheduler may choose differently. Each comes with a reason that names the pod.
-pub(in crate::kubernetes) fn pending_pod_holds(
+/// the scheduler may choose differently. Each comes with a reason that names the pod. A pod counts only within its
+/// `pending_hold` time, and only [`SPECS_MAX`] specs are checked.
+pub(in crate::kubernetes) fn blocking_pending_pods(
     sim: &Simulation<'_>,
     placed: &[(usize, PlannedNode)],
 ) -> BTreeMap<MachineIx, KeepReason> {

@@ -8,9 +8,9 @@ use alloc::string::ToString;
 
 pub(super) fn keep_reason(context: &RuleContext<'_, '_>, machine: MachineIx) -> Option<KeepReason> {
     let input = context.sim.input;
-    let info = &input.machines[machine];
-    match info.stage {
-        Stage::Running if info.node.is_none() => Some(KeepReason::NotObserved),
+    let machine_info = &input.machines[machine];
+    match machine_info.stage {
+        Stage::Running if machine_info.node.is_none() => Some(KeepReason::NotObserved),
         Stage::Running => None,
         stage if stage.is_starting() => {
             Some(explain_still_starting(input, machine).unwrap_or(KeepReason::Starting))
@@ -23,20 +23,22 @@ pub(super) fn keep_reason(context: &RuleContext<'_, '_>, machine: MachineIx) -> 
 /// no reason.
 fn explain_still_starting(input: &ScalingInput<'_>, machine: MachineIx) -> Option<KeepReason> {
     let node = input.node(machine)?;
-    let info = &input.machines[machine];
+    let machine_info = &input.machines[machine];
     if !node.ready {
-        return Some(KeepReason::NodeNotReady { node: info.name.clone() });
+        return Some(KeepReason::NodeNotReady { node: machine_info.name.clone() });
     }
 
     // The template describes a node of this kind once it has started. Any taint that it lacks is expected to be removed
     // while the node starts.
     let taint = node.taints.iter().find(|taint| {
-        info.offering.is_some_and(|offering| !input.offerings[offering].template.taints.contains(taint))
+        machine_info
+            .offering
+            .is_some_and(|offering| !input.offerings[offering].template.taints.contains(taint))
     })?;
 
     // Kubernetes removes the taint for a node condition a few seconds after the condition has ended.
     if taint.is_node_condition() {
-        return Some(KeepReason::NodeNotReady { node: info.name.clone() });
+        return Some(KeepReason::NodeNotReady { node: machine_info.name.clone() });
     }
-    Some(KeepReason::NodeTainted { node: info.name.clone(), taint: taint.to_string().into() })
+    Some(KeepReason::NodeTainted { node: machine_info.name.clone(), taint: taint.to_string().into() })
 }

@@ -35,16 +35,17 @@ impl BusyOfferings {
         let mut busy = Self::default();
         busy.changing.extend(sim.new_machines.iter().map(|new_machine| new_machine.offering));
         for machine in sim.input.machine_indices() {
-            let info = sim.machine(machine);
+            let machine_info = sim.machine(machine);
             let candidate = &candidates.machines[machine];
-            let Some(offering) = info.offering else { continue };
+            let Some(offering) = machine_info.offering else { continue };
 
-            let begins_drain = candidate.verdict == Verdict::Drain || info.stage == Stage::DrainRequested;
-            let expects_pods =
-                info.launched_by.is_some_and(|change| unfinished_replacements.contains(&change));
-            if info.stage.is_starting() || begins_drain || candidate.pending_pod_hold.is_some() {
+            let begins_drain =
+                candidate.verdict == Verdict::Drain || machine_info.stage == Stage::DrainRequested;
+            let receives_evicted_pods =
+                machine_info.launched_by.is_some_and(|change| unfinished_replacements.contains(&change));
+            if machine_info.stage.is_starting() || begins_drain || candidate.blocking_pending_pod.is_some() {
                 busy.changing.insert(offering);
-            } else if expects_pods || (info.stage.is_draining() && may_move_pods(machine)) {
+            } else if receives_evicted_pods || (machine_info.stage.is_draining() && may_move_pods(machine)) {
                 busy.moving_pods.insert(offering);
             }
         }
@@ -81,17 +82,17 @@ impl ReplacementSearch<'_, '_> {
     /// Whether the machine's offering is busy, or one on which any of its pods could run. Offerings that are only
     /// moving pods do not count for a machine that may be replaced in parallel with other drains.
     pub(super) fn depends_on_busy_offering(&mut self, machine: MachineIx, cause: RemovalCause) -> bool {
-        let info = self.sim.machine(machine);
+        let machine_info = self.sim.machine(machine);
 
         // If a drain budget allows several replacements at once, the machine does not wait for other drains, unless it
         // is already being replaced or is to receive their pods.
         let is_in_another_change =
-            info.is_being_replaced() || self.finder.drains.receivers.contains(&machine);
+            machine_info.is_being_replaced() || self.finder.drains.receivers.contains(&machine);
         let waits_for_drains = is_in_another_change || !self.may_replace_in_parallel(machine, cause);
 
         let specs: Vec<SpecIx> = self.sim.movable_specs(machine).collect();
         let mut is_relevant = |&offering: &OfferingIx| {
-            info.offering == Some(offering)
+            machine_info.offering == Some(offering)
                 || specs
                     .iter()
                     .any(|&spec| self.finder.templates.matching_offerings(self.sim, spec).contains(offering))

@@ -136,7 +136,7 @@ impl ReplacementSearch<'_, '_> {
         let trial = drains.try_change(self.sim, change).ok()?;
         if let Err(reason) = self.candidates.budgets.check_with_pdbs(self.sim, machine, cause) {
             drains.undo(self.sim, trial);
-            return Some(Proposal::Wait { machine, reason, waste: None });
+            return Some(Proposal::Wait { machine, reason, removal_wait: None });
         }
 
         // Place the dependents too, so that later passes do not give their room to other pods.
@@ -153,12 +153,12 @@ impl ReplacementSearch<'_, '_> {
     fn full_machines_with_target(&mut self, dependent: SpecIx, counts: &MachineCounts) -> Vec<MachineIx> {
         let sim = &*self.sim;
         let may_be_replaced = |&machine: &MachineIx| {
-            let info = sim.machine(machine);
+            let machine_info = sim.machine(machine);
             let candidate = &self.candidates.machines[machine];
             candidate.verdict == Verdict::Undecided
                 && candidate.temporary_blocker.is_none()
-                && !info.must_be_replaced()
-                && info.offering.is_some_and(|offering| !counts.is_at_minimum(offering))
+                && !machine_info.must_be_replaced()
+                && machine_info.offering.is_some_and(|offering| !counts.is_at_minimum(offering))
                 && self.is_replaceable(machine)
         };
         let has_target_but_no_room = |&machine: &MachineIx| {

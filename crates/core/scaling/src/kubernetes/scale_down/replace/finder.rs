@@ -14,7 +14,7 @@ use crate::kubernetes::launch_quote::QuoteInput;
 use crate::kubernetes::mix::{Load, NodeSizes, needs_separate_hosts};
 use crate::kubernetes::scale_down::candidates::Candidates;
 use crate::kubernetes::scale_down::drain_simulator::{
-    Demand, DrainError, DrainFailure, DrainSimulator, PendingPods,
+    DrainError, DrainFailure, DrainSimulator, NeededRoom, PendingPods,
 };
 use crate::kubernetes::scale_down::headroom_tracker::is_worthwhile_after_restoring;
 use crate::kubernetes::scale_down::topology_spread;
@@ -72,6 +72,7 @@ impl SearchOptions {
 
     /// Whether a replacement may launch a machine of this offering.
     pub(super) fn allows(&self, sim: &Simulation<'_>, offering: OfferingIx) -> bool {
+        // `None` compares as less than any `Some`, so without a `min_priority` every pool passes.
         sim.can_launch(offering) && Some(sim.input.priority(offering)) >= self.min_priority
     }
 }
@@ -92,7 +93,7 @@ impl Finder<'_> {
         sim: &mut Simulation<'_>,
         old: &[MachineIx],
         options: SearchOptions,
-        is_promising: impl Fn(&[Demand]) -> bool,
+        is_promising: impl Fn(&[NeededRoom]) -> bool,
     ) -> Option<Replacement> {
         self.search(sim, old, options, is_promising, |_, _| {})
     }
@@ -124,7 +125,7 @@ impl Finder<'_> {
         sim: &mut Simulation<'_>,
         old: &[MachineIx],
         options: SearchOptions,
-        is_promising: impl Fn(&[Demand]) -> bool,
+        is_promising: impl Fn(&[NeededRoom]) -> bool,
         inspect: impl FnOnce(&mut Simulation<'_>, &mut TemplateNodes),
     ) -> Option<Replacement> {
         // The old nodes still count as topology domains if a zone must be kept, or if their pods cannot stay pending
@@ -257,7 +258,12 @@ impl Finder<'_> {
 
     /// Adds machines for the demand to the simulation, as scale-up does for pending pods. Returns whether all of it
     /// fits.
-    fn add_machines(&mut self, sim: &mut Simulation<'_>, demand: &[Demand], options: SearchOptions) -> bool {
+    fn add_machines(
+        &mut self,
+        sim: &mut Simulation<'_>,
+        demand: &[NeededRoom],
+        options: SearchOptions,
+    ) -> bool {
         let mut groups: Vec<PendingGroup> = demand
             .chunk_by(|a, b| a == b)
             .map(|equal| {

@@ -66,7 +66,7 @@ impl ReplacementSearch<'_, '_> {
 
     /// Whether the machine may be replaced while other drains are in progress. All of these must hold:
     ///
-    /// - The machine is outdated, expired or no longer configured (`PoolGone`).
+    /// - The machine is outdated, expired or no longer configured.
     /// - Its pool does not have `drain_first`, the setting that allows draining a node before its replacement exists.
     /// - A configured drain budget limits how many such drains run at once.
     pub(super) fn may_replace_in_parallel(&self, machine: MachineIx, cause: RemovalCause) -> bool {

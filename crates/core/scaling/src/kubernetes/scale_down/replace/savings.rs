@@ -15,7 +15,7 @@ use super::{BATCH_SIZE_MAX, ReplacementSearch, SINGLE_MACHINES_MAX};
 use crate::fleet::MachineIx;
 use crate::kubernetes::launch_quote;
 use crate::kubernetes::mix::NodeSizes;
-use crate::kubernetes::scale_down::drain_simulator::{Demand, DrainError, DrainFailure};
+use crate::kubernetes::scale_down::drain_simulator::{DrainError, DrainFailure, NeededRoom};
 use crate::kubernetes::scale_down::keep;
 use crate::kubernetes::scale_down::proposal::Proposal;
 use crate::kubernetes::scale_down::{topology_spread, waiting};
@@ -49,7 +49,7 @@ impl ReplacementSearch<'_, '_> {
             .or_else(|| self.replace_wasteful_machines(&wasteful, &machines, proposals))?;
         let ready = self.propose_waits(&estimate.change, proposals);
 
-        // If all of its machines are ready, the estimate competes with the result of the full search.
+        // If the waits of all its machines are over, the estimate competes with the result of the full search.
         let search_time = Some(launch_quote::search_time(self.sim.input));
         let mut replacements = Vec::from_iter(self.cheaper_machines_for(&ready, search_time));
         if ready == estimate.change.remove {
@@ -84,6 +84,8 @@ impl ReplacementSearch<'_, '_> {
     /// spread over hosts with a `maxSkew` of 1, one full host without a replica limits every other host to one.
     ///
     /// Includes only as many wasteful machines as it takes to save enough, since later plans can remove the rest.
+    /// Returns `None` if no host limits the skew, if more than [`BATCH_SIZE_MAX`] do, or if no replacement is feasible
+    /// and saves enough.
     fn replace_skew_limiting_machines(
         &mut self,
         wasteful: &[MachineIx],
@@ -169,13 +171,13 @@ impl ReplacementSearch<'_, '_> {
     ///
     /// - Consolidation is on for its pool, and it is not already being replaced or due for a forced removal.
     /// - Its unevictable pods are younger than `cost.lifetime`, because older ones are unlikely to leave soon.
-    /// - No drain is moving pods to it (`expects_pods`). Drains that have not begun do not count, or each machine that
-    ///   becomes unneeded would interrupt the wait of the machines that could take its pods.
+    /// - No drain is moving pods to it. Drains that have not begun do not count, or each machine that becomes unneeded
+    ///   would interrupt the wait of the machines that could take its pods.
     pub(super) fn is_replaceable(&self, machine: MachineIx) -> bool {
         let sim = &*self.sim;
         let candidate = &self.candidates.machines[machine];
         let is_in_another_change = candidate.forced_removal.is_some()
-            || candidate.expects_pods
+            || candidate.receives_evicted_pods
             || sim.machine(machine).is_being_replaced();
         !is_in_another_change
             && sim.input.may_consolidate(machine)
@@ -201,15 +203,14 @@ impl ReplacementSearch<'_, '_> {
             // The machines share the saving in proportion to their prices.
             let share = u128::from(self.sim.machine(machine).price.0) * saving / old_price.max(1);
             let per_hour = Price(u64::try_from(share).unwrap_or(u64::MAX));
-            let mut waste = waiting::waste(self.sim, self.candidates, machine, per_hour);
+            let mut removal_wait = waiting::removal_wait(self.sim, self.candidates, machine, per_hour);
             if let Some(end) = shared_end
                 && overspent.contains(&machine)
             {
-                waste.until = waste.until.min(end);
+                removal_wait.until = removal_wait.until.min(end);
             }
 
-            // `waste.until` is the end of the machine's wait.
-            let reason = if self.sim.input.now < waste.until {
+            let reason = if self.sim.input.now < removal_wait.until {
                 self.candidates.machines[machine]
                     .temporary_blocker
                     .clone()
@@ -223,7 +224,7 @@ impl ReplacementSearch<'_, '_> {
             } else {
                 KeepReason::DrainBudget
             };
-            proposals.push(Proposal::Wait { machine, reason, waste: Some(waste) });
+            proposals.push(Proposal::Wait { machine, reason, removal_wait: Some(removal_wait) });
         }
         ready
     }
@@ -248,11 +249,11 @@ impl ReplacementSearch<'_, '_> {
         // Skip the search if the pods that need new machines would cost more than `max_new_price` even at their
         // estimated cost per pod. That test does not apply to several machines that have overspent, since they may get
         // larger nodes than the estimates assume.
-        let cost = |demand: &Demand| {
+        let cost = |demand: &NeededRoom| {
             u128::from(self.candidates.pod_costs.pod_cost(demand.spec, options.min_priority).unwrap_or(0))
         };
         let may_get_larger_nodes = have_overspent && old.len() > 1;
-        let is_promising = |leftover: &[Demand]| {
+        let is_promising = |leftover: &[NeededRoom]| {
             old_price > 0
                 && (may_get_larger_nodes || leftover.iter().map(cost).sum::<u128>() <= max_new_price)
         };
@@ -369,6 +370,7 @@ impl ReplacementSearch<'_, '_> {
 
 /// The first two machines, the first four, and so on, up to all of them or [`BATCH_SIZE_MAX`].
 fn doubling_prefixes(machines: &[MachineIx]) -> impl Iterator<Item = &[MachineIx]> {
+    // The last size may exceed the length, and is then cut to it: five machines give prefixes of 2, 4 and 5.
     let sizes = core::iter::successors(Some(2), |size| Some(size * 2));
     sizes
         .take_while(|size| size / 2 < machines.len().min(BATCH_SIZE_MAX))

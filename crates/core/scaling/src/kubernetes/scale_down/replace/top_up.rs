@@ -62,9 +62,9 @@ impl ReplacementSearch<'_, '_> {
     /// room is missing shows only after that.
     fn can_make_progress(&self, change: ChangeIx, stuck: &[MachineIx]) -> bool {
         self.sim.input.machine_indices().any(|machine| {
-            let info = self.sim.machine(machine);
-            (info.launched_by == Some(change) && info.stage.is_starting())
-                || (info.replaced_by == Some(change) && !stuck.contains(&machine))
+            let machine_info = self.sim.machine(machine);
+            (machine_info.launched_by == Some(change) && machine_info.stage.is_starting())
+                || (machine_info.replaced_by == Some(change) && !stuck.contains(&machine))
         })
     }
 

@@ -293,7 +293,7 @@ fn offering_costs(sim: &Simulation<'_>, templates: &TemplateNodes) -> Vec<u64> {
         return offerings.iter().map(|offering| offering.price.0).collect();
     }
 
-    // The first two resources are CPU in millicores and memory in bytes. The size counts memory in units of 4 MiB, so
-    // that one core weighs about as much as 4 GiB.
+    // The first two resources are CPU in millicores and memory in bytes. The size counts memory in units of 4 MiB
+    // (`>> 22`), so that one core weighs about as much as 4 GiB.
     templates.free.iter().map(|free| (free[0] + (free[1] >> 22)).max(1).unsigned_abs()).collect()
 }

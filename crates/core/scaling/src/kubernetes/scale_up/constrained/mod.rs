@@ -42,8 +42,10 @@ const RETRIES: [HostSpread; 3] = [HostSpread::Enforced, HostSpread::Enforced, Ho
 const FINALISTS_MAX: usize = 12;
 
 /// Adds machines for the groups with constraints, and places their pods. Simple pods are placed too if that is cheaper
-/// than bin-packing them afterwards. Without a `search_time`, the result is only a quick estimate. The length of that
-/// time is ignored. The search is also shorter if `cause` is a replacement of existing nodes.
+/// than bin-packing them afterwards. Does nothing if all unplaced pods are simple.
+///
+/// `search_time` only selects the work limit: `None` gives a quick estimate, and any duration gives the full search.
+/// The search also tries fewer options if `cause` is a replacement of existing nodes.
 pub(super) fn add_nodes(
     sim: &mut Simulation<'_>,
     templates: &mut TemplateNodes,
@@ -172,6 +174,7 @@ impl Search<'_, '_> {
             }
 
             let mut options = best.options.clone();
+            // `false` sorts first and the sort is stable, so this moves only `first` to the front.
             options.app_order.sort_by_key(|&app| app != first);
             if options.app_order != best.options.app_order {
                 candidates.push(self.fill_until_accepted(options));

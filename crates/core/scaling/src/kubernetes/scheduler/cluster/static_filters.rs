@@ -120,6 +120,7 @@ impl<'a> StaticFilters<'a> {
             };
             let next_id = constraint_classes.len() as u32;
             let class = *class_ids.entry(key).or_insert(next_id);
+            // Only the first spec of a class gets `next_id`.
             if class == next_id {
                 let labels = labels_selected_by(spec);
                 let selects_by_name = labels.is_none();

@@ -79,6 +79,7 @@ impl Topology {
         for key in 0..self.keys.len() {
             let is_generated = &*self.keys[key] == HOSTNAME && node.has_generated_hostname();
             let domain = self.node_domains[row_start + key];
+            // Only the newest id can be given back, since ids are handed out by counting up.
             if is_generated && domain != NO_DOMAIN && domain + 1 == self.next_id[key] {
                 self.next_id[key] -= 1;
             }

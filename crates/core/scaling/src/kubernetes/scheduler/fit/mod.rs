@@ -30,7 +30,7 @@ struct FilterContext<'c, 'a> {
     spec: &'a PodSpec,
     spec_ix: SpecIx,
     /// The pod's constraints, translated to the ids of pod counters, host ports and volumes.
-    info: &'c SpecInfo,
+    spec_info: &'c SpecInfo,
     node: &'c Node<'a>,
     node_ix: NodeIx,
     /// Whether pods of equal or higher priority that are nominated to the node count as if they ran there.
@@ -166,13 +166,13 @@ impl<'a> SimulatedCluster<'a> {
     fn filter_context(&self, spec_ix: SpecIx, node_ix: NodeIx) -> Result<FilterContext<'_, 'a>, Rejection> {
         self.fit_checks.set(self.fit_checks.get() + 1);
         let spec = self.spec(spec_ix).ok_or(Rejection::UnknownSpec)?;
-        let info = self.spec_info(spec_ix).ok_or(Rejection::UnknownSpec)?;
+        let spec_info = self.spec_info(spec_ix).ok_or(Rejection::UnknownSpec)?;
         let node = self.get_node(node_ix).ok_or(Rejection::UnknownNode)?;
         Ok(FilterContext {
             cluster: self,
             spec,
             spec_ix,
-            info,
+            spec_info,
             node,
             node_ix,
             with_nominated: false,
@@ -229,7 +229,7 @@ impl<'c> FilterContext<'c, '_> {
 
     /// The filters NodeUnschedulable, TaintToleration and NodeAffinity.
     fn check_cordon_taints_and_labels(&self) -> FilterResult {
-        let results = self.cluster.static_filters.results(self.info.constraint_class, self.node);
+        let results = self.cluster.static_filters.results(self.spec_info.constraint_class, self.node);
         if self.is_enabled(Filter::NodeUnschedulable) && !results.is_schedulable() {
             return Err(Rejection::Unschedulable);
         }
@@ -244,7 +244,7 @@ impl<'c> FilterContext<'c, '_> {
 
     /// The filter NodeDeclaredFeatures.
     fn check_features(&self) -> FilterResult {
-        let results = self.cluster.static_filters.results(self.info.constraint_class, self.node);
+        let results = self.cluster.static_filters.results(self.spec_info.constraint_class, self.node);
         if self.is_enabled(Filter::NodeDeclaredFeatures) && !results.has_features() {
             return Err(Rejection::Feature);
         }

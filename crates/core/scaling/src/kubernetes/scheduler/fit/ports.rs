@@ -8,15 +8,15 @@ const ANY_ADDRESS: &str = "0.0.0.0";
 
 /// Checks the pod's host ports against those of the pods that are placed on the node or nominated to it.
 pub(super) fn check(context: &FilterContext<'_, '_>) -> FilterResult {
-    // `context.info` describes the pod that is checked. It lists host ports by id.
-    if context.info.ports.is_empty() {
+    if context.spec_info.ports.is_empty() {
         return Ok(());
     }
+    // Pods and nodes store each host port as an id, which is an index into the cluster's list of distinct ports.
     let ports_by_id = &context.cluster.ports;
     let placed = context.node.ports.iter().map(|port| port.id);
-    let nominated = context.nominated().flat_map(|(_, info)| info.ports.iter().copied());
+    let nominated = context.nominated().flat_map(|(_, spec_info)| spec_info.ports.iter().copied());
     for used in placed.chain(nominated) {
-        for &wanted in &context.info.ports {
+        for &wanted in &context.spec_info.ports {
             let wanted = &ports_by_id[wanted as usize];
             if conflicts(wanted, &ports_by_id[used as usize]) {
                 return Err(Rejection::Port(wanted.port));

@@ -16,7 +16,7 @@ pub(in crate::kubernetes) struct AssumedDomains {
 
 /// Checks all `DoNotSchedule` constraints of the pod. `assumed` has an entry for each constraint, or is empty.
 pub(super) fn check(context: &FilterContext<'_, '_>, assumed: &[AssumedDomains]) -> FilterResult {
-    let constraints = context.spec.spread.iter().zip(&context.info.spread);
+    let constraints = context.spec.spread.iter().zip(&context.spec_info.spread);
     for (index, (constraint, &spread)) in constraints.enumerate() {
         let mut min_domains = constraint.min_domains;
         if let Some(assumed) = assumed.get(index) {
@@ -77,10 +77,10 @@ fn count_nominated_matches(
         .is_some_and(|selector| selector.labels.is_empty() && selector.requirements.is_empty());
 
     let mut count = 0;
-    for (spec, info) in context.nominated() {
+    for (spec, spec_info) in context.nominated() {
         let matches_by_namespace = has_empty_selector
             && context.cluster.spec(spec).is_some_and(|spec| spec.namespace == context.spec.namespace);
-        if matches_by_namespace || info.matched_spreads.binary_search(&counter).is_ok() {
+        if matches_by_namespace || spec_info.matched_spreads.binary_search(&counter).is_ok() {
             count += 1;
         }
     }

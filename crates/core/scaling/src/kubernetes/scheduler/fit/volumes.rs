@@ -31,7 +31,7 @@ pub(in crate::kubernetes) const fn is_exclusive(volume: &VolumeConstraint) -> bo
 
 /// VolumeRestrictions: no pod on any node may already use one of the pod's exclusive volumes.
 pub(super) fn check_exclusive(context: &FilterContext<'_, '_>) -> FilterResult {
-    for volume in &context.info.volumes {
+    for volume in &context.spec_info.volumes {
         let index = volume.index_in_spec as usize;
         // Nominated pods do not count, because kube-scheduler skips this filter unless a placed pod uses the volume.
         if is_exclusive(&context.spec.volumes[index]) && context.cluster.volume_users[volume.id as usize] > 0
@@ -46,10 +46,10 @@ pub(super) fn check_exclusive(context: &FilterContext<'_, '_>) -> FilterResult {
 /// volume that several pods use counts once.
 pub(super) fn check_attach_limits(context: &FilterContext<'_, '_>) -> FilterResult {
     let limits = &context.node.object.attach_limits;
-    if limits.is_empty() || context.info.volumes.is_empty() {
+    if limits.is_empty() || context.spec_info.volumes.is_empty() {
         return Ok(());
     }
-    for volume in &context.info.volumes {
+    for volume in &context.spec_info.volumes {
         let driver = context.cluster.driver(volume.id);
         let Some(&limit) = limits.get(driver) else { continue };
         if driver.is_empty() || is_attached(context, volume.id) {
@@ -57,7 +57,7 @@ pub(super) fn check_attach_limits(context: &FilterContext<'_, '_>) -> FilterResu
         }
 
         let same_driver =
-            context.info.volumes.iter().filter(|other| context.cluster.driver(other.id) == driver);
+            context.spec_info.volumes.iter().filter(|other| context.cluster.driver(other.id) == driver);
         let added = same_driver.filter(|other| !is_attached(context, other.id)).count();
         if attached_count(context, driver) + added > limit as usize {
             return Err(Rejection::VolumeLimit(volume.index_in_spec as usize));
@@ -72,7 +72,7 @@ fn is_used_by_placed_pod(context: &FilterContext<'_, '_>, volume: u32) -> bool {
 
 /// The ids of the volumes of all pods that are nominated to the node. A shared volume occurs once for each pod.
 fn nominated_volumes(context: &FilterContext<'_, '_>) -> impl Iterator<Item = u32> {
-    context.nominated().flat_map(|(_, info)| &info.volumes).map(|volume| volume.id)
+    context.nominated().flat_map(|(_, spec_info)| &spec_info.volumes).map(|volume| volume.id)
 }
 
 /// Whether a pod that is placed on the node or nominated to it uses the volume.

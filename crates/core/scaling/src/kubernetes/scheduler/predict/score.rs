@@ -43,6 +43,9 @@ pub(in crate::kubernetes) fn best_fit(cluster: &SimulatedCluster<'_>, spec: Spec
     let capacity = cluster.capacity(node);
     let request = Fractions::new(cluster.request(spec), capacity);
     let free = Fractions::new(cluster.free(node), capacity);
+
+    // cos² = (request · free)² / (|free|² × |request|²). Equal ratios give `1 << 20`. A pod that requests only CPU gets
+    // 0 on a node that has only memory free.
     let squared_projection = request.dot(free).pow(2) / free.dot(free).max(1);
     let squared_length = request.dot(request).max(1);
     ((squared_projection << 20) / squared_length) as i64
@@ -82,6 +85,7 @@ pub(in crate::kubernetes) const DEVIATIONS: [ScoreFn; 4] =
 fn with_noise<const SEED: i64>(cluster: &SimulatedCluster<'_>, spec: SpecIx, node: NodeIx) -> i64 {
     let mut hash = SEED;
     for &amount in cluster.request(spec).iter().take(2).chain(cluster.free(node).iter().take(2)) {
+        // The rotation and the large odd multiplier only serve to scramble the bits.
         hash = (hash.rotate_left(29) ^ amount).wrapping_mul(0x5851_f42d_4c95_7f2d);
     }
     // The top 20 bits, as a signed number, lie within half of `1 << 20` on either side of zero.
@@ -95,6 +99,7 @@ fn least_allocated(cluster: &SimulatedCluster<'_>, spec: SpecIx, node: NodeIx) -
     let before = Fractions::new(cluster.free(node), capacity);
     let after = Fractions { cpu: before.cpu - request.cpu, memory: before.memory - request.memory };
     let average_free = (after.cpu + after.memory) / 2;
+    // kube-scheduler's NodeResourcesBalancedAllocation: positive if the pod brings the two free fractions closer.
     let balance_bonus = (before.imbalance() - after.imbalance()) / 4;
     average_free + balance_bonus
 }
