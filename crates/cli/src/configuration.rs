@@ -33,7 +33,7 @@ impl ConfigurationArgs {
     /// The path of `-f` or of `--ray`.
     pub(crate) fn path(&self) -> &Path {
         let given = self.file.as_deref().or(self.ray.as_deref());
-        given.expect("the arguments require one of the two")
+        given.expect("clap requires either `-f` or `--ray`")
     }
 
     /// The Ray cluster file, if that is the configuration.
@@ -41,10 +41,12 @@ impl ConfigurationArgs {
         self.ray.as_deref()
     }
 
+    /// Whether `--address` was given.
     pub(crate) const fn has_address(&self) -> bool {
         self.address.is_some()
     }
 
+    /// Whether `--store` was given.
     pub(crate) const fn has_store(&self) -> bool {
         self.store.is_some()
     }
@@ -93,15 +95,15 @@ impl FileLoader {
         let loaded = if self.args.ray.is_some() {
             ostler_config::load_ray(&text, path, &env, &self.overrides)
         } else {
-            // Remember every file that the loader reads, so that a change to any of them triggers a reload.
-            let mut referenced_files = Mutex::new(Vec::new());
+            // Remember every file that is read, so that a change to any of them triggers a reload. The list needs a
+            // mutex only because the callback must be `Fn`.
+            let files_read = Mutex::new(Vec::new());
             let read = |path: &Path| {
-                referenced_files.lock().push(path.to_owned());
+                files_read.lock().push(path.to_owned());
                 read_file(path)
             };
             let loaded = ostler_config::load(&text, path, &env, &read, &self.overrides);
-            let referenced_files = std::mem::take(referenced_files.get_mut());
-            *self.referenced_files.lock() = referenced_files;
+            *self.referenced_files.lock() = files_read.into_inner();
             loaded
         };
         let Loaded { configuration, warnings } = loaded.map_err(|diagnostics| diagnostics.to_string())?;
@@ -133,8 +135,8 @@ impl Source<'_> {
     }
 }
 
-/// Reads and validates a configuration, and ignores its warnings.
-pub(crate) fn load(source: Source<'_>, overrides: &Overrides) -> Result<Configuration, CliError> {
+/// Reads and validates a configuration for a command that never reloads it. Its warnings are ignored.
+pub(crate) fn load_once(source: Source<'_>, overrides: &Overrides) -> Result<Configuration, CliError> {
     let env = |name: &str| std::env::var(name).ok();
     let loaded = match source {
         Source::File(path) => {
@@ -150,7 +152,7 @@ pub(crate) fn load(source: Source<'_>, overrides: &Overrides) -> Result<Configur
         .map_err(|diagnostics| CliError::Configuration(diagnostics.to_string()))
 }
 
-/// The callback with which the configuration loader reads a file.
+/// Reads a file that a configuration refers to, such as a price list. This is the callback for `ostler_config::load`.
 pub(crate) fn read_file(path: &Path) -> Result<String, String> {
     crate::files::read_referenced(path).map_err(|error| error.to_string())
 }

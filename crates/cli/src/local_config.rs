@@ -95,7 +95,7 @@ pub(crate) fn default_store() -> Option<PathBuf> {
 }
 
 fn load(path: &Path) -> Result<Configuration, CliError> {
-    configuration::load(Source::File(path), &Overrides { check_only: true, ..Overrides::default() })
+    configuration::load_once(Source::File(path), &Overrides { check_only: true, ..Overrides::default() })
 }
 
 /// The address at which this host reaches the configured API. A wildcard such as `0.0.0.0` becomes `127.0.0.1`.

@@ -81,7 +81,7 @@ pub(crate) fn record(args: &RecordArgs, out: &mut Output) -> Result<Exit, CliErr
         None => Source::BuiltIn(if args.address.is_some() { RAY_DEFAULTS } else { crate::savings::DEFAULTS }),
     };
     let overrides = Overrides { address: args.address.clone(), ..Overrides::default() };
-    let configuration = configuration::load(source, &overrides)?;
+    let configuration = configuration::load_once(source, &overrides)?;
 
     let mut selected = configuration.workloads.clone();
     selected.retain(|workload| args.workload.as_deref().is_none_or(|name| name == workload.id.as_str()));

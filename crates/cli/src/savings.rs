@@ -202,8 +202,10 @@ fn missing_region_error() -> CliError {
 /// Loads the Kubernetes workload to estimate, from `-f` or else from [`DEFAULTS`], with prices for its offerings.
 fn select_workload(args: &SavingsArgs, user_prices: Option<&Prices>) -> Result<WorkloadConfig, CliError> {
     let path = args.file.as_deref();
-    let mut file =
-        configuration::load(path.map_or(Source::BuiltIn(DEFAULTS), Source::File), &Overrides::default())?;
+    let mut file = configuration::load_once(
+        path.map_or(Source::BuiltIn(DEFAULTS), Source::File),
+        &Overrides::default(),
+    )?;
     // A file can read its pools from Karpenter's NodePools. Use the cluster that the flags select for those too.
     args.connection.apply_to_node_pools(&mut file);
     let mut config =

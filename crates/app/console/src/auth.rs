@@ -1,4 +1,5 @@
-//! Middleware that authorizes every request to the API, and adds security headers to every response.
+//! Middleware that authorizes every HTTP request (API calls, static files and probes), and adds security headers to
+//! every response.
 
 use crate::routes::AppState;
 use crate::{admin, assets, problem};
@@ -34,6 +35,9 @@ pub(crate) async fn authorize(State(state): State<Arc<AppState>>, request: Reque
 }
 
 /// The error response for a request that may not proceed, or `None` if it may.
+///
+/// A rejection also closes the connection, so that a client without access cannot occupy one of the server's limited
+/// connections. The exception is a failed readiness probe, which is a normal response and no denial of access.
 fn rejection(state: &AppState, request: &Request) -> Option<Response> {
     let path = request.uri().path();
     let is_admin = state.admin.as_ref().is_some_and(|admin| admin.check(request).is_ok());
@@ -44,7 +48,8 @@ fn rejection(state: &AppState, request: &Request) -> Option<Response> {
         return None;
     }
     if path.starts_with(admin::PATH_PREFIX) {
-        return Some(disconnect(problem::not_admin(state.admin.is_some()).into_response()));
+        let is_admin_enabled = state.admin.is_some();
+        return Some(disconnect(problem::not_admin(is_admin_enabled).into_response()));
     }
     let Err(refusal) = read_access else { return None };
 
@@ -54,7 +59,8 @@ fn rejection(state: &AppState, request: &Request) -> Option<Response> {
     }
 
     match refusal {
-        // Readiness probes have no token either. They get the result, but not the reason for a failure.
+        // Readiness probes have no token either. They learn whether the daemon is ready (it has polled every cluster
+        // and provider), but not what is missing.
         Refusal::Token if path == "/readyz" => match state.model.ready() {
             Ok(()) => None,
             Err(_) => Some(problem::not_ready("send the token to see the reason".to_owned()).into_response()),

@@ -184,7 +184,7 @@ impl Settings {
         };
 
         let overrides = Overrides { check_only: true, observe_only: true, ..Overrides::default() };
-        let file = configuration::load(source, &overrides)?;
+        let file = configuration::load_once(source, &overrides)?;
         let mut configuration =
             estimate::with_node_pools(file, history.conversion.as_ref()).map_err(|reason| {
                 let reason = reason.replace(char::is_control, " ");

@@ -157,7 +157,7 @@ fn has_workload_of_kind(scenario: &Scenario, kind: &str) -> bool {
 }
 
 fn load_configuration(path: &Path) -> Result<Configuration, CliError> {
-    configuration::load(Source::File(path), &Overrides { check_only: true, ..Overrides::default() })
+    configuration::load_once(Source::File(path), &Overrides { check_only: true, ..Overrides::default() })
 }
 
 /// Replaces the policy and pools of each workload in the scenario with those of the workload in `other` that has the

@@ -41,15 +41,16 @@ pub(crate) struct Service {
     /// The API version for the query protocol. Empty for a REST service.
     pub(crate) version: &'static str,
     /// The environment variable that overrides the service's endpoint.
-    pub(crate) variable: &'static str,
+    pub(crate) endpoint_env_var: &'static str,
 }
 
 pub(crate) const EC2: Service =
-    Service { name: "ec2", version: "2016-11-15", variable: "AWS_ENDPOINT_URL_EC2" };
+    Service { name: "ec2", version: "2016-11-15", endpoint_env_var: "AWS_ENDPOINT_URL_EC2" };
 pub(crate) const AUTO_SCALING: Service =
-    Service { name: "autoscaling", version: "2011-01-01", variable: "AWS_ENDPOINT_URL_AUTO_SCALING" };
+    Service { name: "autoscaling", version: "2011-01-01", endpoint_env_var: "AWS_ENDPOINT_URL_AUTO_SCALING" };
 
-pub(crate) const EKS: Service = Service { name: "eks", version: "", variable: "AWS_ENDPOINT_URL_EKS" };
+pub(crate) const EKS: Service =
+    Service { name: "eks", version: "", endpoint_env_var: "AWS_ENDPOINT_URL_EKS" };
 
 /// A client for one service in one region.
 #[derive(Debug)]
@@ -92,8 +93,10 @@ impl Api {
         Ok(Self { version: service.version, access, url, client: client(TIMEOUT)?, signer })
     }
 
-    /// Makes a query-protocol call, and retries it while it is throttled. The inner error is AWS's error response. The
-    /// outer error means that the call could not be sent, or got no valid response.
+    /// Makes a query-protocol call, and retries it for up to [`THROTTLE_RETRY_WINDOW`] while it is throttled.
+    ///
+    /// The inner error is AWS's error response. The outer error means that the call is a write and the client is
+    /// read-only, that the call could not be signed or sent, or that it got no valid response.
     pub(crate) async fn call<T: DeserializeOwned>(
         &self,
         action: &'static str,
@@ -135,6 +138,9 @@ impl Api {
     }
 
     /// Reads a resource of a REST service such as EKS. `action` only names the call in error messages.
+    ///
+    /// Unlike [`Self::call`], this neither retries nor classifies errors: every error response, even a 403, is reported
+    /// as transient.
     pub(crate) async fn get<T: DeserializeOwned>(
         &self,
         action: &'static str,
@@ -164,7 +170,7 @@ impl Api {
         self.pages(action, filter_parameters(filters)).await
     }
 
-    /// Makes a paginated EC2 call, and returns the items of all pages.
+    /// Makes a paginated EC2 call, and returns the items of all pages. Fails if there are more than [`PAGES_MAX`].
     pub(crate) async fn pages<T: DeserializeOwned>(
         &self,
         action: &'static str,
@@ -196,6 +202,7 @@ impl Api {
         let request = request.header("x-amz-content-sha256", digest).body(());
         let (mut head, ()) =
             request.map_err(|error| transient_error(action, &error.to_string()))?.into_parts();
+        // The signer loads the credentials on demand, so every signing error is reported as missing credentials.
         self.signer.sign(&mut head, None).await.map_err(|error| {
             let message = format!(
                 "no AWS credentials found: {error}{}. docs/providers/aws.md says where Ostler looks",
@@ -212,7 +219,9 @@ impl Api {
 
 /// Whether a read-only client may make the call. Only EC2 supports `DryRun`; Auto Scaling would ignore the parameter.
 fn is_read_only(version: &str, action: &str, parameters: &Parameters) -> bool {
-    let is_dry_run = version == EC2.version && parameters.get("DryRun").is_some_and(|value| value == "true");
+    // Each service has its own API version, so the version identifies EC2.
+    let is_ec2 = version == EC2.version;
+    let is_dry_run = is_ec2 && parameters.get("DryRun").is_some_and(|value| value == "true");
     is_dry_run || action.starts_with("Describe")
 }
 
@@ -242,7 +251,7 @@ fn filter_parameters(filters: &[(&str, &[&str])]) -> Parameters {
     parameters
 }
 
-/// The innermost source of `error` as a suffix for a message, or an empty string if there is none.
+/// The innermost source of `error` as a suffix for a message, cut off at 300 characters. Empty if there is no source.
 fn root_cause(error: &dyn Error) -> String {
     let root = std::iter::successors(error.source(), |error| (**error).source()).last();
     root.map(|root| format!(": {root}")).unwrap_or_default().chars().take(300).collect()
@@ -257,7 +266,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_read_only_client_only_describes_and_tries() {
+    fn a_read_only_client_allows_only_describe_and_dry_run() {
         let dry_run = Parameters::from([("DryRun".to_owned(), "true".to_owned())]);
         assert!(is_read_only(AUTO_SCALING.version, "DescribeAutoScalingGroups", &Parameters::new()));
         assert!(is_read_only(EC2.version, "RunInstances", &dry_run));

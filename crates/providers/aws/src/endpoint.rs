@@ -17,7 +17,7 @@ pub(crate) fn url(
         variable("AWS_IGNORE_CONFIGURED_ENDPOINT_URLS").is_some_and(|text| text.eq_ignore_ascii_case("true"));
     let variable = |name: &str| variable(name).filter(|url| !url.is_empty() && !is_ignored);
     let name = service.name;
-    let service_variable = variable(service.variable);
+    let service_variable = variable(service.endpoint_env_var);
 
     // The setting is the URL of EC2. Real AWS has a host for each service, so replace the service's name in the host.
     // Any other URL, such as that of a mock, is used for all services.

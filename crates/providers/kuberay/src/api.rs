@@ -3,8 +3,8 @@
 //! Apart from the optional reads of nodes and events, they need only the Role that KubeRay creates for Ray's
 //! autoscaler.
 
+use crate::do_not_disrupt::AnnotationChanges;
 use crate::error::{self, CONNECTION};
-use crate::marks::AnnotationChanges;
 use crate::object::{Event, List, Metadata, Pod, RayCluster};
 use crate::workers::{CLUSTER_LABEL, NODE_TYPE_LABEL};
 use async_trait::async_trait;

@@ -8,7 +8,7 @@
 //! `cloud` is the id of the node's machine, which here is the name of its pod.
 
 use crate::api::Api;
-use crate::marks::{Activity, AnnotationChanges, Annotations, required_changes};
+use crate::do_not_disrupt::{Activity, AnnotationChanges, Annotations, required_changes};
 use crate::object::Pod;
 use ostler_model::kube::moves::{STATEFUL, WORKER};
 use ostler_model::{Backoff, Millis, Node, NodeStatus};

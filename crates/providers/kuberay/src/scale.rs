@@ -4,8 +4,8 @@
 //! records the launches that wait for a pod and the launch that each pod belongs to. The decision is written to
 //! `replicas` and `workersToDelete` in the [`State`], which the caller then sends as a patch.
 
-use crate::annotation::UNKNOWN_GROUP;
 use crate::error::{CANNOT_GROW, LAUNCH_REPLACED, NO_GROUP, NOT_CREATED, NOT_SCHEDULED, error};
+use crate::launch_annotation::UNKNOWN_GROUP;
 use crate::node_autoscaler::ScaleUpStatus;
 use crate::state::State;
 use crate::workers::{Group, Worker, WorkerPhase};

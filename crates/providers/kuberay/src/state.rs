@@ -6,8 +6,8 @@
 //! Each worker group has a *ledger*, stored in an annotation of the RayCluster. It records the launches that wait for a
 //! pod, and the pods that Ostler counts as its *machines*, each with its launch.
 
-use crate::annotation::{ANNOTATION, Annotation};
 use crate::error::{DAMAGED_LEDGER, error};
+use crate::launch_annotation::{ANNOTATION, Annotation};
 use crate::node_autoscaler::{self, ScaleUpStatus};
 use crate::object::{Pod, RayCluster};
 use crate::workers::{Group, PodFailure, Worker, WorkerPhase, creation_failure, worker_groups};

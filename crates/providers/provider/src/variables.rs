@@ -4,11 +4,11 @@ use crate::contract::LaunchSpec;
 use ostler_model::{CloudId, LaunchToken, NodeKind, Quantity};
 use std::collections::BTreeMap;
 
-/// The variable for the token of the launch that created the machine.
+/// The variable for the idempotency token of the launch that created the machine. The token is no secret.
 pub const TOKEN: &str = "OSTLER_LAUNCH_TOKEN";
 /// The variable for the id of the machine's workload: the cluster that it joins.
 pub const WORKLOAD: &str = "OSTLER_WORKLOAD";
-/// The variable for the id of the machine's offering: its kind of machine within a pool.
+/// The variable for the id of the machine's offering: its kind of machine within a pool. The released name says "pool".
 pub const POOL: &str = "OSTLER_POOL";
 /// The variable for the id of the instance record (Ostler's stored state of one machine) that the machine was launched
 /// for.
@@ -26,13 +26,17 @@ const BUILT_IN_RESOURCES: [&str; 4] = ["CPU", "GPU", "memory", "object_store_mem
 
 /// The variables that describe a machine's identity, resources and labels.
 pub fn for_machine(id: &CloudId, spec: &LaunchSpec, token: &LaunchToken) -> BTreeMap<String, String> {
-    let mut variables = capacity(spec);
-    variables.extend(identity(id, spec, token));
+    let mut variables = resource_and_label_variables(spec);
+    variables.extend(identity_variables(id, spec, token));
     variables
 }
 
 /// The variables that link a machine to its launch, under Ostler's names and Ray's.
-fn identity(id: &CloudId, spec: &LaunchSpec, token: &LaunchToken) -> impl Iterator<Item = (String, String)> {
+fn identity_variables(
+    id: &CloudId,
+    spec: &LaunchSpec,
+    token: &LaunchToken,
+) -> impl Iterator<Item = (String, String)> {
     let kind = if spec.kind == NodeKind::Head { "head" } else { "worker" };
     let pairs = [
         (TOKEN, token.as_str()),
@@ -49,7 +53,7 @@ fn identity(id: &CloudId, spec: &LaunchSpec, token: &LaunchToken) -> impl Iterat
 }
 
 /// The variables for a machine's resources and labels. Memory sizes of zero are omitted.
-fn capacity(spec: &LaunchSpec) -> BTreeMap<String, String> {
+fn resource_and_label_variables(spec: &LaunchSpec) -> BTreeMap<String, String> {
     let amount = |name| spec.resources.get(name);
     let custom_resources: BTreeMap<_, _> = spec
         .resources
@@ -80,7 +84,8 @@ fn whole_units(amount: Quantity) -> i64 {
     i64::try_from(units).unwrap_or(i64::MAX)
 }
 
-/// All variables for the commands that set up a machine. The values may hold secrets.
+/// All variables for the commands that set up a machine: those of [`for_machine`], Ray's overrides, and
+/// `spec.environment`, which takes precedence. The daemon puts [`SESSION`] there. The values may hold secrets.
 pub fn for_installation(id: &CloudId, spec: &LaunchSpec, token: &LaunchToken) -> BTreeMap<String, String> {
     let mut variables = for_machine(id, spec, token);
     variables.extend(ray_overrides(spec));

@@ -2,16 +2,20 @@
 //! the background controllers read it. It also tracks how fresh each kind is, and carries the signals between the
 //! controllers.
 //!
-//! [`Facts`] holds the parsed objects. The controllers are background tasks: the evictor evicts the pods of draining
-//! nodes, the closer taints nodes that should become empty, and the others move Ray workers, start extra replicas
-//! before an eviction (surges), and write `pod-deletion-cost`.
+//! [`Facts`] holds the parsed objects. An *observation* converts a snapshot of them to the planner's input. The
+//! controllers are background tasks: the evictor evicts the pods of draining nodes, the closer taints nodes that should
+//! become empty, and the others move Ray workers, start extra replicas before an eviction (surges), and write
+//! `pod-deletion-cost`.
+//!
+//! Each kind is in one of three states. It is *unsynced* until its initial list is complete, *current* while its watch
+//! is open and has caught up, and *stale* otherwise. Its *age* is how long it has been stale.
 
-use crate::counts::Counts;
 use crate::freshness::Freshness;
 use crate::map::{
-    Facts, Interner, Key, NodeFacts, PodFacts, Release, RequestFacts, ScalableFacts, ScalableRef,
+    Facts, Interner, Key, NodeFacts, PodFacts, ProvisioningRequestFacts, Release, ScalableFacts, ScalableRef,
 };
 use crate::object::{NODES, POD_GROUPS, PODS};
+use crate::pod_statistics::PodStatistics;
 use ostler_drain::{CACHE_AGE_MAX, PermittedDrains};
 use ostler_model::FailureClass;
 use ostler_workload::{ChangeSignal, WorkloadError};
@@ -29,7 +33,7 @@ const RELEASE_PSEUDO_KIND: &str = "the API server's version";
 pub(crate) struct Cache {
     state: Mutex<State>,
     interner: Mutex<Interner>,
-    counts: Mutex<Counts>,
+    pod_statistics: Mutex<PodStatistics>,
     /// The draining nodes from which the daemon's last plan allows evictions.
     permits: Mutex<PermittedDrains>,
     /// The Ray workers and single-replica pods that a drain wants to move without an eviction.
@@ -64,18 +68,18 @@ struct State {
     unsynced: BTreeSet<&'static str>,
     freshness: Freshness,
     /// The error message if PodGroups may not be read. That is not fatal, because Ostler can work without them, and the
-    /// role of earlier releases does not grant the permission.
+    /// ClusterRole of older Ostler versions does not grant the permission.
     pod_groups_denial: Option<String>,
     /// When the API server last responded.
     last_response_at: Instant,
     /// The UID of the namespace `kube-system`, which identifies the cluster.
-    session: String,
+    cluster_id: String,
 }
 
 impl State {
     /// Whether staleness is tracked for a kind. It is not during the initial list, which may take any time, nor for
     /// PodGroups that Ostler may not read.
-    fn can_age(&self, kind: &str) -> bool {
+    fn is_age_tracked(&self, kind: &str) -> bool {
         let is_ignored = kind == POD_GROUPS[0].name && self.pod_groups_denial.is_some();
         !self.unsynced.contains(kind) && !is_ignored
     }
@@ -97,12 +101,12 @@ impl Cache {
             freshness: Freshness::default(),
             pod_groups_denial: None,
             last_response_at: Instant::now(),
-            session: String::new(),
+            cluster_id: String::new(),
         };
         Self {
             state: Mutex::new(state),
             interner: Mutex::default(),
-            counts: Mutex::default(),
+            pod_statistics: Mutex::default(),
             permits: Mutex::default(),
             move_requests: Mutex::default(),
             release: tokio::sync::watch::Sender::new(Release::NEWEST),
@@ -128,11 +132,11 @@ impl Cache {
         self.interner.lock().intern_pod(pod)
     }
 
-    pub(crate) fn counts(&self) -> MutexGuard<'_, Counts> {
-        self.counts.lock()
+    pub(crate) fn pod_statistics(&self) -> MutexGuard<'_, PodStatistics> {
+        self.pod_statistics.lock()
     }
 
-    pub(crate) fn provisioning_requests(&self) -> BTreeMap<Key, Arc<RequestFacts>> {
+    pub(crate) fn provisioning_requests(&self) -> BTreeMap<Key, Arc<ProvisioningRequestFacts>> {
         BTreeMap::clone(&self.lock().facts.provisioning_requests.parsed)
     }
 
@@ -172,8 +176,8 @@ impl Cache {
         self.release.subscribe()
     }
 
-    /// Records the API server's release. If it has changed, `kinds` were parsed by the wrong rules, so they count as
-    /// unsynced until they have been listed again.
+    /// Records the API server's Kubernetes release. If it has changed, `kinds` were parsed by the wrong rules, so they
+    /// count as unsynced until they have been listed again. The cache is not synced before the first call.
     pub(crate) fn set_release(&self, release: Release, kinds: impl IntoIterator<Item = &'static str>) {
         let mut state = self.lock();
         if release != self.release() {
@@ -191,16 +195,22 @@ impl Cache {
         let mut state = self.lock();
         state.set_current(kind);
         let is_release_current = release.is_none_or(|release| release == self.release());
-        if is_release_current && state.unsynced.remove(kind) && state.unsynced.is_empty() {
+        if !is_release_current {
+            return;
+        }
+
+        let was_unsynced = state.unsynced.remove(kind);
+        if was_unsynced && state.unsynced.is_empty() {
             self.sync_changed.notify_waiters();
             self.wake_evictor.notify_one();
         }
     }
 
-    /// Records a complete list of a kind, initial or repeated.
+    /// Records a complete list of a kind. The initial list marks the kind as synced. After a later one, the kind is as
+    /// old as the list (`started_at`) until its next watch has caught up.
     pub(crate) fn record_list(&self, kind: &'static str, release: Option<Release>, started_at: Instant) {
         let mut state = self.lock();
-        if state.can_age(kind) {
+        if state.is_age_tracked(kind) {
             state.freshness.set_listed(kind, started_at);
             return;
         }
@@ -222,10 +232,11 @@ impl Cache {
         self.lock().set_current(kind);
     }
 
-    /// Records that the kind has no open watch, so its data ages from now on.
+    /// Records that the kind has no open watch, so its data ages from now on. Does nothing during the initial list, or
+    /// for PodGroups that Ostler may not read.
     pub(crate) fn mark_stale(&self, kind: &'static str) {
         let mut state = self.lock();
-        if state.can_age(kind) {
+        if state.is_age_tracked(kind) {
             state.freshness.set_stale(kind, None);
         }
     }
@@ -242,7 +253,8 @@ impl Cache {
         age < Duration::from_millis(CACHE_AGE_MAX.0) && self.check_health(&state).is_ok()
     }
 
-    /// Records that a list or a watch has failed.
+    /// Records that a list or a watch has failed, which makes the kind stale. The exception is a missing permission for
+    /// PodGroups: they then count as synced and current, and only cause a warning.
     pub(crate) fn record_failure(&self, kind: &'static str, error: WorkloadError) {
         let mut state = self.lock();
 
@@ -273,16 +285,17 @@ impl Cache {
     }
 
     /// Stores the UID of the namespace `kube-system`, which identifies the cluster.
-    pub(crate) fn set_session(&self, session: &str) {
+    pub(crate) fn set_cluster_id(&self, cluster_id: &str) {
         let mut state = self.lock();
-        if state.session != session {
-            session.clone_into(&mut state.session);
+        if state.cluster_id != cluster_id {
+            cluster_id.clone_into(&mut state.cluster_id);
         }
     }
 
     /// Waits until all kinds have synced, and returns the cached objects. Fails if any of them may be too stale.
     pub(crate) async fn snapshot(&self) -> Result<CacheSnapshot, WorkloadError> {
         loop {
+            // Register for the notification before the check, so that a change in between is not missed.
             let notified = self.sync_changed.notified();
             tokio::pin!(notified);
             notified.as_mut().enable();
@@ -293,7 +306,7 @@ impl Cache {
                     return Ok(CacheSnapshot {
                         facts: state.facts.clone(),
                         version: state.version,
-                        session: state.session.clone(),
+                        cluster_id: state.cluster_id.clone(),
                     });
                 }
             }
@@ -375,5 +388,5 @@ pub(crate) struct CacheSnapshot {
     /// A counter that is incremented by every change of `facts`.
     pub(crate) version: i64,
     /// The UID of the namespace `kube-system`, which identifies the cluster.
-    pub(crate) session: String,
+    pub(crate) cluster_id: String,
 }

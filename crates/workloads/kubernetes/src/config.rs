@@ -1,4 +1,4 @@
-//! The settings of the Kubernetes workload. The daemon derives them from the user's configuration.
+//! The settings of Ostler's adapter for a Kubernetes cluster. The daemon derives them from the user's configuration.
 
 use ostler_drain::Settings;
 use ostler_kube_client::Connection;
@@ -15,7 +15,8 @@ pub struct Config {
     pub namespace: String,
     /// The timeouts and eviction rules of node drains.
     pub drain: Settings,
-    /// Whether pods are evicted only from the nodes passed to `permit_drains`, instead of from every draining node.
+    /// Whether pods are evicted only from the nodes passed to `Workload::permit_drains`, instead of from every draining
+    /// node. The daemon sets this, so that evictions continue only while its latest plan allows them.
     pub needs_permits: bool,
     /// After a change in the cluster, the daemon's main loop is woken once nothing has changed for this long.
     pub batch_idle: Duration,

@@ -43,7 +43,7 @@ pub(crate) struct DeletionCostWriter {
     cache: Arc<Cache>,
     /// The setting `scale_down.unneeded` (how long a node must be unneeded before its removal), which paces the writes.
     /// `None` disables deletion costs, and removes those of an earlier run.
-    unneeded: Option<Millis>,
+    unneeded_time: Option<Millis>,
     /// The order in which the plan wants nodes to be emptied. `None` before the first plan and after shutdown.
     order: Mutex<Option<Arc<NodeOrder>>>,
     /// The error of the last pass.
@@ -53,11 +53,11 @@ pub(crate) struct DeletionCostWriter {
 }
 
 impl DeletionCostWriter {
-    pub(crate) fn new(client: Client, cache: Arc<Cache>, unneeded: Option<Millis>) -> Self {
+    pub(crate) fn new(client: Client, cache: Arc<Cache>, unneeded_time: Option<Millis>) -> Self {
         Self {
             client,
             cache,
-            unneeded,
+            unneeded_time,
             order: Mutex::default(),
             warning: Mutex::default(),
             skipped_pods: Mutex::default(),
@@ -91,10 +91,11 @@ impl DeletionCostWriter {
 
     /// Runs until the future is dropped. If deletion costs are disabled, returns once all old ones are removed.
     pub(crate) async fn run(self: Arc<Self>) {
+        // The write budget is a rate limiter: it postpones writes, so that costs are not rewritten too often.
         let mut budget = WriteBudget::default();
         let mut failures = 0_u32;
 
-        // The write budget, which limits how often costs are rewritten, needs a monotonic clock.
+        // The budget needs a monotonic clock, so add the elapsed time to the wall-clock time of the start.
         let started_at = now();
         let started = tokio::time::Instant::now();
         let now = || started_at + Millis::secs(started.elapsed().as_secs());
@@ -104,12 +105,16 @@ impl DeletionCostWriter {
             let Some(order) = self.order.lock().clone() else { continue };
             let Ok(snapshot) = self.cache.snapshot().await else { continue };
 
+            // Compute the writes of this pass, and release the snapshot before the slow part.
             self.skipped_pods.lock().retain(|pod| snapshot.facts.pods.parsed.contains_key(pod));
             let skipped_pods = self.skipped_pods.lock().clone();
-            let writes = match self.unneeded {
-                Some(unneeded) => {
-                    budget.take_writes(&replica_sets(&snapshot.facts, &skipped_pods), &order, unneeded, now())
-                }
+            let writes = match self.unneeded_time {
+                Some(unneeded_time) => budget.take_writes(
+                    &replica_sets(&snapshot.facts, &skipped_pods),
+                    &order,
+                    unneeded_time,
+                    now(),
+                ),
                 None => removals(&snapshot.facts, &skipped_pods),
             };
             let pause = PAUSE_PER_POD * snapshot.facts.pods.parsed.len() as u32 + PAUSE_BETWEEN_BATCHES;
@@ -118,7 +123,8 @@ impl DeletionCostWriter {
             let failure = self.write_rate_limited(&writes).await.err();
             failures = if failure.is_some() { failures.saturating_add(1) } else { 0 };
             *self.warning.lock() = failure;
-            if writes.is_empty() && self.unneeded.is_none() {
+            // With deletion costs disabled, the task is done once no cost is left to remove.
+            if writes.is_empty() && self.unneeded_time.is_none() {
                 return;
             }
 
@@ -131,7 +137,8 @@ impl DeletionCostWriter {
         }
     }
 
-    /// Stops the task and removes Ostler's costs. Costs that are no longer updated would unbalance the zones over time.
+    /// Stops the writes and removes Ostler's costs, because costs that are no longer updated would unbalance the zones
+    /// over time. Does nothing before the first plan, and gives up at the first error.
     pub(crate) async fn shut_down(self: &Arc<Self>) {
         if self.order.lock().take().is_none() {
             return;
@@ -171,13 +178,15 @@ impl DeletionCostWriter {
         calls.join_all().await.into_iter().collect()
     }
 
-    /// Sets a pod's deletion cost, or removes it if `cost` is 0.
+    /// Sets a pod's deletion cost, or removes it if `cost` is 0. If an admission policy would change the pod's spec
+    /// with the write, the pod is added to `skipped_pods` instead.
     async fn apply(&self, pod: &PodFacts, cost: i32) -> Result<(), String> {
         let namespace = &pod.spec.namespace;
         let name = &pod.name;
         let text = cost.to_string();
         let mut patch =
             json!({"apiVersion": "v1", "kind": "Pod", "metadata": {"name": &**name, "uid": &*pod.uid}});
+        // An apply without the annotations removes them. `OWN_DELETION_COST` is a copy that marks the cost as Ostler's.
         if cost != 0 {
             patch["metadata"]["annotations"] = json!({ DELETION_COST: text, OWN_DELETION_COST: text });
         }
@@ -215,6 +224,7 @@ fn replica_sets<'f>(facts: &'f Facts, skipped_pods: &BTreeSet<Key>) -> Vec<Vec<R
                 spec: &pod.spec,
                 node,
                 node_labels: &host.node.labels,
+                // `None` marks a cost that Ostler must not write.
                 cost: if skipped_pods.contains(key) { None } else { pod.deletion_cost },
             };
             sets.entry(&owner.uid).or_default().push(replica);

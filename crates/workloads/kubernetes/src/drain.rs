@@ -44,7 +44,8 @@ impl Drainer {
         }
     }
 
-    /// Starts draining a node, unless one of its pods prevents that. Does not wait for the evictions.
+    /// Starts draining a node, and does not wait for the evictions. The drain is rejected if one of the node's pods
+    /// prevents it, or if its taint is removed during the check. A deleted or already draining node is accepted.
     pub(crate) async fn drain(
         &self,
         node: &NodeId,
@@ -52,12 +53,10 @@ impl Drainer {
     ) -> Result<DrainResponse, WorkloadError> {
         let write_error = |error: kube::Error| request_error(&format!("taint node {node}"), &error);
 
-        let node_before_taint = self
-            .nodes
-            // `soft_taints` are `PreferNoSchedule` taints that are set along with the drain's own `NoSchedule` taint.
-            .add_drain_taint(node, request, self.settings.soft_taints())
-            .await
-            .map_err(write_error)?;
+        // The soft taints are `PreferNoSchedule` taints that are set along with the drain's own `NoSchedule` taint.
+        let soft_taints = self.settings.soft_taints();
+        let node_before_taint =
+            self.nodes.add_drain_taint(node, request, soft_taints).await.map_err(write_error)?;
         let Some(node_before_taint) = node_before_taint else {
             // The node no longer exists, so there is nothing to drain.
             return Ok(DrainResponse::Accepted);
@@ -116,7 +115,7 @@ impl Drainer {
         node: &NodeId,
         cause: DrainCause,
     ) -> Result<Option<String>, WorkloadError> {
-        // The provider reclaims the machine whatever runs on it.
+        // A spot interruption takes the machine away in any case, so no pod can prevent its drain.
         if cause == DrainCause::Reclaimed {
             return Ok(None);
         }

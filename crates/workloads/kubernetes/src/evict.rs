@@ -39,7 +39,7 @@ pub(crate) async fn run(client: Client, cache: Arc<Cache>, events: EventRecorder
         let is_draining = steps.is_some();
 
         // Some pods move without an eviction: a single replica whose replacement is started first (`surge`), and a Ray
-        // worker that drains itself (`workers`). Pass them to those controllers through the cache.
+        // worker that drains itself (`ray_workers`). Pass them to those controllers through the cache.
         let mut pods_to_move = BTreeSet::new();
         for step in steps.unwrap_or_default() {
             match step {
@@ -49,6 +49,8 @@ pub(crate) async fn run(client: Client, cache: Arc<Cache>, events: EventRecorder
                 Step::Evict { ref node, .. }
                 | Step::Annotate { ref node, .. }
                 | Step::Cancel { ref node, .. } => {
+                    // The cause is only reported, in an eviction's Event and in Ostler's history. It defaults to
+                    // `Asked` (removed on request).
                     let cause = permits.get(node).copied().unwrap_or(RemovalCause::Asked);
                     in_flight.spawn(executor.clone().execute(step, cause));
                 }
@@ -73,13 +75,14 @@ pub(crate) async fn run(client: Client, cache: Arc<Cache>, events: EventRecorder
 /// Runs the evictor once on the cached state. Returns `None` if no node is draining or the cache has not synced yet.
 ///
 /// The evictor only acts on the nodes in `permits`: the drains that the daemon's last plan allows to continue. Unless
-/// [`Config::needs_permits`] is set, every draining node is added to them.
+/// [`Config::needs_permits`] is set, every draining node is added to them. The daemon always sets it.
 fn next_steps(
     evictor: &mut Evictor,
     cache: &Cache,
     config: &Config,
     permits: &mut PermittedDrains,
 ) -> Option<Vec<Step>> {
+    // Evictions depend on the readiness of other pods, so a stale cache pauses all drains except spot interruptions.
     let is_cache_fresh = cache.is_current_enough_to_evict();
 
     cache.read(|facts| {
@@ -134,7 +137,7 @@ impl StepExecutor {
             Ok(()) => self.report_eviction(node, pod, cause),
             // A request without a response, or for a pod that is already gone, does not count as refused.
             Err(None | Some(404 | 409)) => {}
-            Err(Some(_)) => self.cache.counts().pods.evictions_refused += 1,
+            Err(Some(_)) => self.cache.pod_statistics().pods.evictions_refused += 1,
         }
         result
     }
@@ -146,7 +149,7 @@ impl StepExecutor {
         let text = format!(
             "Ostler evicted this pod to remove node {node} (reason: {cause}). `ostler explain pod/{name}` says more"
         );
-        self.cache.counts().record_eviction(Eviction {
+        self.cache.pod_statistics().record_eviction(Eviction {
             at: now(),
             node: node.clone(),
             cause,

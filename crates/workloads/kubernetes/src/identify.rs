@@ -66,8 +66,9 @@ pub async fn cluster_id(
     refusal.map_or(Ok(None), Err)
 }
 
-/// Describes the holder of a Lease that an Ostler is renewing, or returns `None` if there is no such Lease. The Lease
-/// named `own_lease` in the configured namespace is ignored.
+/// Looks for another Ostler that is running in the cluster, and returns a sentence that names it and its Lease.
+/// The Lease named `own_lease` in the configured namespace is ignored. To tell a live holder from a crashed one, this
+/// waits up to 30 seconds for a renewal.
 ///
 /// # Errors
 /// The Leases cannot be read.
@@ -138,12 +139,14 @@ async fn is_renewed(
 /// cluster, but all versions use a holder identity of the form `HOST-PID-8_HEX_DIGITS`.
 fn is_held_by_ostler(lease: &Lease) -> bool {
     let mut parts = holder(lease).rsplit('-');
-    let has_ostler_identity =
-        parts.next().is_some_and(|unique| unique.len() == 8 && u32::from_str_radix(unique, 16).is_ok())
-            && parts.next().is_some_and(|process| process.parse::<u32>().is_ok());
+    let has_hex_suffix =
+        parts.next().is_some_and(|hex| hex.len() == 8 && u32::from_str_radix(hex, 16).is_ok());
+    let has_process_id = parts.next().is_some_and(|process| process.parse::<u32>().is_ok());
+    let has_ostler_identity = has_hex_suffix && has_process_id;
+
     let is_ostler_lease =
         lease.name_any() == DEFAULT_LEASE_NAME || lease.annotations().contains_key(RELEASE_ANNOTATION);
-    has_ostler_identity || is_ostler_lease && !holder(lease).is_empty()
+    has_ostler_identity || (is_ostler_lease && !holder(lease).is_empty())
 }
 
 fn holder(lease: &Lease) -> &str {

@@ -2,7 +2,7 @@
 //! controllers of this crate, and passes each call of the daemon to one of them.
 
 use crate::cache::Cache;
-use crate::close::NodeCloser;
+use crate::closing_taints::NodeCloser;
 use crate::config::Config;
 use crate::deletion_costs::DeletionCostWriter;
 use crate::drain::Drainer;
@@ -10,10 +10,10 @@ use crate::error::{request_error, to_workload_error};
 use crate::nodes::NodeWriter;
 use crate::observe::Observer;
 use crate::publish::Publisher;
+use crate::ray_workers::WorkerNotifier;
 use crate::retries::Retries;
 use crate::surge::{self, SurgeController};
-use crate::workers::WorkerNotifier;
-use crate::{evict, requests, watch};
+use crate::{evict, provisioning_requests, watch};
 use async_trait::async_trait;
 use kube::Client;
 use ostler_drain::PermittedDrains;
@@ -142,7 +142,8 @@ impl Workload for KubernetesWorkload {
         self.deletion_costs.set_node_order(&status.emptying_order);
         self.workers.set_pod_notices(&status.pods);
 
-        let requests_result = requests::update_statuses(
+        // Events and the ConfigMap are written even if a ProvisioningRequest could not be updated.
+        let requests_result = provisioning_requests::update_statuses(
             &self.client,
             &self.cache,
             &status.provisioning_requests,
@@ -164,17 +165,18 @@ impl Workload for KubernetesWorkload {
     }
 
     async fn shut_down(&self) {
+        // In shadow mode (no `closer`), no taint or deletion cost was written, so there is nothing to remove.
         if let Some(closer) = &self.closer {
             tokio::join!(closer.shut_down(), self.deletion_costs.shut_down());
         }
     }
 
     fn pod_counts(&self) -> Option<PodCounts> {
-        Some(self.cache.counts().pods)
+        Some(self.cache.pod_statistics().pods)
     }
 
     fn take_evictions(&self) -> Vec<Eviction> {
-        std::mem::take(&mut self.cache.counts().evictions)
+        std::mem::take(&mut self.cache.pod_statistics().evictions)
     }
 
     fn cache_ages(&self) -> Vec<(&'static str, Duration)> {

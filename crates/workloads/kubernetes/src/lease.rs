@@ -159,8 +159,11 @@ struct ObservedLease {
 }
 
 impl Lease {
-    /// Waits until the Lease is acquired, and then renews it for as long as `is_alive` returns true. `on_wait` is
-    /// called whenever the reason for waiting changes. Transient errors are retried, and permanent ones are returned.
+    /// Waits until the Lease is acquired, and then renews it in the background. Renewals are skipped while `is_alive`
+    /// returns false, so that a hung leader loses the Lease. `on_wait` is called whenever the reason for waiting
+    /// changes.
+    ///
+    /// Transient errors are retried. Permanent ones are returned, as is a Lease that belongs to another Helm release.
     pub async fn acquire(
         &self,
         config: &Config,
@@ -193,7 +196,7 @@ impl Lease {
             let result = match leases.get_opt(&self.name).await {
                 Ok(existing) => {
                     if let Some(object) = &existing {
-                        self.check_release(object)?;
+                        self.check_helm_release(object)?;
                     }
                     self.try_acquire(&leases, existing, &mut observed).await
                 }
@@ -228,13 +231,14 @@ impl Lease {
                 Some(lease) => lease.expires_at.saturating_duration_since(Instant::now()),
                 None => POLL_INTERVAL,
             };
-            tokio::time::sleep(until_expiry.clamp(POLL_INTERVAL / 10, POLL_INTERVAL.min(self.duration / 4)))
-                .await;
+            let shortest_pause = POLL_INTERVAL / 10;
+            let longest_pause = POLL_INTERVAL.min(self.duration / 4);
+            tokio::time::sleep(until_expiry.clamp(shortest_pause, longest_pause)).await;
         }
     }
 
     /// Fails if the Lease belongs to another Helm release.
-    fn check_release(&self, object: &LeaseObject) -> Result<(), WorkloadError> {
+    fn check_helm_release(&self, object: &LeaseObject) -> Result<(), WorkloadError> {
         let Some(own) = &self.release else { return Ok(()) };
         let Some(other) = object.annotations().get(RELEASE_ANNOTATION) else { return Ok(()) };
         if own == other {
@@ -250,7 +254,7 @@ impl Lease {
         Err(WorkloadError::new(FailureClass::Permanent, "kubernetes.second_release", message))
     }
 
-    /// Adds this holder's release and API address to the Lease object.
+    /// Adds this holder's Helm release and API address to the Lease object.
     fn annotate(&self, object: &mut LeaseObject) {
         let annotations = object.annotations_mut();
         if let Some(release) = &self.release {
@@ -375,7 +379,8 @@ struct Renewer {
 }
 
 impl Renewer {
-    /// When the Lease counts as lost unless it has been renewed.
+    /// When the Lease counts as lost unless it has been renewed: after two thirds of its duration. The last third lets
+    /// this leader stop before another may take over.
     fn renew_deadline(&self) -> Instant {
         self.renewed_at.instant + self.lease.duration * 2 / 3
     }

@@ -1,4 +1,4 @@
-//! Removes the taints and annotations that an Ostler leaves on nodes and pods if it is killed before it can clean up.
+//! Removes the taints and annotations that Ostler leaves on nodes and pods if it is killed before it can clean up.
 
 use crate::map::{DELETION_COST, DRAIN_TAINT, OWN_DELETION_COST, is_closing_taint};
 use crate::nodes::NodeWriter;
@@ -11,10 +11,11 @@ use serde::de::IgnoredAny;
 use serde_json::json;
 
 /// Cancels the drains of the nodes that Ostler no longer manages, and removes Ostler's taints from them and its
-/// deletion costs from their pods. `is_released` selects these nodes by name.
+/// deletion costs from their pods. `is_released` selects these nodes by name. Without the permission to list or patch
+/// pods, the deletion costs stay and no error is returned.
 ///
 /// # Errors
-/// The API server rejects a request or does not respond.
+/// The API server rejects another request or does not respond.
 pub async fn remove_leftovers(
     client: &Client,
     is_released: impl Fn(&str) -> bool,
@@ -45,6 +46,7 @@ pub async fn remove_leftovers(
     }
 }
 
+/// Removes the `pod-deletion-cost` that Ostler has set from the pods on the nodes that `is_released` selects.
 async fn remove_deletion_costs(
     client: &Client,
     is_released: impl Fn(&str) -> bool,
@@ -56,7 +58,7 @@ async fn remove_deletion_costs(
             return;
         }
 
-        // Keep a cost that the user has set since.
+        // `OWN_DELETION_COST` is a copy of the value that Ostler wrote. A different cost is the user's, so keep it.
         let user_cost = pod.annotations().get(DELETION_COST).filter(|cost| *cost != ostler_cost);
         let patch = json!({"metadata": {"annotations": {OWN_DELETION_COST: null, DELETION_COST: user_cost}}});
         patches.push((pod.namespace().unwrap_or_default(), pod.name_any(), Patch::Merge(patch)));

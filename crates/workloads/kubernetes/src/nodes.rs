@@ -71,7 +71,8 @@ impl NodeWriter {
         }
     }
 
-    /// Adds the `NoSchedule` drain taint, and `PreferNoSchedule` taints with the keys `soft_taints`, unless the node
+    /// Adds the `NoSchedule` drain taint and the annotations that say why the node is drained. Ostler's
+    /// `PreferNoSchedule` taints are replaced with those whose keys are `soft_taints`. Writes nothing if the node
     /// already has the drain taint. Returns the node as it was before, or `None` if it does not exist.
     pub(crate) async fn add_drain_taint(
         &self,
@@ -84,6 +85,7 @@ impl NodeWriter {
         // so that it continues by the same rules after a restart.
         let saving = if request.cause.motive() == DrainMotive::Saving { Some("true") } else { None };
         let renewal = match request.cause {
+            // `drain_first` is the pool's setting to drain a node before its replacement is launched.
             DrainCause::Renewal { drain_first: true } => Some(DRAIN_FIRST),
             DrainCause::Renewal { drain_first: false } => Some("true"),
             _ => None,
@@ -106,7 +108,8 @@ impl NodeWriter {
         self.update(node, make_patch).await
     }
 
-    /// Writes [`EVICT_UNTIL`], which allows evictions to begin. A drain that is already running keeps its start time.
+    /// Writes [`EVICT_UNTIL`], which allows evictions to begin, and excludes the node from load balancers if `drain`
+    /// says so. A drain that is already running keeps its start time. Writes nothing without the drain taint.
     pub(crate) async fn set_eviction_deadline(
         &self,
         node: &NodeId,
@@ -127,7 +130,8 @@ impl NodeWriter {
         })
     }
 
-    /// Writes the drain's list of pods and its exclusion from load balancers, unless that drain has ended meanwhile.
+    /// Writes the list of pods that the drain evicts, and the node's exclusion from load balancers. Writes nothing if
+    /// the drain has ended meanwhile, or if another drain (with another start time) has replaced it.
     pub(crate) async fn update_drain_progress(
         &self,
         node: &NodeId,
@@ -171,7 +175,7 @@ impl NodeWriter {
         self.update(node, make_patch).await.map(drop)
     }
 
-    /// Removes the taints, annotations and label of a drain.
+    /// Removes the taints, annotations and load balancer label of a drain. A failure is logged as well as returned.
     pub(crate) async fn clear_drain(&self, node: &NodeId) -> Result<(), kube::Error> {
         self.update(node, clear_drain_patch).await.map(drop).inspect_err(|error| {
             tracing::warn!(%node, %error, "cannot uncordon the node, trying again later");

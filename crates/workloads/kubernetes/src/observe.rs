@@ -54,7 +54,8 @@ impl Observer {
 
 impl ObserverState {
     fn observe(&mut self, snapshot: &CacheSnapshot, now: Timestamp) -> WorkloadState {
-        // Reuse the last observation if it is still accurate.
+        // Reuse the last observation if it is still accurate. Without a change of the cache, time can outdate it in
+        // two ways: a deadline passes, such as the end of a pod's scale-up delay, or the durations in it grow old.
         let is_cache_unchanged = self.cache_version == snapshot.version;
         let next_deadline = self.builder.next_change_at();
         let has_deadline_passed = is_cache_unchanged && next_deadline.is_some_and(|deadline| deadline <= now);
@@ -67,7 +68,9 @@ impl ObserverState {
         {
             return last.clone();
         }
-        self.timed_changes += i64::from(has_deadline_passed);
+        if has_deadline_passed {
+            self.timed_changes += 1;
+        }
 
         // Take the builder out while it runs, so that a panic leaves an empty one instead of a half-updated one.
         let empty_builder = StateBuilder::new(self.builder.settings());
@@ -77,8 +80,7 @@ impl ObserverState {
         self.update_idle_since(&state, now);
 
         let version = snapshot.version + self.timed_changes;
-        // `session` identifies the cluster: it is the UID of the namespace `kube-system`.
-        let state = WorkloadState { version, session: snapshot.session.clone(), ..state };
+        let state = WorkloadState { version, session: snapshot.cluster_id.clone(), ..state };
         self.cache_version = snapshot.version;
         self.built_at = now;
         self.last = Some(state.clone());
@@ -123,7 +125,7 @@ mod tests {
         let key = |namespace: &str, name: &str| -> Key { (namespace.into(), name.into()) };
         facts.nodes.set(key("", "n"), Ok(Some(parse_node(ready).expect("a node"))));
         facts.pods.set(key("a", "p"), Ok(parse_pod(delayed, Release::NEWEST).expect("a pod")));
-        CacheSnapshot { facts: facts.into(), version, session: "s".to_owned() }
+        CacheSnapshot { facts: facts.into(), version, cluster_id: "s".to_owned() }
     }
 
     fn is_same(a: &WorkloadState, b: &WorkloadState) -> bool {

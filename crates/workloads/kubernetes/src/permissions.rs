@@ -9,7 +9,8 @@ use k8s_openapi::api::coordination::v1::Lease;
 use ostler_kube_client::{Permission, require_permissions, try_create};
 use ostler_workload::WorkloadError;
 
-/// Checks the permissions for this configuration. `lease` is the name of the Lease, if leader election uses one.
+/// Checks the permissions for this configuration. `lease` is the name of the Lease, if leader election uses one. Its
+/// creation is also tried as a dry run. In shadow (read-only) mode, only the permissions to read are checked.
 ///
 /// # Errors
 /// `kubernetes.forbidden` with all missing permissions, or the error of a failed request.
@@ -21,6 +22,7 @@ pub async fn check_permissions(config: &Config, lease: Option<&str>) -> Result<(
 
     // Ostler reads each watched kind that the cluster has.
     for &kind in KINDS {
+        // CapacityBuffers have several API versions, and Ostler also reads the objects that their `scalableRef` names.
         let is_buffers = kind == object::CAPACITY_BUFFERS[0];
         let versions = if is_buffers { &object::CAPACITY_BUFFERS[..] } else { &[kind] };
         // The core group has no discovery document under `/apis`, but every cluster has it.

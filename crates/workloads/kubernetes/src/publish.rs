@@ -168,7 +168,7 @@ struct PendingEvent {
 
 /// A destination with its own backoff, because a missing permission, a quota or a missing namespace can block it alone.
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
-enum Target {
+enum BackoffKey {
     /// The status ConfigMap.
     Status,
     /// The Events of one namespace.
@@ -178,14 +178,14 @@ enum Target {
 /// Writes the daemon's status updates to the cluster.
 pub(crate) struct Publisher {
     events: EventRecorder,
-    /// The highest generation of any update so far. An update with a lower one is outdated, and is ignored.
+    /// The highest generation (sequence number) of any update so far. An update with a lower one is outdated.
     generation: AtomicU64,
     sent_notices: Mutex<BTreeMap<NoticeKey, SentNotice>>,
     /// The text that was last written to the ConfigMap.
     last_status: tokio::sync::Mutex<Option<String>>,
     /// Whether the warning about the ConfigMap's missing namespace has been logged.
     is_namespace_missing: AtomicBool,
-    retries: Mutex<Retries<Target>>,
+    retries: Mutex<Retries<BackoffKey>>,
 }
 
 impl Publisher {
@@ -205,7 +205,8 @@ impl Publisher {
         self.events.clone()
     }
 
-    /// Updates the status ConfigMap, and writes the Events that have not been written yet.
+    /// Updates the status ConfigMap, and writes the Events that have not been written yet. Ignores an update that is
+    /// older than one already seen. If writing the ConfigMap fails, returns that error and writes no Event.
     pub(crate) async fn publish(&self, status: &StatusUpdate) -> Result<(), WorkloadError> {
         if status.generation < self.generation.fetch_max(status.generation, Ordering::Relaxed) {
             return Ok(());
@@ -225,23 +226,27 @@ impl Publisher {
 
     /// Writes an Event unless its namespace is backing off. Returns whether it was written.
     async fn record(&self, object: &EventObject, message: &EventMessage) -> bool {
-        let target = self.target(object);
-        if !self.retries.lock().is_due(&target) {
+        let backoff_key = self.backoff_key(object);
+        if !self.retries.lock().is_due(&backoff_key) {
             return false;
         }
         let is_written = self.events.record(object, message).await;
-        self.retries.lock().record(target, is_written);
+        self.retries.lock().record(backoff_key, is_written);
         is_written
     }
 
-    fn target(&self, object: &EventObject) -> Target {
-        Target::Events(self.events.regarding(object).namespace.unwrap_or_default())
+    /// The backoff key for Events about this object. Nodes have no namespace, so they share the empty one.
+    fn backoff_key(&self, object: &EventObject) -> BackoffKey {
+        BackoffKey::Events(self.events.regarding(object).namespace.unwrap_or_default())
     }
 
     /// Writes the ConfigMap, unless the text is empty or unchanged, or an earlier failure is still backing off.
     async fn write_status(&self, text: &str) -> Result<(), WorkloadError> {
         let mut last = self.last_status.lock().await;
-        if text.is_empty() || last.as_deref() == Some(text) || !self.retries.lock().is_due(&Target::Status) {
+        if text.is_empty()
+            || last.as_deref() == Some(text)
+            || !self.retries.lock().is_due(&BackoffKey::Status)
+        {
             return Ok(());
         }
 
@@ -255,7 +260,7 @@ impl Publisher {
         let written = config_maps
             .patch(STATUS_CONFIG_MAP, &PatchParams::apply(COMPONENT).force(), &Patch::Apply(&map))
             .await;
-        self.retries.lock().record(Target::Status, written.is_ok());
+        self.retries.lock().record(BackoffKey::Status, written.is_ok());
         match written {
             Ok(_) => {
                 self.is_namespace_missing.store(false, Ordering::Relaxed);
@@ -283,13 +288,15 @@ impl Publisher {
         }
     }
 
-    /// Returns the Events to write now: the update's one-off Events, and then its new or changed notices.
+    /// Returns the Events to write now: the update's one-off Events, and then its new or changed notices, up to
+    /// [`EVENTS_PER_UPDATE_MAX`] in all. Also forgets the sent notices and the backoffs that no longer matter.
     fn due_events(&self, status: &StatusUpdate) -> Vec<PendingEvent> {
         let mut sent_notices = self.sent_notices.lock();
         let notices: Vec<_> =
             status.pods.iter().map(pod_event).chain(status.nodes.iter().map(node_event)).collect();
 
-        // Forget the notices that no longer apply or are due to be repeated.
+        // Forget the notices that no longer apply or are due to be repeated. `TriggeredScaleUp` is remembered even
+        // while it does not apply, so that a pod that drops out of one plan gets no second Event from the next.
         let current_keys: BTreeSet<_> = notices.iter().filter_map(|notice| notice.key.as_ref()).collect();
         sent_notices.retain(|key, sent| {
             (current_keys.contains(key) || key.reason == TRIGGERED_SCALE_UP)
@@ -317,12 +324,13 @@ impl Publisher {
         }
 
         // Skip the namespaces that are backing off, so that they do not use up the limit.
-        let targets: BTreeSet<_> = pending.iter().map(|event| self.target(&event.object)).collect();
+        let backoff_keys: BTreeSet<_> = pending.iter().map(|event| self.backoff_key(&event.object)).collect();
         let mut retries = self.retries.lock();
-        retries.retain(|target| *target == Target::Status || targets.contains(target));
+        retries
+            .retain(|backoff_key| *backoff_key == BackoffKey::Status || backoff_keys.contains(backoff_key));
         pending
             .into_iter()
-            .filter(|event| retries.is_due(&self.target(&event.object)))
+            .filter(|event| retries.is_due(&self.backoff_key(&event.object)))
             .take(EVENTS_PER_UPDATE_MAX)
             .collect()
     }

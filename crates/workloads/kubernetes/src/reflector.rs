@@ -74,6 +74,7 @@ struct Reflector<'a, T> {
     kind: Kind,
     api: Api<Object>,
     cache: &'a Cache,
+    /// The Kubernetes release by whose scheduling rules the objects are parsed.
     release: Release,
     /// Where the next watch resumes. `None` if the kind must be listed first.
     resource_version: Option<String>,
@@ -121,10 +122,10 @@ impl<T: PartialEq + Send + Sync + 'static> Reflector<'_, T> {
         (self.kind == object::PODS).then(|| UNFINISHED_PODS.to_owned())
     }
 
-    /// Lists all objects page by page, and then replaces the cached ones.
+    /// Lists all objects page by page, replaces the cached ones, and stores the resource version for the first watch.
     async fn list(&mut self) -> kube::Result<()> {
         if self.kind == object::PODS {
-            self.cache.counts().forget_waiting();
+            self.cache.pod_statistics().forget_waiting();
         }
 
         let started_at = Instant::now();
@@ -161,7 +162,8 @@ impl<T: PartialEq + Send + Sync + 'static> Reflector<'_, T> {
         Ok(())
     }
 
-    /// Runs one watch from this resource version. Returns `Ok` when it ends normally or is stuck.
+    /// Runs one watch from this resource version, and marks the kind as current once the watch has caught up. Returns
+    /// `Ok` when it ends normally or is stuck, but an error if it ends within [`CATCH_UP_TIME`].
     async fn watch(&mut self, version: &str) -> kube::Result<()> {
         let seconds = if self.kind == object::PODS { POD_WATCH_SECS } else { WATCH_SECS };
         let idle_timeout = Duration::from_secs(seconds.into()) + WATCH_MARGIN;
@@ -185,7 +187,8 @@ impl<T: PartialEq + Send + Sync + 'static> Reflector<'_, T> {
         self.apply_all(&mut events, idle_timeout).await
     }
 
-    /// Applies events to the cache until the stream ends or no event arrives for `idle_timeout`.
+    /// Applies events to the cache until the stream ends or no event arrives for `idle_timeout`. The timeout also
+    /// clears the resource version, so that the kind is listed again.
     async fn apply_all(
         &mut self,
         events: &mut (impl Stream<Item = kube::Result<WatchEvent<Object>>> + Unpin),
@@ -207,6 +210,7 @@ impl<T: PartialEq + Send + Sync + 'static> Reflector<'_, T> {
         Ok(())
     }
 
+    /// Applies one event to the cache, and advances the resource version.
     fn apply(&mut self, event: WatchEvent<Object>) -> kube::Result<()> {
         let (key, facts) = match event {
             WatchEvent::Error(status) => return Err(kube::Error::Api(status)),
@@ -220,8 +224,9 @@ impl<T: PartialEq + Send + Sync + 'static> Reflector<'_, T> {
             WatchEvent::Deleted(object) => {
                 self.resume_from(object.resource_version())?;
                 if self.kind == object::PODS {
-                    self.cache.counts().on_pod_deleted(&object);
+                    self.cache.pod_statistics().on_pod_deleted(&object);
                 }
+                // Storing `Ok(None)` removes the object.
                 (object.key(), Ok(None))
             }
         };
@@ -242,7 +247,7 @@ impl<T: PartialEq + Send + Sync + 'static> Reflector<'_, T> {
     /// Parses an object, and updates the pod statistics. An error includes the node that the object is bound to.
     fn parse(&self, object: Object) -> (Key, Result<Option<T>, InvalidObject>) {
         if self.kind == object::PODS {
-            self.cache.counts().on_pod_changed(&object, crate::now());
+            self.cache.pod_statistics().on_pod_changed(&object, crate::now());
         }
 
         let key = object.key();

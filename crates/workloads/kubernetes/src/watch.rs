@@ -66,7 +66,7 @@ pub(crate) fn start(client: &Client, cache: &Arc<Cache>, config: &Config) -> Tas
         move |object, release| Ok(map::parse_pod(object, release)?.map(|pod| pod_cache.intern(pod)));
     spawner.watch(object::PODS, read_pod, |facts| &mut facts.pods);
 
-    // Keep only the conditions that mark a node as broken, so that changes of the others wake nobody.
+    // Keep only the conditions that mark a node as broken, so that changes of the others do not wake the controllers.
     let broken_conditions = config.conditions.clone();
     let read_node = move |object, _| {
         let mut node = map::parse_node(object)?;
@@ -75,12 +75,12 @@ pub(crate) fn start(client: &Client, cache: &Arc<Cache>, config: &Config) -> Tas
     };
     spawner.watch(object::NODES, read_node, |facts| &mut facts.nodes);
 
-    // The UID of `kube-system` identifies the cluster. The cache calls it the session.
+    // The UID of `kube-system` identifies the cluster.
     let namespace_cache = cache.clone();
     let read_namespace = move |object: Value, _| {
         let text = |pointer| object.pointer(pointer).and_then(Value::as_str);
         if text("/metadata/name") == Some("kube-system") {
-            namespace_cache.set_session(text("/metadata/uid").unwrap_or_default());
+            namespace_cache.set_cluster_id(text("/metadata/uid").unwrap_or_default());
         }
         map::parse_namespace(object).map(Some)
     };
@@ -171,7 +171,7 @@ impl WatchSpawner<'_> {
         self.tasks.spawn(watch_while_served(self.client.clone(), self.cache.clone(), versions, watched));
     }
 
-    /// Watches a kind that every cluster has.
+    /// Watches a kind that every cluster has. `store` selects the field of the cache that holds the parsed objects.
     fn watch<T: PartialEq + Send + Sync + 'static>(
         &mut self,
         kind: Kind,
@@ -197,7 +197,8 @@ impl WatchSpawner<'_> {
     }
 }
 
-/// Watches a kind whenever the API server serves one of its `versions`.
+/// Watches a kind whenever the API server serves one of its `versions`. While none is served, the kind counts as
+/// synced and empty, and API discovery is repeated every [`DISCOVERY_INTERVAL`].
 async fn watch_while_served<T: PartialEq + Send + Sync + 'static>(
     client: Client,
     cache: Arc<Cache>,
@@ -217,7 +218,10 @@ async fn watch_while_served<T: PartialEq + Send + Sync + 'static>(
             }
             // Clear the objects only here. After a 404 alone, another API version may still serve them.
             Ok(None) => {
-                cache.update(|facts| std::mem::take((watched.store)(facts)) != ObjectStore::default());
+                cache.update(|facts| {
+                    let removed = std::mem::take((watched.store)(facts));
+                    removed != ObjectStore::default()
+                });
                 cache.mark_synced(watched.kind.name, None);
                 DISCOVERY_INTERVAL
             }
@@ -305,7 +309,8 @@ async fn heartbeat(client: Client, cache: Arc<Cache>) {
                 cache.record_response();
                 cache.set_release(Release::parse(&version.minor), RELEASE_DEPENDENT_KINDS);
             }
-            // The server responds but does not reveal its version, so continue with the assumed release.
+            // The server responds but does not reveal its version. Confirm the release that is already assumed, because
+            // the cache does not count as synced until one has been set.
             Ok(Err(kube::Error::Api(status))) if status.code < 500 => cache.set_release(cache.release(), []),
             Ok(Err(kube::Error::SerdeError(_))) => cache.set_release(cache.release(), []),
             Ok(Err(_)) | Err(_) => {}

@@ -1,5 +1,7 @@
-//! Reads all Auto Scaling groups of an account and changes their scale-in protection, for `ostler init`, which writes a
-//! configuration for existing groups, and `ostler handover`, which switches between another autoscaler and Ostler.
+//! Reads all Auto Scaling groups of one region, and changes their scale-in protection.
+//!
+//! Two commands need this. `ostler init` writes a configuration for the existing groups. `ostler handover` transfers
+//! them from another autoscaler to Ostler, or back.
 
 use super::api::{AutoScaling, GroupDescription, LaunchTemplateRef};
 use super::managed::NodeGroup;
@@ -38,6 +40,27 @@ pub struct Group {
     description: GroupDescription,
 }
 
+impl Group {
+    fn from_description(description: GroupDescription) -> Self {
+        Self {
+            name: description.name.clone(),
+            min: description.min_size,
+            max: description.max_size,
+            zones: description.zones().to_vec(),
+            tags: description.tags().map(|(key, value)| (key.to_owned(), value.to_owned())).collect(),
+            instances: description
+                .members()
+                .iter()
+                .filter_map(|member| Some((member.instance_id.clone(), member.protection()?)))
+                .collect(),
+            protects_new_instances: description.new_instances_protected_from_scale_in,
+            is_managed: description.node_group().is_some(),
+            has_weights: description.has_weights(),
+            description,
+        }
+    }
+}
+
 /// The kind of instances that an Auto Scaling group launches.
 #[derive(Debug, Default)]
 pub struct Hardware {
@@ -49,7 +72,7 @@ pub struct Hardware {
 
 /// A block device mapping, as EC2 or Auto Scaling writes it.
 #[derive(Deserialize)]
-pub(super) struct Device {
+pub(super) struct BlockDeviceMapping {
     #[serde(alias = "Ebs")]
     ebs: Option<Volume>,
 }
@@ -61,7 +84,7 @@ struct Volume {
 }
 
 /// The size in GiB of the largest EBS volume among `devices`.
-pub(super) fn largest_volume(devices: &[Device]) -> Option<u32> {
+pub(super) fn largest_volume(devices: &[BlockDeviceMapping]) -> Option<u32> {
     devices.iter().filter_map(|device| device.ebs.as_ref()?.size.parse().ok()).max()
 }
 
@@ -78,7 +101,7 @@ struct TemplateData {
     instance_type: Option<String>,
     instance_market_options: Option<IgnoredAny>,
     #[serde(default)]
-    block_device_mapping_set: Set<Device>,
+    block_device_mapping_set: Set<BlockDeviceMapping>,
 }
 
 /// All methods fail if AWS refuses a call or does not answer.
@@ -93,29 +116,13 @@ impl Account {
 
     /// All Auto Scaling groups of the region.
     pub async fn groups(&self) -> Result<Vec<Group>, ProviderError> {
-        let group = |description: GroupDescription| Group {
-            name: description.name.clone(),
-            min: description.min_size,
-            max: description.max_size,
-            zones: description.zones().to_vec(),
-            tags: description.tags().map(|(key, value)| (key.to_owned(), value.to_owned())).collect(),
-            instances: description
-                .members()
-                .iter()
-                .filter_map(|member| Some((member.instance_id.clone(), member.protection()?)))
-                .collect(),
-            protects_new_instances: description.new_instances_protected_from_scale_in,
-            is_managed: description.node_group().is_some(),
-            has_weights: description.has_weights(),
-            description,
-        };
-        Ok(self.scaling.describe_all().await?.into_iter().map(group).collect())
+        Ok(self.scaling.describe_all().await?.into_iter().map(Group::from_description).collect())
     }
 
     /// The EKS managed node group that owns `group`, or `None` if the group is self-managed.
     pub async fn node_group(&self, group: &Group) -> Result<Option<NodeGroup>, ProviderError> {
-        let Some(names) = group.description.node_group() else { return Ok(None) };
-        NodeGroup::read(&self.eks, names).await.map(Some)
+        let Some((cluster, node_group)) = group.description.node_group() else { return Ok(None) };
+        NodeGroup::read(&self.eks, (cluster, node_group)).await.map(Some)
     }
 
     /// What `group` launches, according to its mixed instances policy, launch template or launch configuration.

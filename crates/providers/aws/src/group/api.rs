@@ -1,6 +1,6 @@
 //! A client for the EC2 Auto Scaling API, with the types of its responses and checks of a group's settings.
 
-use super::account::{Device, Hardware, largest_volume};
+use super::account::{BlockDeviceMapping, Hardware, largest_volume};
 use super::managed::UpdateStatus;
 use crate::api::{Api, Parameters};
 use crate::instances::parse_time;
@@ -97,7 +97,7 @@ struct LaunchConfiguration {
     instance_type: String,
     #[serde(default)]
     spot_price: String,
-    block_device_mappings: Option<Members<Device>>,
+    block_device_mappings: Option<Members<BlockDeviceMapping>>,
 }
 
 #[derive(Debug, Deserialize)]

@@ -1,7 +1,7 @@
 //! A fake API server with one RayCluster, and a fake KubeRay operator that follows `reconcilePods` of version 1.6.2.
 
 use crate::api::Api;
-use crate::marks::AnnotationChanges;
+use crate::do_not_disrupt::AnnotationChanges;
 use crate::object::{Event, Pod, RayCluster};
 use crate::workers::CLUSTER_LABEL;
 use async_trait::async_trait;

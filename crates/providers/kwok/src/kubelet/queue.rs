@@ -1,4 +1,5 @@
 //! The work queue of the simulated kubelet, which orders nodes and pods by the time at which their next action is due.
+//! An action is a write to the API server, such as renewing a node's Lease or marking a pod as `Running`.
 
 use super::cache::{Cache, ObjectKey, ScheduledAction};
 use ostler_model::Timestamp;
@@ -39,8 +40,7 @@ impl WorkQueue {
     /// Removes and returns an object that is due at `now`. Nodes have priority, since otherwise ten thousand new pods
     /// could make a thousand nodes miss their Lease renewals.
     pub(super) fn pop_due(&mut self, now: Timestamp) -> Option<ObjectKey> {
-        let is_due = |(due_at, _): &&(Timestamp, ObjectKey)| *due_at <= now;
-        let (_, key) = self.nodes.first().filter(is_due).or(self.pods.first().filter(is_due))?.clone();
+        let key = first_due(&self.nodes, now).or_else(|| first_due(&self.pods, now))?.clone();
         self.remove(&key);
         Some(key)
     }
@@ -61,7 +61,8 @@ impl WorkQueue {
         self.not_before.insert(key.clone(), not_before);
     }
 
-    /// Clears the delays of objects that a watch event has changed, since their next action is now up to date.
+    /// Clears the delays of objects that a watch event has changed. A delay keeps an action from being repeated on
+    /// stale data, and the cache now has the object's new state.
     pub(super) fn clear_delays(&mut self, keys: &[ObjectKey]) {
         for key in keys {
             self.not_before.remove(key);
@@ -81,4 +82,10 @@ impl WorkQueue {
             ObjectKey::Pod(..) => &mut self.pods,
         }
     }
+}
+
+/// The object with the earliest due time in `entries`, if it is due at `now`.
+fn first_due(entries: &BTreeSet<(Timestamp, ObjectKey)>, now: Timestamp) -> Option<&ObjectKey> {
+    let (due_at, key) = entries.first()?;
+    (*due_at <= now).then_some(key)
 }

@@ -1,8 +1,8 @@
 //! The simulator's `cancelled` invariant check: a launch that Ostler gives up leaves no machine behind.
 //!
-//! A launch is *open* while the provider may still carry it out, and the provider's listings report it as such. If
-//! Ostler knows that a launch is open, it must cancel the launch before it reports it to its engine as failed or
-//! cancelled.
+//! A launch is *open* while the provider may still create its machine. The provider's listings include open launches.
+//! Once Ostler has seen an open launch in a listing, Ostler must cancel the launch at the provider before recording it
+//! as failed or cancelled.
 
 use super::{Check, LISTINGS_UNTIL_KNOWN};
 use crate::environment::Environment;
@@ -12,8 +12,10 @@ use ostler_model::{EffectOutcome, FailureClass, InstanceId, LaunchToken, Provide
 use ostler_provider::OpenLaunch;
 use std::collections::BTreeMap;
 
+/// Fails if a launch is still open at its provider after Ostler has recorded it as failed or cancelled.
 #[derive(Debug, Default)]
 pub(super) struct CancelledLaunchCheck {
+    /// The launches that were open after the last simulated event.
     open: BTreeMap<OpenLaunch, TrackedLaunch>,
 }
 
@@ -27,7 +29,8 @@ struct TrackedLaunch {
     epoch: u32,
     /// The successful listings that Ostler has received while the launch was open.
     listings: u32,
-    /// Whether Ostler has given the launch up although it must have known that it was open.
+    /// Whether Ostler has recorded the launch as failed or cancelled after at least [`LISTINGS_UNTIL_KNOWN`] listings,
+    /// one of which must have shown it as open.
     is_given_up: bool,
 }
 
@@ -38,10 +41,11 @@ impl Check for CancelledLaunchCheck {
 
     fn after_event(&mut self, env: &Environment) -> Result<(), String> {
         // Launches that are no longer open at their provider are dropped.
-        let mut before = std::mem::take(&mut self.open);
+        let mut previously_open = std::mem::take(&mut self.open);
         for (provider, cloud) in &env.clouds {
             for launch in cloud.open_launches() {
-                let Some(tracked) = before.remove(&launch).or_else(|| track(env, provider, &launch)) else {
+                let Some(tracked) = previously_open.remove(&launch).or_else(|| track(env, provider, &launch))
+                else {
                     continue;
                 };
                 if tracked.is_given_up {
@@ -70,7 +74,9 @@ impl Check for CancelledLaunchCheck {
                     let is_this_launch = launch.workload == *workload
                         && tracked.record == report.instance
                         && tracked.epoch == report.epoch;
-                    tracked.is_given_up |= is_this_launch && tracked.listings >= LISTINGS_UNTIL_KNOWN;
+                    if is_this_launch && tracked.listings >= LISTINGS_UNTIL_KNOWN {
+                        tracked.is_given_up = true;
+                    }
                 }
             }
             _ => {}

@@ -1,11 +1,13 @@
-//! The simulator's `legal` invariant check: no plan attempts a transition that the state machine of an instance record
-//! (Ostler's stored state of one machine) does not have. The planner reports such an attempt in a note. In production
-//! it affects only that one record, but it is still a bug in the planner.
+//! The simulator's `legal` invariant check: no plan attempts an invalid state transition of a machine's record.
+//!
+//! The planner skips such a transition, and adds a diagnostic to the plan's `notes`. In production that affects only
+//! the one machine, but it is still a bug in the planner.
 
 use super::Check;
 use ostler_model::WorkloadId;
 use ostler_planner::{Plan, Reason};
 
+/// Fails on the first plan that has a [`Reason::Illegal`] diagnostic. It sees every plan that the engine outputs.
 #[derive(Debug)]
 pub(super) struct TransitionCheck;
 

@@ -158,6 +158,7 @@ pub(super) fn set_affinity(
     }
 }
 
+/// Sorts preferred terms by descending weight, and drops the weights.
 fn heaviest_first(
     terms: Option<Vec<core::WeightedPodAffinityTerm>>,
 ) -> impl Iterator<Item = core::PodAffinityTerm> {

@@ -8,7 +8,7 @@ use super::facts::Facts;
 use super::node::NodeFacts;
 use super::quantity::parse_nanos;
 use super::selector::label_selector;
-use super::volume::{ClaimFacts, label_requirement};
+use super::volume::{VolumeClaimFacts, label_requirement};
 use k8s_openapi::api::storage::v1 as storage;
 use ostler_model::Timestamp;
 use ostler_model::kube::{
@@ -42,7 +42,8 @@ pub fn parse_capacity(object: Value) -> Result<Option<CapacityFacts>, String> {
     }))
 }
 
-/// Parses a CSIDriver. Returns `None` unless the scheduler checks the driver's storage capacity.
+/// Parses a CSIDriver. Returns `Some(())` if the scheduler checks the driver's storage capacity, which is all that
+/// Ostler needs to know, and otherwise `None`.
 pub fn parse_csi_driver(object: Value) -> Result<Option<()>, String> {
     let driver: storage::CSIDriver = deserialize(object)?;
     Ok((driver.spec.storage_capacity == Some(true)).then_some(()))
@@ -64,8 +65,9 @@ struct ClassCapacity {
 struct NodeCapacity {
     name: Arc<str>,
     max_volume_size: i128,
-    /// When the node was created. `None` if the scheduler has selected the node for a claim of the class.
-    unused_since: Option<Timestamp>,
+    created_at: Timestamp,
+    /// Whether the scheduler has selected the node for any claim of the class.
+    has_claim: bool,
 }
 
 impl Capacities {
@@ -86,8 +88,9 @@ impl Capacities {
         )
     }
 
-    /// Selects the nodes on which this claim's volume can be created. `None` means all nodes.
-    pub(super) fn nodes_with_capacity(&self, claim: &ClaimFacts) -> Option<NodeSelector> {
+    /// Selects the nodes on which this claim's volume can be created. `None` means all nodes. That is also the result
+    /// if the scheduler has already selected a node for the claim, or if its driver publishes no capacity.
+    pub(super) fn nodes_with_capacity(&self, claim: &VolumeClaimFacts) -> Option<NodeSelector> {
         if claim.selected_node.is_some() {
             return None;
         }
@@ -103,8 +106,8 @@ impl Capacities {
             // Do not exclude a node that was created after this claim and has no claim of its class, since it was
             // probably launched for it. Otherwise a volume that is too large for the pool, or a driver that starts
             // slowly, would cause one launch after another.
-            let is_like_new = node.unused_since.is_some_and(|created_at| created_at >= claim.created_at);
-            if node.max_volume_size < claim.size && !is_like_new {
+            let may_be_launched_for_claim = !node.has_claim && node.created_at >= claim.created_at;
+            if node.max_volume_size < claim.size && !may_be_launched_for_claim {
                 let values = vec![node.name.clone()];
                 requirements.push(NodeRequirement {
                     field: Field::Name,
@@ -154,11 +157,8 @@ impl ClassCapacity {
             nodes.push(NodeCapacity {
                 name: node.id.as_str().into(),
                 max_volume_size: sizes.max().unwrap_or(0),
-                unused_since: if used_nodes.contains(node.id.as_str()) {
-                    None
-                } else {
-                    Some(node.created_at)
-                },
+                created_at: node.created_at,
+                has_claim: used_nodes.contains(node.id.as_str()),
             });
         }
         Self { nodes, zones }

@@ -1,11 +1,15 @@
 //! Models dynamic resource allocation (DRA) with ordinary resources, so that the planner needs no special support.
 //!
-//! A claim for whole devices of a class becomes a request for a resource that is named after the class. Each node has
-//! as much of that resource as its ResourceSlices list. Shared claims, and claims for all devices of a node, also
-//! become affinity rules. A pod with any other kind of claim is marked as unsupported.
+//! A claim for whole devices of a class becomes a request for a resource that is named after the class (the *class
+//! resource*). Each node has as much of that resource as its ResourceSlices list. For example, a node with four GPUs
+//! has 4, and a pod with a claim for two of them requests 2.
+//!
+//! A claim is *shared* if pods name it directly, instead of each getting its own from a template. Shared claims, and
+//! claims for all devices of a node, also become affinity rules. A pod with any other kind of claim is marked as
+//! unsupported.
 
 use super::devices::{
-    Device, DeviceClaim, DeviceClaimFacts, DeviceFacts, DevicePool, DeviceRequest, SliceFacts,
+    Device, DeviceFacts, DevicePool, DeviceRequest, ResourceClaimFacts, ResourceClaimRef, ResourceSliceFacts,
 };
 use super::facts::{Facts, Key, ObjectStore};
 use ostler_model::kube::{
@@ -19,6 +23,7 @@ use std::sync::Arc;
 /// The number of pending pods that share each ResourceClaim, by naming it directly instead of through a template.
 pub(super) type SharerCounts = BTreeMap<Key, usize>;
 
+/// Counts the pending pods of each shared claim. The result is empty if all claims are allocated.
 pub(super) fn count_sharers(facts: &Facts) -> SharerCounts {
     // The counts matter only for unallocated claims, so skip the scan of all pods if there is none.
     let mut sharers = SharerCounts::new();
@@ -53,7 +58,8 @@ pub(super) struct DeviceInventory {
     uncountable_classes: BTreeSet<Arc<str>>,
 }
 
-/// Under which resource the requests of a pod account for an allocated device.
+/// How the pod that holds an allocated device requests it. Only under such a resource does the planner see that the
+/// device is in use.
 struct Usage<'a> {
     /// The class whose resource the pod requests, if any.
     class: Option<&'a str>,
@@ -72,7 +78,8 @@ impl DeviceInventory {
         let mut usages = BTreeMap::new();
         for (_, claim) in facts.claims.iter() {
             for device in &claim.allocated {
-                let usage = Usage { class: device.counted_as.as_deref(), is_extended: claim.is_extended };
+                let usage =
+                    Usage { class: device.requested_class.as_deref(), is_extended: claim.is_extended };
                 usages.insert((&device.pool, &device.name), usage);
             }
         }
@@ -93,17 +100,20 @@ impl DeviceInventory {
                 };
 
                 // A device can count under several resources. Once allocated, it stays offered only under the one that
-                // its pod requests, so that it is not handed out again under another.
+                // its pod requests, so that it is not handed out again under another. For example, a GPU that belongs
+                // to the classes `gpu` and `a100`, and is claimed as `gpu`, is withheld from `a100`.
                 let is_offered = usage.is_none_or(|usage| usage.class == Some(&**class_name));
                 self.count_device(node, class_resource(class_name), is_offered);
                 if let Some(extended) = class.extended_resource.as_deref() {
-                    self.count_device(node, extended.into(), usage.is_none_or(|usage| usage.is_extended));
+                    let is_offered = usage.is_none_or(|usage| usage.is_extended);
+                    self.count_device(node, extended.into(), is_offered);
                 }
             }
         }
         true
     }
 
+    /// Adds one device to the node's offered or withheld amount of `resource`.
     fn count_device(&mut self, node: &str, resource: Arc<str>, is_offered: bool) {
         let devices = if is_offered { &mut self.offered } else { &mut self.withheld };
         devices.entry(node.to_owned()).or_default().add(&Resources([(resource, Quantity::ONE)].into()));
@@ -152,7 +162,7 @@ impl DeviceInventory {
     }
 
     /// Adds the requests and affinity rules for a pod's `resourceClaims` to its spec, or marks the spec as unsupported.
-    pub(super) fn add_claims(&self, claims: &[DeviceClaim], spec: &mut PodSpec) {
+    pub(super) fn add_claims(&self, claims: &[ResourceClaimRef], spec: &mut PodSpec) {
         for claim in claims {
             if let Err(reason) = self.add_claim(claim, spec) {
                 spec.unsupported
@@ -162,7 +172,7 @@ impl DeviceInventory {
     }
 
     /// Adds the requests and affinity rules for one claim. An error completes the sentence "its device claim NAME …".
-    fn add_claim(&self, entry: &DeviceClaim, spec: &mut PodSpec) -> Result<(), String> {
+    fn add_claim(&self, entry: &ResourceClaimRef, spec: &mut PodSpec) -> Result<(), String> {
         // Use the template until the pod's ResourceClaim has been created from it.
         let name = entry.claim.as_deref().unwrap_or_default();
         let claim = self.facts.claims.get(&spec.namespace, name);
@@ -177,7 +187,8 @@ impl DeviceInventory {
         };
         let requests = requests.as_ref().map_err(|reason| *reason)?;
 
-        // Label the pod with each class that it uses, for the anti-affinity below. Unused labels are dropped later.
+        // Label the pod with each class that it uses, for the anti-affinity below. The label's value is the shared
+        // claim's `NAMESPACE/NAME`, or empty for an unshared claim. Labels that no selector reads are dropped later.
         let shared_claim =
             if entry.is_shared() { format!("{}/{name}", spec.namespace) } else { String::new() };
         for request in requests.values() {
@@ -191,7 +202,8 @@ impl DeviceInventory {
             return self.pin_to_claim_node(claim, spec);
         }
 
-        // Pods that share an unallocated claim must be placed on one node, and each requests its share of the devices.
+        // Pods that share an unallocated claim must be placed on one node, so they get a common label and an affinity
+        // to it. Each requests its share of the devices: four pods that share two GPUs request 0.5 each.
         let sharers =
             self.sharers.get(&(spec.namespace.clone(), name.into())).map_or(1, |&count| count.max(1));
         if sharers > 1 {
@@ -206,8 +218,9 @@ impl DeviceInventory {
             let allocated = claim
                 .iter()
                 .flat_map(|claim| &claim.allocated)
-                .filter(|device| device.counted_as.as_ref() == Some(class));
+                .filter(|device| device.requested_class.as_ref() == Some(class));
             let devices = Quantity::units(count.unwrap_or_else(|| allocated.count().max(1) as i64));
+            // The share is rounded down so that all shares fit together, but never to zero.
             let share = Quantity::ten_thousandths((devices.as_ten_thousandths() / sharers as i128).max(1));
             spec.requests.add(&Resources([(class_resource(class), share)].into()));
 
@@ -225,7 +238,7 @@ impl DeviceInventory {
 
     /// Requires the pod to run on the node of a shared claim that is already allocated. The claim's devices are
     /// withheld from that node, so the pod requests none.
-    fn pin_to_claim_node(&self, claim: &DeviceClaimFacts, spec: &mut PodSpec) -> Result<(), String> {
+    fn pin_to_claim_node(&self, claim: &ResourceClaimFacts, spec: &mut PodSpec) -> Result<(), String> {
         let node = claim
             .allocated
             .iter()
@@ -237,6 +250,7 @@ impl DeviceInventory {
             values: vec![node.as_str().into()],
         };
 
+        // The terms of a node affinity are alternatives, so each of them needs the requirement.
         let selector =
             spec.node_affinity.get_or_insert_with(|| NodeSelector(vec![NodeSelectorTerm::default()]));
         for term in &mut selector.0 {
@@ -282,7 +296,7 @@ fn same_node_term(selector: LabelSelector) -> AffinityTerm {
 }
 
 /// The devices of the newest generation of each device pool.
-fn current_devices(slices: &ObjectStore<SliceFacts>) -> impl Iterator<Item = (&DevicePool, &Device)> {
+fn current_devices(slices: &ObjectStore<ResourceSliceFacts>) -> impl Iterator<Item = (&DevicePool, &Device)> {
     let mut newest = BTreeMap::new();
     for (_, slice) in slices.iter() {
         let generation = newest.entry(&slice.pool).or_insert(slice.generation);

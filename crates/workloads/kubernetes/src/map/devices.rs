@@ -1,5 +1,8 @@
 //! Parses the ResourceClaims, ResourceClaimTemplates and ResourceSlices of dynamic resource allocation (DRA).
 //! `device_use` turns them into the resources of pods and nodes.
+//!
+//! The "facts" of an object are the few fields of it that Ostler needs. The `parse_*` functions never return
+//! `Ok(None)`. They have the signature that the watches expect, in which `None` means an object to ignore.
 
 use super::device_class::{DRIVER, DeviceClassFacts};
 use super::facts::ObjectStore;
@@ -30,14 +33,14 @@ pub struct DeviceRequest {
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct DeviceFacts {
     pub classes: ObjectStore<DeviceClassFacts>,
-    pub slices: ObjectStore<SliceFacts>,
-    pub claims: ObjectStore<DeviceClaimFacts>,
+    pub slices: ObjectStore<ResourceSliceFacts>,
+    pub claims: ObjectStore<ResourceClaimFacts>,
     pub templates: ObjectStore<DeviceRequests>,
 }
 
 /// An entry of a pod's `resourceClaims`.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct DeviceClaim {
+pub struct ResourceClaimRef {
     pub(super) name: String,
     /// The name of the ResourceClaimTemplate, unless the entry names a claim directly.
     pub(super) template: Option<String>,
@@ -45,7 +48,7 @@ pub struct DeviceClaim {
     pub(super) claim: Option<String>,
 }
 
-impl DeviceClaim {
+impl ResourceClaimRef {
     /// Whether the entry names a claim directly, so that all replicas of the pod use the same devices.
     pub(super) const fn is_shared(&self) -> bool {
         self.template.is_none()
@@ -54,7 +57,7 @@ impl DeviceClaim {
 
 /// The fields of a ResourceClaim that Ostler needs.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct DeviceClaimFacts {
+pub struct ResourceClaimFacts {
     pub(super) requests: DeviceRequests,
     /// Excludes devices that are allocated for admin access, which stay available to others.
     pub(super) allocated: Vec<AllocatedDevice>,
@@ -66,14 +69,14 @@ pub struct DeviceClaimFacts {
 pub(super) struct AllocatedDevice {
     pub(super) pool: DevicePool,
     pub(super) name: String,
-    /// The class under which a pod's requests account for the device. `None` unless the claim is supported and was
-    /// created from a template.
-    pub(super) counted_as: Option<String>,
+    /// The DeviceClass whose count in the pod's requests already includes this device. `None` if no pod requests the
+    /// device as a resource of its class, because the claim is unsupported or was not created from a template.
+    pub(super) requested_class: Option<String>,
 }
 
 /// The fields of a ResourceSlice that Ostler needs.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct SliceFacts {
+pub struct ResourceSliceFacts {
     pub(super) pool: DevicePool,
     pub(super) generation: i64,
     pub(super) devices: Vec<Device>,
@@ -90,11 +93,11 @@ pub(super) struct Device {
 }
 
 /// Converts a pod's `resourceClaims`. The status names the claims that were created from templates.
-pub(super) fn device_claims(spec: &core::PodSpec, status: Option<&core::PodStatus>) -> Vec<DeviceClaim> {
+pub(super) fn device_claims(spec: &core::PodSpec, status: Option<&core::PodStatus>) -> Vec<ResourceClaimRef> {
     let statuses = status.and_then(|status| status.resource_claim_statuses.as_deref()).unwrap_or_default();
     let convert = |claim: &core::PodResourceClaim| {
         let status = statuses.iter().find(|status| status.name == claim.name);
-        DeviceClaim {
+        ResourceClaimRef {
             name: claim.name.clone(),
             template: claim.resource_claim_template_name.clone(),
             claim: claim.resource_claim_name.clone().or_else(|| status?.resource_claim_name.clone()),
@@ -110,7 +113,7 @@ pub fn parse_claim_template(object: Value) -> Result<Option<DeviceRequests>, Str
 }
 
 /// Parses a ResourceClaim.
-pub fn parse_resource_claim(object: Value) -> Result<Option<DeviceClaimFacts>, String> {
+pub fn parse_resource_claim(object: Value) -> Result<Option<ResourceClaimFacts>, String> {
     let resource::ResourceClaim { metadata, spec, status } = deserialize(object)?;
     let requests = device_requests(spec);
     let is_from_template = annotation(&metadata, &[POD_CLAIM_ANNOTATION]).is_some();
@@ -119,7 +122,7 @@ pub fn parse_resource_claim(object: Value) -> Result<Option<DeviceClaimFacts>, S
     let mut allocated = Vec::new();
     let results = status.and_then(|status| status.allocation?.devices?.results).unwrap_or_default();
     for result in results.into_iter().filter(|result| result.admin_access != Some(true)) {
-        let counted_as = match &requests {
+        let requested_class = match &requests {
             Ok(requests) if is_from_template => {
                 requests.get(&result.request).map(|request| request.class.clone())
             }
@@ -128,12 +131,13 @@ pub fn parse_resource_claim(object: Value) -> Result<Option<DeviceClaimFacts>, S
         allocated.push(AllocatedDevice {
             pool: (result.driver, result.pool),
             name: result.device,
-            counted_as,
+            requested_class,
         });
     }
-    Ok(Some(DeviceClaimFacts { requests, allocated, is_extended }))
+    Ok(Some(ResourceClaimFacts { requests, allocated, is_extended }))
 }
 
+/// Converts the requests of a claim or template. The error names the first unsupported feature.
 fn device_requests(spec: Option<resource::ResourceClaimSpec>) -> DeviceRequests {
     let claim = spec.and_then(|spec| spec.devices).unwrap_or_default();
     if has_any(&claim.constraints) {
@@ -175,20 +179,26 @@ fn has_any<T>(list: &Option<Vec<T>>) -> bool {
     list.as_ref().is_some_and(|list| !list.is_empty())
 }
 
-/// Parses a ResourceSlice. Tainted devices are left out.
-pub fn parse_resource_slice(object: Value) -> Result<Option<SliceFacts>, String> {
+/// Parses a ResourceSlice. Tainted devices are left out, unless all their taints have the informational effect `None`.
+pub fn parse_resource_slice(object: Value) -> Result<Option<ResourceSliceFacts>, String> {
     let resource::ResourceSlice { spec, .. } = deserialize(object)?;
     let devices = spec
         .devices
         .into_iter()
         .flatten()
         .filter(|device| device.taints.iter().flatten().all(|taint| taint.effect == "None"))
-        .map(|device| slice_device(device, &spec.driver, spec.node_name.as_ref()))
+        .map(|device| convert_device(device, &spec.driver, spec.node_name.as_ref()))
         .collect();
-    Ok(Some(SliceFacts { pool: (spec.driver, spec.pool.name), generation: spec.pool.generation, devices }))
+    Ok(Some(ResourceSliceFacts {
+        pool: (spec.driver, spec.pool.name),
+        generation: spec.pool.generation,
+        devices,
+    }))
 }
 
-fn slice_device(device: resource::Device, driver: &str, slice_node: Option<&String>) -> Device {
+/// Converts a device of a ResourceSlice. `slice_node` is the slice's `nodeName`, which applies unless the device has
+/// its own.
+fn convert_device(device: resource::Device, driver: &str, slice_node: Option<&String>) -> Device {
     let mut attributes = BTreeMap::new();
     for (name, attribute) in device.attributes.unwrap_or_default() {
         let value = attribute
@@ -196,6 +206,7 @@ fn slice_device(device: resource::Device, driver: &str, slice_node: Option<&Stri
             .map(Value::from)
             .or(attribute.int.map(Value::from))
             .or(attribute.bool.map(Value::from));
+        // Other attributes, such as versions, are dropped, because no supported DeviceClass selector compares them.
         let Some(value) = value else { continue };
 
         // An attribute without a domain belongs to the driver's domain.
@@ -204,6 +215,7 @@ fn slice_device(device: resource::Device, driver: &str, slice_node: Option<&Stri
     }
     attributes.insert(DRIVER.to_owned(), driver.into());
 
+    // Only a device that one claim gets as a whole can be counted as a resource of its node.
     let is_whole = device.allow_multiple_allocations != Some(true) && !has_any(&device.consumes_counters);
     let node = if is_whole { device.node_name.or_else(|| slice_node.cloned()) } else { None };
     Device { name: device.name, attributes, node }

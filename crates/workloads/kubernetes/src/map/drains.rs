@@ -50,6 +50,7 @@ impl Facts {
 impl PodFacts {
     /// Converts the pod for the drain logic. `surge` is `None` unless the pod moves by starting its replacement first.
     pub fn to_drain_pod(&self, surge: Option<Surge>) -> DrainPod {
+        // The time matters only for the scale-up delay of a pending pod, and a drained pod is bound.
         let mut pod = build_pod(self, self.created_at);
         pod.eviction.surge = surge;
         DrainPod {

@@ -6,9 +6,9 @@ use super::capacity::CapacityFacts;
 use super::devices::DeviceFacts;
 use super::node::NodeFacts;
 use super::pod::PodFacts;
-use super::provisioning::RequestFacts;
+use super::provisioning::ProvisioningRequestFacts;
 use super::templates::{BufferFacts, DaemonSetFacts, ScalableFacts, ScalableRef, TemplateFacts};
-use super::volume::{ClaimFacts, ClassFacts, CsiFacts, VolumeFacts};
+use super::volume::{AttachLimits, StorageClassFacts, VolumeClaimFacts, VolumeFacts};
 use ostler_model::kube::moves::Surge;
 use ostler_model::kube::{DisruptionBudget, PodGroup};
 use ostler_model::{Labels, NodeId};
@@ -108,19 +108,19 @@ impl<T> ObjectStore<T> {
 pub struct Facts {
     pub pods: ObjectStore<PodFacts>,
     pub nodes: ObjectStore<NodeFacts>,
-    pub csi_nodes: ObjectStore<CsiFacts>,
+    pub csi_nodes: ObjectStore<AttachLimits>,
     pub budgets: ObjectStore<DisruptionBudget>,
-    pub claims: ObjectStore<ClaimFacts>,
+    pub claims: ObjectStore<VolumeClaimFacts>,
     pub volumes: ObjectStore<VolumeFacts>,
-    pub storage_classes: ObjectStore<ClassFacts>,
+    pub storage_classes: ObjectStore<StorageClassFacts>,
     pub attachments: ObjectStore<AttachmentFacts>,
     pub daemon_sets: ObjectStore<DaemonSetFacts>,
     pub namespaces: ObjectStore<Labels>,
     pub buffers: ObjectStore<BufferFacts>,
     pub templates: ObjectStore<TemplateFacts>,
-    pub provisioning_requests: ObjectStore<RequestFacts>,
+    pub provisioning_requests: ObjectStore<ProvisioningRequestFacts>,
     pub pod_groups: ObjectStore<PodGroup>,
-    /// The CSIDrivers that publish their storage capacity.
+    /// The CSIDrivers that publish their storage capacity. Only their names matter, so the values are empty.
     pub drivers: ObjectStore<()>,
     pub capacities: ObjectStore<CapacityFacts>,
     pub devices: DeviceFacts,

@@ -111,7 +111,9 @@ impl StateBuilder {
     }
 
     /// Builds the current state. `idle_since` says since when nodes have been idle, as far as that is known. The caller
-    /// must set the state's `version`, and its `session`, which identifies the cluster.
+    /// must set the state's `version`, and its `session` (the cluster's id).
+    ///
+    /// Objects that cannot be parsed or resolved are left out, and are listed in the state's `skipped`.
     pub fn build(
         &mut self,
         facts: &Facts,
@@ -207,13 +209,14 @@ impl StateBuilder {
         self.next_change_at = Some(self.next_change_at.map_or(time, |next| next.min(time)));
     }
 
-    /// Returns all pods, sorted by namespace and name, and their sources in the same order.
+    /// Returns the sources of all pods and the pods themselves, both sorted by namespace and name.
     ///
     /// If nobody else holds the oldest retained result, its unchanged pods are moved out of it. That is faster than
     /// building them, because it reads neither their names nor their facts.
     fn build_pods(&mut self, facts: &Facts, now: Timestamp) -> (Vec<PodSource>, Vec<Pod>) {
         let oldest = if self.retained.len() >= RETAINED_RESULTS { self.retained.pop_front() } else { None };
         let oldest = oldest.unwrap_or_default();
+        // If the caller still holds the old cluster, `old_pods` is empty and every pod is built anew.
         let old_pods = Arc::try_unwrap(oldest.cluster).map(|cluster| cluster.pods).unwrap_or_default();
         let mut old = oldest.sources.into_iter().zip(old_pods).peekable();
 
@@ -278,8 +281,8 @@ impl StateBuilder {
 
     /// Assigns spec ids to all templates, and marks the specs of all pods and templates as used.
     ///
-    /// Specs keep only the labels that some selector reads. If that set of labels turns out to have changed, all ids
-    /// are invalid and are assigned again.
+    /// Specs keep only the labels that some selector reads, but the selectors are themselves part of the specs. If the
+    /// set of those label keys turns out to have changed, all ids are invalid, and the loop assigns them again.
     fn register_specs(&mut self, facts: &Facts, sources: &mut [PodSource], now: Timestamp) -> Templates {
         loop {
             let mut errors = Vec::new();
@@ -322,6 +325,7 @@ impl StateBuilder {
         self.node_usage.retain(|node, _| pods_by_node.contains_key(node.as_str()));
         for node in facts.nodes.parsed.values() {
             let node_pods = pods_by_node[node.node.id.as_str()].iter().map(|&index| &sources[index].facts);
+            // The cache replaces an object's allocation whenever it changes, so equal addresses mean no change.
             let is_current = self.node_usage.get(&node.node.id).is_some_and(|usage| {
                 Arc::ptr_eq(&usage.node, node)
                     && usage.pods.iter().map(Arc::as_ptr).eq(node_pods.clone().map(Arc::as_ptr))
@@ -393,13 +397,15 @@ impl StateBuilder {
             kube_nodes.push(self.specs.devices.add_to_node(kube_node));
         }
 
-        // A terminating pod counts as stuck only after its deadline, so rebuild the state a millisecond later.
+        // Rebuild the state just after each deadline, because a terminating pod counts as stuck only once its deadline
+        // is in the past.
         for deadline in deadlines {
             self.schedule_change(deadline + Millis(1));
         }
         (workload_nodes, kube_nodes)
     }
 
+    /// The DaemonSets, each with the id of the spec that its pod would have on a new node.
     fn daemon_sets(&mut self, facts: &Facts) -> Vec<DaemonSetEntry> {
         let mut entries = Vec::new();
         for (key, daemon_set) in facts.daemon_sets.iter() {
@@ -451,7 +457,8 @@ pub(super) fn build_pod(pod: &PodFacts, now: Timestamp) -> Pod {
     }
 }
 
-/// Why a pending pod must not trigger a scale-up now.
+/// Why a pending pod must not trigger a scale-up now: a lasting reason such as scheduling gates, or its scale-up delay.
+/// `None` if it may, or if it is bound to a node.
 fn reason_to_ignore(pod: &PodFacts, now: Timestamp) -> Option<Arc<str>> {
     if pod.node.is_some() {
         return None;
@@ -463,8 +470,8 @@ fn reason_to_ignore(pod: &PodFacts, now: Timestamp) -> Option<Arc<str>> {
     (now < delay_end).then(|| format!("its scale-up delay ends in {}", delay_end.since(now)).into())
 }
 
-/// A DaemonSet's pod spec, with the priority of one of its existing pods. Ostler does not watch PriorityClasses, but
-/// the API server has resolved the class in each pod.
+/// A DaemonSet's pod spec. Unless its template determines the priority, that is copied from one of its existing pods,
+/// if there is one. Ostler does not watch PriorityClasses, but the API server has resolved the class in each pod.
 fn spec_with_live_priority(
     (namespace, name): &Key,
     daemon_set: &DaemonSetFacts,

@@ -113,6 +113,7 @@ pub(super) fn workload_node(
         address: facts.address.to_string(),
         instance_type: facts.instance_type().to_owned(),
         activity: load.activity(unreadable_pod),
+        // The last two fields describe Ray nodes.
         is_stateful: false,
         only_tasks: None,
     }

@@ -46,7 +46,7 @@ impl Manifests {
     /// Adds an object or the items of a list. An object of the same kind, namespace and name is replaced.
     ///
     /// # Errors
-    /// An object has no kind or no name.
+    /// An object has no kind or no name. The earlier items of a list stay applied.
     pub fn apply(&mut self, mut object: Value) -> Result<(), String> {
         let kind = object["kind"].as_str().ok_or("an object has no `kind`")?.to_owned();
         if kind.ends_with("List")
@@ -103,7 +103,7 @@ impl Manifests {
         Ok(demand)
     }
 
-    /// The number of pods that would share each ResourceClaim.
+    /// The number of pods that would share each ResourceClaim, by naming it directly instead of through a template.
     fn count_sharers(&self) -> SharerCounts {
         let mut sharers = SharerCounts::new();
         for ((_, (namespace, _)), object) in &self.0 {
@@ -205,6 +205,7 @@ impl Manifests {
         };
 
         let replicas = replicas(object)?;
+        // A StatefulSet with claim templates gives each replica its own claims, and so its own spec.
         let distinct_specs = if claim_templates(object).is_empty() { 1 } else { replicas.max(1) };
         let pods = (0..distinct_specs).map(|ordinal| self.read_pod(pod_manifest(object, ordinal)?, owner));
         let mut pods = pods.collect::<Result<Vec<_>, _>>()?;

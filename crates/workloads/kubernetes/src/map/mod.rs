@@ -39,8 +39,8 @@ pub use budget::parse_budget;
 pub use capacity::{CapacityFacts, parse_capacity, parse_csi_driver};
 pub use device_class::{DeviceClassFacts, parse_device_class};
 pub use devices::{
-    DeviceClaim, DeviceClaimFacts, DeviceFacts, DeviceRequest, SliceFacts, parse_claim_template,
-    parse_resource_claim, parse_resource_slice,
+    DeviceFacts, DeviceRequest, ResourceClaimFacts, ResourceClaimRef, ResourceSliceFacts,
+    parse_claim_template, parse_resource_claim, parse_resource_slice,
 };
 pub use facts::{Facts, InvalidObject, Key, ObjectStore, Objects};
 pub use group::parse_pod_group;
@@ -52,8 +52,8 @@ pub use namespace::parse_namespace;
 pub(crate) use node::is_closing_taint;
 pub(crate) use node::parse_time;
 pub use node::{NodeFacts, parse_node};
-pub use pod::{PodFacts, VolumeClaim, parse_pod};
-pub use provisioning::{RequestFacts, parse_provisioning_request};
+pub use pod::{EphemeralClaim, PodFacts, Unstarted, VolumeClaim, parse_pod};
+pub use provisioning::{ProvisioningRequestFacts, parse_provisioning_request};
 pub use release::Release;
 pub use selector::node_selector;
 pub use templates::{
@@ -61,8 +61,8 @@ pub use templates::{
     parse_pod_template, parse_scalable,
 };
 pub use volume::{
-    ClaimFacts, ClassFacts, CsiFacts, VolumeFacts, parse_csi_node, parse_storage_class, parse_volume,
-    parse_volume_claim,
+    AttachLimits, StorageClassFacts, VolumeClaimFacts, VolumeFacts, parse_csi_node, parse_storage_class,
+    parse_volume, parse_volume_claim,
 };
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, Time};

@@ -34,6 +34,7 @@ pub(super) fn ray_worker(meta: &ObjectMeta) -> Option<RayWorker> {
 /// added to its worker's pod. That autoscaler removes them when the worker is requested to leave, so they do not block
 /// a drain.
 pub(super) fn user_annotation<'a>(meta: &'a ObjectMeta, names: &[&str]) -> Option<&'a str> {
+    // `MANAGED_ANNOTATIONS` lists the annotations that the Ray autoscaler has added. It counts only on a Ray worker.
     let managed_keys =
         annotation(meta, &[WORKER]).and(annotation(meta, &[MANAGED_ANNOTATIONS])).unwrap_or_default();
     names.iter().find_map(|name| {
@@ -55,6 +56,7 @@ pub(super) fn scale_up_notice(meta: &ObjectMeta) -> Option<PodNoticeReason> {
 /// The deletion cost that Ostler has set, or 0 if there is none. `None` if somebody else has set, changed or removed
 /// it.
 pub(super) fn deletion_cost(meta: &ObjectMeta) -> Option<i32> {
+    // Ostler writes a copy of its cost to `OWN_DELETION_COST`, so any difference is somebody else's change.
     let cost = annotation(meta, &[DELETION_COST]);
     if cost != annotation(meta, &[OWN_DELETION_COST]) {
         return None;
@@ -90,7 +92,7 @@ impl Facts {
         let spec = &pod.spec;
 
         // A second pod gets its own ephemeral volumes, but must share all others.
-        for claim in pod.claims.iter().filter(|claim| claim.ephemeral_class.is_none()) {
+        for claim in pod.claims.iter().filter(|claim| claim.ephemeral.is_none()) {
             if !self.claims.get(&spec.namespace, &claim.name).is_some_and(|claim| claim.allows_many_nodes()) {
                 return Some(format!("its volume {} can be used from only one node", claim.name));
             }

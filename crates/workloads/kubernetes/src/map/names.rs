@@ -48,7 +48,7 @@ pub(crate) const SURGE: &[&str] = &["ostler.dev/surge"];
 pub(crate) const SAFE_TO_EVICT: &[&str] =
     &["ostler.dev/safe-to-evict", "cluster-autoscaler.kubernetes.io/safe-to-evict"];
 /// Pod annotation: if `true`, this DaemonSet pod is evicted before its machine is terminated.
-pub(crate) const EVICT_DAEMON: &[&str] =
+pub(crate) const EVICT_DAEMON_SET_POD: &[&str] =
     &["ostler.dev/enable-ds-eviction", "cluster-autoscaler.kubernetes.io/enable-ds-eviction"];
 /// Pod annotation: the comma-separated names of the local volumes whose data may be lost in an eviction.
 pub(crate) const SAFE_VOLUMES: &[&str] = &[

@@ -74,6 +74,8 @@ pub fn parse_node(object: Value) -> Result<NodeFacts, String> {
         .map(|name| &**name)
         .or_else(|| annotation(&metadata, &[MACHINE_ANNOTATION]));
     let machine = machine.map(CloudId::new);
+    // Ostler treats every such machine as a NodeClaim of Karpenter.
+    let is_from_karpenter = machine.is_some();
 
     // Read Ostler's own taints into separate fields, and remove them from the list that the planner simulates with.
     let mut taints = spec.taints.into_iter().flatten().map(parse_taint).collect::<Result<Vec<_>, _>>()?;
@@ -106,7 +108,7 @@ pub fn parse_node(object: Value) -> Result<NodeFacts, String> {
         ready: ready.is_some_and(|ready| ready.status == "True"),
         ready_since: ready_since.unwrap_or_else(|| creation_time(&metadata)),
         created_at: creation_time(&metadata),
-        held: removal_blocker(&metadata, &taints, machine.is_some()),
+        held: removal_blocker(&metadata, &taints, is_from_karpenter),
         draining,
         allocatable,
         labels,
@@ -134,7 +136,7 @@ pub fn parse_node(object: Value) -> Result<NodeFacts, String> {
 /// Whether Ostler uses this taint to steer pods away from a node. The cordon taint counts only with `PreferNoSchedule`,
 /// because a real cordon has the effect `NoSchedule`.
 pub(crate) fn is_closing_taint(key: &str, is_prefer_no_schedule: bool) -> bool {
-    CLOSED_TAINTS.contains(&key) || key == CORDON_TAINT && is_prefer_no_schedule
+    CLOSED_TAINTS.contains(&key) || (key == CORDON_TAINT && is_prefer_no_schedule)
 }
 
 /// Reads the state of a drain, or returns `None` if it has no deadline yet. `is_excluded` says whether the node has the
@@ -150,6 +152,7 @@ fn drain_annotations(meta: &ObjectMeta, drain_taint: &Taint, is_excluded: bool) 
         started_at: time(DRAIN_BEGAN),
         deadline: time(EVICT_UNTIL)?,
         excluded_at,
+        // The roster lists the pods that the drain evicts.
         roster: Roster::parse(annotation(meta, &[DRAIN_PODS]).unwrap_or_default()),
     })
 }

@@ -1,10 +1,10 @@
 //! Parses a Pod: its scheduling constraints, its state, and the annotations that control its eviction and scale-up.
 
 use super::affinity::{host_ports, set_affinity, spread_constraints, tolerations};
-use super::devices::{DeviceClaim, device_claims};
+use super::devices::{ResourceClaimRef, device_claims};
 use super::moves::{self, SurgeFacts, user_annotation};
 use super::names::{
-    CONSUME_PROVISIONING_REQUEST, DISRUPTION_WINDOW, DO_NOT_DISRUPT, EVICT_DAEMON, NO_SCALE_UP,
+    CONSUME_PROVISIONING_REQUEST, DISRUPTION_WINDOW, DO_NOT_DISRUPT, EVICT_DAEMON_SET_POD, NO_SCALE_UP,
     SAFE_TO_EVICT, SAFE_VOLUMES, SCALE_UP_DELAY,
 };
 use super::requests::effective_requests;
@@ -36,7 +36,7 @@ pub struct PodFacts {
     /// The PersistentVolumeClaims that the pod uses.
     pub claims: Vec<VolumeClaim>,
     /// The pod's `resourceClaims`.
-    pub devices: Vec<DeviceClaim>,
+    pub devices: Vec<ResourceClaimRef>,
     /// The name of the ProvisioningRequest whose capacity the pod consumes.
     pub provisioning_request: Option<Arc<str>>,
     /// The node that the pod is bound to.
@@ -48,9 +48,8 @@ pub struct PodFacts {
     pub deletion_timestamp: Option<Timestamp>,
     /// Whether the condition `Ready` is true.
     pub is_ready: bool,
-    /// The kubelet's reason for waiting, such as `ImagePullBackOff`, and the pod's start time. Set only while the pod
-    /// is in the phase `Pending` and none of its containers is running.
-    pub unstarted: Option<Box<(Arc<str>, Timestamp)>>,
+    /// Set only while the pod is in the phase `Pending`, one of its containers is waiting, and none is running.
+    pub unstarted: Option<Box<Unstarted>>,
     /// Why the pod triggers no scale-up while it is pending, for example because it has scheduling gates.
     pub hold_reason: Option<Arc<str>>,
     /// The end of a pending pod's scale-up delay.
@@ -74,13 +73,28 @@ pub struct PodFacts {
     pub deletion_cost: Option<i32>,
 }
 
+/// Why a pod's containers have not started.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Unstarted {
+    /// The kubelet's reason for waiting, such as `ImagePullBackOff`.
+    pub reason: Arc<str>,
+    /// The pod's `startTime`, or else its creation time.
+    pub since: Timestamp,
+}
+
 /// A pod's reference to a PersistentVolumeClaim.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct VolumeClaim {
     pub name: Arc<str>,
-    /// `Some` for a generic ephemeral volume, whose claim is created with the pod and may not exist yet. The inner
-    /// value is its StorageClass, if it names one.
-    pub ephemeral_class: Option<Option<Arc<str>>>,
+    /// Set for a generic ephemeral volume, whose claim is created with the pod and may not exist yet.
+    pub ephemeral: Option<EphemeralClaim>,
+}
+
+/// The `volumeClaimTemplate` of a generic ephemeral volume.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub struct EphemeralClaim {
+    /// `None` if the template names no StorageClass.
+    pub storage_class: Option<Arc<str>>,
 }
 
 /// Parses a pod by the scheduling rules of a Kubernetes release. Returns `None` if the pod has succeeded or failed.
@@ -123,7 +137,8 @@ pub fn parse_pod(object: Value, release: Release) -> Result<Option<PodFacts>, St
         devices: device_claims(&spec, status),
         provisioning_request: annotation(&metadata, CONSUME_PROVISIONING_REQUEST).map(Arc::from),
         hold_reason: declared_hold_reason(&metadata, &spec).or_else(|| scheduler_hold_reason(status?)),
-        wants_daemon_eviction: annotation(&metadata, EVICT_DAEMON) == Some("true") && is_daemon_set_pod,
+        wants_daemon_eviction: annotation(&metadata, EVICT_DAEMON_SET_POD) == Some("true")
+            && is_daemon_set_pod,
         surge: moves::surge_facts(&metadata, owner.as_ref()),
         has_leave_deadline: annotation(&metadata, &[LEAVE_BY]).is_some(),
         scale_up_notice: moves::scale_up_notice(&metadata),
@@ -131,7 +146,7 @@ pub fn parse_pod(object: Value, release: Release) -> Result<Option<PodFacts>, St
         owner: owner.map(Arc::new),
         eviction: eviction_rules(&metadata, &spec, started_at),
         is_ready,
-        unstarted: waiting_reason.map(|reason| Box::new((reason, started_at))),
+        unstarted: waiting_reason.map(|reason| Box::new(Unstarted { reason, since: started_at })),
         deletion_timestamp: to_timestamp(metadata.deletion_timestamp.as_ref()),
         scale_up_delay_end: delay_end,
         nominated,
@@ -144,6 +159,8 @@ pub fn parse_pod(object: Value, release: Release) -> Result<Option<PodFacts>, St
 
 /// Converts everything that affects where a pod is scheduled. `status` is given for a bound pod, whose resources may
 /// have been resized. For a template, the defaults that the API server would apply to its pods are added.
+///
+/// A required rule that Ostler cannot simulate is no error. The first one is described in the result's `unsupported`.
 pub(super) fn pod_spec(
     meta: &ObjectMeta,
     spec: core::PodSpec,
@@ -238,6 +255,7 @@ fn declared_hold_reason(meta: &ObjectMeta, spec: &core::PodSpec) -> Option<Arc<s
         return Some(format!("scheduling gates: {}", gates.join(", ")).into());
     }
     let reason = annotation(meta, NO_SCALE_UP)?;
+    // Without a reason in the annotation's value, show the annotation's name.
     Some(if reason.is_empty() { NO_SCALE_UP[0].into() } else { reason.into() })
 }
 
@@ -280,11 +298,15 @@ fn eviction_rules(meta: &ObjectMeta, spec: &core::PodSpec, started_at: Timestamp
     // If the two annotations disagree, the one that forbids the eviction wins.
     let safe_to_evict = user_annotation(meta, SAFE_TO_EVICT);
     let do_not_disrupt = user_annotation(meta, DO_NOT_DISRUPT);
-    let safe = match (do_not_disrupt, safe_to_evict) {
+    let is_safe_to_evict = match (do_not_disrupt, safe_to_evict) {
         (Some("true"), _) | (_, Some("false")) => Some(false),
         (_, Some("true")) => Some(true),
         _ => None,
     };
+
+    // A pod of a PodGroup is left to finish unless an annotation decides, because evicting it would usually restart all
+    // pods of the group.
+    let is_protected_by_group = spec.scheduling_group.is_some() && is_safe_to_evict.is_none();
 
     let grace_secs = spec.termination_grace_period_seconds.and_then(|secs| u64::try_from(secs).ok());
     let local_volumes = protected_local_volumes(meta, spec);
@@ -293,13 +315,13 @@ fn eviction_rules(meta: &ObjectMeta, spec: &core::PodSpec, started_at: Timestamp
         only_empty_dir: !local_volumes.is_empty()
             && local_volumes.iter().all(|volume| volume.host_path.is_none()),
         is_exempt_from_budget: false,
-        safe,
+        safe: is_safe_to_evict,
+        // `do-not-disrupt` can also be a duration, such as `2h`, that protects the pod from its start.
         not_before: do_not_disrupt.and_then(duration::parse_millis).map(|duration| started_at + duration),
+        // An invalid window becomes the default one, which has no length and so never allows the eviction.
         window: annotation(meta, DISRUPTION_WINDOW)
             .map(|text| Arc::new(Window::parse(text).unwrap_or_default())),
-        // Evicting one pod of a PodGroup would usually restart all of them.
-        on_completion: safe_to_evict == Some("on-completion")
-            || spec.scheduling_group.is_some() && safe.is_none(),
+        on_completion: safe_to_evict == Some("on-completion") || is_protected_by_group,
         runs_once: spec.restart_policy.as_deref().is_some_and(|policy| policy != "Always"),
         grace: grace_secs.map_or(DEFAULT_GRACE_PERIOD, Millis::secs),
         worker: moves::ray_worker(meta),
@@ -332,12 +354,12 @@ pub(super) fn volume_claims(spec: &core::PodSpec, pod_name: &str) -> Vec<VolumeC
 
 fn claim_of_volume(volume: &core::Volume, pod_name: &str) -> Option<VolumeClaim> {
     if let Some(claim) = &volume.persistent_volume_claim {
-        return Some(VolumeClaim { name: claim.claim_name.as_str().into(), ephemeral_class: None });
+        return Some(VolumeClaim { name: claim.claim_name.as_str().into(), ephemeral: None });
     }
 
     // Kubernetes names the claim of an ephemeral volume after the pod and the volume.
     let template = volume.ephemeral.as_ref()?.volume_claim_template.as_ref()?;
     let class = template.spec.storage_class_name.as_deref().filter(|class| !class.is_empty());
     let name = format!("{pod_name}-{}", volume.name).into();
-    Some(VolumeClaim { name, ephemeral_class: Some(class.map(Arc::from)) })
+    Some(VolumeClaim { name, ephemeral: Some(EphemeralClaim { storage_class: class.map(Arc::from) }) })
 }

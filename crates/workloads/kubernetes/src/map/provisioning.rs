@@ -1,5 +1,8 @@
 //! Parses ProvisioningRequests, with which tools such as Kueue request capacity for a whole set of pods, and computes
 //! their status updates. A request's conditions are the only state that is stored about it.
+//!
+//! A request is *provisioned* once all its pods would fit on ready nodes. That capacity then stays *booked* (reserved
+//! for its pods) for [`BOOKING_DURATION`], after which the request expires.
 
 use super::facts::{Facts, Key, display_key};
 use super::pod::PodFacts;
@@ -25,7 +28,7 @@ const PODS_PER_SET_MAX: u32 = 16_384;
 
 /// The fields of a ProvisioningRequest that Ostler needs.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct RequestFacts {
+pub struct ProvisioningRequestFacts {
     pub(crate) uid: Arc<str>,
     resource_version: Option<String>,
     created_at: Timestamp,
@@ -88,8 +91,9 @@ const BOOKING_EXPIRED: Condition = Condition {
     message: "the room is no longer kept",
 };
 
-/// Parses a ProvisioningRequest. Returns `None` if it is finished, or has a class that another controller serves.
-pub fn parse_provisioning_request(object: Value) -> Result<Option<RequestFacts>, String> {
+/// Parses a ProvisioningRequest. Returns `None` if it has failed, expired or been revoked, is being deleted, or has a
+/// class that another controller serves.
+pub fn parse_provisioning_request(object: Value) -> Result<Option<ProvisioningRequestFacts>, String> {
     let initial_stage = match object["spec"]["provisioningClassName"].as_str() {
         Some("check-capacity.autoscaling.x-k8s.io") => RequestStage::CheckCapacity,
         Some("best-effort-atomic-scale-up.autoscaling.x-k8s.io") => RequestStage::ScaleUp,
@@ -115,7 +119,7 @@ pub fn parse_provisioning_request(object: Value) -> Result<Option<RequestFacts>,
 
     let provisioned_at = true_condition("Provisioned")
         .map(|condition| condition["lastTransitionTime"].as_str().and_then(parse_time).unwrap_or_default());
-    Ok(Some(RequestFacts {
+    Ok(Some(ProvisioningRequestFacts {
         created_at: creation_time(&metadata),
         uid: metadata.uid.unwrap_or_default().into(),
         resource_version: metadata.resource_version,
@@ -126,7 +130,7 @@ pub fn parse_provisioning_request(object: Value) -> Result<Option<RequestFacts>,
     }))
 }
 
-impl RequestFacts {
+impl ProvisioningRequestFacts {
     /// The merge patch that reports the planner's decision in the status. `None` if the status already shows it. `now`
     /// is an RFC 3339 time.
     pub(crate) fn status_patch(&self, decision: ProvisioningStatus, now: &str) -> Option<Value> {
@@ -200,8 +204,8 @@ impl OpenRequest {
     }
 }
 
-/// The requests to serve: provisioned ones first, and then the oldest. A message for each invalid one is added to
-/// `errors`.
+/// The requests to serve, up to [`REQUESTS_MAX`]: provisioned ones first, and then the oldest. Their pod sets exclude
+/// the pods that already exist. A message for each invalid request is added to `errors`.
 pub(super) fn open_requests(
     facts: &Facts,
     specs: &mut SpecTable,
@@ -243,12 +247,13 @@ pub(super) fn open_requests(
     open
 }
 
-/// The pods of each request that the planner already counts by themselves, because they are bound or ready to schedule.
+/// The pods of each request that the planner already counts as ordinary pods: those that are bound, and the pending
+/// ones that may trigger a scale-up by themselves.
 fn consumers_by_request(facts: &Facts) -> BTreeMap<Key, Vec<&PodFacts>> {
     let mut consumers: BTreeMap<Key, Vec<&PodFacts>> = BTreeMap::new();
     for ((namespace, _), pod) in facts.pods.iter() {
         let Some(name) = &pod.provisioning_request else { continue };
-        if pod.node.is_some() || pod.hold_reason.is_none() && hold_reason(facts, pod).is_none() {
+        if pod.node.is_some() || (pod.hold_reason.is_none() && hold_reason(facts, pod).is_none()) {
             consumers.entry((namespace.clone(), name.clone())).or_default().push(pod);
         }
     }
@@ -269,7 +274,8 @@ fn remaining_pod_sets<'a>(
         remaining.push((&**template.ok_or_else(|| format!("PodTemplate {name} does not exist"))?, *count));
     }
 
-    // A pod does not name its set, so prefer a set with the same resource requests.
+    // A pod does not name its set, so subtract it from the first unfilled set with the same resource requests, or else
+    // from the first unfilled one. (`false` sorts before `true`.)
     for pod in pods {
         let unfilled = remaining.iter_mut().filter(|(_, count)| *count > 0);
         if let Some((_, count)) =

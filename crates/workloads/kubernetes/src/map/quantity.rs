@@ -44,10 +44,13 @@ pub(crate) fn to_resources(amounts: &Amounts) -> Resources {
     tracked.map(|(name, &nanos)| (name.as_str(), round_up(name, nanos))).collect()
 }
 
-/// Rounds CPU up to millicores, and every other resource up to whole units.
+/// Rounds CPU up to millicores, and every other resource up to whole units: 1.2 millicores become 2.
 fn round_up(name: &str, nanos: i128) -> Quantity {
-    let (step, ten_thousandths_per_step) = if name == "cpu" { (NANO / 1000, 10) } else { (NANO, 10_000) };
-    Quantity::ten_thousandths((nanos + step - 1).div_euclid(step).saturating_mul(ten_thousandths_per_step))
+    // The input is in billionths and a `Quantity` in ten-thousandths, so the rounding step is needed in both units.
+    let (nanos_per_step, ten_thousandths_per_step) =
+        if name == "cpu" { (NANO / 1000, 10) } else { (NANO, 10_000) };
+    let steps = (nanos + nanos_per_step - 1).div_euclid(nanos_per_step);
+    Quantity::ten_thousandths(steps.saturating_mul(ten_thousandths_per_step))
 }
 
 /// Whether the scheduler checks this resource. This mirrors its `IsScalarResourceName`, plus the four built-in

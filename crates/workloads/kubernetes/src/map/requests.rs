@@ -24,6 +24,7 @@ pub(super) fn effective_requests(
     release: Release,
 ) -> Result<Resources, String> {
     let mut total = match status {
+        // A template or a pending pod cannot be in the middle of a resize.
         None if is_template => aggregate(spec, template_requests)?,
         None => aggregate(spec, desired_requests)?,
         Some(status) if release.sums_before_max() => max_of_sums(spec, status)?,
@@ -167,7 +168,8 @@ fn is_resize_infeasible(status: &PodStatus) -> bool {
     pending.is_some_and(|condition| condition.reason.as_deref() == Some("Infeasible"))
 }
 
-/// Replaces the containers' `total` with the pod-level requests, for the resources that support those.
+/// Replaces the containers' `total` with the pod-level requests, for the resources that support those: CPU, memory and
+/// huge pages. Changes nothing if the pod requests none of these at pod level.
 fn apply_pod_level_requests(
     pod_level: &ResourceRequirements,
     status: Option<&PodStatus>,

@@ -9,10 +9,10 @@
 
 use super::capacity::Capacities;
 use super::device_use::{DeviceInventory, count_sharers};
-use super::devices::DeviceClaim;
+use super::devices::ResourceClaimRef;
 use super::facts::{Facts, ObjectStore};
 use super::pod::{PodFacts, VolumeClaim};
-use super::volume::{ClaimFacts, ClassFacts, VolumeFacts, VolumeResolver};
+use super::volume::{StorageClassFacts, VolumeClaimFacts, VolumeFacts, VolumeResolver};
 use ostler_model::SpecIx;
 use ostler_model::kube::{LabelSelector, PodSpec};
 use std::collections::{BTreeMap, BTreeSet, HashMap};
@@ -21,7 +21,8 @@ use std::sync::{Arc, Weak};
 /// The smallest size at which unused entries are dropped. It is small in tests, so that they exercise this.
 const SWEEP_MIN: usize = if cfg!(test) { 8 } else { 1024 };
 
-/// Identifies a distinct spec within one [epoch](SpecTable::epoch).
+/// Identifies a distinct spec. It indexes `SpecTable::is_used`, and stays valid for a pod until the table's
+/// [epoch](SpecTable::epoch) rises.
 pub(super) type SpecId = u32;
 
 /// The distinct specs of all pods and pod templates.
@@ -34,6 +35,7 @@ pub(super) struct SpecTable {
     ids_by_spec: IdCache<PodSpec>,
     /// The ids of pods with volume or device claims, by the address of the pod.
     ids_by_pod: IdCache<PodFacts>,
+    /// The id of each distinct spec, after its claims were resolved and its unread labels removed.
     ids: BTreeMap<Arc<PodSpec>, SpecId>,
     /// For each id, whether the current observation uses it.
     is_used: Vec<bool>,
@@ -42,17 +44,20 @@ pub(super) struct SpecTable {
     /// The label keys that the selectors of PodDisruptionBudgets read.
     budget_selector_keys: BTreeSet<Arc<str>>,
     storage: Storage,
+    /// The free CSI storage capacity with which volume claims were resolved.
     capacities: Capacities,
+    /// The devices (dynamic resource allocation) with which device claims were resolved.
     pub(super) devices: DeviceInventory,
+    /// See [`Self::epoch`].
     epoch: u64,
 }
 
 /// The objects with which volume claims were resolved.
 #[derive(Debug, Default)]
 struct Storage {
-    claims: ObjectStore<ClaimFacts>,
+    claims: ObjectStore<VolumeClaimFacts>,
     volumes: ObjectStore<VolumeFacts>,
-    classes: ObjectStore<ClassFacts>,
+    classes: ObjectStore<StorageClassFacts>,
 }
 
 /// Caches spec ids by the address of an [`Arc`].
@@ -75,6 +80,7 @@ impl<T> IdCache<T> {
         self.entries.get(&address(value)).map(|(_, id)| *id)
     }
 
+    /// Caches an id. Whenever the map has doubled in size, first removes the entries of values that no longer exist.
     fn insert(&mut self, value: &Arc<T>, id: SpecId) {
         if self.entries.len() >= self.sweep_at {
             self.entries.retain(|_, (value, _)| value.strong_count() > 0);
@@ -124,6 +130,7 @@ impl SpecTable {
         self.is_used.fill(false);
     }
 
+    /// Forgets all specs, which invalidates every id.
     fn clear_ids(&mut self) {
         self.ids_by_spec = IdCache::default();
         self.ids_by_pod = IdCache::default();
@@ -182,7 +189,7 @@ impl SpecTable {
         &mut self,
         spec: &Arc<PodSpec>,
         claims: &[VolumeClaim],
-        devices: &[DeviceClaim],
+        devices: &[ResourceClaimRef],
     ) -> SpecId {
         let has_no_claims = claims.is_empty() && devices.is_empty();
         let spec = if has_no_claims { spec.clone() } else { self.resolve_claims(spec, claims, devices) };
@@ -194,7 +201,7 @@ impl SpecTable {
         &self,
         spec: &PodSpec,
         claims: &[VolumeClaim],
-        devices: &[DeviceClaim],
+        devices: &[ResourceClaimRef],
     ) -> Arc<PodSpec> {
         let resolver = VolumeResolver {
             claims: &self.storage.claims,

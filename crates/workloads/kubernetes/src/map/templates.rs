@@ -2,7 +2,7 @@
 //! they refer to.
 
 use super::affinity::daemon_set_tolerations;
-use super::devices::{DeviceClaim, device_claims};
+use super::devices::{ResourceClaimRef, device_claims};
 use super::pod::{VolumeClaim, pod_spec, volume_claims};
 use super::quantity::parse_nanos;
 use super::{Release, deserialize, namespace_of};
@@ -27,7 +27,7 @@ pub struct DaemonSetFacts {
     /// The spec of its pods, with the tolerations that the DaemonSet controller adds.
     pub(super) spec: Arc<PodSpec>,
     pub(super) claims: Vec<VolumeClaim>,
-    pub(super) devices: Vec<DeviceClaim>,
+    pub(super) devices: Vec<ResourceClaimRef>,
     /// Whether the template determines the pods' priority. Otherwise the priority is taken from an existing pod.
     pub(super) has_priority: bool,
 }
@@ -48,6 +48,7 @@ pub fn parse_daemon_set(object: Value, release: Release) -> Result<Option<Daemon
     tolerations.dedup();
     Ok(Some(DaemonSetFacts {
         uid: metadata.uid.unwrap_or_default().into(),
+        // A nonzero priority at this point comes from a built-in PriorityClass, such as `system-node-critical`.
         has_priority: has_priority || spec.priority != 0,
         spec,
         claims,
@@ -60,7 +61,7 @@ pub fn parse_daemon_set(object: Value, release: Release) -> Result<Option<Daemon
 pub struct TemplateFacts {
     pub(super) spec: Arc<PodSpec>,
     pub(super) claims: Vec<VolumeClaim>,
-    pub(super) devices: Vec<DeviceClaim>,
+    pub(super) devices: Vec<ResourceClaimRef>,
 }
 
 /// Parses a PodTemplate.
@@ -131,7 +132,7 @@ pub struct BufferFacts {
     replicas: Option<u32>,
     /// A percentage of the replicas of `scalable`.
     percent: Option<u32>,
-    /// The maximum total requests of the buffer's pods, in billionths.
+    /// The maximum total requests of the buffer's pods, in billionths of each resource's unit.
     limits: BTreeMap<String, i128>,
 }
 
@@ -214,12 +215,14 @@ impl BufferFacts {
     /// This is the larger of `replicas` and `percent`, capped by `limits`. With neither, it is as many as `limits`
     /// allow. For example, `replicas: 2` and `percentage: 25` of 10 replicas give 3.
     pub(super) fn pod_count(&self, spec: &PodSpec, workload_replicas: Option<u32>) -> u32 {
+        // A percentage is rounded up, and gives at least one pod.
         let from_percent = self.percent.zip(workload_replicas).map(|(percent, replicas)| {
             let count = (u64::from(replicas) * u64::from(percent)).div_ceil(100).max(1);
             u32::try_from(count).unwrap_or(u32::MAX)
         });
         let within_limits = self.pods_within_limits(spec);
 
+        // `None` is less than any `Some`, so `max` picks whichever of the two is set.
         let requested = self.replicas.max(from_percent).or(within_limits).unwrap_or(0);
         requested.min(within_limits.unwrap_or(u32::MAX)).min(BUFFER_PODS_MAX)
     }
@@ -227,6 +230,7 @@ impl BufferFacts {
     /// How many pods of this spec fit within `limits`. `None` if the pod requests none of the limited resources.
     fn pods_within_limits(&self, spec: &PodSpec) -> Option<u32> {
         let counts = self.limits.iter().filter_map(|(name, &limit)| {
+            // Convert ten-thousandths to billionths, the unit of `limits`.
             let request_nanos = spec.requests.get(name).as_ten_thousandths().checked_mul(100_000)?;
             (request_nanos > 0).then(|| u32::try_from(limit.max(0) / request_nanos).unwrap_or(u32::MAX))
         });

@@ -2,7 +2,7 @@
 //! pod to finish before it removes the node, but the pod may never finish.
 
 use super::join::build_pod;
-use super::{Facts, PodFacts};
+use super::{Facts, PodFacts, Unstarted};
 use crate::nodes::format_time;
 use k8s_openapi::api::core::v1::PodStatus;
 use ostler_model::{Millis, Timestamp};
@@ -36,8 +36,10 @@ impl Facts {
     }
 }
 
+/// The warning for a run-to-completion pod that is bound to a node but does not start. `None` for any other pod, for a
+/// terminating one, and during a normal startup.
 fn warning(pod: &PodFacts, now: Timestamp) -> Option<String> {
-    let (reason, since) = pod.unstarted.as_deref()?;
+    let Unstarted { reason, since } = pod.unstarted.as_deref()?;
     let is_starting_normally = NORMAL_REASONS.contains(&&**reason) && now.since(*since) < NORMAL_STARTUP_TIME;
     if is_starting_normally || pod.deletion_timestamp.is_some() || !build_pod(pod, now).runs_to_completion() {
         return None;

@@ -1,5 +1,7 @@
 //! Parses PersistentVolumeClaims, PersistentVolumes, StorageClasses and CSINodes, and derives from them on which nodes
 //! a pod with a claim can run.
+//!
+//! A set of nodes is an `Option<NodeSelector>` here. `None` means all nodes, and a selector without terms means none.
 
 use super::capacity::Capacities;
 use super::pod::VolumeClaim;
@@ -29,7 +31,7 @@ const TOPOLOGY_LABELS: [&str; 4] = [LEGACY_ZONE, LEGACY_REGION, ZONE, REGION];
 
 /// The fields of a PersistentVolumeClaim that Ostler needs.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct ClaimFacts {
+pub struct VolumeClaimFacts {
     /// The claim's `volumeName`.
     pub(super) volume: Option<Arc<str>>,
     /// Whether the binding to that volume is complete.
@@ -48,7 +50,7 @@ pub struct ClaimFacts {
     selector: Option<LabelSelector>,
 }
 
-impl ClaimFacts {
+impl VolumeClaimFacts {
     /// Whether pods on different nodes can use the claim at the same time.
     pub(super) fn allows_many_nodes(&self) -> bool {
         self.access_modes.contains("ReadWriteMany") || self.access_modes.contains("ReadOnlyMany")
@@ -87,7 +89,7 @@ pub struct VolumeFacts {
 
 /// The fields of a StorageClass that Ostler needs.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct ClassFacts {
+pub struct StorageClassFacts {
     pub(super) driver: Arc<str>,
     /// Whether the class has no provisioner, so that its volumes must be created manually.
     is_static: bool,
@@ -98,7 +100,7 @@ pub struct ClassFacts {
 }
 
 /// The attach limits of a CSINode: the maximum number of volumes, by driver.
-pub type CsiFacts = BTreeMap<Arc<str>, u32>;
+pub type AttachLimits = BTreeMap<Arc<str>, u32>;
 
 fn access_modes(list: Option<Vec<String>>) -> BTreeSet<Arc<str>> {
     list.into_iter().flatten().map(Arc::from).collect()
@@ -113,13 +115,13 @@ fn storage_class_name(meta: &ObjectMeta, from_spec: Option<String>) -> Arc<str> 
 }
 
 /// Parses a PersistentVolumeClaim.
-pub fn parse_volume_claim(object: Value) -> Result<ClaimFacts, String> {
+pub fn parse_volume_claim(object: Value) -> Result<VolumeClaimFacts, String> {
     let core::PersistentVolumeClaim { metadata, spec, status } = deserialize(object)?;
     let spec = spec.unwrap_or_default();
     let volume = spec.volume_name.filter(|name| !name.is_empty()).map(Arc::from);
     let phase = status.and_then(|status| status.phase);
     let requests = spec.resources.and_then(|resources| resources.requests);
-    Ok(ClaimFacts {
+    Ok(VolumeClaimFacts {
         is_bound: volume.is_some() && annotation(&metadata, &["pv.kubernetes.io/bind-completed"]).is_some(),
         is_unusable: metadata.deletion_timestamp.is_some() || phase.as_deref() == Some("Lost"),
         created_at: creation_time(&metadata),
@@ -199,7 +201,7 @@ fn csi_driver_name(provisioner: &str) -> &str {
 }
 
 /// Parses a StorageClass.
-pub fn parse_storage_class(object: Value) -> Result<ClassFacts, String> {
+pub fn parse_storage_class(object: Value) -> Result<StorageClassFacts, String> {
     let class: storage::StorageClass = deserialize(object)?;
 
     let mut terms = Vec::new();
@@ -212,7 +214,7 @@ pub fn parse_storage_class(object: Value) -> Result<ClassFacts, String> {
         terms.push(NodeSelectorTerm { requirements });
     }
 
-    Ok(ClassFacts {
+    Ok(StorageClassFacts {
         driver: csi_driver_name(&class.provisioner).into(),
         is_static: class.provisioner == NO_PROVISIONER,
         waits_for_consumer: class.volume_binding_mode.as_deref() == Some("WaitForFirstConsumer"),
@@ -221,7 +223,7 @@ pub fn parse_storage_class(object: Value) -> Result<ClassFacts, String> {
 }
 
 /// Parses a CSINode. A driver without an attach limit is left out.
-pub fn parse_csi_node(object: Value) -> Result<CsiFacts, String> {
+pub fn parse_csi_node(object: Value) -> Result<AttachLimits, String> {
     let node: storage::CSINode = deserialize(object)?;
     let limit = |driver: storage::CSINodeDriver| {
         let count = driver.allocatable?.count?;
@@ -309,15 +311,21 @@ fn union(left: Option<NodeSelector>, right: Option<NodeSelector>) -> Option<Node
 /// Turns a pod's volume claims into scheduling constraints.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct VolumeResolver<'a> {
-    pub(super) claims: &'a ObjectStore<ClaimFacts>,
+    pub(super) claims: &'a ObjectStore<VolumeClaimFacts>,
     pub(super) volumes: &'a ObjectStore<VolumeFacts>,
-    pub(super) classes: &'a ObjectStore<ClassFacts>,
+    pub(super) classes: &'a ObjectStore<StorageClassFacts>,
     pub(super) capacities: &'a Capacities,
 }
 
 impl VolumeResolver<'_> {
-    /// The constraint that a claim puts on the pod's node. If Ostler does not understand the volume's node affinity,
-    /// that is described in `unsupported`, unless that is already set.
+    /// The constraint that a claim puts on the pod's node:
+    ///
+    /// - `Bound` if the claim has a usable volume: the node must match the volume's node affinity.
+    /// - `Unbound` if the claim waits for its first consumer: a volume must exist or be provisionable for the node.
+    /// - `Missing` otherwise: no node can run the pod, so a scale-up would not help.
+    ///
+    /// If Ostler does not understand the volume's node affinity, that is described in `unsupported`, unless that is
+    /// already set.
     pub(super) fn constraint(
         &self,
         namespace: &str,
@@ -330,11 +338,12 @@ impl VolumeResolver<'_> {
 
         // The claim of an ephemeral volume may not exist yet, but its class already says where it can be provisioned.
         let Some(facts) = self.claims.get(namespace, &claim.name) else {
-            let Some(Some(class_name)) = &claim.ephemeral_class else { return missing("does not exist") };
+            let class_name = claim.ephemeral.as_ref().and_then(|ephemeral| ephemeral.storage_class.as_ref());
+            let Some(class_name) = class_name else { return missing("does not exist") };
             return match self.classes.get("", class_name) {
                 Some(class) if class.waits_for_consumer => {
                     let exclusive = false;
-                    unbound(name, class, class.nodes.clone(), exclusive)
+                    unbound_constraint(name, class, class.nodes.clone(), exclusive)
                 }
                 Some(_) => missing("does not exist yet"),
                 None => missing(&format!("needs StorageClass {class_name}, which does not exist")),
@@ -371,8 +380,11 @@ impl VolumeResolver<'_> {
         }
     }
 
-    /// A second constraint for the claim, if it has one. For a usable volume, this is the zone in its labels. A claim
-    /// that no new pod can use still counts toward the attach limit of a node on which a pod already uses it.
+    /// A second constraint for the claim, in addition to that of [`Self::constraint`]. There are two cases:
+    ///
+    /// - The claim is bound to a usable volume with zone or region labels. The node must match these labels too.
+    /// - No new pod can use the claim, for example because it is being deleted. It still counts toward the attach limit
+    ///   of a node on which a pod already uses it, so it gets a constraint that names its driver and allows all nodes.
     pub(super) fn additional_constraint(
         &self,
         namespace: &str,
@@ -398,18 +410,18 @@ impl VolumeResolver<'_> {
                 if class.waits_for_consumer && !facts.is_unusable && facts.volume.is_none() {
                     return None;
                 }
-                Some(unbound(format!("{namespace}/{}", claim.name).into(), class, None, exclusive))
+                Some(unbound_constraint(format!("{namespace}/{}", claim.name).into(), class, None, exclusive))
             }
         }
     }
 
     /// The constraint of an unbound `WaitForFirstConsumer` claim: the node must be able to reach a matching existing
-    /// volume, or to have one provisioned.
+    /// volume, or to have one provisioned. If the scheduler has already selected a node, only that node is allowed.
     fn delayed_binding_constraint(
         &self,
         name: Arc<str>,
-        claim: &ClaimFacts,
-        class: &ClassFacts,
+        claim: &VolumeClaimFacts,
+        class: &StorageClassFacts,
     ) -> VolumeConstraint {
         let no_nodes = Some(NodeSelector::default());
 
@@ -439,15 +451,15 @@ impl VolumeResolver<'_> {
             };
             NodeSelector(vec![NodeSelectorTerm { requirements: vec![requirement] }])
         });
-        unbound(name, class, intersection(nodes, selected_node), claim.is_exclusive())
+        unbound_constraint(name, class, intersection(nodes, selected_node), claim.is_exclusive())
     }
 }
 
 /// The constraint of a claim that has no volume yet. A class without a provisioner has no driver, and so no attach
 /// limit.
-fn unbound(
+fn unbound_constraint(
     claim: Arc<str>,
-    class: &ClassFacts,
+    class: &StorageClassFacts,
     nodes: Option<NodeSelector>,
     exclusive: bool,
 ) -> VolumeConstraint {
@@ -456,7 +468,7 @@ fn unbound(
 }
 
 /// Whether a claim could be bound to an existing volume. `claim_name` is `namespace/name`.
-fn can_bind(volume: &VolumeFacts, claim: &ClaimFacts, claim_name: &Arc<str>) -> bool {
+fn can_bind(volume: &VolumeFacts, claim: &VolumeClaimFacts, claim_name: &Arc<str>) -> bool {
     (volume.is_available || volume.reserved_for.as_ref() == Some(claim_name))
         && volume.class == claim.class
         && volume.is_block == claim.is_block

@@ -2,7 +2,7 @@
 //! opts in with the annotation `ostler.dev/surge`.
 //!
 //! 1. The controller polls the Deployment of each opted-in pod, and stores in the cache whether a surge is possible.
-//!    The planner and the evictor read that.
+//!    The planner, which chooses the nodes to remove, and the evictor, which empties them, both read that.
 //! 2. When the evictor requests that such a pod move, the controller sets [`MOVED_FROM`] in the pod template to the
 //!    pod's UID. That starts a rolling update, and the drain taint keeps the new pod off the old node.
 //! 3. If the drain ends before the new pod is available, the annotation gets its previous value back. The old pod then
@@ -86,7 +86,7 @@ struct ReadOrder {
 pub(crate) struct SurgeController {
     client: Client,
     cache: Arc<Cache>,
-    /// `None` in shadow mode, in which Deployments are only read.
+    /// `None` in shadow (read-only) mode, in which no surge is started or reverted.
     events: Option<EventRecorder>,
     warnings: Warnings,
     /// The last result for each candidate, by pod UID.
@@ -178,7 +178,8 @@ impl SurgeController {
         Some(ReadOrder { is_routine: !is_moving, last_checked_at: Some(check.checked_at) })
     }
 
-    /// Reads a candidate's Deployment, starts or reverts its surge if needed, and stores the resulting status.
+    /// Reads a candidate's Deployment, starts or reverts its surge if needed (never in shadow mode), and stores the
+    /// resulting status.
     async fn reconcile(&mut self, candidate: &Candidate) -> Result<(), kube::Error> {
         let pod = &candidate.pod;
         let deployment = self.deployments(candidate).get(&candidate.surge.deployment).await?;
@@ -219,7 +220,9 @@ impl SurgeController {
         Ok(())
     }
 
-    /// Returns why a surge must not be started although the Deployment's strategy allows it.
+    /// Returns why a surge must not be started although the Deployment's strategy allows it. In order of precedence:
+    /// Ostler's change of the template was reverted during this drain (`was_attempted`), a second pod could not run, or
+    /// Ostler may not patch the Deployment.
     async fn find_obstacle(&mut self, candidate: &Candidate, was_attempted: bool) -> Option<String> {
         let denial = self.permission_denial(&candidate.pod.spec.namespace).await;
         if was_attempted {
@@ -228,7 +231,8 @@ impl SurgeController {
         candidate.blocker.clone().or(denial)
     }
 
-    /// Starts the backoff after a failed request. If the error is permanent, the surge becomes impossible.
+    /// Starts the backoff after a failed request other than a conflict. If the error is permanent, the surge becomes
+    /// impossible, unless it has already begun.
     fn record_failure(&mut self, candidate: &Candidate, error: &kube::Error) {
         let uid = &candidate.pod.uid;
 

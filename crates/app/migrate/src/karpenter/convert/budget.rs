@@ -14,20 +14,25 @@ const DAYS: [&str; 7] = ["sun", "mon", "tue", "wed", "thu", "fri", "sat"];
 /// Each of Karpenter's disruption reasons, with Ostler's name for it.
 const REASONS: [(&str, &str); 4] =
     [("Empty", "empty"), ("Underutilized", "underused"), ("Drifted", "outdated"), ("Unhealthy", "unready")];
-/// The most start times a day that are converted, each to one budget. A budget with more starts always applies.
+/// The maximum number of cron start times per day, each of which becomes one budget. Above it, the schedule is dropped
+/// and the budget always applies.
 const STARTS_MAX: usize = 24;
 const BUDGETS_POINTER: &str = "/spec/disruption/budgets";
 
-/// Converts the budgets of one NodePool. Zero budgets without a schedule are left out, because `pool.rs` converts them
-/// to settings of the pool, such as `scale_down.enabled: false`.
+/// Converts the budgets of one NodePool. Budgets with `nodes: 0` and no schedule are left out, because `pool.rs`
+/// converts them to settings of the pool, such as `scale_down.enabled: false`.
 pub(super) fn convert(source: &mut Source<'_>) -> Result<Vec<Value>, InvalidObject> {
     // Called only to check that the field is a list.
     source.list(BUDGETS_POINTER)?;
     let budgets = match node_pool::budgets(source.object) {
         Ok(budgets) => budgets,
-        // A handover has replaced the user's budgets with a zero budget, and the originals cannot be recovered.
-        Err(why) => {
-            source.note(&format!("its nodes are never removed, because {why}, and convert it again"));
+        // `ostler handover` has overwritten the user's budgets with `nodes: 0` to stop Karpenter, and the originals
+        // cannot be recovered. The error ends in an instruction ("Write its own budgets there …"), which the message
+        // continues.
+        Err(cause_and_remedy) => {
+            source.note(&format!(
+                "its nodes are never removed, because {cause_and_remedy}, and convert it again"
+            ));
             return Ok(Vec::new());
         }
     };
@@ -37,8 +42,10 @@ pub(super) fn convert(source: &mut Source<'_>) -> Result<Vec<Value>, InvalidObje
         converted.extend(convert_budget(source, index, budget)?);
     }
 
-    // No setting of a pool forbids only repairs, so that needs a budget.
-    if node_pool::forbids_repair(source.object) && !node_pool::keeps_nodes(source.object) {
+    // Ostler's pools have no switch for node repair alone, so forbid it with a budget of 0 for `unready` nodes. That is
+    // unnecessary if the NodePool forbids all scale-down, even of empty nodes.
+    let is_scale_down_disabled = node_pool::keeps_nodes(source.object);
+    if node_pool::forbids_repair(source.object) && !is_scale_down_disabled {
         converted.push(json!({ "nodes": "0", "reasons": ["unready"] }));
     }
     Ok(converted)
@@ -52,6 +59,7 @@ fn convert_budget(
 ) -> Result<Vec<Value>, InvalidObject> {
     let pointer = |field: &str| format!("{BUDGETS_POINTER}/{index}/{field}");
 
+    // Karpenter's default is 10%. A budget that is no object has no `nodes` either, and gets the same error.
     let nodes = if budget["nodes"].is_null() { "10%".to_owned() } else { text(&budget["nodes"]) };
     if !is_count_or_percentage(&nodes) || !budget.is_object() {
         return Err(source
@@ -73,7 +81,7 @@ fn convert_budget(
     }
 
     if budget["schedule"].is_null() {
-        // A zero budget becomes settings of the pool, and a budget of 100% restricts nothing.
+        // `nodes: 0` becomes settings of the pool, and `nodes: 100%` restricts nothing.
         let is_needed = !node_pool::is_zero(budget) && nodes != "100%";
         return Ok(if is_needed { vec![converted] } else { Vec::new() });
     }
@@ -123,8 +131,9 @@ fn convert_reasons(reasons: &Value) -> Option<BTreeSet<&'static str>> {
     Some(converted)
 }
 
-/// Whether the NodePool is from an API server, and has a budget with this field. The API server drops the fields that
-/// its CRD lacks, so the field is not a typo, and may be a default of a newer Karpenter.
+/// Whether the cluster's CRD defines this budget field, which is then no typo but may be a default of a newer
+/// Karpenter. The API server drops undefined fields, so it is enough that the NodePool was read from one (it has a UID)
+/// and that one of its budgets has the field.
 fn is_field_of_crd(node_pool: &Value, field: &str) -> bool {
     let mut budgets = node_pool["spec"]["disruption"]["budgets"].as_array().into_iter().flatten();
     !node_pool["metadata"]["uid"].is_null() && budgets.any(|budget| !budget[field].is_null())
@@ -194,6 +203,8 @@ impl Schedule {
 
 /// Expands a cron field such as `*/15` or `mon-wed,6`. `last` is the largest value, and `names` are the names of the
 /// values from 0 on. `None` if the field is invalid or matches nothing.
+///
+/// A range of days that wraps around yields values above `last`, which the caller takes modulo 7: `fri-mon` is 5 to 8.
 fn parse_cron_field(text: &str, last: usize, names: &[&str]) -> Option<BTreeSet<usize>> {
     let number = |text: &str| {
         let named = names.iter().position(|name| name.eq_ignore_ascii_case(text));
@@ -202,14 +213,18 @@ fn parse_cron_field(text: &str, last: usize, names: &[&str]) -> Option<BTreeSet<
     let mut values = BTreeSet::new();
     for part in text.split(',') {
         let (range, step) = part.split_once('/').map_or((part, None), |(range, step)| (range, Some(step)));
-        let (from, to) = match range.split_once('-') {
-            _ if matches!(range, "*" | "?") => (0, last),
-            Some((from, to)) => (number(from)?, number(to)?),
+        let (from, to) = if matches!(range, "*" | "?") {
+            (0, last)
+        } else if let Some((from, to)) = range.split_once('-') {
+            (number(from)?, number(to)?)
+        } else if step.is_some() {
             // With a step, a single value is the start of a range: `5/15` means `5-59/15` for minutes.
-            None => (number(range)?, if step.is_some() { last } else { number(range)? }),
+            (number(range)?, last)
+        } else {
+            (number(range)?, number(range)?)
         };
         let step: usize = step.unwrap_or("1").parse().ok().filter(|step| *step > 0)?;
-        // Only days wrap around, as in `fri-mon`.
+        // Only days wrap around. Minutes and hours have no names, so a reversed range such as `9-5` stays empty.
         let to = if to < from { to + names.len() } else { to };
         values.extend((from..=to).step_by(step));
     }

@@ -71,7 +71,7 @@ pub(super) async fn volume_affinities(client: &Client, pod: &PodFacts) -> Vec<No
     let claims: Api<PersistentVolumeClaim> = Api::namespaced(client.clone(), &pod.spec.namespace);
     let volumes: Api<PersistentVolume> = Api::all(client.clone());
     let mut selectors = Vec::new();
-    for claim in pod.claims.iter().filter(|claim| claim.ephemeral_class.is_none()) {
+    for claim in pod.claims.iter().filter(|claim| claim.ephemeral.is_none()) {
         let claim = claims.get(&claim.name).await.ok();
         let Some(name) = claim.and_then(|claim| claim.spec?.volume_name) else { continue };
         let volume = volumes.get(&name).await.ok();

@@ -74,7 +74,8 @@ impl NodeCloser {
         }
     }
 
-    /// Patches each node whose taints differ from the plan, unless the node is backing off after a failed patch.
+    /// Patches each node whose taints differ from the plan, unless the node is backing off after a failed patch. Stops
+    /// early after a shutdown, or when a new plan arrives.
     async fn reconcile(&self, retries: &mut Retries<NodeId>) {
         let plan = self.desired.subscribe();
         let mut updates = self.needed_updates(|planned| planned.taints);
@@ -101,7 +102,8 @@ impl NodeCloser {
         }
     }
 
-    /// Returns the nodes in the plan whose cached taints differ from what `target_taints` returns for them.
+    /// Returns the nodes in the plan whose cached taints differ from what `target_taints` returns for them. Draining
+    /// nodes are left out.
     fn needed_updates(
         &self,
         target_taints: fn(&ScaleDownTaints) -> &'static [&'static str],

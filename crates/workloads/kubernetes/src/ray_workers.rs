@@ -3,7 +3,8 @@
 //!
 //! Each pass collects the annotations that are missing from the cached pods, and writes them in this order:
 //!
-//! 1. A worker that a drain wants to move gets [`LEAVE`], and also [`LEAVE_BY`] if its machine is being reclaimed.
+//! 1. A worker that a drain wants to move gets [`LEAVE`], which asks Ray to drain it. After a spot interruption notice
+//!    it also gets [`LEAVE_BY`], the time at which its machine will be reclaimed.
 //! 2. A pending worker gets [`NODE_STARTING`] if a node is being launched for it, or [`NO_NODE`] if none is.
 
 use crate::cache::Cache;
@@ -157,7 +158,8 @@ fn draining_worker_update(facts: &Facts, key: &Key) -> Option<PodUpdate> {
 
     // A worker that is already draining is annotated again only to add the deadline of an interruption.
     let needs_deadline = deadline.is_some() && !pod.has_leave_deadline;
-    if pod.eviction.worker?.is_draining && !needs_deadline {
+    let ray_worker = pod.eviction.worker?;
+    if ray_worker.is_draining && !needs_deadline {
         return None;
     }
 

@@ -12,7 +12,7 @@ const EVICTIONS_MAX: usize = 10_000;
 
 /// The pod statistics that the watch on pods and the evictor update.
 #[derive(Debug, Default)]
-pub(crate) struct Counts {
+pub(crate) struct PodStatistics {
     /// The running totals since the workload started.
     pub(crate) pods: PodCounts,
     /// The evictions since the daemon last collected them.
@@ -21,7 +21,7 @@ pub(crate) struct Counts {
     waiting: HashSet<String>,
 }
 
-impl Counts {
+impl PodStatistics {
     pub(crate) fn record_eviction(&mut self, eviction: Eviction) {
         self.pods.evicted += 1;
         if self.evictions.len() < EVICTIONS_MAX {
