@@ -64,7 +64,7 @@ pub(crate) fn compare(case: &Value) -> Result<Outcome, String> {
             if !theirs.is_empty() {
                 *outcome.noes.entry(theirs.trim_start_matches('*').to_owned()).or_default() += 1;
             }
-            if matches!(ours, Err(Unfit::CannotJudge { .. })) {
+            if matches!(ours, Err(Unfit::CannotSimulate { .. })) {
                 outcome.unjudged += 1;
             } else if !agrees(&ours, theirs) {
                 let theirs = if theirs.is_empty() { "fits" } else { theirs };
@@ -90,14 +90,16 @@ fn agrees(ours: &Result<(), Unfit>, theirs: &str) -> bool {
 /// The filters that a reason may come from.
 fn filters(why: &Unfit) -> &'static [&'static str] {
     match why {
-        Unfit::TooLarge { .. } | Unfit::TakenByDaemons { .. } | Unfit::NoRoom { .. } => &["NodeResourcesFit"],
+        Unfit::TooLarge { .. } | Unfit::TakenByDaemonSets { .. } | Unfit::NoRoom { .. } => {
+            &["NodeResourcesFit"]
+        }
         Unfit::Unschedulable => &["NodeUnschedulable"],
         Unfit::Taint { .. } => &["TaintToleration"],
         Unfit::NodeSelector { .. } => &["NodeAffinity"],
         Unfit::Port { .. } => &["NodePorts"],
         Unfit::Affinity { .. } | Unfit::AntiAffinity { .. } => &["InterPodAffinity"],
         Unfit::Spread { .. } => &["PodTopologySpread"],
-        Unfit::VolumePlace { .. } => &["VolumeBinding", "VolumeZone"],
+        Unfit::VolumeUnreachable { .. } => &["VolumeBinding", "VolumeZone"],
         Unfit::VolumeLimit { .. } => &["NodeVolumeLimits"],
         Unfit::VolumeInUse { .. } => &["VolumeRestrictions"],
         Unfit::Feature { .. } => &["NodeDeclaredFeatures"],

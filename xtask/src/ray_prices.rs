@@ -152,7 +152,7 @@ fn outcome(class: &Class, seed: u64) -> Result<Outcome, String> {
             decision.launches.iter().map(|launch| machines[launch.offering].price * launch.count as f64);
         each.sum::<f64>() / bound
     };
-    if ours.quote.is_none_or(|quote| quote.bound.0 as f64 > (pods * 1e6).round()) {
+    if ours.quote.is_none_or(|quote| quote.lower_bound.0 as f64 > (pods * 1e6).round()) {
         return Err(format!("seed {seed}: {:?} is no bound for a plan that costs {pods}", ours.quote));
     }
     let over = [price(&ours), price(&rays), pods / bound];
@@ -245,7 +245,7 @@ fn problem(machines: &[Machine], demand: &[(Amounts, u64)]) -> ScalingInput {
         availability: Quantity::ONE,
         recoverable_availability: Quantity::ONE,
         backing_off: false,
-        pending_unneeded: None,
+        unneeded_launches_for: None,
     };
     let task = |(shape, count): &(Amounts, u64)| Task {
         shape: Shape { resources: resources(shape), selectors: Vec::new() },

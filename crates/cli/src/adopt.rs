@@ -113,7 +113,7 @@ fn adopt_through_api(
     let StatusResponse { status, forwarded_to } = api.status_response()?;
     // Check that this Ostler runs with the given file. A standby forwards its leader's status, and the leader may have
     // another copy of the file, so the check is skipped then.
-    if !claimant.is_exempt() && args.configuration.ray().is_none() && forwarded_to.is_none() {
+    if !claimant.is_exempt() && args.configuration.ray_cluster_file().is_none() && forwarded_to.is_none() {
         claimant.file.check_running_file(&status)?;
     }
 

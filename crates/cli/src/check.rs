@@ -73,7 +73,7 @@ struct JsonDiagnostic<'m> {
 pub(crate) fn check(args: &CheckArgs, out: &mut Output) -> Result<Exit, CliError> {
     let text = files::read_config(&args.file)?;
     let env = |name: &str| std::env::var(name).ok();
-    let read = crate::configuration::read_file;
+    let read = crate::configuration::read_referenced_file;
     let overrides = Overrides { check_only: true, ..Overrides::default() };
     let mut loaded = if args.ray {
         load_ray(&text, &args.file, &env, &overrides)

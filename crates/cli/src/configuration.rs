@@ -37,17 +37,17 @@ impl ConfigurationArgs {
     }
 
     /// The Ray cluster file, if that is the configuration.
-    pub(crate) fn ray(&self) -> Option<&Path> {
+    pub(crate) fn ray_cluster_file(&self) -> Option<&Path> {
         self.ray.as_deref()
     }
 
     /// Whether `--address` was given.
-    pub(crate) const fn has_address(&self) -> bool {
+    pub(crate) const fn has_address_flag(&self) -> bool {
         self.address.is_some()
     }
 
     /// Whether `--store` was given.
-    pub(crate) const fn has_store(&self) -> bool {
+    pub(crate) const fn has_store_flag(&self) -> bool {
         self.store.is_some()
     }
 
@@ -90,7 +90,7 @@ impl FileLoader {
     /// Reads and validates the configuration, and logs its warnings. The error is the rendered diagnostics.
     pub(crate) fn read(&self) -> Result<Configuration, String> {
         let path = self.args.path();
-        let text = read_file(path).map_err(|reason| format!("error: {reason}"))?;
+        let text = read_referenced_file(path).map_err(|reason| format!("error: {reason}"))?;
         let env = |name: &str| std::env::var(name).ok();
         let loaded = if self.args.ray.is_some() {
             ostler_config::load_ray(&text, path, &env, &self.overrides)
@@ -100,7 +100,7 @@ impl FileLoader {
             let files_read = Mutex::new(Vec::new());
             let read = |path: &Path| {
                 files_read.lock().push(path.to_owned());
-                read_file(path)
+                read_referenced_file(path)
             };
             let loaded = ostler_config::load(&text, path, &env, &read, &self.overrides);
             *self.referenced_files.lock() = files_read.into_inner();
@@ -139,13 +139,19 @@ impl Source<'_> {
 pub(crate) fn load_once(source: Source<'_>, overrides: &Overrides) -> Result<Configuration, CliError> {
     let env = |name: &str| std::env::var(name).ok();
     let loaded = match source {
-        Source::File(path) => {
-            ostler_config::load(&crate::files::read_config(path)?, path, &env, &read_file, overrides)
-        }
+        Source::File(path) => ostler_config::load(
+            &crate::files::read_config(path)?,
+            path,
+            &env,
+            &read_referenced_file,
+            overrides,
+        ),
         Source::Ray(path) => {
             ostler_config::load_ray(&crate::files::read_config(path)?, path, &env, overrides)
         }
-        Source::BuiltIn(text) => ostler_config::load(text, source.path(), &env, &read_file, overrides),
+        Source::BuiltIn(text) => {
+            ostler_config::load(text, source.path(), &env, &read_referenced_file, overrides)
+        }
     };
     loaded
         .map(|loaded| loaded.configuration)
@@ -153,7 +159,7 @@ pub(crate) fn load_once(source: Source<'_>, overrides: &Overrides) -> Result<Con
 }
 
 /// Reads a file that a configuration refers to, such as a price list. This is the callback for `ostler_config::load`.
-pub(crate) fn read_file(path: &Path) -> Result<String, String> {
+pub(crate) fn read_referenced_file(path: &Path) -> Result<String, String> {
     crate::files::read_referenced(path).map_err(|error| error.to_string())
 }
 

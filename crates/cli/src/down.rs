@@ -283,7 +283,7 @@ impl ExpectedMachines {
             if matches!(record.state(), State::Terminating { cloud, .. } if !listed_ids.contains(cloud)) {
                 already_terminated += 1;
             } else if record.launch_cause().is_some()
-                && let Some(id) = record.state().cloud()
+                && let Some(id) = record.state().cloud_id()
             {
                 machines.push((workload, record.offering(), id));
             }
@@ -307,7 +307,7 @@ impl ExpectedMachines {
                 // A record that was created for an existing machine has no launch cause. If Ostler launched that
                 // machine earlier, the record's `name` is the id of the earlier record.
                 let is_launched = record.launch_cause().is_some() || record.name() != record.id();
-                if is_launched && let Some(cloud) = record.state().cloud() {
+                if is_launched && let Some(cloud) = record.state().cloud_id() {
                     owned
                         .entry(format!("{}/{}", workload.id, record.offering()))
                         .or_default()

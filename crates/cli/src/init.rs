@@ -1,7 +1,7 @@
 //! `ostler init --from-…`: converts the configuration of Karpenter, Cluster Autoscaler or Cluster API to an
 //! `ostler.yaml`. The objects are read from the cluster or from manifest files, and `ostler-migrate` converts them.
 
-use crate::configuration::read_file;
+use crate::configuration::read_referenced_file;
 use crate::exit::{CliError, Exit, print_stderr};
 use crate::files;
 use crate::output::Output;
@@ -126,9 +126,13 @@ pub(crate) fn init(args: InitArgs, out: &mut Output) -> Result<Exit, CliError> {
     };
 
     // Never print a configuration that Ostler itself would reject.
-    if let Err(diagnostics) =
-        ostler_config::load(&text, Path::new("ostler.yaml"), &|_| None, &read_file, &Overrides::default())
-    {
+    if let Err(diagnostics) = ostler_config::load(
+        &text,
+        Path::new("ostler.yaml"),
+        &|_| None,
+        &read_referenced_file,
+        &Overrides::default(),
+    ) {
         return Err(CliError::BadInput(format!(
             "the result is not a valid configuration:\n{diagnostics}\nCorrect its source"
         )));

@@ -2,7 +2,7 @@
 //! An offering is one kind of machine that a pool can launch: an instance type, a capacity type and a zone.
 
 use crate::args::{FileArg, Format, FormatArgs};
-use crate::configuration::read_file;
+use crate::configuration::read_referenced_file;
 use crate::exit::{CliError, Exit, print_stderr};
 use crate::files;
 use crate::output::Output;
@@ -98,7 +98,7 @@ fn load_configuration(args: &OfferingsArgs) -> Result<Configuration, CliError> {
     let text = files::read_config(&args.file)?;
     let env = |name: &str| std::env::var(name).ok();
     let overrides = Overrides { check_only: true, ..Overrides::default() };
-    let loaded = ostler_config::load(&text, &args.file, &env, &read_file, &overrides);
+    let loaded = ostler_config::load(&text, &args.file, &env, &read_referenced_file, &overrides);
     let loaded = loaded.map_err(|diagnostics| CliError::Configuration(diagnostics.to_string()))?;
     for warning in &loaded.warnings {
         print_stderr(&warning.to_string());

@@ -51,7 +51,7 @@ impl ConfigurationFile {
 
         // The store of a Ray cluster file is `CLUSTER.db`, or `CLUSTER.shadow.db` with `--shadow`.
         let mut ray_cluster = None;
-        if run.configuration.ray().is_some() {
+        if run.configuration.ray_cluster_file().is_some() {
             let stem = store.file_stem()?.to_string_lossy();
             ray_cluster = Some(stem.strip_suffix(".shadow").unwrap_or(&stem).to_owned());
         }
@@ -125,8 +125,12 @@ pub(crate) struct Claimant {
 impl Claimant {
     pub(crate) fn new(args: &ConfigurationArgs, configuration: &Configuration) -> Self {
         Self {
-            file: ConfigurationFile::from_loaded(args.path(), args.ray().is_some(), configuration),
-            has_store_flag: args.has_store(),
+            file: ConfigurationFile::from_loaded(
+                args.path(),
+                args.ray_cluster_file().is_some(),
+                configuration,
+            ),
+            has_store_flag: args.has_store_flag(),
             has_store_in_kubernetes: configuration.store.kubernetes.is_some(),
         }
     }

@@ -2,7 +2,7 @@
 //!
 //! A plan snapshot is a JSON file with the complete input of the planner, from which it can plan without the cluster.
 
-use crate::configuration::read_file;
+use crate::configuration::read_referenced_file;
 use crate::exit::{CliError, Exit, print_stderr};
 use crate::output::Output;
 use clap::Args;
@@ -24,7 +24,7 @@ pub(crate) struct SnapshotArgs {
 /// Runs `ostler snapshot`, and writes the JSON to stdout.
 pub(crate) fn snapshot(args: SnapshotArgs, out: &mut Output) -> Result<Exit, CliError> {
     let overrides = Overrides { address: args.address, observe_only: true, ..Overrides::default() };
-    let text = read_file(&args.cluster_file).map_err(CliError::Configuration)?;
+    let text = read_referenced_file(&args.cluster_file).map_err(CliError::Configuration)?;
     let env = |name: &str| std::env::var(name).ok();
     let loaded = ostler_config::load_ray(&text, &args.cluster_file, &env, &overrides)
         .map_err(|diagnostics| CliError::Configuration(diagnostics.to_string()))?;

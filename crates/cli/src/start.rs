@@ -76,7 +76,7 @@ pub(crate) fn start(args: &RunArgs, out: &mut Output) -> Result<Exit, CliError> 
     // Ostler needs the monitor's environment, also if an earlier `ostler start` has already stopped the monitor.
     let earlier = if running.is_none() { Monitor::load(&saved_path) } else { None };
     let mut command = run_command(&configuration, running.as_ref().or(earlier.as_ref()))?;
-    let may_take_over = !args.take_over && args.configuration.ray().is_some();
+    let may_take_over = !args.take_over && args.configuration.ray_cluster_file().is_some();
     if may_take_over
         && replaced.is_some_and(|monitor| has_same_cluster_name(monitor, &configuration) == Some(true))
     {
@@ -239,8 +239,8 @@ fn gcs_address(configuration: &Configuration) -> Option<&str> {
 fn running_monitor(args: &ConfigurationArgs, configuration: &Configuration) -> Option<Monitor> {
     let address = gcs_address(configuration)?;
     let has_explicit_address =
-        args.has_address() || std::env::var("RAY_ADDRESS").is_ok_and(|address| address.contains(':'));
-    let file = args.ray().and_then(|file| fs::canonicalize(file).ok());
+        args.has_address_flag() || std::env::var("RAY_ADDRESS").is_ok_and(|address| address.contains(':'));
+    let file = args.ray_cluster_file().and_then(|file| fs::canonicalize(file).ok());
     let has_same_file = |monitor: &Monitor| {
         file.is_some() && monitor.cluster_file().and_then(|file| fs::canonicalize(file).ok()) == file
     };

@@ -232,7 +232,7 @@ impl Generated {
             ready_since: created_at,
             created_at,
             draining: false,
-            held: None,
+            protection_reason: None,
         };
 
         let agent = Pod { node: Some(node.id.clone()), ..self.pod(DAEMON_SPEC, "DaemonSet", "agent") };
@@ -302,7 +302,7 @@ impl Generated {
             nominated: None,
             created_at: START + Millis::secs(self.now),
             terminating: false,
-            ignored: None,
+            ignore_reason: None,
             owner: Some(Arc::new(Owner { kind: kind.into(), name: owner.into(), uid: uid(&mut owners_id) })),
             eviction: Default::default(),
         };

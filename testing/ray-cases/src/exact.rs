@@ -55,16 +55,18 @@ fn cause(cause: ray::TerminationCause) -> &'static str {
 }
 
 fn blamed(input: &ray::Input<'_>, scene: &Scene, fault: ray::Fault) -> Blamed {
-    let (part, name) = match fault.record {
-        ray::Record::NodeType(index) => {
+    let (part, name) = match fault.item {
+        ray::InputItem::NodeType(index) => {
             (Part::NodeType(input.node_types[index].name.into()), input.node_types[index].name)
         }
-        ray::Record::Instance(index) => (Part::Instance(index), scene.instances[index].instance_id.as_str()),
-        ray::Record::Demand(ray::Demand::Request(index)) => (Part::Request(index), ""),
-        ray::Record::Demand(ray::Demand::Gang(index)) => {
+        ray::InputItem::Instance(index) => {
+            (Part::Instance(index), scene.instances[index].instance_id.as_str())
+        }
+        ray::InputItem::Demand(ray::Demand::Request(index)) => (Part::Request(index), ""),
+        ray::InputItem::Demand(ray::Demand::Gang(index)) => {
             (Part::Gang(index), scene.gang_requests[index].details.as_str())
         }
-        ray::Record::Demand(ray::Demand::Constraint(index)) => (Part::Constraint(index), ""),
+        ray::InputItem::Demand(ray::Demand::Constraint(index)) => (Part::Constraint(index), ""),
     };
     Blamed { part, name: name.into(), code: fault.code.as_str().into() }
 }

@@ -2,8 +2,8 @@
 
 use crate::format::{self as case, Case, Pairs, Scene};
 use ostler_model::{
-    Bundle, Floor, Gang, Labels, Millis, NodeId, NodeKind, Offering, Operator, Pool, Quantity, Resources,
-    Selector, Shape, Strategy, Task, Term,
+    Bundle, ExplicitRequest, Gang, Labels, Millis, NodeId, NodeKind, Offering, Operator, Pool, Quantity,
+    Resources, Selector, Shape, Strategy, Task, Term,
 };
 use ostler_scaling::fleet::Stage;
 use ostler_scaling::ray::types::{Decision, Machine, OfferingState, RunningNode, ScalingInput};
@@ -62,7 +62,7 @@ fn pool(case: &Case, scene: &Scene, name: &str) -> Option<OfferingState> {
         availability: score(&scene.cloud_resource_availabilities),
         recoverable_availability: score(&scene.recoverable_resource_availabilities),
         backing_off: false,
-        pending_unneeded: None,
+        unneeded_launches_for: None,
     })
 }
 
@@ -113,8 +113,8 @@ fn task(request: &case::Request) -> Task {
     Task { shape: shape(request), count: request.count }
 }
 
-fn floor(constraint: &case::Constraint) -> Floor {
-    Floor { tasks: constraint.resource_requests.iter().map(task).collect() }
+fn floor(constraint: &case::Constraint) -> ExplicitRequest {
+    ExplicitRequest { tasks: constraint.resource_requests.iter().map(task).collect() }
 }
 
 fn shape(request: &case::Request) -> Shape {

@@ -83,7 +83,7 @@ impl<'c> Seen<'c> {
                 nominated: None,
                 created_at: NOW,
                 terminating: false,
-                ignored: None,
+                ignore_reason: None,
                 owner: owner.clone(),
                 eviction: workload.pod.eviction.clone(),
             });

@@ -170,7 +170,7 @@ fn template(kind: &Type) -> Result<KubeNode, String> {
         ready_since: Timestamp(0),
         created_at: Timestamp(0),
         draining: false,
-        held: None,
+        protection_reason: None,
     })
 }
 
@@ -270,7 +270,7 @@ fn pods(file: &File) -> Result<Vec<Pod>, String> {
             nominated: None,
             created_at: Timestamp(0),
             terminating: false,
-            ignored: None,
+            ignore_reason: None,
             owner: Some(owner.clone()),
             eviction: Default::default(),
         });

@@ -77,8 +77,8 @@ pub(super) fn run(scenario: &Scenario, search: Option<Millis>) -> Outcome {
         (cluster, machines) = ostler_kube_sim::apply(&problem, &decision, name);
         turn = decision.scan_cursor;
         if !scenario.shrinks {
-            plan.bound = decision.quote.map_or(0, |quote| quote.bound.0);
-            (plan.proof, plan.ceilings) = (decision.dual_prices, decision.ceilings);
+            plan.bound = decision.quote.map_or(0, |quote| quote.lower_bound.0);
+            (plan.proof, plan.ceilings) = (decision.dual_prices, decision.dual_price_ceilings);
             break;
         }
     }

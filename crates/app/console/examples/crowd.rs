@@ -136,7 +136,7 @@ impl ReadModel for LargeCluster {
         Counters::default()
     }
 
-    fn ready(&self) -> Result<(), String> {
+    fn readiness(&self) -> Result<(), String> {
         Ok(())
     }
 

@@ -7,7 +7,7 @@ use axum::extract::{Request, State};
 use axum::http::{HeaderName, HeaderValue};
 use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
-use ostler_http::{Refusal, disconnect};
+use ostler_http::{Refusal, with_connection_close};
 use std::sync::Arc;
 
 /// The headers that keep browsers from caching, framing or sniffing a response, or sharing it with other sites.
@@ -49,7 +49,7 @@ fn rejection(state: &AppState, request: &Request) -> Option<Response> {
     }
     if path.starts_with(admin::PATH_PREFIX) {
         let is_admin_enabled = state.admin.is_some();
-        return Some(disconnect(problem::not_admin(is_admin_enabled).into_response()));
+        return Some(with_connection_close(problem::not_admin(is_admin_enabled).into_response()));
     }
     let Err(refusal) = read_access else { return None };
 
@@ -61,12 +61,12 @@ fn rejection(state: &AppState, request: &Request) -> Option<Response> {
     match refusal {
         // Readiness probes have no token either. They learn whether the daemon is ready (it has polled every cluster
         // and provider), but not what is missing.
-        Refusal::Token if path == "/readyz" => match state.model.ready() {
+        Refusal::InvalidToken if path == "/readyz" => match state.model.readiness() {
             Ok(()) => None,
             Err(_) => Some(problem::not_ready("send the token to see the reason".to_owned()).into_response()),
         },
         // The web console's HTML contains no data, and prompts the user for the token.
-        Refusal::Token if path == "/" => Some(disconnect(assets::unauthorized_index())),
-        refusal => Some(disconnect(problem::refused(&refusal).into_response())),
+        Refusal::InvalidToken if path == "/" => Some(with_connection_close(assets::unauthorized_index())),
+        refusal => Some(with_connection_close(problem::refused(&refusal).into_response())),
     }
 }

@@ -20,7 +20,7 @@ struct PinnedNodes {
 pub(crate) fn summary_lines(report: &Report) -> Vec<String> {
     let mut by_reason: BTreeMap<EvictionBlocker, PinnedNodes> = BTreeMap::new();
     for machine in &report.instances {
-        if let Some(Reason::NodeKept { why: KeepReason::Blocked { by, .. } }) = machine.reason {
+        if let Some(Reason::NodeKept { why: KeepReason::UnevictablePod { by, .. } }) = machine.reason {
             // A machine's price is that of its offering, which is its kind of machine.
             let nodes = by_reason.entry(by).or_default();
             nodes.price += report.price_of(&machine.offering);

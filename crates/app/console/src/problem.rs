@@ -6,7 +6,7 @@ use ostler_http::{Problem, Refusal};
 /// The request failed the access check.
 pub(crate) fn refused(refusal: &Refusal) -> Problem {
     match refusal {
-        Refusal::Token => {
+        Refusal::InvalidToken => {
             let detail = "Send the token of `api.token_file` as `Authorization: Bearer TOKEN`.";
             Problem::new(StatusCode::UNAUTHORIZED, "OSTLER-A001", detail)
         }

@@ -29,10 +29,10 @@ pub trait ReadModel: Send + Sync + Debug {
 
     /// The result of the readiness probe: `Ok` once every workload and provider has been observed, and otherwise a
     /// description of what is missing.
-    fn ready(&self) -> Result<(), String>;
+    fn readiness(&self) -> Result<(), String>;
 
     /// The result of the liveness probe: `Ok` unless the process is stuck and should be restarted.
-    fn alive(&self) -> Result<(), String> {
+    fn liveness(&self) -> Result<(), String> {
         Ok(())
     }
 

@@ -268,7 +268,7 @@ async fn get_view(State(state): SharedState) -> Response {
 
 /// The liveness probe. The response also says whether this replica is the leader.
 async fn healthz(State(state): SharedState) -> Result<Response, Problem> {
-    state.model.alive().map_err(problem::not_alive)?;
+    state.model.liveness().map_err(problem::not_alive)?;
     let is_leader = matches!(state.model.role(), Role::Leader { .. });
     let mut health = json!({"alive": true, "leads": is_leader});
     // The command line finds the leader through this endpoint. So if this replica has been elected, but is taking
@@ -281,7 +281,7 @@ async fn healthz(State(state): SharedState) -> Result<Response, Problem> {
 
 /// The readiness probe.
 async fn readyz(State(state): SharedState) -> Result<Response, Problem> {
-    state.model.ready().map_err(problem::not_ready)?;
+    state.model.readiness().map_err(problem::not_ready)?;
     Ok(Json(json!({"ready": true})).into_response())
 }
 

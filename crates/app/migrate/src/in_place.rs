@@ -124,7 +124,9 @@ pub async fn remove_leftovers(connection: &Connection, released: &ReleasedNodes,
         ReleasedNodes::Only(nodes) => nodes.contains(node),
     };
     let removed = async {
-        let removed = ostler_workload_kubernetes::remove_leftovers(&connection.client()?, is_released).await;
+        let removed =
+            ostler_workload_kubernetes::remove_taints_and_annotations(&connection.client()?, is_released)
+                .await;
         removed.map_err(failed("remove Ostler's taints and deletion costs"))
     };
     if let Err(error) = removed.await {

@@ -44,7 +44,7 @@ impl ReadModel for Month {
         Counters::default()
     }
 
-    fn ready(&self) -> Result<(), String> {
+    fn readiness(&self) -> Result<(), String> {
         Ok(())
     }
 }

@@ -19,7 +19,7 @@ impl ReadModel for Cluster {
         Counters::default()
     }
 
-    fn ready(&self) -> Result<(), String> {
+    fn readiness(&self) -> Result<(), String> {
         Ok(())
     }
 }

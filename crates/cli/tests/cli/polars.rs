@@ -20,7 +20,7 @@ impl ReadModel for Clusters {
         Counters::default()
     }
 
-    fn ready(&self) -> Result<(), String> {
+    fn readiness(&self) -> Result<(), String> {
         Ok(())
     }
 }

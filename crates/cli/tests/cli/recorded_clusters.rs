@@ -45,7 +45,7 @@ impl Kube {
             ready_since: START,
             created_at: START,
             draining: false,
-            held: None,
+            protection_reason: None,
         });
         self.0.nodes.last_mut().expect("it was just added")
     }
@@ -66,7 +66,7 @@ impl Kube {
             nominated: None,
             created_at: START,
             terminating: false,
-            ignored: None,
+            ignore_reason: None,
             owner: Some(Arc::new(Owner { kind: "ReplicaSet".into(), name: app.clone(), uid: app })),
             eviction: Default::default(),
         };

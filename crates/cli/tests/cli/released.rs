@@ -66,7 +66,7 @@ impl ReadModel for UnneededNode {
         Counters::default()
     }
 
-    fn ready(&self) -> Result<(), String> {
+    fn readiness(&self) -> Result<(), String> {
         Ok(())
     }
 }

@@ -139,7 +139,7 @@ fn anti_affinity_to_another_app_is_not_to_itself() {
 fn pods_that_may_not_move_keep_their_nodes() {
     let mut cluster = one_pod_on_each("plain", 6, &spec("web", 500));
     for pod in &mut cluster.0.pods {
-        pod.eviction.safe = Some(false);
+        pod.eviction.safe_to_evict = Some(false);
     }
     let text = scenario(&costs_the_same(&cluster, 1.2));
     assert!(
@@ -151,7 +151,7 @@ fn pods_that_may_not_move_keep_their_nodes() {
 #[test]
 fn a_budget_that_allows_nothing_keeps_the_nodes() {
     let mut cluster = one_pod_on_each("plain", 6, &spec("web", 500));
-    cluster.0.budgets.push(DisruptionBudget {
+    cluster.0.pdbs.push(DisruptionBudget {
         always_allows_unhealthy: false,
         namespace: "default".into(),
         name: "web".into(),

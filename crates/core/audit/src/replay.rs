@@ -107,7 +107,7 @@ impl<'a> ReplayedPlan<'a> {
 
     /// The machine of a record, if it is listed.
     pub(crate) fn machine(&self, record: &Instance) -> Option<&'a CloudInstance> {
-        self.machines.get(&(record.state().cloud()?, record.offering())).copied()
+        self.machines.get(&(record.state().cloud_id()?, record.offering())).copied()
     }
 
     /// Whether an observed node runs on the machine.
@@ -126,7 +126,7 @@ impl<'a> ReplayedPlan<'a> {
 
     /// The termination notice of a record's machine, if it has one.
     pub(crate) fn notice(&self, record: &Instance) -> Option<&'a TerminationNotice> {
-        self.notices.get(&(record.state().cloud()?, record.offering())).copied()
+        self.notices.get(&(record.state().cloud_id()?, record.offering())).copied()
     }
 
     /// Whether the node's machine has a termination notice.
@@ -225,7 +225,7 @@ fn initial_record(committed: &Instance, snapshot: &Snapshot) -> Result<Instance,
     let serial = committed.serial();
     let offering = committed.offering().clone();
     let first_state = committed.history().first().map(|entry| entry.state);
-    match (first_state, committed.launch_cause(), committed.state().cloud()) {
+    match (first_state, committed.launch_cause(), committed.state().cloud_id()) {
         (Some(StateName::Queued), Some(cause), _) => {
             Ok(Instance::queued(id, serial, offering, cause, snapshot.now))
         }

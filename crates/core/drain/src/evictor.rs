@@ -287,7 +287,7 @@ impl Evictor {
         if pod.pod.eviction.surge.is_some() {
             return Some(format!("the successor of {pod} did not become ready in time"));
         }
-        if pod.pod.eviction.worker.is_some_and(|worker| worker.is_busy) {
+        if pod.pod.eviction.ray_worker.is_some_and(|worker| worker.is_busy) {
             return Some(format!("{pod} is a Ray worker that is still at work"));
         }
         let error = self.drains.get(&status.drain.node)?.evictions.get(&pod.pod.uid)?.last_error()?;
@@ -420,7 +420,7 @@ impl Evictor {
 
     /// Whether the pod is still expected to leave through [`Step::RequestMove`], and must therefore not be evicted yet.
     fn moves_without_eviction(&self, annotations: &DrainAnnotations, pod: &DrainPod, now: Timestamp) -> bool {
-        if pod.pod.eviction.worker.is_some() {
+        if pod.pod.eviction.ray_worker.is_some() {
             // Wait for a Ray worker that has work. An idle one gets some time to leave, but at most half of the drain's
             // timeout. The rules for `Saving` block the eviction of a busy worker, so they serve as the test for work.
             let move_timeout = WORKER_MOVE_TIMEOUT.min(Millis(self.settings.timeout.0 / 2));
@@ -442,7 +442,7 @@ impl Evictor {
 /// delayed by a burst of changes.
 fn is_permitted(drain: &Drain, permitted: &PermittedDrains) -> bool {
     let Some(cause) = permitted.get(&drain.node) else { return false };
-    let is_vetoed = drain.is_held && cause.is_voluntary();
+    let is_vetoed = drain.is_protected && cause.is_voluntary();
     !is_vetoed
 }
 
@@ -465,7 +465,7 @@ fn must_evict_now(annotations: &DrainAnnotations, pod: &DrainPod, now: Timestamp
 /// (`is_stateful`). A worker that has already been asked to leave (`is_draining`) is normally not asked again.
 fn request_moves(drain: &Drain, steps: &mut Vec<Step>) {
     for pod in drain.pods.iter().filter(|pod| pod.deletion_timestamp.is_none()) {
-        let should_request = match (pod.pod.eviction.worker, drain.annotations.motive) {
+        let should_request = match (pod.pod.eviction.ray_worker, drain.annotations.motive) {
             (None, _) => pod.pod.eviction.surge == Some(Surge::Possible),
             (Some(worker), DrainMotive::Saving) => !worker.is_draining && !worker.is_busy,
             (Some(worker), DrainMotive::Renewal) => !worker.is_draining && !worker.is_stateful,

@@ -45,7 +45,7 @@ pub struct Drain {
     /// Whether the node's kubelet has stopped reporting its status.
     pub is_unreachable: bool,
     /// Whether an annotation or another autoscaler forbids removing the node.
-    pub is_held: bool,
+    pub is_protected: bool,
     /// The pods on the node.
     pub pods: Vec<DrainPod>,
     /// The name of a pod on the node that could not be parsed. Such a pod blocks the drain.

@@ -121,7 +121,7 @@ impl<'d> DrainStatus<'d> {
             self.blocking_reason.get_or_insert_with(|| format!("{pod} cannot be evicted: {blocker}"));
         } else if !self.replacements.contains(&pod) {
             self.remaining.push(pod);
-        } else if pod.pod.eviction.worker.is_some() {
+        } else if pod.pod.eviction.ray_worker.is_some() {
             // A replacement that is a Ray worker can accept a task at any moment, so its machine must not be
             // terminated.
             self.blocking_reason

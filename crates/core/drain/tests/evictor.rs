@@ -52,7 +52,7 @@ fn pod(name: &str) -> DrainPod {
         nominated: None,
         created_at: Timestamp(0),
         terminating: false,
-        ignored: None,
+        ignore_reason: None,
         owner: Some(Arc::new(Owner { kind: "ReplicaSet".into(), name: app.into(), uid: app.into() })),
         eviction: Eviction::default(),
     };
@@ -77,7 +77,7 @@ impl Node {
             node: "n".into(),
             annotations: marks,
             is_unreachable: false,
-            is_held: false,
+            is_protected: false,
             pods,
             unreadable_pod: None,
         };
@@ -195,10 +195,10 @@ fn a_refused_eviction_times_out_beside_a_slow_pod() {
 #[test]
 fn an_annotation_on_the_node_stops_only_a_voluntary_drain() {
     let mut node = Node::with(vec![pod("web-1")]);
-    node.drain.is_held = true;
+    node.drain.is_protected = true;
     assert_eq!(node.after(0), NOTHING);
 
-    node.cause = RemovalCause::Asked;
+    node.cause = RemovalCause::Requested;
     assert_eq!(node.after(0), ["web-1"]);
 }
 

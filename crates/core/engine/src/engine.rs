@@ -285,8 +285,7 @@ impl Engine {
         // The audit checks the planner's safety invariants independently of the planner.
         let violations = ostler_audit::check(&snapshot, &plan);
         if !violations.is_empty() {
-            outputs
-                .push(Output::Alarm(Alarm::PlanDropped { workload: workload.clone(), findings: violations }));
+            outputs.push(Output::Alarm(Alarm::PlanDropped { workload: workload.clone(), violations }));
             return;
         }
 

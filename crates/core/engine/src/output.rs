@@ -72,7 +72,7 @@ pub enum Source {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Alarm {
     /// The audit found that the plan would violate invariants, so the plan was dropped.
-    PlanDropped { workload: WorkloadId, findings: Vec<Violation> },
+    PlanDropped { workload: WorkloadId, violations: Vec<Violation> },
     /// The planner did not return a plan.
     PlanFailed { workload: WorkloadId, message: String },
 }

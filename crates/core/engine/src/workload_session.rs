@@ -243,7 +243,7 @@ impl WorkloadSession {
                 record.skip_unobserved_time(waited, now);
             }
         }
-        self.memory.restart_timeouts(policy, now);
+        self.memory.reset_termination_timers(policy, now);
     }
 
     /// Records that the process stalled at `since`, which may have delayed the reply to a scheduler's request.

@@ -176,7 +176,7 @@ impl State {
     }
 
     /// The provider's id of the machine. `None` before the machine exists and after it is terminated.
-    pub const fn cloud(&self) -> Option<&CloudId> {
+    pub const fn cloud_id(&self) -> Option<&CloudId> {
         match self {
             Self::Allocated { cloud }
             | Self::Installing { cloud }

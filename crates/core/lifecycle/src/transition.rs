@@ -91,7 +91,7 @@ fn next_state(state: &State, event: &Event, was_starting: bool) -> Option<State>
         // The instance is no longer needed, and its launch has not been requested yet.
         (E::Withdrawn { cause }, S::Queued)
         // The provider has cancelled a launch that was no longer needed. Ray has no such transition.
-        | (E::Withdrawn { cause: cause @ RemovalCause::PendingIdle }, S::Requested) => {
+        | (E::Withdrawn { cause: cause @ RemovalCause::UnneededWhileStarting }, S::Requested) => {
             S::Terminated { cloud: None, cause: *cause }
         }
         // The provider lists the requested machine.

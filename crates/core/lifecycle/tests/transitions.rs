@@ -236,10 +236,10 @@ fn a_new_id_of_the_machine_changes_nothing_else() {
     for (name, instance) in one_of_each() {
         let mut next = instance.clone();
         let done = next.transition(&renamed, Timestamp(9)).is_ok();
-        assert_eq!(done, instance.state().cloud().is_some(), "{name}");
+        assert_eq!(done, instance.state().cloud_id().is_some(), "{name}");
         assert_eq!((next.state().name(), next.since()), (name, instance.since()));
         assert_eq!(next.history(), instance.history());
-        assert!(!done || next.state().cloud() == Some(&"real".into()));
+        assert!(!done || next.state().cloud_id() == Some(&"real".into()));
         // What the old id was asked for is asked of the new one.
         assert!(!done || next.epoch() > instance.epoch());
     }

@@ -12,14 +12,14 @@ pub enum LaunchCause {
     Min,
     /// Capacity was requested explicitly, with Ray's `request_resources`.
     #[serde(rename = "floor")]
-    Floor,
+    ExplicitRequest,
     /// A Ray placement group is pending.
     Gang,
     /// Tasks, actors or pods are pending.
     Demand,
     /// A Polars scheduler requested more workers.
     #[serde(rename = "target")]
-    Target,
+    PolarsTarget,
     /// Spare capacity is below the configured headroom.
     Headroom,
     /// The machine replaces more expensive ones, which are removed once it is up.
@@ -38,7 +38,7 @@ pub enum RemovalCause {
     Broken,
     /// The pool was removed from the configuration.
     #[serde(rename = "pool_gone")]
-    PoolGone,
+    RemovedFromConfig,
     /// The pool exceeds its maximum.
     MaxPerPool,
     /// All pools together exceed the workload's maximum.
@@ -47,7 +47,7 @@ pub enum RemovalCause {
     Idle,
     /// The machine is still starting, and is no longer needed.
     #[serde(rename = "pending_idle")]
-    PendingIdle,
+    UnneededWhileStarting,
     /// The provider refused a launch for the pool, so other pools take over the demand.
     PoolRefused,
     /// The workload reports the node as dead.
@@ -66,7 +66,7 @@ pub enum RemovalCause {
     Replaced,
     /// A Polars scheduler or an operator requested the removal.
     #[serde(rename = "asked")]
-    Asked,
+    Requested,
     /// There are more workers than the Polars scheduler requested.
     Surplus,
     /// The node is underutilized, and its pods fit on other nodes.
@@ -96,10 +96,10 @@ impl LaunchCause {
     pub const fn code(self) -> &'static str {
         match self {
             Self::Min => "min",
-            Self::Floor => "floor",
+            Self::ExplicitRequest => "floor",
             Self::Gang => "gang",
             Self::Demand => "demand",
-            Self::Target => "target",
+            Self::PolarsTarget => "target",
             Self::Headroom => "headroom",
             Self::Replacement => "replacement",
         }
@@ -128,11 +128,11 @@ impl RemovalCause {
             Self::Outdated => "outdated",
             Self::Expired => "expired",
             Self::Broken => "broken",
-            Self::PoolGone => "pool_gone",
+            Self::RemovedFromConfig => "pool_gone",
             Self::MaxPerPool => "max_per_pool",
             Self::MaxTotal => "max_total",
             Self::Idle | Self::RoomInPool | Self::RoomInCluster | Self::RoomInLimits => "idle",
-            Self::PendingIdle | Self::NeverNeeded => "pending_idle",
+            Self::UnneededWhileStarting | Self::NeverNeeded => "pending_idle",
             Self::PoolRefused => "pool_refused",
             Self::NodeDead => "node_dead",
             Self::NodeLost => "node_lost",
@@ -142,7 +142,7 @@ impl RemovalCause {
             Self::Vanished => "vanished",
             Self::HandedBack => "handed_back",
             Self::Replaced => "replaced",
-            Self::Asked => "asked",
+            Self::Requested => "asked",
             Self::Surplus => "surplus",
             Self::Underused => "underused",
             Self::Consolidated => "consolidated",

@@ -39,7 +39,7 @@ pub struct Demand {
     pub gangs: Vec<Gang>,
     /// Capacity that must exist even if it is not used (`request_resources`).
     #[serde(rename = "floors")]
-    pub floors: Vec<Floor>,
+    pub explicit_requests: Vec<ExplicitRequest>,
 }
 
 /// The resources and labels that one request needs on its node.
@@ -100,7 +100,7 @@ pub enum Strategy {
 
 /// A `request_resources` call: capacity that must exist, whether it is free or in use.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Floor {
+pub struct ExplicitRequest {
     /// The requested bundles. Each must fit into the total capacity of a node.
     pub tasks: Vec<Task>,
 }
@@ -122,7 +122,7 @@ impl<'a> DemandRequest<'a> {
     pub fn all(
         tasks: &'a [Task],
         gangs: &'a [Gang],
-        explicit_requests: &'a [Floor],
+        explicit_requests: &'a [ExplicitRequest],
     ) -> impl Iterator<Item = Self> {
         let tasks = tasks.iter().enumerate().map(|(index, task)| Self {
             cause: LaunchCause::Demand,
@@ -137,7 +137,7 @@ impl<'a> DemandRequest<'a> {
             gang: Some(gang),
         });
         let explicit_requests = explicit_requests.iter().enumerate().map(|(index, request)| Self {
-            cause: LaunchCause::Floor,
+            cause: LaunchCause::ExplicitRequest,
             index,
             bundles: &request.tasks,
             gang: None,

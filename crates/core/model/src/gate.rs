@@ -32,18 +32,18 @@ impl DrainMotive {
             | RemovalCause::RoomInPool
             | RemovalCause::RoomInCluster
             | RemovalCause::RoomInLimits
-            | RemovalCause::PendingIdle
+            | RemovalCause::UnneededWhileStarting
             | RemovalCause::NeverNeeded
             | RemovalCause::Underused
             | RemovalCause::Consolidated
             | RemovalCause::Surplus => Self::Saving,
             RemovalCause::Outdated
             | RemovalCause::Expired
-            | RemovalCause::PoolGone
+            | RemovalCause::RemovedFromConfig
             | RemovalCause::PoolRefused
             | RemovalCause::MaxPerPool
             | RemovalCause::MaxTotal => Self::Renewal,
-            RemovalCause::Asked
+            RemovalCause::Requested
             | RemovalCause::Shutdown
             | RemovalCause::Broken
             | RemovalCause::Unready
@@ -96,17 +96,19 @@ impl Pod {
         let is_lost_anyway = rules.motive == DrainMotive::Interruption;
         // The pod's replacement must start before the pod is deleted (a surge), but cannot.
         if self.eviction.surge == Some(Surge::Impossible) && !is_lost_anyway {
-            return Some(EvictionBlocker::NoSurge);
+            return Some(EvictionBlocker::SurgeImpossible);
         }
         // The annotation `safe-to-evict: "true"` overrides all remaining checks.
-        if self.eviction.safe == Some(true) {
+        if self.eviction.safe_to_evict == Some(true) {
             return None;
         }
 
         // A Ray worker is stateful if it has actors or placement group bundles, which would not survive a move.
-        if let Some(worker) = self.eviction.worker {
+        if let Some(worker) = self.eviction.ray_worker {
             match rules.motive {
-                DrainMotive::Renewal if worker.is_stateful => return Some(EvictionBlocker::Stateful),
+                DrainMotive::Renewal if worker.is_stateful => {
+                    return Some(EvictionBlocker::StatefulRayWorker);
+                }
                 // The drain requests the Ray worker to leave, and does not evict it while it has work.
                 DrainMotive::Renewal | DrainMotive::Mandatory => return None,
                 DrainMotive::Saving | DrainMotive::Interruption if worker.is_busy => {
@@ -117,7 +119,7 @@ impl Pod {
         }
 
         if self.owner.is_none() && !rules.evict_uncontrolled {
-            return Some(EvictionBlocker::Uncontrolled);
+            return Some(EvictionBlocker::NoController);
         }
         if rules.let_jobs_finish && self.is_protected_job(rules.motive) {
             return Some(EvictionBlocker::MustComplete);
@@ -133,8 +135,8 @@ impl Pod {
     /// Returns how the pod's own annotations block an eviction at `now`, if they do.
     fn blocker_by_annotation(&self, now: Timestamp) -> Option<EvictionBlocker> {
         let eviction = &self.eviction;
-        if eviction.safe == Some(false) || eviction.not_before.is_some_and(|until| now < until) {
-            return Some(EvictionBlocker::NotSafe);
+        if eviction.safe_to_evict == Some(false) || eviction.not_before.is_some_and(|until| now < until) {
+            return Some(EvictionBlocker::ForbiddenByAnnotation);
         }
 
         match &eviction.window {
@@ -148,7 +150,7 @@ impl Pod {
     /// Whether the `let_jobs_finish` rule protects this pod from eviction.
     fn is_protected_job(&self, motive: DrainMotive) -> bool {
         // A Ray worker that gets here is idle, so it has nothing to finish.
-        if self.eviction.worker.is_some() {
+        if self.eviction.ray_worker.is_some() {
             return false;
         }
         // Before an interruption, only pods of a plain Job are left running. A training run or a Spark executor must be
@@ -165,5 +167,5 @@ impl Pod {
 }
 
 const fn busy_worker_blocker(worker: RayWorker) -> EvictionBlocker {
-    if worker.is_draining { EvictionBlocker::Finishing } else { EvictionBlocker::Busy }
+    if worker.is_draining { EvictionBlocker::DrainingRayWorker } else { EvictionBlocker::BusyRayWorker }
 }

@@ -15,11 +15,11 @@ use serde::{Deserialize, Serialize};
 pub struct Ownership {
     /// Providers that may also list machines of other clusters with the same tags.
     #[serde(rename = "shared")]
-    pub shared: BTreeSet<ProviderId>,
+    pub shared_providers: BTreeSet<ProviderId>,
     /// Providers that another cluster's Ostler can also reach. A wrong or copied setting would list that cluster's
     /// machines.
     #[serde(rename = "reachable", skip_serializing_if = "BTreeSet::is_empty")]
-    pub reachable: BTreeSet<ProviderId>,
+    pub reachable_providers: BTreeSet<ProviderId>,
     /// Where Ostler runs and how it reaches the cluster. `None` for Kubernetes, whose API reports the cluster's
     /// identity.
     #[serde(rename = "vantage", skip_serializing_if = "Option::is_none")]
@@ -40,7 +40,7 @@ impl Ownership {
     /// Whether the machine could belong to another cluster. A machine in a group that the configuration names, such as
     /// an Auto Scaling group, cannot.
     pub fn needs_proof(&self, provider: &ProviderId, machine: &CloudInstance) -> bool {
-        self.shared.contains(provider) && !machine.in_named_group
+        self.shared_providers.contains(provider) && !machine.in_named_group
     }
 }
 

@@ -142,7 +142,7 @@ fn with_pending_pods(count: usize) -> Snapshot {
         ready_since: Timestamp(1),
         created_at: Timestamp(1),
         draining: false,
-        held: None,
+        protection_reason: None,
     };
     let owner = Arc::new(Owner { kind: "ReplicaSet".into(), name: "app".into(), uid: "app".into() });
     let pod = |n: usize| Pod {
@@ -153,7 +153,7 @@ fn with_pending_pods(count: usize) -> Snapshot {
         nominated: None,
         created_at: NOW - Millis::secs(30),
         terminating: false,
-        ignored: None,
+        ignore_reason: None,
         owner: Some(owner.clone()),
         eviction: Eviction::default(),
     };

@@ -71,7 +71,7 @@ impl Overrides {
     }
 
     /// Whether either form of `ostler pause` is in force.
-    pub const fn has_a_pause(&self) -> bool {
+    pub const fn is_paused_in_any_way(&self) -> bool {
         self.paused || self.disruption_paused
     }
 
@@ -140,7 +140,7 @@ impl SnapshotView<'_> {
             Action::Pause | Action::PauseDisruption | Action::Resume => {
                 overrides.paused = *action == Action::Pause;
                 overrides.disruption_paused = *action == Action::PauseDisruption;
-                if overrides.has_a_pause() {
+                if overrides.is_paused_in_any_way() {
                     // Switching from one kind of pause to the other keeps the start time.
                     overrides.paused_at.get_or_insert(self.now);
                 } else {
@@ -165,7 +165,7 @@ impl SnapshotView<'_> {
             Action::Adopt(id) => {
                 // The machine must be listed by a provider, or be one that the last plan asked an operator to confirm.
                 let is_known = self.machines().any(|(_, machine)| machine.id == *id)
-                    || self.held_machines().any(|(awaiting, _)| awaiting == id);
+                    || self.machines_awaiting_adoption().any(|(awaiting, _)| awaiting == id);
                 if !is_known {
                     return Err("no provider lists such a machine for this workload");
                 }
@@ -270,7 +270,7 @@ impl SnapshotView<'_> {
             }
         }
 
-        let slice_of = |instance: &Instance| slice_by_machine.get(instance.state().cloud()?).copied();
+        let slice_of = |instance: &Instance| slice_by_machine.get(instance.state().cloud_id()?).copied();
         let Some(slice) = slice_of(record) else { return [record.id().clone()].into() };
         self.instances
             .iter()

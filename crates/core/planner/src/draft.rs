@@ -30,7 +30,7 @@ use ostler_lifecycle::{Event, Instance};
 use ostler_model::{CloudId, InstanceId, Node, NodeId, Offering, OfferingId, Pools, ProviderId, Timestamp};
 use ostler_scaling::fleet::Stage;
 use ostler_scaling::kubernetes::overspend::Overspend;
-use ostler_scaling::kubernetes::types::{CloseReason, Waste};
+use ostler_scaling::kubernetes::types::{CloseReason, RemovalWait};
 use ostler_scaling::ray::types::KeepReason;
 
 /// The serial number of an instance record. Loops over records run in this order, oldest first, whatever the order of
@@ -92,7 +92,7 @@ pub(crate) struct Explanation {
     /// Why the Kubernetes node is *closed* (soft-cordoned): tainted so that new pods avoid it.
     pub(crate) closed: Option<CloseReason>,
     /// What the machine costs while it is unneeded.
-    pub(crate) waste: Option<Waste>,
+    pub(crate) waste: Option<RemovalWait>,
     /// How much more the node has cost than its pods need.
     pub(crate) overspend: Option<Overspend>,
 }
@@ -270,12 +270,12 @@ impl<'a> Draft<'a> {
     /// may react to it by relaxing a PodDisruptionBudget.
     pub(crate) fn explain_closed_node(&mut self, serial: Serial, why: CloseReason) {
         let closed = &mut self.explanations.entry(serial).or_default().closed;
-        if !matches!(closed, Some(CloseReason::Due { signals_operators: true, .. })) {
+        if !matches!(closed, Some(CloseReason::MustBeRemoved { signals_operators: true, .. })) {
             *closed = Some(why);
         }
     }
 
-    pub(crate) fn report_waste(&mut self, serial: Serial, waste: Waste) {
+    pub(crate) fn report_waste(&mut self, serial: Serial, waste: RemovalWait) {
         self.explanations.entry(serial).or_default().waste = Some(waste);
     }
 
@@ -300,7 +300,7 @@ impl<'a> Draft<'a> {
     pub(crate) fn owners(&self) -> Owners {
         let mut owners = Vec::new();
         for instance in self.instances.values() {
-            if let Some(cloud) = instance.state().cloud() {
+            if let Some(cloud) = instance.state().cloud_id() {
                 let offering = instance.offering().clone();
                 owners.push(Owner { cloud: cloud.clone(), offering, serial: instance.serial() });
             }

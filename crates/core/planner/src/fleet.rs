@@ -32,7 +32,7 @@ pub(crate) fn is_outdated(instance: &Instance, offering: &Offering) -> bool {
 /// Identifies the record's machine, if it has one. Machine ids are unique only within a provider, so the key includes
 /// the offering.
 pub(crate) fn machine_key(instance: &Instance) -> Option<(CloudId, OfferingId)> {
-    Some((instance.state().cloud()?.clone(), instance.offering().clone()))
+    Some((instance.state().cloud_id()?.clone(), instance.offering().clone()))
 }
 
 /// Maps a lifecycle state to the stage that the scaling policies see.

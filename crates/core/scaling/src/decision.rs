@@ -43,7 +43,7 @@ pub enum Unfit {
     },
     /// The pod would fit on an empty machine, but not beside the machine's DaemonSet pods.
     #[serde(rename = "taken_by_daemons")]
-    TakenByDaemons {
+    TakenByDaemonSets {
         resource: String,
         /// The requested amount.
         asked: Quantity,
@@ -61,10 +61,10 @@ pub enum Unfit {
     Labels,
     /// The request should fit, but kube-scheduler or Ray did not place it on a machine of the offering.
     #[serde(rename = "not_taken")]
-    NotTaken,
+    NotScheduled,
     /// The offering has reached its own maximum number of machines.
     #[serde(rename = "pool_at_max")]
-    PoolAtMax { max: u32 },
+    OfferingAtMax { max: u32 },
     /// The cluster has reached its maximum number of machines.
     TotalAtMax {
         /// The maximum, including the head of a Ray cluster.
@@ -85,7 +85,7 @@ pub enum Unfit {
     AwaitsRetry,
     /// The offerings of the pool have together reached the pool's maximum number of machines.
     #[serde(rename = "group_at_max")]
-    GroupAtMax { max: u32 },
+    WholePoolAtMax { max: u32 },
     /// The node does not have enough of a resource free.
     NoRoom {
         resource: String,
@@ -128,7 +128,7 @@ pub enum Unfit {
     },
     /// One of the pod's volumes cannot be reached from the node.
     #[serde(rename = "volume_place")]
-    VolumePlace {
+    VolumeUnreachable {
         /// The name of the volume or claim.
         volume: String,
     },
@@ -145,7 +145,7 @@ pub enum Unfit {
     Feature { feature: String },
     /// Ostler cannot simulate whether the pod fits.
     #[serde(rename = "cannot_judge")]
-    CannotJudge {
+    CannotSimulate {
         /// A description of what Ostler cannot simulate.
         what: String,
     },

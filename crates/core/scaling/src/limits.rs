@@ -251,12 +251,12 @@ impl LaunchLimits {
         let own = self.offerings[offering]
             .machines
             .reached_max()
-            .map(|max| Unfit::PoolAtMax { max: max_as_u32(max) });
+            .map(|max| Unfit::OfferingAtMax { max: max_as_u32(max) });
         let weighted = self.reached_weighted_limits(offering).map(|limit| Unfit::AtLimit { limit });
         let pool = self
             .pool_counter(offering)
             .and_then(Counter::reached_max)
-            .map(|max| Unfit::GroupAtMax { max: max_as_u32(max) });
+            .map(|max| Unfit::WholePoolAtMax { max: max_as_u32(max) });
         let total = self.total.reached_max().map(|max| Unfit::TotalAtMax { max });
         own.into_iter().chain(weighted).chain(pool).chain(total)
     }

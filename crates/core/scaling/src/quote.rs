@@ -17,7 +17,7 @@ pub struct Quote {
     pub cost: Price,
     /// A lower bound on the price of any machines that hold the same demand. It is zero if none was proven.
     #[serde(rename = "bound")]
-    pub bound: Price,
+    pub lower_bound: Price,
     /// Why the bound is missing or may be far too low. `None` if the search finished.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub caveat: Option<Caveat>,
@@ -32,13 +32,13 @@ pub enum Caveat {
     MissingPrice,
     /// An offering that suits the demand has an implausibly high price.
     #[serde(rename = "absurd_price")]
-    AbsurdPrice,
+    ImplausiblePrice,
     /// The demand has too many different requests.
     TooLarge,
     /// The search reached its step limit. The limit is derived from a search time, which is why the message speaks of
     /// time. Counting steps gives the same result on every computer.
     #[serde(rename = "out_of_time")]
-    OutOfTime,
+    StepLimitReached,
 }
 
 impl fmt::Display for Quote {
@@ -48,21 +48,22 @@ impl fmt::Display for Quote {
         let rounded_cost = Price(self.cost.0.saturating_add(DISPLAY_STEP / 2) / DISPLAY_STEP * DISPLAY_STEP);
         write!(f, "{rounded_cost} per hour, ")?;
 
-        if self.bound.is_zero() {
+        if self.lower_bound.is_zero() {
             f.write_str("no lower bound proven")?;
-        } else if self.bound >= self.cost {
+        } else if self.lower_bound >= self.cost {
             f.write_str("the cheapest possible")?;
         } else {
             // The gap is in tenths of a percent, and is rounded up so that "at most" stays true.
-            let gap_permille = (u128::from((self.cost - self.bound).0) * 1000).div_ceil(self.bound.0.into());
+            let gap_permille =
+                (u128::from((self.cost - self.lower_bound).0) * 1000).div_ceil(self.lower_bound.0.into());
             write!(f, "at most {}.{} % above the cheapest possible", gap_permille / 10, gap_permille % 10)?;
         }
         f.write_str(match self.caveat {
             None => "",
             Some(Caveat::MissingPrice) => " (not optimized: a pool has no price)",
-            Some(Caveat::AbsurdPrice) => " (not optimized: a pool has an implausibly high price)",
+            Some(Caveat::ImplausiblePrice) => " (not optimized: a pool has an implausibly high price)",
             Some(Caveat::TooLarge) => " (not optimized: too many different requests)",
-            Some(Caveat::OutOfTime) => " (the search ran out of time)",
+            Some(Caveat::StepLimitReached) => " (the search ran out of time)",
         })
     }
 }

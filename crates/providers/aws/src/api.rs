@@ -2,7 +2,7 @@
 //!
 //! EC2 and Auto Scaling use the query protocol, with XML responses. EKS uses REST with JSON.
 
-use crate::credentials::{Ring, Sources, signer};
+use crate::credentials::{CredentialSources, Ring, signer};
 use crate::instances::Page;
 use crate::refusal::ApiError;
 use http::{Request, header};
@@ -64,7 +64,7 @@ pub(crate) struct Api {
 
 /// The region and endpoint that calls are sent to, and the profile whose credentials sign them.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Location<'a> {
+pub(crate) struct CallTarget<'a> {
     pub(crate) region: &'a str,
     /// `None` selects the endpoint from the environment, or else the region's default.
     pub(crate) endpoint: Option<&'a str>,
@@ -72,7 +72,7 @@ pub(crate) struct Location<'a> {
     pub(crate) profile: Option<&'a str>,
 }
 
-impl<'a> Location<'a> {
+impl<'a> CallTarget<'a> {
     pub(crate) fn from_config(config: &'a AwsConfig) -> Self {
         let endpoint = config.endpoint.as_ref().map(|url| url.0.as_str());
         Self { region: &config.region, endpoint, profile: config.profile.as_deref() }
@@ -82,8 +82,8 @@ impl<'a> Location<'a> {
 impl Api {
     pub(crate) fn new(
         service: Service,
-        Location { region, endpoint, profile }: Location<'_>,
-        sources: &Sources,
+        CallTarget { region, endpoint, profile }: CallTarget<'_>,
+        sources: &CredentialSources,
         access: Access,
     ) -> Result<Self, ProviderError> {
         let client =

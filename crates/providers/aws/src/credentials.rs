@@ -2,7 +2,7 @@
 
 mod sources;
 
-pub(crate) use sources::Sources;
+pub(crate) use sources::CredentialSources;
 
 use bytes::Bytes;
 use http::{Request, Response};
@@ -36,7 +36,7 @@ pub(crate) fn signer(
     service: &str,
     region: &str,
     profile: Option<&str>,
-    sources: Sources,
+    sources: CredentialSources,
 ) -> std::result::Result<Signer<Credential>, ProviderError> {
     // Check that the profile in use exists. `AWS_PROFILE` is not in use if the environment also has keys.
     if let Some(profile) = profile {

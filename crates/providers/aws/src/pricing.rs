@@ -1,7 +1,7 @@
 //! Queries EC2 for the instance types that each zone of a region offers, and for their spot prices.
 
-use crate::api::{Api, EC2, Location};
-use crate::credentials::Sources;
+use crate::api::{Api, CallTarget, EC2};
+use crate::credentials::CredentialSources;
 use ostler_catalogue::{CapacityType, Prices};
 use ostler_config::AwsConfig;
 use ostler_model::Access;
@@ -43,8 +43,8 @@ struct Subnet {
 pub async fn fetch_prices(config: &AwsConfig, subnets: &BTreeSet<String>) -> Result<Prices, ProviderError> {
     let ec2 = Api::new(
         EC2,
-        Location::from_config(config),
-        &Sources::new(config.profile.as_deref()),
+        CallTarget::from_config(config),
+        &CredentialSources::new(config.profile.as_deref()),
         Access::ReadOnly,
     )?;
     let by_zone = [("LocationType".to_owned(), "availability-zone".to_owned())].into();

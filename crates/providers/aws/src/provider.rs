@@ -9,10 +9,10 @@
 //! A *workload* is a cluster that Ostler scales, and an *offering* is one kind of machine that one of its pools can
 //! launch. A launch *token* is the idempotency key of a launch, and is stored in a tag of its instance.
 
-use crate::api::{AUTO_SCALING, Api, EC2, Location, THROTTLE_RETRY_WINDOW, TIMEOUT};
+use crate::api::{AUTO_SCALING, Api, CallTarget, EC2, THROTTLE_RETRY_WINDOW, TIMEOUT};
 use crate::batch::Batch;
 use crate::check;
-use crate::credentials::Sources;
+use crate::credentials::CredentialSources;
 use crate::events::Events;
 use crate::group::Groups;
 use crate::instance_types;
@@ -90,8 +90,8 @@ impl AwsProvider {
     /// # Errors
     /// `OSTLER-P823` if the system's certificates cannot be read.
     pub fn open(config: AwsConfig, access: Access) -> Result<Self, ProviderError> {
-        let sources = Sources::new(config.profile.as_deref());
-        let api = |service| Api::new(service, Location::from_config(&config), &sources, access);
+        let sources = CredentialSources::new(config.profile.as_deref());
+        let api = |service| Api::new(service, CallTarget::from_config(&config), &sources, access);
         let ec2 = Arc::new(api(EC2)?);
         Ok(Self {
             launcher: Launcher::new(ec2.clone()),

@@ -65,7 +65,7 @@ impl Record {
         let token = LaunchToken::from(variables.get(env::TOKEN)?.as_str());
         let variable_of_tag = [
             (tags::WORKLOAD, env::WORKLOAD),
-            (tags::POOL, env::POOL),
+            (tags::POOL, env::OFFERING),
             (tags::INSTANCE, env::INSTANCE),
             (tags::ATTEMPT, env::ATTEMPT),
             (tags::KIND, env::KIND),

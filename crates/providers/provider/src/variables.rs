@@ -9,7 +9,7 @@ pub const TOKEN: &str = "OSTLER_LAUNCH_TOKEN";
 /// The variable for the id of the machine's workload: the cluster that it joins.
 pub const WORKLOAD: &str = "OSTLER_WORKLOAD";
 /// The variable for the id of the machine's offering: its kind of machine within a pool. The released name says "pool".
-pub const POOL: &str = "OSTLER_POOL";
+pub const OFFERING: &str = "OSTLER_POOL";
 /// The variable for the id of the instance record (Ostler's stored state of one machine) that the machine was launched
 /// for.
 pub const INSTANCE: &str = "OSTLER_INSTANCE_ID";
@@ -41,7 +41,7 @@ fn identity_variables(
     let pairs = [
         (TOKEN, token.as_str()),
         (WORKLOAD, spec.workload.as_str()),
-        (POOL, spec.offering.as_str()),
+        (OFFERING, spec.offering.as_str()),
         (INSTANCE, spec.instance.as_str()),
         (ATTEMPT, &spec.attempt.to_string()),
         (KIND, kind),

@@ -4,7 +4,7 @@
 //! process is started on the first call, and replaced after it has exited or a call has timed out.
 
 use crate::map::{PythonException, Response, error_from_exception};
-use ostler_config::RayNodesConfig;
+use ostler_config::RayNodeProviderConfig;
 use ostler_model::{Access, FailureClass};
 use ostler_provider::{ProviderError, last_line};
 use parking_lot::Mutex;
@@ -255,7 +255,7 @@ fn interpreter_of_script(script: &Path) -> Option<String> {
 }
 
 impl Bridge {
-    pub(crate) fn new(config: &RayNodesConfig, access: Access) -> Self {
+    pub(crate) fn new(config: &RayNodeProviderConfig, access: Access) -> Self {
         let timeout = Duration::from_millis(config.timeout.0);
         let mut provider = config.provider.0.clone();
         if let Some(settings) = provider.as_object_mut().filter(|settings| settings["type"] != "external") {

@@ -9,7 +9,7 @@ use crate::map::{self, Machine};
 use crate::process::Bridge;
 use crate::tag_store::{TagStore, Tags};
 use async_trait::async_trait;
-use ostler_config::RayNodesConfig;
+use ostler_config::RayNodeProviderConfig;
 use ostler_install::{Host, HostKeys, Installer, Job, Recipe, Ssh};
 use ostler_model::{Access, CloudId, FailureClass, InstanceId, LaunchToken, Millis};
 use ostler_provider::launches::{LaunchGuard, LaunchJournal, provider_dir, run_detached};
@@ -35,7 +35,7 @@ const BOOT_TIMEOUT: Duration = Duration::from_secs(900);
 pub struct RayNodesProvider(pub(crate) Arc<Inner>);
 
 pub(crate) struct Inner {
-    pub(crate) config: RayNodesConfig,
+    pub(crate) config: RayNodeProviderConfig,
     /// Whether listings include the workers that Ray's own autoscaler launched.
     lists_ray_launched_workers: bool,
     bridge: Bridge,
@@ -66,7 +66,7 @@ impl RayNodesProvider {
     /// # Errors
     /// `OSTLER-P401` or `OSTLER-P727`: the state directory cannot be used.
     pub fn open(
-        mut config: RayNodesConfig,
+        mut config: RayNodeProviderConfig,
         lists_ray_launched_workers: bool,
         access: Access,
     ) -> Result<Self, ProviderError> {

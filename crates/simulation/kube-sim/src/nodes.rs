@@ -26,7 +26,7 @@ pub fn template(offering: &Offering) -> KubeNode {
         ready_since: Timestamp(0),
         created_at: Timestamp(0),
         draining: false,
-        held: None,
+        protection_reason: None,
     }
 }
 
@@ -79,7 +79,7 @@ pub fn daemon_pod(daemon: &DaemonSetTemplate, node: &NodeId, created_at: Timesta
         nominated: None,
         created_at,
         terminating: false,
-        ignored: None,
+        ignore_reason: None,
         owner: Some(Arc::new(owner)),
         eviction: Eviction::default(),
     }

@@ -102,10 +102,10 @@ fn reset_scale_down(policy: &mut KubePolicy) {
     policy.empty = default.empty;
     policy.delay_after_add = default.delay_after_add;
     policy.buy_for_preferences = default.buy_for_preferences;
-    policy.budgets = default.budgets;
+    policy.drain_budgets = default.drain_budgets;
 
     for rules in policy.pools.values_mut() {
-        rules.keep = false;
+        rules.is_scale_down_disabled = false;
         rules.consolidate = None;
         rules.utilization_threshold_percent = None;
         rules.unneeded = None;

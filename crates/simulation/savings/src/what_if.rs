@@ -74,11 +74,11 @@ impl WhatIfCluster {
             cluster.pods.iter().filter(|pod| pod.is_pending() && !pod.is_daemon_or_mirror()).count();
         let copy = Arc::make_mut(&mut cluster);
         copy.pods.retain(|pod| pod.node.is_some() && !pod.terminating);
-        copy.requests.clear();
+        copy.provisioning_requests.clear();
         apply_restrictions(copy, fleet);
         use_real_daemon_requests(copy);
 
-        policy.ownership.shared.clear();
+        policy.ownership.shared_providers.clear();
         if let WorkloadPolicy::Kubernetes(kube) = &mut policy.workload {
             kube.shadow = false;
             remove_delays(kube);
@@ -344,7 +344,7 @@ fn remove_delays(policy: &mut KubePolicy) {
     policy.unneeded = Millis(0);
     policy.empty = None;
     policy.delay_after_add = Millis(0);
-    policy.budgets.retain(|budget| {
+    policy.drain_budgets.retain(|budget| {
         matches!(budget.nodes, NodeAllowance::Count(0) | NodeAllowance::Percent(0))
             && budget.windows.is_empty()
     });
@@ -366,7 +366,7 @@ fn apply_restrictions(cluster: &mut Cluster, fleet: &Fleet) {
         }
         // A node that somebody has cordoned is kept, since no autoscaler decides about it.
         if node.unschedulable {
-            node.held.get_or_insert_with(|| "it is cordoned".into());
+            node.protection_reason.get_or_insert_with(|| "it is cordoned".into());
         }
         // Nodes outside of the pools take no more pods, because those pods would leave the comparison.
         node.unschedulable |= fleet.foreign.contains(&node.id);

@@ -135,7 +135,7 @@ impl Environment {
                 workload_env.memory = memory.clone();
             }
             for record in &plan.changed {
-                if let Some(machine) = record.state().cloud() {
+                if let Some(machine) = record.state().cloud_id() {
                     workload_env.owners.insert(machine.clone(), record.id().clone());
                 }
                 workload_env.records.insert(record.id().clone(), record.clone());

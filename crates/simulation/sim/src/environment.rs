@@ -184,7 +184,7 @@ impl WorkloadEnv {
     /// The instance records that are not in a terminal state, and whose machine does not exist.
     pub(crate) fn records_without_machine(&self) -> impl Iterator<Item = &Instance> {
         self.records.values().filter(|record| {
-            let cloud_id = record.state().cloud();
+            let cloud_id = record.state().cloud_id();
             !record.state().name().is_final()
                 && !self.machines.iter().any(|machine| Some(&machine.id) == cloud_id)
         })

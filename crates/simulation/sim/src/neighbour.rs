@@ -42,7 +42,7 @@ fn share_clouds(env: &mut Environment, identity: &str) {
     env.mistakes.mark = Some(ClusterMark::from_identity(identity));
     for workload_env in env.workloads.values_mut() {
         let ownership = &mut workload_env.setup.policy.ownership;
-        ownership.shared = env.clouds.keys().cloned().collect();
+        ownership.shared_providers = env.clouds.keys().cloned().collect();
         ownership.mark = env.mistakes.mark;
     }
 }

@@ -30,7 +30,7 @@ impl Simulation {
                 return self.change_policy(workload, |policy| policy.scale_down = false);
             }
             Operation::ZeroBudget => {
-                return self.change_policy(workload, |policy| policy.budgets.push(zero_budget()));
+                return self.change_policy(workload, |policy| policy.drain_budgets.push(zero_budget()));
             }
         };
         if let Some(action) = action {
@@ -143,7 +143,7 @@ fn zero_budget() -> DrainBudget {
 
 /// The action that removes one of the overrides, or `None` if there are none left.
 fn next_undo(overrides: &Overrides) -> Option<Action> {
-    if overrides.has_a_pause() {
+    if overrides.is_paused_in_any_way() {
         return Some(Action::Resume);
     }
     if let Some(instance) = overrides.protected.first() {

@@ -62,7 +62,7 @@ pub enum Refusal {
     /// The request is addressed to this host name, which is not allowed.
     HostName(String),
     /// The token is missing or wrong.
-    Token,
+    InvalidToken,
 }
 
 impl Access {
@@ -84,7 +84,11 @@ impl Access {
         }
 
         if let Some(token) = &self.token {
-            return if has_token(request.headers(), &token.get()) { Ok(()) } else { Err(Refusal::Token) };
+            return if has_token(request.headers(), &token.get()) {
+                Ok(())
+            } else {
+                Err(Refusal::InvalidToken)
+            };
         }
 
         // Without a token or a client certificate, only the host name protects against DNS rebinding.
@@ -235,11 +239,11 @@ mod tests {
         assert_eq!(send("Bearer s3cret"), Ok(()));
         assert_eq!(send("bearer s3cret"), Ok(()));
         assert_eq!(check(&access, "10.0.0.1", &[(TOKEN_HEADER, "s3cret")]), Ok(()));
-        assert_eq!(check(&access, "10.0.0.1", &[(TOKEN_HEADER, "s3cre")]), Err(Refusal::Token));
+        assert_eq!(check(&access, "10.0.0.1", &[(TOKEN_HEADER, "s3cre")]), Err(Refusal::InvalidToken));
         for value in
             ["", "s3cret", "Basic s3cret", "Bearer", "Bearer s3cre", "Bearer s3crets", "Bearer S3cret"]
         {
-            assert_eq!(send(value), Err(Refusal::Token), "{value}");
+            assert_eq!(send(value), Err(Refusal::InvalidToken), "{value}");
         }
         assert!(!format!("{access:?} {:?}", Token::new("s3cret")).contains("s3cret"));
         assert!(Token::new(" \n").is_none());

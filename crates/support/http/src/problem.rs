@@ -53,7 +53,7 @@ impl IntoResponse for Problem {
 pub(crate) struct Disconnect;
 
 /// Makes the server close the connection after this response, so that a rejected client does not keep its slot.
-pub fn disconnect(mut response: Response) -> Response {
+pub fn with_connection_close(mut response: Response) -> Response {
     response.extensions_mut().insert(Disconnect);
     response
 }

@@ -3,7 +3,7 @@
 use axum::Router;
 use axum::response::IntoResponse;
 use axum::routing::get;
-use ostler_http::{ConnectionLimit, disconnect, serve};
+use ostler_http::{ConnectionLimit, serve, with_connection_close};
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -40,7 +40,7 @@ async fn start() -> (SocketAddr, oneshot::Sender<()>, JoinHandle<()>) {
         )
         .route("/slower", get(move || slow(3000)))
         .route("/large", get(async || vec![b'x'; LARGE]))
-        .route("/refused", get(async || disconnect("no".into_response())));
+        .route("/refused", get(async || with_connection_close("no".into_response())));
     let limit = ConnectionLimit::new(100);
     let served = serve(listener, limit, || None, router, async { drop(stopped.await) });
     (address, stop, tokio::spawn(served))

@@ -23,9 +23,9 @@ pub struct Config {
     /// The maximum time from the first change of a burst until the main loop is woken.
     pub batch_max: Duration,
     /// Observations fail once the API server has not responded, or any cached kind has been stale, for this long.
-    pub outage: Duration,
+    pub outage_limit: Duration,
     /// The node conditions that mark a node as broken, as `TYPE=STATUS`.
-    pub conditions: BTreeSet<Arc<str>>,
+    pub broken_node_conditions: BTreeSet<Arc<str>>,
     /// The value of `scale_down.unneeded`: how long a node must be unneeded before it is removed. It paces the writes
     /// of the `pod-deletion-cost` annotation. `None` disables these writes.
     pub deletion_costs: Option<Millis>,
@@ -42,8 +42,8 @@ impl Default for Config {
             needs_permits: false,
             batch_idle: Duration::from_secs(1),
             batch_max: Duration::from_secs(10),
-            outage: Duration::from_secs(15),
-            conditions: BTreeSet::new(),
+            outage_limit: Duration::from_secs(15),
+            broken_node_conditions: BTreeSet::new(),
             deletion_costs: None,
             shadow: false,
         }

@@ -51,7 +51,7 @@ pub(crate) async fn run(client: Client, cache: Arc<Cache>, events: EventRecorder
                 | Step::Cancel { ref node, .. } => {
                     // The cause is only reported, in an eviction's Event and in Ostler's history. It defaults to
                     // `Asked` (removed on request).
-                    let cause = permits.get(node).copied().unwrap_or(RemovalCause::Asked);
+                    let cause = permits.get(node).copied().unwrap_or(RemovalCause::Requested);
                     in_flight.spawn(executor.clone().execute(step, cause));
                 }
             }
@@ -88,7 +88,7 @@ fn next_steps(
     cache.read(|facts| {
         let drains = facts.drains(facts.pods.parsed.values());
         if !config.needs_permits {
-            permits.extend(drains.iter().map(|drain| (drain.node.clone(), RemovalCause::Asked)));
+            permits.extend(drains.iter().map(|drain| (drain.node.clone(), RemovalCause::Requested)));
         }
 
         // The evictor also runs without drains, so that it forgets the ones that have ended.

@@ -67,7 +67,7 @@ impl KubernetesWorkload {
 
     /// Like [`Self::start`], but with an existing client.
     pub fn from_client(client: Client, config: Config) -> Self {
-        let cache = Arc::new(Cache::new(watch::kinds(), config.outage));
+        let cache = Arc::new(Cache::new(watch::kinds(), config.outage_limit));
         let publisher = Publisher::new(client.clone(), &config);
         let mut tasks = watch::start(&client, &cache, &config);
 

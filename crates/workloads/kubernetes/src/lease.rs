@@ -51,7 +51,7 @@ pub struct Lease {
     pub duration: Duration,
     /// The Helm release of which the holder is a replica, if known. A Lease never passes to another Helm release, which
     /// would have other pools and would not know the machines that this one has launched.
-    pub release: Option<String>,
+    pub helm_release: Option<String>,
     /// Where the other replicas reach the holder's API.
     pub api: Option<SocketAddr>,
 }
@@ -239,7 +239,7 @@ impl Lease {
 
     /// Fails if the Lease belongs to another Helm release.
     fn check_helm_release(&self, object: &LeaseObject) -> Result<(), WorkloadError> {
-        let Some(own) = &self.release else { return Ok(()) };
+        let Some(own) = &self.helm_release else { return Ok(()) };
         let Some(other) = object.annotations().get(RELEASE_ANNOTATION) else { return Ok(()) };
         if own == other {
             return Ok(());
@@ -257,7 +257,7 @@ impl Lease {
     /// Adds this holder's Helm release and API address to the Lease object.
     fn annotate(&self, object: &mut LeaseObject) {
         let annotations = object.annotations_mut();
-        if let Some(release) = &self.release {
+        if let Some(release) = &self.helm_release {
             annotations.insert(RELEASE_ANNOTATION.to_owned(), release.clone());
         }
         if let Some(api) = self.api {

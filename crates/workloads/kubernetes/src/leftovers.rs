@@ -16,7 +16,7 @@ use serde_json::json;
 ///
 /// # Errors
 /// The API server rejects another request or does not respond.
-pub async fn remove_leftovers(
+pub async fn remove_taints_and_annotations(
     client: &Client,
     is_released: impl Fn(&str) -> bool,
 ) -> Result<(), kube::Error> {

@@ -156,8 +156,9 @@ mod tests {
 
     #[test]
     fn a_passed_deadline_creates_a_new_version() {
-        let waits =
-            |state: &WorkloadState| state.cluster.as_ref().expect("a cluster").pods[0].ignored.is_some();
+        let waits = |state: &WorkloadState| {
+            state.cluster.as_ref().expect("a cluster").pods[0].ignore_reason.is_some()
+        };
         let mut last = ObserverState::default();
         let early = last.observe(&snapshot(7), NOW + Millis(59_999));
         let late = last.observe(&snapshot(7), NOW + Millis(60_000));

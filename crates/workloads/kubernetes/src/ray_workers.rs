@@ -158,7 +158,7 @@ fn draining_worker_update(facts: &Facts, key: &Key) -> Option<PodUpdate> {
 
     // A worker that is already draining is annotated again only to add the deadline of an interruption.
     let needs_deadline = deadline.is_some() && !pod.has_leave_deadline;
-    let ray_worker = pod.eviction.worker?;
+    let ray_worker = pod.eviction.ray_worker?;
     if ray_worker.is_draining && !needs_deadline {
         return None;
     }
@@ -173,7 +173,7 @@ fn draining_worker_update(facts: &Facts, key: &Key) -> Option<PodUpdate> {
 /// pending Ray worker, or already has this outcome. A change of only the text is not written.
 fn pending_worker_update(facts: &Facts, notice: &PodNotice) -> Option<PodUpdate> {
     let pod = facts.pods.get(&notice.namespace, &notice.name)?;
-    let is_pending_worker = pod.uid == notice.uid && pod.eviction.worker.is_some() && pod.node.is_none();
+    let is_pending_worker = pod.uid == notice.uid && pod.eviction.ray_worker.is_some() && pod.node.is_none();
     if !is_pending_worker || pod.scale_up_notice == Some(notice.reason) {
         return None;
     }

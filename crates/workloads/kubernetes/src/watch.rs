@@ -67,7 +67,7 @@ pub(crate) fn start(client: &Client, cache: &Arc<Cache>, config: &Config) -> Tas
     spawner.watch(object::PODS, read_pod, |facts| &mut facts.pods);
 
     // Keep only the conditions that mark a node as broken, so that changes of the others do not wake the controllers.
-    let broken_conditions = config.conditions.clone();
+    let broken_conditions = config.broken_node_conditions.clone();
     let read_node = move |object, _| {
         let mut node = map::parse_node(object)?;
         node.conditions.retain(|condition| broken_conditions.contains(condition));

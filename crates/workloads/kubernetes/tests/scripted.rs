@@ -86,7 +86,7 @@ impl Server {
             "users": [{"name": "u", "user": {"token": "t"}}]});
         std::fs::write(&kubeconfig, text.to_string()).expect("a file");
         let connection = Connection::read_write(kubeconfig);
-        let config = Config { connection, outage, ..Config::default() };
+        let config = Config { connection, outage_limit: outage, ..Config::default() };
         Self { script, workload: KubernetesWorkload::start(config).expect("it starts"), _dir: dir }
     }
 
@@ -257,7 +257,7 @@ async fn objects_that_make_no_sense_cost_themselves_alone() {
         skipped.iter().any(|text| text == "pod default/b: container c: cpu: \"lots\" is not an amount"),
         "{skipped:?}"
     );
-    let held = state.cluster.as_ref().expect("a cluster").nodes[0].held.as_deref();
+    let held = state.cluster.as_ref().expect("a cluster").nodes[0].protection_reason.as_deref();
     assert_eq!(held, Some("pod default/b on it cannot be read"), "its node is not taken for empty");
 
     server
@@ -441,7 +441,8 @@ async fn pod_groups_are_read_and_a_missing_permission_for_them_only_warns() {
     assert!(matches!(&warnings[..], [one] if one.contains("podgroups")), "{warnings:?}");
 
     server.script().forbidden.clear();
-    let minimums = |seen: &_| cluster(seen).groups.iter().map(|group| group.min_count).collect::<Vec<_>>();
+    let minimums =
+        |seen: &_| cluster(seen).pod_groups.iter().map(|group| group.min_count).collect::<Vec<_>>();
     server.sees("the groups", |seen| minimums(seen) == [1, 4] && server.workload.warnings().is_empty()).await;
 }
 
@@ -459,7 +460,9 @@ async fn a_node_names_its_claim_in_an_annotation_or_a_label() {
         server.send("/api/v1/nodes", &event("MODIFIED", &node)).await;
         let is_named = |state: &WorkloadState| state.nodes[0].cloud == Some(claim.into());
         server
-            .sees(place, |seen| seen.as_ref().is_ok_and(is_named) && cluster(seen).nodes[0].held.is_none())
+            .sees(place, |seen| {
+                seen.as_ref().is_ok_and(is_named) && cluster(seen).nodes[0].protection_reason.is_none()
+            })
             .await;
     }
 }

@@ -31,7 +31,7 @@ pub(crate) fn access_denied(refusal: Refusal) -> Problem {
             let detail = "connections from this address are not allowed by `access.networks`";
             Problem::new(StatusCode::FORBIDDEN, "OSTLER-L010", detail)
         }
-        Refusal::Token => {
+        Refusal::InvalidToken => {
             Problem::new(StatusCode::UNAUTHORIZED, "OSTLER-L011", "the bearer token is missing or wrong")
         }
         Refusal::Insecure => {

@@ -8,7 +8,7 @@ use axum::Router;
 use axum::body::Body;
 use axum::http::{HeaderMap, Request, header};
 use axum::response::{IntoResponse, Response};
-use ostler_http::{Access, Problem, Reloadable, SecurityLevel, Tls, disconnect};
+use ostler_http::{Access, Problem, Reloadable, SecurityLevel, Tls, with_connection_close};
 use ostler_workload::ScaleRequests;
 use std::net::SocketAddr;
 use std::sync::{Arc, Weak};
@@ -95,7 +95,7 @@ pub(crate) async fn dispatch(listener: Weak<Listener>, mut request: Request<Body
     let found = listener.upgrade().and_then(|listener| listener.find(is_grpc, request.uri().path()));
     let Some((base_path_len, service)) = found else { return respond(problem::not_found()) };
     if let Err(refusal) = service.access.check(&request) {
-        return disconnect(respond(problem::access_denied(refusal)));
+        return with_connection_close(respond(problem::access_denied(refusal)));
     }
 
     if base_path_len > 0 {

@@ -8,8 +8,9 @@
 
 use crate::proto::autoscaler as ray;
 use ostler_model::{
-    Bundle, CloudId, Demand, Floor, Gang, GangId, Labels, Millis, Node, NodeId, NodeStatus, OfferingId,
-    Operator, Quantity, Resources, Selector, Shape, Strategy, Task, Term, Topology, WorkloadState,
+    Bundle, CloudId, Demand, ExplicitRequest, Gang, GangId, Labels, Millis, Node, NodeId, NodeStatus,
+    OfferingId, Operator, Quantity, Resources, Selector, Shape, Strategy, Task, Term, Topology,
+    WorkloadState,
 };
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
@@ -45,7 +46,7 @@ pub fn workload_state(state: ray::ClusterResourceState) -> WorkloadState {
         version: state.cluster_resource_state_version,
         session: state.cluster_session_name,
         nodes: nodes.into(),
-        demand: Demand { tasks: merge_equal_shapes(tasks), gangs, floors },
+        demand: Demand { tasks: merge_equal_shapes(tasks), gangs, explicit_requests: floors },
         other_autoscaler: None,
         head: None,
         former_head: None,
@@ -218,10 +219,13 @@ fn merge_equal_shapes(tasks: Vec<Task>) -> Vec<Task> {
 
 /// Converts a call of `request_resources`. Ostler reports the whole cluster to Ray Data as one node group, and Ray
 /// Data's requests for another node of that group are left out.
-fn convert_floor(mut constraint: ray::ClusterResourceConstraint, skipped: &mut Vec<String>) -> Floor {
+fn convert_floor(
+    mut constraint: ray::ClusterResourceConstraint,
+    skipped: &mut Vec<String>,
+) -> ExplicitRequest {
     constraint.resource_requests.retain(|request| !crate::cluster_config::is_whole_cluster_request(request));
     let convert = |request| convert_task(request).map_err(|reason| format!("request_resources: {reason}"));
-    Floor { tasks: merge_equal_shapes(convert_all(constraint.resource_requests, convert, skipped)) }
+    ExplicitRequest { tasks: merge_equal_shapes(convert_all(constraint.resource_requests, convert, skipped)) }
 }
 
 /// Converts a pending placement group.

@@ -4,7 +4,9 @@
 //! an offering (a kind of machine of a pool) is reported as a Ray node type.
 
 use crate::proto::autoscaler as ray;
-use ostler_model::{Bundle, Demand, Floor, Gang, Operator, Selector, Shape, Strategy, Task, Timestamp};
+use ostler_model::{
+    Bundle, Demand, ExplicitRequest, Gang, Operator, Selector, Shape, Strategy, Task, Timestamp,
+};
 use ostler_workload::{FailedLaunch, PendingInstance, PendingLaunch, StatusUpdate};
 
 /// How many bundles of a placement group are reported. Ray's message has one entry for each, so it needs a limit.
@@ -12,7 +14,7 @@ const BUNDLES_MAX: u64 = 10_000;
 
 /// Builds the report for the GCS. The GCS drops a report whose `version` is lower than that of the previous one.
 pub fn autoscaling_state(status: &StatusUpdate, version: i64) -> ray::AutoscalingState {
-    let Demand { tasks, gangs, floors } = &status.infeasible;
+    let Demand { tasks, gangs, explicit_requests: floors } = &status.infeasible;
     ray::AutoscalingState {
         last_seen_cluster_resource_state_version: status.workload_version,
         autoscaler_state_version: version,
@@ -118,7 +120,7 @@ fn bundle_request(gang: &Gang, shape: &Shape) -> ray::ResourceRequest {
 }
 
 /// Converts a minimum capacity that was set with `request_resources`.
-fn cluster_constraint(floor: &Floor) -> ray::ClusterResourceConstraint {
+fn cluster_constraint(floor: &ExplicitRequest) -> ray::ClusterResourceConstraint {
     let by_count = |Task { shape, count }: &Task| ray::ResourceRequestByCount {
         request: Some(resource_request(shape)),
         count: i64::try_from(*count).unwrap_or(i64::MAX),

@@ -63,7 +63,8 @@ impl DrainCause {
         unused: Millis,
     ) -> Self {
         // A node that is removed for never starting counts as idle: if it gets a pod meanwhile, it did start and stays.
-        if cause.is_idle() || matches!(cause, RemovalCause::NeverJoined | RemovalCause::PendingIdle) {
+        if cause.is_idle() || matches!(cause, RemovalCause::NeverJoined | RemovalCause::UnneededWhileStarting)
+        {
             return Self::Idle { unused };
         }
 

@@ -80,7 +80,7 @@ impl World {
             },
             batch_idle: Duration::from_millis(100),
             batch_max: Duration::from_secs(1),
-            outage: Duration::from_secs(4),
+            outage_limit: Duration::from_secs(4),
             ..Config::default()
         }
     }

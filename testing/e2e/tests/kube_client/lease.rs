@@ -13,7 +13,7 @@ use tokio::sync::watch;
 const LENGTH: Duration = Duration::from_secs(9);
 
 fn lease(holder: &str) -> Lease {
-    Lease { name: "ostler".into(), holder: holder.into(), duration: LENGTH, release: None, api: None }
+    Lease { name: "ostler".into(), holder: holder.into(), duration: LENGTH, helm_release: None, api: None }
 }
 
 /// A host that slept beyond the end of its term must know that before any task has run.

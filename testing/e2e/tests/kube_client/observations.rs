@@ -65,7 +65,7 @@ async fn everything_is_seen() {
         "{:?}",
         spec.volumes
     );
-    assert_eq!(find("see-gated").0.ignored.as_deref(), Some("scheduling gates: example.com/wait"));
+    assert_eq!(find("see-gated").0.ignore_reason.as_deref(), Some("scheduling gates: example.com/wait"));
     assert!(find("see-device").1.unsupported.is_some());
     let (_, spec) = find("see-terms");
     assert_eq!(
@@ -80,10 +80,13 @@ async fn everything_is_seen() {
     );
 
     assert!(seen.daemon_sets.iter().any(|daemon| &*daemon.name == "default/see-daemon"));
-    assert!(seen.budgets.iter().any(|budget| &*budget.name == "see-budget"));
+    assert!(seen.pdbs.iter().any(|budget| &*budget.name == "see-budget"));
     assert_eq!(seen.namespaces["see-space"].get("team").map(|team| &**team), Some("a"));
-    let headroom =
-        seen.headroom.iter().find(|headroom| &*headroom.name == "default/see-good").expect("the buffer");
+    let headroom = seen
+        .capacity_buffers
+        .iter()
+        .find(|headroom| &*headroom.name == "default/see-good")
+        .expect("the buffer");
     assert_eq!((headroom.count, seen.specs[headroom.spec].requests.get("cpu")), (2, Quantity::units(3)));
     let skipped: Vec<_> = state.skipped.iter().filter(|text| text.contains("see-")).collect();
     assert_eq!(skipped.len(), 1, "{skipped:?}");

@@ -267,7 +267,10 @@ fn obstacle(why: &[Unfit]) -> &'static str {
     let says = |of: fn(&Unfit) -> bool| why.iter().any(of);
     match () {
         () if says(|why| {
-            matches!(why, Unfit::PoolAtMax { .. } | Unfit::GroupAtMax { .. } | Unfit::TotalAtMax { .. })
+            matches!(
+                why,
+                Unfit::OfferingAtMax { .. } | Unfit::WholePoolAtMax { .. } | Unfit::TotalAtMax { .. }
+            )
         }) =>
         {
             "bounds"
@@ -285,7 +288,7 @@ fn is_static(why: &[Unfit]) -> bool {
         matches!(
             unfit,
             Unfit::TooLarge { .. }
-                | Unfit::TakenByDaemons { .. }
+                | Unfit::TakenByDaemonSets { .. }
                 | Unfit::NodeSelector { .. }
                 | Unfit::Taint { .. }
                 | Unfit::Unschedulable

@@ -3,7 +3,7 @@
 use super::hosts::until;
 use super::{launch, spec};
 use async_trait::async_trait;
-use ostler_config::{RayNodesConfig, provider_for_test};
+use ostler_config::{RayNodeProviderConfig, provider_for_test};
 use ostler_e2e::Hosts;
 use ostler_model::{Access, CloudId, CloudPhase, FailureClass, Millis};
 use ostler_provider::conformance::Disturbance;
@@ -104,7 +104,7 @@ impl Account {
         result
     }
 
-    fn config(&self, site: &str) -> RayNodesConfig {
+    fn config(&self, site: &str) -> RayNodeProviderConfig {
         let mut provider = self.provider.clone();
         provider["disable_node_updaters"] = json!(true);
         provider_for_test(json!({
@@ -260,7 +260,7 @@ async fn a_new_ostler_sees_what_the_last_one_was_still_creating() {
     let (old, machine) = (account.open("ours"), account.machine("i"));
     let launching = tokio::spawn(async move { launch(&old, &machine).await });
     until("the launch has reached the cloud", || account.workers() == 1).await;
-    let new = RayNodesConfig { timeout: Millis::secs(2), ..account.config("ours") };
+    let new = RayNodeProviderConfig { timeout: Millis::secs(2), ..account.config("ours") };
     let new = RayNodesProvider::open(new, true, Access::ReadWrite).expect("a good configuration");
     let error = new.list().await.expect_err("the listing may be incomplete");
     assert!(error.message.contains("launch has not finished yet"), "{error}");

@@ -3,7 +3,7 @@
 use super::occupied::{Raylet, node};
 use super::{launch, spec};
 use async_trait::async_trait;
-use ostler_config::{RayNodesConfig, provider_for_test};
+use ostler_config::{RayNodeProviderConfig, provider_for_test};
 use ostler_e2e::Hosts;
 use ostler_model::{Access, CloudId, FailureClass, Millis};
 use ostler_provider::conformance::Disturbance;
@@ -39,7 +39,7 @@ impl Place {
             .expect("a good configuration")
     }
 
-    fn config(&self, site: &str, mut provider: Value, timeout: Millis) -> RayNodesConfig {
+    fn config(&self, site: &str, mut provider: Value, timeout: Millis) -> RayNodeProviderConfig {
         let hosts: Vec<_> = (1..=9).map(|n| format!("10.0.0.{n}")).collect();
         provider["file"] = json!(self.dir.path().join("nodes.json"));
         provider["hosts"] = json!(hosts);
@@ -50,7 +50,7 @@ impl Place {
             "environment": {"PYTHONPATH": project("testing/e2e/tests/ssh"), "PYTHONDONTWRITEBYTECODE": "1"},
             "state_dir": self.dir.path().join(site), "appears_within": "0s", "gone_within": "5s",
         }));
-        RayNodesConfig { timeout, ..config }
+        RayNodeProviderConfig { timeout, ..config }
     }
 
     /// Launches a machine with this trouble, twice.
@@ -208,7 +208,7 @@ async fn a_plain_exception_is_a_refusal_and_a_gap_in_a_listing_is_no_end() {
 fn no_machine_is_created_after_ostler_has_stopped() {
     let place = Place::new(Value::Null);
     let settings = json!({"type": "external", "module": "nodes.Nodes"});
-    let config = RayNodesConfig {
+    let config = RayNodeProviderConfig {
         appears_within: Millis::secs(30),
         ..place.config("ours", settings, Millis::secs(60))
     };

@@ -287,7 +287,7 @@ impl Workload {
         Self {
             name: status.workload.to_string(),
             kind: status.kind.clone(),
-            paused: report.is_some_and(|report| report.overrides.has_a_pause()),
+            paused: report.is_some_and(|report| report.overrides.is_paused_in_any_way()),
             node_term: vocabulary.node(),
             pool_term: vocabulary.pool(),
             notes,

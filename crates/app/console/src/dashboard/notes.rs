@@ -115,7 +115,7 @@ fn headroom_in_japanese(headroom: &HeadroomReport) -> String {
 
 /// Describes the cost of the last scale-up, and its gap to `bound`, below which no choice of machines for the same
 /// demand can cost. A zero bound is unknown.
-fn quote_in_japanese(Quote { machines, cost, bound, caveat }: Quote) -> String {
+fn quote_in_japanese(Quote { machines, cost, lower_bound: bound, caveat }: Quote) -> String {
     let gap = if bound.is_zero() {
         "最安との差は不明".to_owned()
     } else if bound >= cost {
@@ -126,9 +126,9 @@ fn quote_in_japanese(Quote { machines, cost, bound, caveat }: Quote) -> String {
     };
     let caveat = caveat.map_or("", |caveat| match caveat {
         Caveat::MissingPrice => "(価格のないプールがあるため最適化していない)",
-        Caveat::AbsurdPrice => "(価格が極端に高いプールがあるため最適化していない)",
+        Caveat::ImplausiblePrice => "(価格が極端に高いプールがあるため最適化していない)",
         Caveat::TooLarge => "(要求の種類が多すぎるため最適化していない)",
-        Caveat::OutOfTime => "(探索が時間切れになった)",
+        Caveat::StepLimitReached => "(探索が時間切れになった)",
     });
     // Prices are in millionths. Round to four decimal places.
     let cost = Price(cost.0.saturating_add(50) / 100 * 100);

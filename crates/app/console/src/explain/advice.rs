@@ -101,11 +101,11 @@ const fn kubernetes_node_advice(why: &KubeKeepReason) -> Option<Advice> {
             "`scale_down.consolidate: true` にすれば、Pod の移動先を探す。",
         ],
         // `Due`: the node has to be removed, for example because it has expired, but one of its pods fits nowhere else.
-        KubeKeepReason::PodFitsNowhere { .. } | KubeKeepReason::Due { .. } => [
+        KubeKeepReason::PodFitsNowhere { .. } | KubeKeepReason::ForcedRemovalLacksRoom { .. } => [
             "It can be removed once each of its pods has ended or has a place on another node.",
             "すべての Pod が終わるか、他のノードに移せるようになれば削除できる。",
         ],
-        KubeKeepReason::Blocked { .. } => [
+        KubeKeepReason::UnevictablePod { .. } => [
             "It can be removed once that pod ends or may be evicted.",
             "その Pod が終わるか、退避できるようになれば削除できる。",
         ],
@@ -113,15 +113,15 @@ const fn kubernetes_node_advice(why: &KubeKeepReason) -> Option<Advice> {
             "It can be removed once that pod is scheduled or deleted.",
             "その Pod が配置されるか消されれば削除できる。",
         ],
-        KubeKeepReason::NotLongEnough => [
+        KubeKeepReason::AwaitsUnneededTime => [
             "It is removed sooner with a shorter `scale_down.unneeded`.",
             "`scale_down.unneeded` を短くすれば早く削除される。",
         ],
-        KubeKeepReason::DrainBudget => {
+        KubeKeepReason::DrainBudgetExhausted => {
             ["It is removed sooner with a larger disruption budget.", "バジェットを増やせば早く削除される。"]
         }
         // The node is protected by an operator, an annotation, another autoscaler's taint, or an unparsable pod.
-        KubeKeepReason::Held => [
+        KubeKeepReason::Protected => [
             "If an annotation keeps it, it can be removed once you remove that.",
             "アノテーションが原因なら、それを外せば削除できる。",
         ],
@@ -146,14 +146,16 @@ const fn rejection_advice(unfit: &Unfit, is_group: bool) -> Option<(u8, Advice)>
                 "しばらく後に再試行する。条件に合う別のプールがあれば、すぐにそちらを使う。",
             ],
         ),
-        Unfit::PoolAtMax { .. } | Unfit::TotalAtMax { .. } | Unfit::GroupAtMax { .. } if is_group => (
-            1,
-            [
-                "It can run if you raise that maximum. Waiting helps only if the whole group fits within it.",
-                "上限を上げれば動かせる。待って動くのは、グループ全体が上限に収まる場合だけ。",
-            ],
-        ),
-        Unfit::PoolAtMax { .. } | Unfit::TotalAtMax { .. } | Unfit::GroupAtMax { .. } => (
+        Unfit::OfferingAtMax { .. } | Unfit::TotalAtMax { .. } | Unfit::WholePoolAtMax { .. } if is_group => {
+            (
+                1,
+                [
+                    "It can run if you raise that maximum. Waiting helps only if the whole group fits within it.",
+                    "上限を上げれば動かせる。待って動くのは、グループ全体が上限に収まる場合だけ。",
+                ],
+            )
+        }
+        Unfit::OfferingAtMax { .. } | Unfit::TotalAtMax { .. } | Unfit::WholePoolAtMax { .. } => (
             1,
             [
                 "It can run if you raise that maximum, or once other work ends.",

@@ -12,7 +12,7 @@ use crate::humanize::ReasonText;
 use crate::language::{Language, tr};
 use crate::view::{MachineView, NodeView, PoolView, WorkloadView, last_listed, workload_view};
 use ostler_model::{InstanceId, Scale, Target, Timestamp};
-use ostler_planner::{InstanceReport, Overspend, PoolReport, Reason, Vocabulary, Waste};
+use ostler_planner::{InstanceReport, Overspend, PoolReport, Reason, RemovalWait, Vocabulary};
 use ostler_wire::{NodeStatusLine, ProviderStatus, Status, WorkloadStatus};
 use std::collections::BTreeSet;
 
@@ -358,15 +358,16 @@ fn removal_time_text(at: Timestamp, status: &WorkloadStatus, language: Language)
 }
 
 /// Describes how long a node has been unneeded, and what that has cost.
-fn waste_text(waste: Waste, status: &WorkloadStatus, language: Language) -> String {
-    let length = status.report.as_ref().map_or(waste.since, |report| report.at).since(waste.since);
+fn waste_text(waste: RemovalWait, status: &WorkloadStatus, language: Language) -> String {
+    let length =
+        status.report.as_ref().map_or(waste.unneeded_since, |report| report.at).since(waste.unneeded_since);
     let span = language.duration(length);
-    if waste.per_hour.is_zero() {
+    if waste.hourly_saving.is_zero() {
         return tr!(language, "for {span}", "{span}");
     }
 
     let hours = length.0 as f64 / 3_600_000.0;
-    let per_hour = waste.per_hour;
+    let per_hour = waste.hourly_saving;
     let amount = format!("{:.2}", per_hour.0 as f64 / 1e6 * hours);
     tr!(
         language,

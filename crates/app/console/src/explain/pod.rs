@@ -91,10 +91,10 @@ fn describe_bound_pod(
 fn is_kept_by(why: &KubeKeepReason, pod: &str) -> bool {
     match why {
         KubeKeepReason::PodFitsNowhere { pod: by, .. }
-        | KubeKeepReason::Spread { pod: by }
+        | KubeKeepReason::WouldCollapseSpread { pod: by }
         // The node has to be removed, for example because it has expired, but the pod fits nowhere else.
-        | KubeKeepReason::Due { pod: by, .. }
-        | KubeKeepReason::Blocked { pod: by, .. } => {
+        | KubeKeepReason::ForcedRemovalLacksRoom { pod: by, .. }
+        | KubeKeepReason::UnevictablePod { pod: by, .. } => {
             **by == *pod || pod.split_once('/').is_some_and(|(_, name)| **by == *name)
         }
         _ => false,

@@ -32,7 +32,7 @@ fn fix_for(obstacle: &Unfit, language: Language) -> Option<String> {
         Unfit::BackingOff => {
             tr!(language, "wait until its launches succeed again", "起動が再び成功するまで待つ")
         }
-        Unfit::PoolAtMax { .. } | Unfit::GroupAtMax { .. } => {
+        Unfit::OfferingAtMax { .. } | Unfit::WholePoolAtMax { .. } => {
             tr!(language, "raise the pool's `max`", "プールの `max` を上げる")
         }
         Unfit::TotalAtMax { .. } => tr!(language, "raise `max_nodes`", "`max_nodes` を上げる"),
@@ -90,7 +90,7 @@ fn fix_for(obstacle: &Unfit, language: Language) -> Option<String> {
                 "{volume} などを使っている他の Pod を止める"
             )
         }
-        Unfit::VolumePlace { volume } => {
+        Unfit::VolumeUnreachable { volume } => {
             tr!(
                 language,
                 "let the pool launch nodes that can reach its volumes, such as {volume}",
@@ -131,8 +131,8 @@ mod tests {
             no_room("cpu", 39_200),
             no_room("memory", 15_000 * MEBIBYTE - 10_000),
             no_room("nvidia.com/gpu", 0),
-            Unfit::PoolAtMax { max: 5 },
-            Unfit::GroupAtMax { max: 5 },
+            Unfit::OfferingAtMax { max: 5 },
+            Unfit::WholePoolAtMax { max: 5 },
         ];
 
         assert_eq!(

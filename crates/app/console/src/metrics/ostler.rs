@@ -170,7 +170,7 @@ metrics! {
         }
     };
     "ostler_last_launch_cost_per_hour" Gauge ["workload"] "What the machines of the last launch for demand cost in an hour." => |data, samples| add_last_launch(data, samples, |last| last.quote.cost);
-    "ostler_last_launch_bound_per_hour" Gauge ["workload"] "No machines for the same demand cost less than this; 0 if nothing was proven." => |data, samples| add_last_launch(data, samples, |last| last.quote.bound);
+    "ostler_last_launch_bound_per_hour" Gauge ["workload"] "No machines for the same demand cost less than this; 0 if nothing was proven." => |data, samples| add_last_launch(data, samples, |last| last.quote.lower_bound);
     "ostler_headroom_cost_per_hour" Gauge ["workload"] "What the machines cost in an hour that run or start only as headroom." => |data, samples| {
         for workload in &data.status.workloads {
             if let Some(headroom) = workload.report.as_ref().and_then(|report| report.headroom.as_ref()) {

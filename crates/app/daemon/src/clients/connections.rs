@@ -419,7 +419,7 @@ impl Connections {
         let machine = match record.state() {
             // `cloud` is the provider's id of the machine. `State::cloud` does not return it once the machine is gone.
             State::Terminated { cloud, .. } => cloud.as_ref(),
-            state => state.cloud(),
+            state => state.cloud_id(),
         }?;
         self.providers_for(workload, &step.offering).iter().find_map(|provider| provider.details(machine))
     }

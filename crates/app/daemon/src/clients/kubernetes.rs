@@ -60,7 +60,7 @@ pub(crate) fn client_config(config: &WorkloadConfig, kind: &KubernetesConfig) ->
         needs_permits: true,
         batch_idle: duration(kind.batch.idle),
         batch_max: duration(kind.batch.max),
-        conditions: policy.repair.conditions,
+        broken_node_conditions: policy.repair.conditions,
         deletion_costs,
         shadow: policy.shadow,
         ..Config::default()
@@ -130,7 +130,7 @@ pub async fn acquire_leases(
             name: settings.name.clone(),
             holder: process_name(),
             duration: duration(settings.duration),
-            release: configuration.store.kubernetes.as_ref().map(|store| store.name.clone()),
+            helm_release: configuration.store.kubernetes.as_ref().map(|store| store.name.clone()),
             api: replica.api,
         };
         tracing::info!(workload = %workload.id, lease = %lease.name, "waiting to become the leader");

@@ -43,11 +43,11 @@ pub(crate) fn for_workload(config: &Configuration, workload: &WorkloadConfig) ->
     let reachable = config
         .providers
         .iter()
-        .filter(|(_, provider)| provider.machine_traits().are_reachable_from_other_hosts);
+        .filter(|(_, provider)| provider.listing_properties().are_reachable_from_other_hosts);
     Ownership {
         sites,
-        shared: shared.cloned().collect(),
-        reachable: reachable.map(|(id, _)| id.clone()).collect(),
+        shared_providers: shared.cloned().collect(),
+        reachable_providers: reachable.map(|(id, _)| id.clone()).collect(),
         observer: match &workload.kind {
             WorkloadKind::Ray(ray) => Some(observer(config, ray.address.clone())),
             WorkloadKind::Polars(service, _) => Some(observer(config, polars_address(service))),
@@ -127,7 +127,7 @@ fn provider_location(config: &Configuration, id: &ProviderId) -> Option<String> 
 /// Whether the provider could list machines of another cluster under the same tags. That can happen if the user has
 /// kept the default `site`, and set up two clusters from the same example.
 fn may_list_other_clusters(config: &Configuration, id: &ProviderId) -> bool {
-    config.providers[id].machine_traits().may_be_shared && !config.providers_with_custom_site.contains(id)
+    config.providers[id].listing_properties().may_be_shared && !config.providers_with_custom_site.contains(id)
 }
 
 /// Describes from which host, and with which store, this process observes the cluster at `endpoint`. From a change of
@@ -188,9 +188,9 @@ mod tests {
                here: {type: process, command: x}}",
         );
         let ownership = for_workload(&config, &config.workloads[0]);
-        assert_eq!(ownership.shared, ["aws".into(), "default".into(), "same".into()].into());
+        assert_eq!(ownership.shared_providers, ["aws".into(), "default".into(), "same".into()].into());
         assert_eq!(
-            ownership.reachable,
+            ownership.reachable_providers,
             ["aws".into(), "chosen".into(), "default".into(), "same".into()].into()
         );
     }

@@ -93,7 +93,7 @@ impl Inventory {
     pub fn held_machines(&self) -> Vec<(WorkloadId, CloudId, OfferingId)> {
         let mut held = Vec::new();
         for stored in &self.workloads {
-            for (machine, offering) in stored.planner_view(&self.listings).held_machines() {
+            for (machine, offering) in stored.planner_view(&self.listings).machines_awaiting_adoption() {
                 if !stored.memory.is_adopted(machine) {
                     held.push((stored.setup.workload.clone(), machine.clone(), offering.clone()));
                 }

@@ -123,7 +123,7 @@ impl TeardownTargets {
             let (records, memory) = decode_records(&target.workload, &stored);
 
             // `cloud` is the provider's id of a record's machine, and `memory` is the planner's stored state.
-            let has_machines = records.iter().any(|record| record.state().cloud().is_some());
+            let has_machines = records.iter().any(|record| record.state().cloud_id().is_some());
             let is_other_cluster = !memory.session.is_empty() && memory.session != *id;
             if has_machines && is_other_cluster {
                 return Some(target.other_cluster_objection(&memory.session));
@@ -285,7 +285,7 @@ impl TargetCluster {
         inventory.launched_machines().any(|machine| machine.workload == self.workload)
             || inventory
                 .records()
-                .any(|(workload, record)| *workload == self.workload && record.state().cloud().is_some())
+                .any(|(workload, record)| *workload == self.workload && record.state().cloud_id().is_some())
     }
 
     /// Objects if the planner would pause a shutdown because the machines belong to another cluster. To find that out,

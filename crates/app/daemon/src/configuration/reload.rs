@@ -126,7 +126,7 @@ fn still_finds_machines(
                 if new
                     .providers
                     .get(old_provider)
-                    .is_some_and(|provider| provider.machine_traits().are_found_by_pool)
+                    .is_some_and(|provider| provider.listing_properties().are_found_by_pool)
                 {
                     return false;
                 }

@@ -178,8 +178,8 @@ fn why_stranded(report: &Report, spec: SpecIx, pod: &str) -> Option<String> {
 fn is_temporary(unfit: &Unfit) -> bool {
     matches!(
         unfit,
-        Unfit::PoolAtMax { .. }
-            | Unfit::GroupAtMax { .. }
+        Unfit::OfferingAtMax { .. }
+            | Unfit::WholePoolAtMax { .. }
             | Unfit::TotalAtMax { .. }
             | Unfit::AtLimit { .. }
             | Unfit::BackingOff

@@ -174,24 +174,24 @@ fn build_response(
 fn simulate_drain(snapshot: &Snapshot, request: &HandoverRequest) -> HandoverVerdict {
     // First rule out the situations in which Ostler would launch nothing at all, for which the verdict is `Held`.
     if snapshot.policy.shutdown.is_some() {
-        return HandoverVerdict::Held("it is removing all of its machines".to_owned());
+        return HandoverVerdict::LaunchesSuspended("it is removing all of its machines".to_owned());
     }
     let is_listed = |provider| snapshot.listings.get(provider).is_some_and(|listing| listing.result.is_ok());
     if !snapshot.offerings.iter().any(|offering| is_listed(&offering.pool.provider)) {
-        return HandoverVerdict::Held("none of its providers answers".to_owned());
+        return HandoverVerdict::LaunchesSuspended("none of its providers answers".to_owned());
     }
     if let Some(pool) = suspended_node_pool(snapshot, request) {
-        return HandoverVerdict::Held(format!("Karpenter still runs NodePool {pool}"));
+        return HandoverVerdict::LaunchesSuspended(format!("Karpenter still runs NodePool {pool}"));
     }
 
     let mut simulated = snapshot.clone();
     let Some(cluster) = cluster_mut(&mut simulated) else {
-        return HandoverVerdict::Held("it cannot observe the cluster".to_owned());
+        return HandoverVerdict::LaunchesSuspended("it cannot observe the cluster".to_owned());
     };
     let evicted = evict_pods(cluster, request, snapshot.now);
     let report = ostler_planner::plan(&simulated).report;
     if let Some(hold) = &report.hold {
-        return HandoverVerdict::Held(hold.text(VOCABULARY, report.at));
+        return HandoverVerdict::LaunchesSuspended(hold.text(VOCABULARY, report.at));
     }
 
     for pod in &evicted {

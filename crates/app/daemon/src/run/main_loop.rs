@@ -492,7 +492,7 @@ impl MainLoop {
     /// Logs a bug in Ostler, and makes sure that the snapshot that reproduces it is saved.
     fn report_alarm(&mut self, alarm: Alarm) {
         match alarm {
-            Alarm::PlanDropped { workload, findings } => {
+            Alarm::PlanDropped { workload, violations: findings } => {
                 self.status.record_dropped_plan();
                 if let Some(snapshot) = self.snapshots.get(&workload) {
                     self.plan_runner.save_failed_snapshot(snapshot);

@@ -288,10 +288,12 @@ fn infeasible_demand(demand: &Demand, report: &Report) -> Demand {
         // A gang is a placement group, and a floor is a `request_resources` call.
         match unplaced.kind {
             LaunchCause::Gang => infeasible.gangs.extend(demand.gangs.get(unplaced.index).cloned()),
-            LaunchCause::Floor => infeasible.floors.extend(demand.floors.get(unplaced.index).cloned()),
+            LaunchCause::ExplicitRequest => {
+                infeasible.explicit_requests.extend(demand.explicit_requests.get(unplaced.index).cloned())
+            }
             LaunchCause::Demand
             | LaunchCause::Min
-            | LaunchCause::Target
+            | LaunchCause::PolarsTarget
             | LaunchCause::Headroom
             | LaunchCause::Replacement => {
                 if let Some(task) = demand.tasks.get(unplaced.index) {

@@ -244,7 +244,7 @@ async fn poll_provider(id: &ProviderId, connections: &Connections) -> Option<Pol
         .config()?
         .providers
         .get(id)
-        .is_some_and(|provider| provider.machine_traits().may_be_omitted);
+        .is_some_and(|provider| provider.listing_properties().may_be_incomplete);
 
     // The engine uses these caveats to correct the listing from its records: some providers can omit a machine that
     // exists, and strays have the right tags but are in an unexpected place, such as another Auto Scaling group.

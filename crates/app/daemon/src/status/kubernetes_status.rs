@@ -39,7 +39,8 @@ pub(crate) fn pod_events(state: &WorkloadState, report: &Report) -> Vec<PodNotic
     for unplaced in &report.unplaced {
         let text = Reason::Infeasible { why: unplaced.why.clone() }.text(VOCABULARY, report.at);
         let count = EVENTS_PER_SPEC_MAX.min(usize::try_from(unplaced.count).unwrap_or(EVENTS_PER_SPEC_MAX));
-        let pods = pending.clone().filter(|pod| pod.spec.index() == unplaced.index && pod.ignored.is_none());
+        let pods =
+            pending.clone().filter(|pod| pod.spec.index() == unplaced.index && pod.ignore_reason.is_none());
         for pod in pods.take(count) {
             events.extend(pod_event(cluster, pod, PodNoticeReason::NotTriggerScaleUp, text.clone()));
         }

@@ -166,17 +166,17 @@ impl ReadModel for ReplicaStatus {
 
     /// A standby replica is ready once it knows the leader, because it could take over. Before that it is still
     /// starting.
-    fn ready(&self) -> Result<(), String> {
+    fn readiness(&self) -> Result<(), String> {
         let knows_leader = self.leader.lock().is_some();
         match self.status.get() {
-            Some(status) => status.ready(),
+            Some(status) => status.readiness(),
             None if knows_leader => Ok(()),
             None => Err("it is starting".to_owned()),
         }
     }
 
-    fn alive(&self) -> Result<(), String> {
-        self.status.get().map_or(Ok(()), |status| status.alive())
+    fn liveness(&self) -> Result<(), String> {
+        self.status.get().map_or(Ok(()), |status| status.liveness())
     }
 
     /// Without a main loop, the version changes once a second, so that readers keep refreshing the notice.
@@ -241,6 +241,6 @@ mod tests {
         let notice = standby.notice(after(3660));
         assert_eq!(standby.slow_start_warning(after(3660)).as_ref(), Some(&notice));
         assert!(notice.starts_with("Starting for 60 s") && notice.ends_with("[OSTLER-D041]"), "{notice}");
-        assert_eq!(standby.alive(), Ok(()));
+        assert_eq!(standby.liveness(), Ok(()));
     }
 }

@@ -502,7 +502,7 @@ impl ReadModel for StatusStore {
     }
 
     /// The liveness probe fails if the main loop hangs, or if planning is stuck for every workload.
-    fn alive(&self) -> Result<(), String> {
+    fn liveness(&self) -> Result<(), String> {
         if let Some(time) = self.heartbeat.hung_for() {
             return Err(format!("the main loop has been stuck for {} s", time.as_secs()));
         }
@@ -532,7 +532,7 @@ impl ReadModel for StatusStore {
 
     /// The readiness probe passes if the latest poll of every workload and provider has succeeded, and every workload
     /// has a plan.
-    fn ready(&self) -> Result<(), String> {
+    fn readiness(&self) -> Result<(), String> {
         let state = self.state.lock();
         for (source, _) in self.connections.sources() {
             match source {

@@ -101,9 +101,9 @@ impl Handover {
             vec![format!("Deployment to scale to 0: {}", handover.deployment_name())],
             section(
                 "Its groups",
-                groups
-                    .iter()
-                    .map(|group| format!("{}: {}", group.name, pluralize(group.instances.len(), "instance"))),
+                groups.iter().map(|group| {
+                    format!("{}: {}", group.name, pluralize(group.scale_in_protection.len(), "instance"))
+                }),
             ),
             vec![format!(
                 "Ostler manages {} so far. It adopts an instance once that is ten minutes old.",
@@ -205,8 +205,9 @@ impl Handover {
 
         let nodes = list_all(&Api::<Node>::all(self.client()), ListParams::default()).await;
         for node in nodes.map_err(failed("list the nodes"))? {
-            let is_member =
-                |id: &str| self.installation.groups.iter().any(|group| group.instances.contains_key(id));
+            let is_member = |id: &str| {
+                self.installation.groups.iter().any(|group| group.scale_in_protection.contains_key(id))
+            };
             if instance_id(&node).is_some_and(is_member)
                 && should_be_adopted(&node)
                 && !forecast.manages(&node.name_any())
@@ -365,7 +366,7 @@ impl Handover {
             }
         };
         group
-            .instances
+            .scale_in_protection
             .iter()
             .filter(|(id, is_protected)| **is_protected && !was_protected(id))
             .map(|(id, _)| id.as_str())
@@ -438,8 +439,10 @@ fn needs_protection(group: &Group) -> bool {
 
 /// The group's scale-in protection as it is now, to be saved before a takeover changes it.
 fn current_protection(group: &Group) -> Protection {
-    let exceptions =
-        group.instances.iter().filter(|(_, is_protected)| **is_protected != group.protects_new_instances);
+    let exceptions = group
+        .scale_in_protection
+        .iter()
+        .filter(|(_, is_protected)| **is_protected != group.protects_new_instances);
     Protection {
         protects_new_instances: group.protects_new_instances,
         exceptions: exceptions.map(|(id, _)| id.clone()).collect(),

@@ -8,7 +8,7 @@ use kube::api::{Api, ListParams};
 use ostler_kube_client::fields::{name, text};
 use ostler_kube_client::{KubeError, for_each_object, list_all};
 use ostler_model::Access;
-use ostler_provider_aws::{Account, Group};
+use ostler_provider_aws::{AutoScalingGroups, Group};
 use serde_json::{Value, json};
 
 /// The name of the ConfigMap of the priority expander.
@@ -21,7 +21,7 @@ pub(crate) struct Installation {
     /// The flags that remain after those for the cloud provider and the groups have been read.
     pub(crate) flags: Flags,
     pub(crate) region: String,
-    pub(crate) account: Account,
+    pub(crate) account: AutoScalingGroups,
     /// The groups that Cluster Autoscaler scales. A `--nodes` flag narrows the minimum and maximum of its group.
     pub(crate) groups: Vec<Group>,
 }
@@ -111,7 +111,7 @@ impl Installation {
 
         let region = region(container, objects)
             .ok_or("neither its Deployment nor a node names the region; set AWS_REGION")?;
-        let account = Account::open(&region, access).map_err(|error| error.to_string())?;
+        let account = AutoScalingGroups::open(&region, access).map_err(|error| error.to_string())?;
         let groups = select_groups(account.groups().await.map_err(|error| error.to_string())?, &mut flags)?;
         if groups.is_empty() {
             return Err(format!(

@@ -63,8 +63,8 @@ fn may_drain_busy_node(replay: &ReplayedPlan<'_>, id: &InstanceId, cause: Remova
         | RemovalCause::Outdated
         | RemovalCause::Expired
         | RemovalCause::Broken
-        | RemovalCause::PoolGone
-        | RemovalCause::Asked
+        | RemovalCause::RemovedFromConfig
+        | RemovalCause::Requested
         | RemovalCause::Shutdown => true,
         // These causes move the pods of a Kubernetes node to other nodes.
         RemovalCause::Underused | RemovalCause::Consolidated | RemovalCause::Unready => true,

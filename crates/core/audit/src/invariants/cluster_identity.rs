@@ -81,7 +81,7 @@ pub(crate) fn check(replay: &ReplayedPlan<'_>) -> Vec<String> {
 /// cluster (which cannot be checked for Polars), is still booting, no longer exists, or was declared to be this
 /// cluster's with `ostler adopt`.
 fn may_run_in_other_cluster(replay: &ReplayedPlan<'_>, record: &Instance) -> bool {
-    let Some(machine_id) = record.state().cloud() else { return false };
+    let Some(machine_id) = record.state().cloud_id() else { return false };
     if record.state().node().is_none() {
         return false;
     }
@@ -113,7 +113,7 @@ fn check_shutdown_removals(replay: &ReplayedPlan<'_>) -> Vec<String> {
 /// adopted.
 fn is_foreign_machine(replay: &ReplayedPlan<'_>, record: &Instance) -> bool {
     let memory = &replay.snapshot.memory;
-    let Some(machine_id) = record.state().cloud() else { return false };
+    let Some(machine_id) = record.state().cloud_id() else { return false };
 
     // The name of each machine that Ostler launches begins with the seed, a random number that identifies the store.
     let own_prefix = format!("i-{:08x}-", memory.seed as u32);

@@ -26,7 +26,7 @@ pub(crate) fn check(replay: &ReplayedPlan<'_>) -> Vec<String> {
         for node in replay.nodes.values() {
             // Ostler's stored record of the machine may not name the node, so also consider every node that reports the
             // machine's id (`cloud`).
-            let is_on_machine = recorded_node == Some(&node.id) || node.cloud.as_ref() == from.cloud();
+            let is_on_machine = recorded_node == Some(&node.id) || node.cloud.as_ref() == from.cloud_id();
             if is_on_machine
                 && node.status != NodeStatus::Drained
                 && occupied.contains(&node.id)

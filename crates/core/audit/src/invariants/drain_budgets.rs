@@ -42,7 +42,7 @@ pub(crate) fn check(replay: &ReplayedPlan<'_>) -> Vec<String> {
     let node_labels: BTreeMap<&NodeId, &Labels> =
         cluster.nodes.iter().map(|node| (&node.id, &node.labels)).collect();
     policy
-        .budgets
+        .drain_budgets
         .iter()
         .filter(|budget| {
             budget.windows.is_empty() || budget.windows.iter().any(|window| window.contains(now))
@@ -54,7 +54,7 @@ pub(crate) fn check(replay: &ReplayedPlan<'_>) -> Vec<String> {
 /// Returns the drain that a transition begins, unless an operator, an interruption or `ostler down` has forced it.
 fn budgeted_drain(transition: Transition<'_>) -> Option<NewDrain<'_>> {
     let Event::DrainRequested { cause, .. } = transition.event else { return None };
-    if matches!(cause, RemovalCause::Asked | RemovalCause::Reclaimed | RemovalCause::Shutdown) {
+    if matches!(cause, RemovalCause::Requested | RemovalCause::Reclaimed | RemovalCause::Shutdown) {
         return None;
     }
     Some(NewDrain { node: transition.from.node()?, reason: (*cause).into() })

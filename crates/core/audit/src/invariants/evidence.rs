@@ -50,7 +50,7 @@ pub(crate) fn check(replay: &ReplayedPlan<'_>) -> Vec<String> {
 fn check_transition(replay: &ReplayedPlan<'_>, transition: Transition<'_>) -> Option<String> {
     let Transition { step, event, from } = transition;
     let id = &step.instance;
-    let machine = replay.machines.get(&(from.cloud()?, &step.offering))?;
+    let machine = replay.machines.get(&(from.cloud_id()?, &step.offering))?;
 
     if let Event::DrainRequested { cause, .. } = event
         && *cause != RemovalCause::Reclaimed
@@ -99,7 +99,7 @@ fn assumes_no_node(event: &Event, from: &State) -> bool {
 /// - An operator has declared it to be this cluster's with `ostler adopt`.
 fn has_evidence(replay: &ReplayedPlan<'_>, record: &Instance, machine: &CloudInstance) -> bool {
     let had_earlier_record = replay.before.values().any(|old| {
-        old.state().cloud() == Some(&machine.id)
+        old.state().cloud_id() == Some(&machine.id)
             && old.id() != record.id()
             && old.offering() == record.offering()
     });
@@ -108,7 +108,7 @@ fn has_evidence(replay: &ReplayedPlan<'_>, record: &Instance, machine: &CloudIns
     // it.
     let memory = replay.memory_after();
     let mark_suffix =
-        format!("-{}", memory.mark.unwrap_or_else(|| ClusterMark::from_identity(&memory.session)));
+        format!("-{}", memory.cluster_mark.unwrap_or_else(|| ClusterMark::from_identity(&memory.session)));
     let name = machine.launched_for.as_ref().map(|(name, _)| name);
 
     replay.has_node(machine)
@@ -133,7 +133,7 @@ fn is_confirmed_by_provider(replay: &ReplayedPlan<'_>, machine: &CloudInstance) 
             }
             // Tags with a launch name (`launched_for`) show that some installation of Ostler launched the machine. That
             // must be this one, unless other installations can reach the same provider.
-            let may_serve_other_installations = ownership.reachable.contains(provider);
+            let may_serve_other_installations = ownership.reachable_providers.contains(provider);
             return machine.launched_for.is_some() && !may_serve_other_installations;
         }
     }

@@ -58,7 +58,7 @@ fn worker_name<'r>(replay: &'r ReplayedPlan<'_>, record: &'r Instance) -> &'r In
     // offering) must match too.
     let launch_tag = listed_machines(replay.snapshot)
         .filter(|machine| {
-            Some(&machine.id) == record.state().cloud() && machine.offering == *record.offering()
+            Some(&machine.id) == record.state().cloud_id() && machine.offering == *record.offering()
         })
         .find_map(|machine| machine.launched_for.as_ref());
     launch_tag.map_or(record.name(), |(name, _)| name)

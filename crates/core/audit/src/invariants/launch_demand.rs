@@ -32,11 +32,11 @@ pub(crate) fn check(replay: &ReplayedPlan<'_>) -> Vec<String> {
             None | Some(LaunchCause::Min) => true,
             Some(LaunchCause::Demand) => *has_pending_work,
             Some(LaunchCause::Gang) => !state.demand.gangs.is_empty(),
-            Some(LaunchCause::Floor) => !state.demand.floors.is_empty(),
+            Some(LaunchCause::ExplicitRequest) => !state.demand.explicit_requests.is_empty(),
             Some(LaunchCause::Headroom) => may_launch_headroom(policy),
             // Only Kubernetes nodes, and Ray nodes with `consolidate`, are replaced before they are removed.
             Some(LaunchCause::Replacement) => policy.kubernetes().is_some() || policy.consolidates_tasks(),
-            Some(LaunchCause::Target) => has_worker_target(replay),
+            Some(LaunchCause::PolarsTarget) => has_worker_target(replay),
         };
         if !is_justified {
             violations.push(format!("{} is for demand that nobody asked", record.id()));

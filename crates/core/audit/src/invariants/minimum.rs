@@ -82,7 +82,10 @@ fn is_scale_down(transition: &Transition<'_>) -> bool {
         _ => return false,
     };
     cause.is_idle()
-        || matches!(cause, RemovalCause::PendingIdle | RemovalCause::Underused | RemovalCause::Consolidated)
+        || matches!(
+            cause,
+            RemovalCause::UnneededWhileStarting | RemovalCause::Underused | RemovalCause::Consolidated
+        )
 }
 
 /// Counts the machines of each offering that are starting or running after the plan.

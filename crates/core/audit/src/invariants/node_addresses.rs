@@ -26,7 +26,7 @@ pub(crate) fn check(replay: &ReplayedPlan<'_>) -> Vec<String> {
     let mut events: BTreeMap<MachineKey<'_>, &Event> = BTreeMap::new();
     for Transition { step, event, from } in replay.transitions() {
         if assumes_no_node(event, from)
-            && let Some(cloud) = from.cloud()
+            && let Some(cloud) = from.cloud_id()
         {
             events.insert((cloud, &step.offering), event);
         }

@@ -28,7 +28,8 @@ fn check_step(replay: &ReplayedPlan<'_>, step: &Step) -> Option<String> {
     let is_launch = matches!(step.reason, Reason::Wanted { .. } | Reason::LaunchTurn);
 
     // An operator can still drain a node by hand during a pause.
-    let is_manual_drain = removal == Some(RemovalCause::Asked) && overrides.to_drain.contains(&step.instance);
+    let is_manual_drain =
+        removal == Some(RemovalCause::Requested) && overrides.to_drain.contains(&step.instance);
     let is_automatic_removal = removal.is_some() && !is_manual_drain;
     if overrides.paused && (is_launch || is_automatic_removal) {
         return Some(format!("{}: scaling is paused", step.instance));

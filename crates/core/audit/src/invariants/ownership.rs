@@ -16,7 +16,7 @@ use ostler_model::{CloudInstance, ClusterMark, InstanceId, NodeStatus};
 /// shared if it may also list machines of other clusters with the same tags.
 pub(crate) fn check(replay: &ReplayedPlan<'_>) -> Vec<String> {
     let ownership = &replay.snapshot.policy.ownership;
-    if ownership.shared.is_empty() {
+    if ownership.shared_providers.is_empty() {
         return Vec::new();
     }
 
@@ -51,7 +51,7 @@ pub(crate) fn check(replay: &ReplayedPlan<'_>) -> Vec<String> {
 
 /// The provider's id of the record's machine, and its offering (kind of machine). `None` if there is no machine.
 fn machine_key(record: &Instance) -> Option<MachineKey<'_>> {
-    Some((record.state().cloud()?, record.offering()))
+    Some((record.state().cloud_id()?, record.offering()))
 }
 
 /// Whether the machine has a name from this cluster, was claimed with `ostler adopt`, or has joined this cluster.

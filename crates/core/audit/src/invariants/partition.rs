@@ -98,8 +98,9 @@ fn is_leftover_node(replay: &ReplayedPlan<'_>, kube_node: &KubeNode) -> bool {
     // without a drain (`released_at`).
     let was_released = replay.snapshot.memory.kube.nodes.get(&node.id).released_at.is_some();
     let was_managed = kube_node.draining || was_released || node.offering.is_some();
-    let tracks_machine =
-        |record: &Instance| !record.state().name().is_final() && record.state().cloud() == Some(machine_id);
+    let tracks_machine = |record: &Instance| {
+        !record.state().name().is_final() && record.state().cloud_id() == Some(machine_id)
+    };
     // The machine has been terminated if no provider lists it, and no active record refers to it.
     was_managed
         && replay.machines.keys().all(|(listed_id, _)| *listed_id != machine_id)
@@ -110,5 +111,5 @@ fn is_leftover_node(replay: &ReplayedPlan<'_>, kube_node: &KubeNode) -> bool {
 /// partition, it can have ended only now.
 fn partition_ended_at(replay: &ReplayedPlan<'_>) -> Timestamp {
     let kube = &replay.snapshot.memory.kube;
-    if kube.partition.is_some() { replay.snapshot.now } else { kube.healed_at.unwrap_or_default() }
+    if kube.partition.is_some() { replay.snapshot.now } else { kube.partition_ended_at.unwrap_or_default() }
 }

@@ -53,7 +53,7 @@ pub(crate) fn check(replay: &ReplayedPlan<'_>) -> Vec<String> {
 /// reclaim the machine.
 fn is_forced(replay: &ReplayedPlan<'_>, record: Option<&Instance>, cause: RemovalCause) -> bool {
     match cause {
-        RemovalCause::Asked | RemovalCause::Shutdown | RemovalCause::Broken => true,
+        RemovalCause::Requested | RemovalCause::Shutdown | RemovalCause::Broken => true,
         // A provider's notice that only requests the termination is not enforced, so it can wait.
         RemovalCause::Reclaimed => {
             record.and_then(|record| replay.notice(record)).is_some_and(|notice| !notice.is_request)
@@ -66,11 +66,11 @@ fn is_forced(replay: &ReplayedPlan<'_>, record: Option<&Instance>, cause: Remova
 /// `let_jobs_finish`, the progress of a pod that runs to completion.
 fn would_lose_work(policy: &KubePolicy, cluster: &Cluster, pod: &Pod) -> bool {
     // DaemonSet, mirror and terminating pods are not moved. `safe` is the annotation `safe-to-evict`.
-    if !pod.is_movable() || pod.eviction.safe == Some(true) {
+    if !pod.is_movable() || pod.eviction.safe_to_evict == Some(true) {
         return false;
     }
     // A Ray worker without actors or bundles finishes its tasks before it leaves.
-    if let Some(worker) = pod.eviction.worker {
+    if let Some(worker) = pod.eviction.ray_worker {
         return worker.is_stateful;
     }
 

@@ -10,9 +10,9 @@ use fixture::*;
 use ostler_lifecycle::{Event, Instance};
 use ostler_model::kube::{Cluster, Eviction, Pod, PodSpec};
 use ostler_model::{
-    CloudInstance, CloudPhase, Demand, Failure, FailureClass, Floor, LaunchCause, Node, NodeKind, NodeStatus,
-    Observed, Policy, PoolKind, Price, Quantity, RayPolicy, RemovalCause, Resources, ScaleRequest, Shape,
-    SpecIx, Target, Task, Timestamp, WorkloadLimits, WorkloadPolicy, WorkloadState,
+    CloudInstance, CloudPhase, Demand, ExplicitRequest, Failure, FailureClass, LaunchCause, Node, NodeKind,
+    NodeStatus, Observed, Policy, PoolKind, Price, Quantity, RayPolicy, RemovalCause, Resources,
+    ScaleRequest, Shape, SpecIx, Target, Task, Timestamp, WorkloadLimits, WorkloadPolicy, WorkloadState,
 };
 use ostler_planner::{Memory, Plan, Reason, Snapshot, Step, plan};
 use std::sync::Arc;
@@ -239,7 +239,7 @@ fn a_pool_below_its_minimum_is_found() {
 #[test]
 fn a_launch_that_nobody_asked_for_is_found() {
     let wide = |world: &mut Snapshot| world.policy.max_concurrent_launches = 9;
-    for cause in [LaunchCause::Gang, LaunchCause::Floor] {
+    for cause in [LaunchCause::Gang, LaunchCause::ExplicitRequest] {
         let expect = match cause {
             LaunchCause::Gang => expect![[r#"
                 n5 is for demand that nobody asked [launches_owed]
@@ -261,7 +261,10 @@ fn a_launch_that_nobody_asked_for_is_found() {
         wide(world);
         let state = world.state.as_mut().expect("seen").result.as_mut().expect("seen");
         state.demand.tasks.clear();
-        state.demand.floors.push(Floor { tasks: vec![Task { shape: shape("CPU"), count: 1 }] });
+        state
+            .demand
+            .explicit_requests
+            .push(ExplicitRequest { tasks: vec![Task { shape: shape("CPU"), count: 1 }] });
     };
     check(
         nothing_waits,
@@ -372,9 +375,9 @@ fn with_pod(snapshot: &mut Snapshot) {
         nominated: None,
         created_at: Timestamp(1),
         terminating: false,
-        ignored: None,
+        ignore_reason: None,
         owner: None,
-        eviction: Eviction { safe: Some(false), ..Eviction::default() },
+        eviction: Eviction { safe_to_evict: Some(false), ..Eviction::default() },
     };
     let specs = vec![PodSpec::default()];
     state.cluster = Some(Arc::new(Cluster { specs, pods: vec![pod], ..Cluster::default() }));
@@ -434,7 +437,7 @@ fn a_machine_without_proof_of_ownership_is_not_terminated() {
         assert!(
             careless.steps.iter().any(|step| matches!(step.event, Some(Event::TerminationRequested { .. })))
         );
-        snapshot.policy.ownership.shared.insert("p".into());
+        snapshot.policy.ownership.shared_providers.insert("p".into());
         let found: Vec<_> =
             ostler_audit::check(&snapshot, &careless).iter().map(ToString::to_string).collect();
         assert_eq!(
@@ -499,7 +502,7 @@ fn a_drain_beyond_a_budget() {
         with_pod(snapshot);
         let WorkloadPolicy::Kubernetes(policy) = &mut snapshot.policy.workload else { return };
         let (nodes, reasons) = (ostler_model::kube::NodeAllowance::Count(0), Default::default());
-        policy.budgets = vec![ostler_model::kube::DrainBudget {
+        policy.drain_budgets = vec![ostler_model::kube::DrainBudget {
             labels: Default::default(),
             nodes,
             per: None,
@@ -520,7 +523,7 @@ fn a_drain_beyond_a_budget() {
             ready_since: Timestamp(1),
             created_at: Timestamp(1),
             draining: false,
-            held: None,
+            protection_reason: None,
         });
     };
     check(

@@ -46,7 +46,7 @@ impl MissingMachineGuard {
         let mut expected = 0;
         let mut missing = 0;
         for record in records {
-            let Some(id) = record.state().cloud() else { continue };
+            let Some(id) = record.state().cloud_id() else { continue };
             if record.state().removal_cause().is_some() || self.with_notice.contains(id) {
                 continue;
             }

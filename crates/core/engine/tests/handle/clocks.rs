@@ -37,7 +37,7 @@ fn node(at: Timestamp) -> KubeNode {
         ready_since: at,
         created_at: at,
         draining: false,
-        held: None,
+        protection_reason: None,
     }
 }
 

@@ -67,7 +67,7 @@ impl Loop {
             Output::Observe(Source::Workload(id)) => format!("look at workload {id}"),
             Output::Observe(Source::Provider(id)) => format!("look at provider {id}"),
             Output::WakeAt(at) => format!("wake in {}", at.since(Timestamp(self.now))),
-            Output::Alarm(Alarm::PlanDropped { workload, findings }) => {
+            Output::Alarm(Alarm::PlanDropped { workload, violations: findings }) => {
                 format!("alarm {workload}: plan dropped, {}", findings[0])
             }
             Output::Alarm(Alarm::PlanFailed { workload, message }) => format!("alarm {workload}: {message}"),

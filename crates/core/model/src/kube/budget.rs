@@ -109,7 +109,9 @@ impl From<RemovalCause> for DrainReason {
             RemovalCause::Underused | RemovalCause::Consolidated => Self::Underused,
             RemovalCause::Unready | RemovalCause::Broken => Self::Unready,
             RemovalCause::MaxPerPool | RemovalCause::MaxTotal => Self::OverMax,
-            RemovalCause::Outdated | RemovalCause::Expired | RemovalCause::PoolGone => Self::Outdated,
+            RemovalCause::Outdated | RemovalCause::Expired | RemovalCause::RemovedFromConfig => {
+                Self::Outdated
+            }
             // The causes for idle nodes. Causes that no budget limits, such as an interruption, also end up here.
             _ => Self::Empty,
         }

@@ -93,5 +93,5 @@ pub enum HandoverVerdict {
     Unplaced(String),
     /// Ostler launches no nodes at present, for this reason.
     #[serde(rename = "held")]
-    Held(String),
+    LaunchesSuspended(String),
 }

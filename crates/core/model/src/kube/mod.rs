@@ -108,16 +108,16 @@ pub struct Cluster {
     #[serde(rename = "daemons")]
     pub daemon_sets: Vec<DaemonSetTemplate>,
     #[serde(rename = "budgets")]
-    pub budgets: Vec<DisruptionBudget>,
+    pub pdbs: Vec<DisruptionBudget>,
     /// CapacityBuffers, which request spare capacity.
     #[serde(rename = "headroom")]
-    pub headroom: Vec<Headroom>,
+    pub capacity_buffers: Vec<CapacityBuffer>,
     /// ProvisioningRequests, in the order in which they are served.
     #[serde(rename = "requests", default, skip_serializing_if = "Vec::is_empty")]
-    pub requests: Vec<ProvisioningRequest>,
+    pub provisioning_requests: Vec<ProvisioningRequest>,
     /// The PodGroups that could be read.
     #[serde(rename = "groups", default, skip_serializing_if = "Vec::is_empty")]
-    pub groups: Vec<PodGroup>,
+    pub pod_groups: Vec<PodGroup>,
     /// For each node that has one of [`RepairPolicy::conditions`], the first such condition.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub conditions: BTreeMap<NodeId, Arc<str>>,
@@ -252,7 +252,7 @@ impl DisruptionBudget {
 
 /// A CapacityBuffer: capacity for `count` pods with this spec is kept free.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Headroom {
+pub struct CapacityBuffer {
     /// The namespace and name, for display.
     pub name: Arc<str>,
     pub spec: SpecIx,

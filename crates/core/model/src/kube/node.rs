@@ -39,7 +39,7 @@ pub struct KubeNode {
     pub draining: bool,
     /// Why Ostler must not remove the node: an annotation, another autoscaler's taint, or a pod that cannot be parsed.
     #[serde(rename = "held")]
-    pub held: Option<Arc<str>>,
+    pub protection_reason: Option<Arc<str>>,
 }
 
 /// A node taint, which repels pods that do not tolerate it.

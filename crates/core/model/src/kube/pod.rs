@@ -62,7 +62,7 @@ pub struct PodSpec {
     pub scheduler: Arc<str>,
     /// The PodGroup that the pod is scheduled with (`spec.schedulingGroup`).
     #[serde(rename = "group", default, skip_serializing_if = "Option::is_none")]
-    pub group: Option<Arc<str>>,
+    pub pod_group: Option<Arc<str>>,
     /// Why Ostler cannot simulate the scheduling of this pod, for example because it uses a shared device. Ostler
     /// reports such pods instead of guessing.
     #[serde(rename = "unjudged")]
@@ -210,7 +210,7 @@ pub struct Pod {
     pub terminating: bool,
     /// Why the pod is pending regardless of capacity, such as a scheduling gate or a quota. No node is launched for it.
     #[serde(rename = "ignored")]
-    pub ignored: Option<Arc<str>>,
+    pub ignore_reason: Option<Arc<str>>,
     /// The pod's controller, or `None` for a bare pod.
     pub owner: Option<Arc<Owner>>,
     pub eviction: Eviction,
@@ -238,7 +238,7 @@ pub struct Eviction {
     pub is_exempt_from_budget: bool,
     /// Whether an annotation allows (`true`) or forbids (`false`) eviction. `None` without such an annotation.
     #[serde(rename = "safe")]
-    pub safe: Option<bool>,
+    pub safe_to_evict: Option<bool>,
     /// The earliest time of an eviction, from `do-not-disrupt` with a duration.
     pub not_before: Option<Timestamp>,
     /// The hours in which the pod may be evicted. The window has length zero if its annotation cannot be parsed.
@@ -254,7 +254,7 @@ pub struct Eviction {
     /// Set for a Ray worker whose autoscaler reports in annotations whether it is busy. The do-not-disrupt annotations
     /// that this autoscaler adds do not affect `safe_to_evict`.
     #[serde(rename = "worker", default, skip_serializing_if = "Option::is_none")]
-    pub worker: Option<RayWorker>,
+    pub ray_worker: Option<RayWorker>,
     /// Set for the only pod of a Deployment that requires its replacement to start first. A drain starts the
     /// replacement instead of evicting the pod.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -333,6 +333,6 @@ impl Pod {
     /// by asking a Ray worker to leave its node.
     pub fn has_replacement(&self) -> bool {
         self.eviction.surge == Some(Surge::Begun)
-            || self.eviction.worker.is_some_and(|worker| worker.is_draining)
+            || self.eviction.ray_worker.is_some_and(|worker| worker.is_draining)
     }
 }

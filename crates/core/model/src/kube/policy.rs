@@ -79,7 +79,7 @@ pub struct KubePolicy {
     pub node_settle: Millis,
     /// Limits on drains. A drain begins only if every applicable budget allows it.
     #[serde(rename = "budgets")]
-    pub budgets: Vec<DrainBudget>,
+    pub drain_budgets: Vec<DrainBudget>,
     /// Which pods may be evicted.
     pub drain: DrainRules,
     /// Which nodes count as broken.
@@ -109,7 +109,7 @@ pub struct KubePolicy {
 pub struct PoolRules {
     /// Whether scale-down is disabled for the pool.
     #[serde(rename = "keep")]
-    pub keep: bool,
+    pub is_scale_down_disabled: bool,
     /// Overrides [`KubePolicy::utilization_threshold_percent`].
     pub utilization_threshold_percent: Option<u32>,
     /// Overrides [`KubePolicy::unneeded`].
@@ -198,7 +198,7 @@ impl DrainRules {
 pub enum EvictionBlocker {
     /// An annotation forbids the eviction.
     #[serde(rename = "not_safe")]
-    NotSafe,
+    ForbiddenByAnnotation,
     /// The pod's `disruption-window` annotation allows eviction only at other hours.
     OutsideWindow,
     /// The pod's `disruption-window` annotation cannot be parsed.
@@ -207,27 +207,27 @@ pub enum EvictionBlocker {
     MustComplete,
     /// No controller would recreate the pod.
     #[serde(rename = "uncontrolled")]
-    Uncontrolled,
+    NoController,
     /// The pod uses local storage.
     LocalStorage,
     /// A PodDisruptionBudget allows no further disruption.
     #[serde(rename = "budget")]
-    Budget,
+    PdbExhausted,
     /// More than one PodDisruptionBudget covers the pod, and the API server never evicts such pods.
     #[serde(rename = "budgets")]
-    Budgets,
+    MultiplePdbs,
     /// The pod is a Ray worker that may have work.
     #[serde(rename = "busy")]
-    Busy,
+    BusyRayWorker,
     /// The pod is a Ray worker that was requested to leave, and still has work.
     #[serde(rename = "finishing")]
-    Finishing,
+    DrainingRayWorker,
     /// The pod is a Ray worker with actors or placement group bundles, which would not survive a move.
     #[serde(rename = "stateful")]
-    Stateful,
+    StatefulRayWorker,
     /// The pod's replacement must start first, but cannot.
     #[serde(rename = "no_surge")]
-    NoSurge,
+    SurgeImpossible,
 }
 
 /// A filter plug-in of kube-scheduler.
@@ -307,7 +307,7 @@ impl Default for KubePolicy {
             pending_hold: default_pending_hold(),
             not_taken_retry: default_not_taken_retry(),
             node_settle: default_node_settle(),
-            budgets: Vec::new(),
+            drain_budgets: Vec::new(),
             drain: DrainRules { let_jobs_finish: true, ..DrainRules::default() },
             repair: RepairPolicy::default(),
             schedulers: ["default-scheduler".into()].into(),
@@ -398,18 +398,18 @@ impl EvictionBlocker {
     /// The name that users see. It is stable across releases.
     pub const fn code(self) -> &'static str {
         match self {
-            Self::NotSafe => "not_safe_to_evict",
+            Self::ForbiddenByAnnotation => "not_safe_to_evict",
             Self::OutsideWindow => "outside_window",
             Self::BadWindow => "bad_window",
             Self::MustComplete => "must_complete",
-            Self::Uncontrolled => "no_controller",
+            Self::NoController => "no_controller",
             Self::LocalStorage => "local_storage",
-            Self::Budget => "budget",
-            Self::Budgets => "more_than_one_budget",
-            Self::Busy => "busy_worker",
-            Self::Finishing => "finishing_worker",
-            Self::Stateful => "stateful_worker",
-            Self::NoSurge => "no_surge",
+            Self::PdbExhausted => "budget",
+            Self::MultiplePdbs => "more_than_one_budget",
+            Self::BusyRayWorker => "busy_worker",
+            Self::DrainingRayWorker => "finishing_worker",
+            Self::StatefulRayWorker => "stateful_worker",
+            Self::SurgeImpossible => "no_surge",
         }
     }
 }
@@ -417,26 +417,26 @@ impl EvictionBlocker {
 impl fmt::Display for EvictionBlocker {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
-            Self::NotSafe => "an annotation forbids it",
+            Self::ForbiddenByAnnotation => "an annotation forbids it",
             Self::OutsideWindow => "its `disruption-window` is closed",
             Self::BadWindow => {
                 "its `disruption-window` is not valid; write it like `sat,sun 22:00-04:00 Europe/Berlin`"
             }
             Self::MustComplete => "it must run to completion",
-            Self::Uncontrolled => "no controller would recreate it",
+            Self::NoController => "no controller would recreate it",
             Self::LocalStorage => "it uses local storage",
-            Self::Budget => "its PodDisruptionBudget allows no disruption at the moment",
-            Self::Budgets => {
+            Self::PdbExhausted => "its PodDisruptionBudget allows no disruption at the moment",
+            Self::MultiplePdbs => {
                 "it is covered by more than one PodDisruptionBudget, which the API server does not support"
             }
-            Self::Busy => "it is a Ray worker that may be at work (annotation `ostler.dev/worker`)",
-            Self::Finishing => {
+            Self::BusyRayWorker => "it is a Ray worker that may be at work (annotation `ostler.dev/worker`)",
+            Self::DrainingRayWorker => {
                 "it is a Ray worker that was asked to leave and is still at work; delete the pod to end that work"
             }
-            Self::Stateful => {
+            Self::StatefulRayWorker => {
                 "it is a Ray worker with actors or a placement group; delete the pod to end that work"
             }
-            Self::NoSurge => "its successor must start first (annotation `ostler.dev/surge`), and cannot",
+            Self::SurgeImpossible => "its successor must start first (annotation `ostler.dev/surge`), and cannot",
         })
     }
 }

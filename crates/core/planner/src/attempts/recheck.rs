@@ -67,7 +67,7 @@ pub(crate) fn remove_needless_fallbacks(draft: &mut Draft<'_>, observed_at: Time
             draft.memory.attempts.rechecks.insert(cheap_id, expensive_id);
         } else if is_booting(&draft.instances[&cheap]) && is_booting(&draft.instances[&expensive]) {
             // `PendingIdle` is the cause for a starting machine that is no longer needed.
-            start_removal(draft, expensive, RemovalCause::PendingIdle, observed_at);
+            start_removal(draft, expensive, RemovalCause::UnneededWhileStarting, observed_at);
         }
     }
 }

@@ -281,7 +281,7 @@ fn find_nodes_elsewhere(snapshot: &Snapshot) -> Option<Dispute> {
     let record_ids: BTreeMap<_, _> = snapshot
         .instances
         .iter()
-        .filter_map(|record| Some(((record.state().cloud()?, record.offering()), record.id())))
+        .filter_map(|record| Some(((record.state().cloud_id()?, record.offering()), record.id())))
         .collect();
     let mut unconfirmed: Vec<&CloudInstance> = Vec::new();
     for (provider, machine) in joined {

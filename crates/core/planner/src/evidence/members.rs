@@ -73,17 +73,17 @@ impl<'a> ClusterMembers<'a> {
 
     /// The machine of a record, if it is listed.
     pub(crate) fn machine(&self, record: &Instance) -> Option<&'a CloudInstance> {
-        self.machines.get(&(record.state().cloud()?, record.offering())).copied()
+        self.machines.get(&(record.state().cloud_id()?, record.offering())).copied()
     }
 
     /// The node that reports the id of the record's machine, whether or not the record refers to that node yet.
     pub(crate) fn node_on(&self, record: &Instance) -> Option<&'a Node> {
-        self.nodes.get(record.state().cloud()?).copied()
+        self.nodes.get(record.state().cloud_id()?).copied()
     }
 
     /// A live node that has the address of the record's machine, and is not known to run elsewhere.
     pub(crate) fn possible_occupant(&self, record: &Instance) -> Option<&'a Node> {
-        self.possible_occupants.get(&(record.state().cloud()?, record.offering())).copied()
+        self.possible_occupants.get(&(record.state().cloud_id()?, record.offering())).copied()
     }
 
     /// Whether a node in the observed cluster shows that the record's machine belongs there. The node can be that of:
@@ -161,15 +161,16 @@ pub(crate) fn needs_confirmation(
     // Another store launched the machine. That store may still be in use if another cluster's Ostler can reach the
     // provider (`reachable`). A record id that ends with the hash of this cluster's identity rules that out.
     let mark = IdParts::parse(name).and_then(|parts| parts.mark);
-    let has_cluster_mark = mark.is_some() && mark == memory.mark.map(|mark| mark.to_string()).as_deref();
-    ownership.reachable.contains(provider) && !is_checked_by_proof && !has_cluster_mark
+    let has_cluster_mark =
+        mark.is_some() && mark == memory.cluster_mark.map(|mark| mark.to_string()).as_deref();
+    ownership.reachable_providers.contains(provider) && !is_checked_by_proof && !has_cluster_mark
 }
 
 /// Why the record's machine may have a node in another cluster. `None` if it belongs to the observed one.
 pub(crate) fn membership_hold(draft: &Draft<'_>, record: &Instance) -> Option<Hold> {
     let members = draft.members();
     let identity = &draft.memory.identity;
-    let is_adopted = record.state().cloud().is_some_and(|cloud| identity.adopted.contains(cloud));
+    let is_adopted = record.state().cloud_id().is_some_and(|cloud| identity.adopted.contains(cloud));
     if is_adopted || members.node_on(record).is_some() || draft.snapshot.policy.polars().is_some() {
         return None;
     }
@@ -192,7 +193,9 @@ pub(crate) fn unconfirmed_offerings<'d>(draft: &'d Draft<'_>) -> BTreeSet<&'d Of
         .instances
         .values()
         // After a switch to another cluster, every offering is in doubt until the first node has joined that cluster.
-        .filter(|record| identity.awaits_a_node || identity.unconfirmed.contains(record.id()))
+        .filter(|record| {
+            identity.awaits_first_node_after_switch || identity.unconfirmed.contains(record.id())
+        })
         .filter(|record| members.joins_by_itself(record) && !members.offering_has_node(record.offering()))
         .map(Instance::offering)
         .collect()

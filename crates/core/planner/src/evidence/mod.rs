@@ -178,9 +178,9 @@ pub(crate) fn find_evidence(draft: &Draft<'_>, serial: Serial, intent: Intent) -
 fn needs_release_by_polars(draft: &Draft<'_>, intent: Intent) -> bool {
     // The causes: the scheduler listed the worker for deletion, or wants fewer workers; the worker's pool was removed
     // from the configuration, or is above its maximum.
-    use RemovalCause::{Asked, MaxPerPool, PoolGone, Surplus};
+    use RemovalCause::{MaxPerPool, RemovedFromConfig, Requested, Surplus};
     draft.snapshot.policy.polars().is_some()
-        && matches!(intent, Intent::Terminate(Asked | Surplus | PoolGone | MaxPerPool))
+        && matches!(intent, Intent::Terminate(Requested | Surplus | RemovedFromConfig | MaxPerPool))
 }
 
 /// Checks a machine whose node has joined the observed cluster at some time.
@@ -303,7 +303,7 @@ fn has_node_with_unknown_status(draft: &Draft<'_>, record: &Instance) -> bool {
     if draft.unknown_status_nodes.is_empty() {
         return false;
     }
-    let cloud = record.state().cloud();
+    let cloud = record.state().cloud_id();
     draft
         .snapshot
         .observed_nodes()

@@ -50,7 +50,7 @@ pub(super) fn find<'a>(draft: &Draft<'a>) -> Vec<&'a KubeNode> {
 fn existing_machines<'d>(draft: &'d Draft<'_>) -> BTreeSet<&'d CloudId> {
     let listed = draft.snapshot.listed_machines().map(|machine| &machine.id);
     let open_records = draft.snapshot.instances.iter().filter(|record| !record.state().name().is_final());
-    let recorded = open_records.filter_map(|record| record.state().cloud());
+    let recorded = open_records.filter_map(|record| record.state().cloud_id());
     let unowned = draft.report.unowned.iter().map(|machine| &machine.cloud);
     listed.chain(recorded).chain(unowned).collect()
 }

@@ -79,7 +79,7 @@ pub(crate) fn cluster_mark(
     memory: &Memory,
     state: Option<&WorkloadState>,
 ) -> Option<ClusterMark> {
-    if policy.ownership.shared.is_empty() {
+    if policy.ownership.shared_providers.is_empty() {
         return None;
     }
     // The settings supply the mark for a workload whose cluster reports no identity.
@@ -101,9 +101,9 @@ impl<'a> SnapshotView<'a> {
 
     /// The machines with a record that Ostler will not terminate until an operator confirms with `ostler adopt` that
     /// they are this cluster's, each with its offering. The list is that of the last plan.
-    pub fn held_machines(&self) -> impl Iterator<Item = (&'a CloudId, &'a OfferingId)> {
+    pub fn machines_awaiting_adoption(&self) -> impl Iterator<Item = (&'a CloudId, &'a OfferingId)> {
         let held = self.instances.iter().filter(|record| self.memory.identity.held.contains(record.id()));
-        held.filter_map(|record| Some((record.state().cloud()?, record.offering())))
+        held.filter_map(|record| Some((record.state().cloud_id()?, record.offering())))
     }
 
     /// Every listed machine of the workload, with its provider.
@@ -143,7 +143,7 @@ impl<'a> SnapshotView<'a> {
         let recorded: BTreeSet<_> = self
             .instances
             .iter()
-            .filter_map(|record| Some((record.state().cloud()?, record.offering())))
+            .filter_map(|record| Some((record.state().cloud_id()?, record.offering())))
             .collect();
         let proven_record_ids = self.proven_record_ids();
         let with_node = self.machines_with_node(state);
@@ -224,7 +224,7 @@ impl<'a> SnapshotView<'a> {
 
 /// Whether any machine of the workload could need proof of ownership.
 fn may_lack_proof(policy: &Policy, memory: &Memory) -> bool {
-    !policy.ownership.shared.is_empty() || seed_of_original_store(policy, memory).is_some()
+    !policy.ownership.shared_providers.is_empty() || seed_of_original_store(policy, memory).is_some()
 }
 
 /// The seed of the store of which this one is a copy. `None` for Ray and Kubernetes, where a machine's node shows which

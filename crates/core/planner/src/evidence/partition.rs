@@ -46,10 +46,10 @@ pub(crate) fn update(draft: &mut Draft<'_>) {
     let observed_at = draft.snapshot.observed_state().map_or(now, |(_, observed_at)| observed_at);
     let kube = &mut draft.memory.kube;
     kube.partition = partition;
-    kube.healed_at = match partition {
+    kube.partition_ended_at = match partition {
         Some(_) => None,
         None if was_partitioned => Some(now),
-        None => kube.healed_at.filter(|&healed_at| observed_at.since(healed_at) < policy.unready),
+        None => kube.partition_ended_at.filter(|&healed_at| observed_at.since(healed_at) < policy.unready),
     };
 }
 
@@ -144,6 +144,6 @@ impl KubeMemory {
     /// When the timeout began for a node that has been unready or missing since `lost_at`. The end of a partition
     /// restarts the timeout.
     pub(crate) fn timeout_start(&self, lost_at: Timestamp) -> Timestamp {
-        self.healed_at.map_or(lost_at, |healed_at| healed_at.max(lost_at))
+        self.partition_ended_at.map_or(lost_at, |healed_at| healed_at.max(lost_at))
     }
 }

@@ -136,7 +136,7 @@ fn is_running(draft: &Draft<'_>, serial: Serial) -> bool {
 
 /// Stores a drain that has just begun, if a disruption budget limits such drains over time.
 fn count_toward_budgets(draft: &mut Draft<'_>, input: &ScalingInput<'_>, removal: &Removal) {
-    let budgets = &input.policy.budgets;
+    let budgets = &input.policy.drain_budgets;
 
     // The drain counts even after its node is gone, so store the labels by which budgets select and group nodes.
     let mut labels = Labels::new();

@@ -28,7 +28,7 @@ pub(super) enum SchedulingGroup<'c> {
 /// The group of the pods with this spec. `None` if each of them is scheduled independently.
 pub(super) fn scheduling_group(cluster: &Cluster, index: SpecIx) -> Option<SchedulingGroup<'_>> {
     let spec = cluster.spec(index)?;
-    if let Some(name) = &spec.group {
+    if let Some(name) = &spec.pod_group {
         return Some(SchedulingGroup::PodGroup { namespace: &spec.namespace, name });
     }
     (!spec.spread.is_empty() || !spec.affinity.is_empty()).then_some(SchedulingGroup::SameSpec(index))

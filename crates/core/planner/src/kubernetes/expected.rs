@@ -228,7 +228,7 @@ impl ExpectedNode {
             ready_since: draft.snapshot.now,
             created_at: draft.snapshot.now,
             draining: false,
-            held: None,
+            protection_reason: None,
         };
         unscheduled_pods::label_template_node(draft, &mut node);
         node

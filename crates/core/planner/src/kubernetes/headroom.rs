@@ -64,8 +64,10 @@ fn track_demand(
     };
 
     // Running pods always count. A pending pod does not if it is `ignored`: it waits for something other than capacity.
-    let pods =
-        cluster.pods.iter().filter(|pod| pod.is_movable() && (pod.node.is_some() || pod.ignored.is_none()));
+    let pods = cluster
+        .pods
+        .iter()
+        .filter(|pod| pod.is_movable() && (pod.node.is_some() || pod.ignore_reason.is_none()));
     let mut pod_counts: BTreeMap<SpecIx, u64> = BTreeMap::new();
     for pod in pods.clone() {
         *pod_counts.entry(pod.spec).or_default() += 1;

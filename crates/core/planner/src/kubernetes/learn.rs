@@ -199,7 +199,7 @@ fn learn_taints_and_missing_labels(
         draft.snapshot.now.since(node.ready_since) >= policy.node_settle
             && !node.unschedulable
             && !node.draining
-            && node.held.is_none()
+            && node.protection_reason.is_none()
     };
     let settled: Vec<&KubeNode> = ready.nodes.iter().copied().filter(|node| is_settled(node)).collect();
     let Some(first) = settled.first() else {
@@ -259,7 +259,7 @@ fn mark_vacant_offerings(draft: &mut Draft<'_>) {
         .instances
         .values()
         // `cloud` is the provider's id of the machine, and is set only while the machine exists.
-        .filter(|instance| instance.state().cloud().is_some() && !is_superseded(draft, instance))
+        .filter(|instance| instance.state().cloud_id().is_some() && !is_superseded(draft, instance))
         .map(Instance::offering)
         .collect();
 

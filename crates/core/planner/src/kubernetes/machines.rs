@@ -121,7 +121,9 @@ fn match_instances<'a>(
         // A record names its node only once the node is up. Until then, match them by the provider's machine id.
         let node = match instance.state().node() {
             Some(node) => nodes_by_id.get(node).copied(),
-            None => instance.state().cloud().and_then(|cloud| nodes_by_cloud_id.get(cloud.as_str())).copied(),
+            None => {
+                instance.state().cloud_id().and_then(|cloud| nodes_by_cloud_id.get(cloud.as_str())).copied()
+            }
         };
         let offering = offerings_by_id.get(instance.offering()).copied();
 
@@ -245,7 +247,7 @@ impl MachineBuilder<'_, '_> {
         launched_at: Option<Timestamp>,
     ) -> Option<RemovalCause> {
         if self.offerings[matched.offering?].removed_from_config {
-            return Some(RemovalCause::PoolGone);
+            return Some(RemovalCause::RemovedFromConfig);
         }
         if let Some(node) = node {
             if self.broken.is_due_for_replacement(self.draft, self.policy, &node.id) {
@@ -264,7 +266,7 @@ impl MachineBuilder<'_, '_> {
 
     /// Why the settings of the machine's pool forbid its removal: scale-down is off, or a rollout is in progress.
     fn pool_keep_reason(&self, matched: &MatchedInstance<'_>) -> Option<KeepReason> {
-        if matched.rules?.keep {
+        if matched.rules?.is_scale_down_disabled {
             return Some(KeepReason::ScaleDownDisabled);
         }
         self.rollouts.get(&self.offerings[matched.offering?].pool.name).cloned()
@@ -320,13 +322,13 @@ fn keep_reason(
     }
     // An operator has protected the machine, or else has paused removals.
     if draft.memory.overrides.protected.contains(instance.id()) {
-        return Some(KeepReason::Held);
+        return Some(KeepReason::Protected);
     }
     if draft.memory.overrides.forbids_removal(instance) {
         return Some(KeepReason::Paused);
     }
     if draft.notices.cannot_terminate(instance) {
-        return Some(KeepReason::CannotRemove);
+        return Some(KeepReason::ProviderCannotTerminate);
     }
 
     // No pods are planned for a launch that tests an offering (a trial) or fills a pool's minimum, so the policy would
@@ -346,8 +348,8 @@ fn keep_reason(
 
     let node = node?;
     // The node has an annotation against its removal, another autoscaler's taint, or a pod that cannot be parsed.
-    if node.held.is_some() {
-        return Some(KeepReason::Held);
+    if node.protection_reason.is_some() {
+        return Some(KeepReason::Protected);
     }
     let failed_at = draft.memory.kube.nodes.get(&node.id).drain_failed_at;
     let has_just_failed =

@@ -54,7 +54,9 @@ pub(super) fn update_from_decision(draft: &mut Draft<'_>, prepared: &PreparedInp
         node.drain_failed_at
             .take_if(|at| !existing.contains(id) || now.since(*at) >= input.policy.delay_after_failure);
     });
-    memory.recent_drains.retain(|drain| input.policy.budgets.iter().any(|budget| budget.counts(drain, now)));
+    memory
+        .recent_drains
+        .retain(|drain| input.policy.drain_budgets.iter().any(|budget| budget.counts(drain, now)));
 
     // No cursor is needed while one plan can examine all nodes.
     let examined_all =
@@ -101,9 +103,9 @@ fn update_unneeded_timers(memory: &mut KubeMemory, input: &ScalingInput<'_>, dec
 
     // `waste` has each unneeded node's wait before its removal, which the policy may have made longer than configured.
     // Store a longer wait, so that the timer keeps correspondingly more time while it decays.
-    for &(machine, waste) in &decision.waste {
+    for &(machine, waste) in &decision.removal_waits {
         if let Some(timer) = node_id(input, machine).and_then(|id| counting.get_mut(id)) {
-            let wait = waste.until.since(waste.since);
+            let wait = waste.ends_at.since(waste.unneeded_since);
             timer.long_wait = if wait > wait_for_occupied_node(input, machine) { Some(wait) } else { None };
         }
     }

@@ -86,7 +86,7 @@ mod tests {
             nominated: None,
             created_at: ostler_model::Timestamp(0),
             terminating: false,
-            ignored: None,
+            ignore_reason: None,
             owner: Some(Arc::new(Owner { kind: kind.into(), name: "agent".into(), uid: "u".into() })),
             eviction: Eviction::default(),
         };

@@ -222,7 +222,7 @@ impl BrokenNodes {
                 draft.explain_closed_node(
                     serial,
                     // `Due` means that the node is removed regardless of cost. It gets no cordon taint.
-                    CloseReason::Due { cause: RemovalCause::Broken, signals_operators: false },
+                    CloseReason::MustBeRemoved { cause: RemovalCause::Broken, signals_operators: false },
                 );
             }
         }

@@ -24,7 +24,7 @@ use ostler_model::{LaunchCause, NodeId, Offering, OfferingIx, RemovalCause, Reso
 use ostler_scaling::decision::Unfit;
 use ostler_scaling::fleet::{MachineIx, Stage};
 use ostler_scaling::kubernetes::types::{
-    Decision, KeepReason, Overdue, PlannedNode, ScalingInput, UnplacedPods,
+    BlockedRemoval, Decision, KeepReason, PlannedNode, ScalingInput, UnplacedPods,
 };
 
 /// The most pods that each list of the report names. Further pods are only counted.
@@ -49,7 +49,7 @@ fn report_nodes(draft: &mut Draft<'_>, prepared: &PreparedInput<'_>, decision: &
 
     warn_of_unready_nodes(draft, &prepared.input);
     // These nodes must be removed regardless of cost, but one of their pods cannot be evicted.
-    for Overdue { machine, cause, pod, blocker } in &decision.overdue {
+    for BlockedRemoval { machine, cause, pod, blocker } in &decision.overdue {
         let node = NodeId::new(&*prepared.input.machines[*machine].name);
         let reason = Reason::Overdue { cause: *cause, pod: pod.to_string(), by: *blocker };
         draft.warn(Subject::Node(node), reason);
@@ -57,7 +57,7 @@ fn report_nodes(draft: &mut Draft<'_>, prepared: &PreparedInput<'_>, decision: &
 
     // Waste is what removing an unneeded node would save. Overspend is how much more a node has cost than its pods
     // need.
-    for &(machine, waste) in &decision.waste {
+    for &(machine, waste) in &decision.removal_waits {
         if let Some(serial) = prepared.serials[machine] {
             draft.report_waste(serial, waste);
         }
@@ -127,7 +127,7 @@ fn hide_exclusion_label(mut unplaced: UnplacedPods) -> UnplacedPods {
 
     for (_, unfit) in &mut unplaced.reasons {
         if is_exclusion(unfit) {
-            *unfit = Unfit::NotTaken;
+            *unfit = Unfit::NotScheduled;
         }
     }
     // The remedy tells the user what to change so that the pods fit. A user cannot remove this obstacle, so a remedy
@@ -146,7 +146,7 @@ fn pods_report(input: &ScalingInput<'_>, decision: &Decision) -> PodsReport {
         Some((cluster.pods.get(pod)?.uid.to_string(), offering.id.clone()))
     });
     let ignored = pending.clone().filter_map(|pod| Some((pod_name(cluster, pod), why_ignored(input, pod)?)));
-    let request_uids = cluster.requests.iter().map(|request| request.uid.to_string());
+    let request_uids = cluster.provisioning_requests.iter().map(|request| request.uid.to_string());
 
     PodsReport {
         pending: pending.count() as u64,
@@ -154,7 +154,7 @@ fn pods_report(input: &ScalingInput<'_>, decision: &Decision) -> PodsReport {
         triggering_scale_up: triggering_scale_up.take(NAMED_PODS_MAX).collect(),
         ignored: ignored.take(NAMED_PODS_MAX).collect(),
         unneeded_nodes: decision.unneeded.len() as u64,
-        requests: request_uids.zip(decision.requests.iter().copied()).collect(),
+        requests: request_uids.zip(decision.provisioning_statuses.iter().copied()).collect(),
         ..PodsReport::default()
     }
 }
@@ -172,7 +172,7 @@ fn new_node_offering(input: &ScalingInput<'_>, planned_node: PlannedNode) -> Opt
 
 /// Why a pending pod does not trigger a scale-up. `None` if it does.
 fn why_ignored(input: &ScalingInput<'_>, pod: &Pod) -> Option<String> {
-    if let Some(why) = &pod.ignored {
+    if let Some(why) = &pod.ignore_reason {
         return Some(why.to_string());
     }
     if pod.is_daemon_or_mirror() {

@@ -83,7 +83,7 @@ pub(super) fn launch_trial_node(draft: &mut Draft<'_>, input: &ScalingInput<'_>,
     for (id, unfit) in draft.report.unplaced.iter().flat_map(|demand| &demand.why) {
         if matches!(
             unfit,
-            Unfit::TooLarge { declared: Some(_), .. } | Unfit::TakenByDaemons { declared: Some(_), .. }
+            Unfit::TooLarge { declared: Some(_), .. } | Unfit::TakenByDaemonSets { declared: Some(_), .. }
         ) {
             smaller_than_declared.insert(id.clone());
         }

@@ -41,32 +41,34 @@ impl<'r> ActiveDrain<'r> {
         if !self.cause.is_voluntary() {
             return None;
         }
-        if overrides.has_a_pause() {
+        if overrides.is_paused_in_any_way() {
             return Some(KeepReason::Paused);
         }
         // `held` is set for an annotation against removal, another autoscaler's taint, or a pod that cannot be parsed.
-        if overrides.protected.contains(self.instance.id()) || node.held.is_some() {
-            return Some(KeepReason::Held);
+        if overrides.protected.contains(self.instance.id()) || node.protection_reason.is_some() {
+            return Some(KeepReason::Protected);
         }
-        if !policy.scale_down || policy.rules(self.instance.offering()).is_some_and(|rules| rules.keep) {
+        if !policy.scale_down
+            || policy.rules(self.instance.offering()).is_some_and(|rules| rules.is_scale_down_disabled)
+        {
             return Some(KeepReason::ScaleDownDisabled);
         }
 
         // Only a budget of zero stops a drain. Any other budget limits how many drains may begin.
-        let is_forbidden = policy.budgets.iter().any(|budget| {
+        let is_forbidden = policy.drain_budgets.iter().any(|budget| {
             budget.nodes.is_zero()
                 && budget.applies_at(now)
                 && budget.selects(&node.labels)
                 && self.is_covered_by(budget)
         });
-        is_forbidden.then_some(KeepReason::DrainBudget)
+        is_forbidden.then_some(KeepReason::DrainBudgetExhausted)
     }
 
     /// Whether the budget applies to the cause of this drain.
     fn is_covered_by(&self, budget: &DrainBudget) -> bool {
         match self.cause {
             // Budgets do not limit the removal of a node that is still starting.
-            RemovalCause::PendingIdle => false,
+            RemovalCause::UnneededWhileStarting => false,
             // The drain was found in progress and its original cause is unknown, so every budget applies.
             RemovalCause::NodeDraining => true,
             cause => budget.covers(cause.into()),

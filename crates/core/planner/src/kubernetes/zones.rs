@@ -34,7 +34,7 @@ pub(crate) fn pending_specs(cluster: &Cluster) -> impl Iterator<Item = (SpecIx, 
     let pending = cluster
         .pods
         .iter()
-        .filter(|pod| pod.is_pending() && pod.ignored.is_none() && !pod.is_daemon_or_mirror());
+        .filter(|pod| pod.is_pending() && pod.ignore_reason.is_none() && !pod.is_daemon_or_mirror());
     let indexes: BTreeSet<SpecIx> = pending.map(|pod| pod.spec).collect();
     indexes.into_iter().filter_map(|index| Some((index, cluster.spec(index)?)))
 }

@@ -21,7 +21,7 @@ pub struct Identity {
     pub last_serial_of_former_session: u64,
     /// Whether Ostler has switched to what may be a different cluster, and none of its machines has joined that one
     /// yet.
-    pub awaits_a_node: bool,
+    pub awaits_first_node_after_switch: bool,
     /// The seed (the random part of record ids) of the machines that were launched for the previous cluster. It
     /// identifies one that still exists, but that a provider's listing had missed at the time of the switch.
     pub former_seed: Option<u32>,

@@ -29,7 +29,7 @@ pub struct KubeMemory {
     /// Set while so many nodes are unready or missing that a network partition is likely.
     pub partition: Option<Partition>,
     /// When the last partition ended. Cleared once the `unready` timeout has passed.
-    pub healed_at: Option<Timestamp>,
+    pub partition_ended_at: Option<Timestamp>,
     /// The recent drains that disruption budgets still count, oldest first.
     pub recent_drains: Vec<RecentDrain>,
     /// What was observed on the nodes of each offering.

@@ -50,7 +50,7 @@ pub struct Memory {
     pub serial: u64,
     /// A short hash of the cluster's identity, which ends all new instance ids as proof of ownership. `None` unless a
     /// provider is shared with other clusters.
-    pub mark: Option<ClusterMark>,
+    pub cluster_mark: Option<ClusterMark>,
     /// For each pool or offering, a description of where its provider looks for machines. Ostler refuses to start with
     /// a configuration that would not find them there.
     pub sites: BTreeMap<PoolRef, String>,
@@ -170,7 +170,7 @@ impl Memory {
     /// being mistaken for those of this one.
     pub(crate) fn next_id(&mut self) -> (u64, InstanceId) {
         self.serial += 1;
-        let mark = self.mark.map(|mark| alloc::format!("-{mark}")).unwrap_or_default();
+        let mark = self.cluster_mark.map(|mark| alloc::format!("-{mark}")).unwrap_or_default();
         (self.serial, InstanceId::new(alloc::format!("i-{:08x}-{}{mark}", self.seed as u32, self.serial)))
     }
 

@@ -103,7 +103,7 @@ impl Memory {
     ///   one.
     /// - Polars: every interruption notice counts as first seen at `now`.
     /// - Ray: nothing changes.
-    pub fn restart_timeouts(&mut self, policy: &Policy, now: Timestamp) {
+    pub fn reset_termination_timers(&mut self, policy: &Policy, now: Timestamp) {
         if let Some(policy) = policy.kubernetes() {
             // `unready` is the timeout for nodes that are NotReady or whose Node object is missing.
             self.kube.nodes.update_each(|_, node| {
@@ -130,7 +130,7 @@ impl Memory {
         let Self {
             offerings, attempts, missing_since, spending, interruption_notices, overrides, ray, kube,
             polars: PolarsMemory { target, refused, initial_workers: _ },
-            seed: _, serial: _, session: _, reported: _, last_launch: _, mark: _, sites: _,
+            seed: _, serial: _, session: _, reported: _, last_launch: _, cluster_mark: _, sites: _,
             identity: _, known_offerings: _, trial_instance: _,
         } = self;
         ray.visit_timestamps(visit);
@@ -191,7 +191,7 @@ impl KubeMemory {
     #[rustfmt::skip]
     fn visit_timestamps(&mut self, visit: &mut impl FnMut(TimeBase, &mut Timestamp)) {
         let Self {
-            nodes, changes, healed_at, recent_drains, learned, unscheduled_pods, growth, last_scan,
+            nodes, changes, partition_ended_at: healed_at, recent_drains, learned, unscheduled_pods, growth, last_scan,
             last_moves, partition: _, planned_placements: _, retired: _,
         } = self;
         nodes.update_each(|_, node| node.visit_timestamps(visit));

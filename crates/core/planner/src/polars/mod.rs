@@ -83,7 +83,7 @@ fn current_view<'d>(draft: &'d Draft<'_>) -> SnapshotView<'d> {
 fn keep_reason(worker: &Worker) -> KeepReason {
     if worker.protected {
         KeepReason::KeptByScheduler
-    } else if worker.provider_unreachable {
+    } else if worker.cannot_be_terminated {
         KeepReason::Protected
     } else if worker.stage.is_starting() {
         KeepReason::Starting

@@ -246,7 +246,7 @@ impl SnapshotView<'_> {
         let mut safely_removable = 0;
         let mut newest_at_risk = None;
         for (worker, record) in input.workers.iter().zip(&records) {
-            if worker.offering.is_some_and(|offering| input.offerings[offering].provider_picks_victims) {
+            if worker.offering.is_some_and(|offering| input.offerings[offering].provider_chooses_machine) {
                 newest_at_risk = Some(record);
             } else if !request.keep.contains(names.worker_name(record)) {
                 safely_removable += 1;

@@ -70,7 +70,7 @@ impl SnapshotView<'_> {
         let decision = polars::decide(&input);
         let remaining = input.workers.iter().enumerate().filter(|(index, worker)| {
             // A worker that is not running yet counts only while its provider can be reached.
-            let is_expected_to_run = worker.stage == Stage::Running || !worker.provider_unreachable;
+            let is_expected_to_run = worker.stage == Stage::Running || !worker.cannot_be_terminated;
             is_expected_to_run && !decision.removals.contains_key(index)
         });
         let remaining = u32::try_from(remaining.count()).unwrap_or(u32::MAX);
@@ -107,7 +107,6 @@ impl SnapshotView<'_> {
             let must_stay =
                 protection == Some(Protection::OnKeepList) || self.memory.overrides.forbids_removal(instance);
 
-            // `polars::decide` has a single flag, `provider_unreachable`, for both obstacles to a termination.
             let cannot_be_terminated =
                 !self.is_provider_reachable(instance) || notices.cannot_terminate(instance);
             workers.push(Worker {
@@ -116,7 +115,7 @@ impl SnapshotView<'_> {
                 protected: must_stay,
                 may_be_busy: protection.is_some(),
                 delete_requested: !must_stay && request.is_some_and(|request| request.delete.contains(name)),
-                provider_unreachable: cannot_be_terminated,
+                cannot_be_terminated,
             });
             records.push(*instance);
         }
@@ -254,12 +253,12 @@ impl SnapshotView<'_> {
         polars::Offering {
             min,
             max,
-            unavailable: backoff.is_some() || !self.is_provider_listed(offering),
+            is_launch_paused: backoff.is_some() || !self.is_provider_listed(offering),
             // An offering that is sold out or has failed recently is used only if no other can launch.
             recently_failed: health.is_last_resort(),
             terminating: self.count_terminating(offering),
             // An offering is untargetable if its provider cannot be told which machine to terminate.
-            provider_picks_victims: self
+            provider_chooses_machine: self
                 .policy
                 .polars()
                 .is_some_and(|polars| polars.untargetable_offerings.contains(&offering.id)),
@@ -337,7 +336,7 @@ impl<'a> WorkerNames<'a> {
 
     /// Whether a provider lists the instance's machine with a worker name.
     pub(crate) fn has_machine_of(&self, instance: &Instance) -> bool {
-        instance.state().cloud().is_some_and(|cloud| {
+        instance.state().cloud_id().is_some_and(|cloud| {
             self.by_machine.contains_key(&(cloud.as_str(), instance.offering().as_str()))
         })
     }
@@ -347,7 +346,7 @@ impl<'a> WorkerNames<'a> {
     where
         'a: 'b,
     {
-        let key = instance.state().cloud().map(|cloud| (cloud.as_str(), instance.offering().as_str()));
+        let key = instance.state().cloud_id().map(|cloud| (cloud.as_str(), instance.offering().as_str()));
         key.and_then(|key| self.by_machine.get(&key).copied()).unwrap_or_else(|| instance.name())
     }
 }

@@ -5,7 +5,7 @@
 //! more. If the group cannot be placed, the nodes launched for its duplicate would only sit idle.
 
 use alloc::vec::Vec;
-use ostler_model::{Bundle, Floor};
+use ostler_model::{Bundle, ExplicitRequest};
 use ostler_scaling::decision::Unfit;
 use ostler_scaling::ray;
 use ostler_scaling::ray::types::{Decision, ScalingInput};
@@ -26,7 +26,7 @@ pub(super) fn decide(input: &ScalingInput) -> Decision {
 
 /// The `request_resources` calls without the bundles of the placement groups that `decision` could not place. A call
 /// that `decision` has met keeps them, unless the group is blocked by a launch backoff.
-fn without_blocked_duplicates(input: &ScalingInput, decision: &Decision) -> Vec<Floor> {
+fn without_blocked_duplicates(input: &ScalingInput, decision: &Decision) -> Vec<ExplicitRequest> {
     let mut floors = input.floors.clone();
     for gang in &decision.unplaced_gangs {
         // While a provider refuses launches, the group alone should determine how long its nodes are kept. So the
@@ -47,7 +47,7 @@ fn without_blocked_duplicates(input: &ScalingInput, decision: &Decision) -> Vec<
 
 /// The request without the bundles. `None` unless it contains all of them. It may contain more, since Ray's libraries
 /// share a single request.
-fn subtract_bundles(floor: &Floor, bundles: &[Bundle]) -> Option<Floor> {
+fn subtract_bundles(floor: &ExplicitRequest, bundles: &[Bundle]) -> Option<ExplicitRequest> {
     let mut tasks = floor.tasks.clone();
     for bundle in bundles {
         let duplicate = tasks
@@ -57,5 +57,5 @@ fn subtract_bundles(floor: &Floor, bundles: &[Bundle]) -> Option<Floor> {
     }
 
     tasks.retain(|task| task.count > 0);
-    Some(Floor { tasks })
+    Some(ExplicitRequest { tasks })
 }

@@ -79,7 +79,7 @@ fn report_limits_instead_of_maximums(input: &ScalingInput, decision: &mut Decisi
             continue;
         };
         let was_lowered =
-            matches!(unfit, Unfit::PoolAtMax { max } if *max < input.offerings[index].offering.max);
+            matches!(unfit, Unfit::OfferingAtMax { max } if *max < input.offerings[index].offering.max);
         if was_lowered && let Some(at_limit) = tightest_limit(input, index) {
             *unfit = at_limit;
         }

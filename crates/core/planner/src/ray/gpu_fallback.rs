@@ -48,7 +48,7 @@ pub(super) fn decide(
         .chain(&mut decision.unmet_floors)
         .chain(&mut decision.unmet_headroom);
     for (offering, unfit) in all_unplaced.flat_map(|unplaced| &mut unplaced.reasons) {
-        if matches!(unfit, Unfit::PoolAtMax { .. }) && capped_offerings.contains(offering) {
+        if matches!(unfit, Unfit::OfferingAtMax { .. }) && capped_offerings.contains(offering) {
             *unfit = Unfit::AwaitsRetry;
         }
     }

@@ -166,7 +166,7 @@ impl PreparedInput {
             // What remains of the limits that offerings share, such as total CPUs or cost, counting all machines.
             weighted_limits: draft.weighted_limits(|_| true),
             shortages,
-            probed: refused,
+            refused_offerings: refused,
             last_resort,
             reserved: policy.reserved.clone(),
             head_offering: policy.head_pool.clone(),
@@ -178,7 +178,7 @@ impl PreparedInput {
             // The tasks that Ray reported must come first. See `DemandOrder::task_count`.
             tasks: [tasks, displaced::estimate_displaced_tasks(draft)].concat(),
             gangs: demand_order.gangs.iter().map(|&index| state.demand.gangs[index].clone()).collect(),
-            floors: state.demand.floors.clone(),
+            floors: state.demand.explicit_requests.clone(),
             is_launching: !headroom.is_empty() && is_launching(draft),
             headroom,
             idle_timeout: policy.idle_timeout,
@@ -278,7 +278,7 @@ fn offering_state(
         // Ray's own autoscaler has no backoff. Only its scores steer demand to other node types.
         backing_off: policy.scoring == Scoring::Ray
             && (draft.active_backoff(&offering.id).is_some() || !draft.has_listing(&offering.id)),
-        pending_unneeded: unneeded_since.map(|since| draft.snapshot.now.since(since)),
+        unneeded_launches_for: unneeded_since.map(|since| draft.snapshot.now.since(since)),
     }
 }
 
@@ -386,7 +386,7 @@ fn may_have_joined_early(draft: &Draft<'_>, instance: &Instance) -> bool {
         && instance.state().name() == StateName::Requested
         && draft.snapshot.observed_state().is_some_and(|(_, observed_at)| instance.since() < observed_at);
 
-    (was_requested_before_observation || instance.state().cloud().is_some())
+    (was_requested_before_observation || instance.state().cloud_id().is_some())
         && instance.state().node().is_none()
         && instance.history().iter().all(|entered| entered.state != StateName::Running)
 }
@@ -480,7 +480,7 @@ fn terminating_machines(draft: &Draft<'_>) -> BTreeSet<CloudId> {
     for instance in draft.instances.values() {
         let cloud = match instance.state() {
             State::Terminated { cloud, .. } => cloud.as_ref(),
-            state => state.cloud(),
+            state => state.cloud_id(),
         };
         let Some(cloud) = cloud else { continue };
 

@@ -200,8 +200,7 @@ fn hold_reason(policy: &RayPolicy, state: &WorkloadState) -> Option<HoldReason> 
 fn update_unneeded_launch_timers(draft: &mut Draft<'_>, decision: &Decision) {
     let now = draft.snapshot.now;
     for offering in &draft.snapshot.offerings {
-        // `pending_unneeded` lists the offerings that have starting machines which no demand needs.
-        if decision.pending_unneeded.contains(&offering.id) {
+        if decision.offerings_with_unneeded_launches.contains(&offering.id) {
             let memory = draft.memory.offerings.entry(offering.id.clone()).or_default();
             memory.pending_unneeded_since.get_or_insert(now);
         } else if let Some(memory) = draft.memory.offerings.get_mut(&offering.id) {

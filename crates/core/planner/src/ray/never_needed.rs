@@ -38,7 +38,7 @@ pub(super) fn update_timers(
             // A timer starts only for a machine that Ostler launched, that exists, and that is kept only for starting.
             Some(KeepReason::Starting) => {
                 // `cloud` is the provider's id of the machine, and is known once the machine exists.
-                instance.state().cloud().is_some() && instance.launch_cause().is_some()
+                instance.state().cloud_id().is_some() && instance.launch_cause().is_some()
             }
             // After the node has joined, a running timer continues while the node is idle.
             Some(KeepReason::NotIdleLongEnough) | None => timers.contains_key(instance.id()),

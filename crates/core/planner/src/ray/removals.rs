@@ -22,7 +22,7 @@ use ostler_scaling::ray::types::{Decision, KeepReason, Machine};
 
 /// Whether a machine is removed for being idle, as opposed to a forced removal for a limit or a new configuration.
 pub(super) const fn is_idle_removal(removal: &Removal) -> bool {
-    matches!(removal.cause, RemovalCause::Idle | RemovalCause::PendingIdle)
+    matches!(removal.cause, RemovalCause::Idle | RemovalCause::UnneededWhileStarting)
 }
 
 /// Applies the forced removals, and then removes idle machines down to the minimums. Returns the idle machines that
@@ -117,7 +117,7 @@ pub(super) fn unneeded_launches(
     let timed_out: BTreeSet<&OfferingId> = input
         .offerings
         .iter()
-        .filter(|state| state.pending_unneeded > Some(timeout))
+        .filter(|state| state.unneeded_launches_for > Some(timeout))
         .map(|state| &state.offering.id)
         .collect();
 
@@ -163,7 +163,7 @@ fn early_removal_cause(draft: &Draft<'_>, decision: &Decision) -> RemovalCause {
 
     match blocker {
         Some(Unfit::AtLimit { .. }) => RemovalCause::RoomInLimits,
-        Some(Unfit::PoolAtMax { .. } | Unfit::GroupAtMax { .. }) => RemovalCause::RoomInPool,
+        Some(Unfit::OfferingAtMax { .. } | Unfit::WholePoolAtMax { .. }) => RemovalCause::RoomInPool,
         _ if draft.snapshot.policy.max_workers.is_some() => RemovalCause::RoomInCluster,
         _ => RemovalCause::RoomInPool,
     }
@@ -193,7 +193,9 @@ fn surplus_by_pool(
 
 /// Whether the machine runs, accepts work, and belongs to an offering that is still configured.
 fn counts_toward_pool_minimum(draft: &Draft<'_>, machine: &Machine) -> bool {
-    machine.stage == Stage::Running && !machine.takes_no_work() && draft.offering(&machine.offering).is_some()
+    machine.stage == Stage::Running
+        && !machine.has_no_capacity()
+        && draft.offering(&machine.offering).is_some()
 }
 
 /// Whether a pool of fixed size may drop one node below its minimum, because the launches have no room otherwise.
@@ -237,7 +239,7 @@ impl OfferingSurplus {
     /// configured, and for a node that accepts no work.
     pub(super) fn allows_removing(&self, machine: &Machine) -> bool {
         let surplus = if machine.stage == Stage::Running { &self.running } else { &self.active };
-        machine.takes_no_work() || surplus.get(&machine.offering).is_none_or(|count| *count > 0)
+        machine.has_no_capacity() || surplus.get(&machine.offering).is_none_or(|count| *count > 0)
     }
 
     /// Subtracts a machine that is being removed.

@@ -64,7 +64,7 @@ fn describe_unplaced_demand(
     let unplaced_by_kind = [
         (LaunchCause::Demand, &decision.unplaced_tasks),
         (LaunchCause::Gang, &decision.unplaced_gangs),
-        (LaunchCause::Floor, &decision.unmet_floors),
+        (LaunchCause::ExplicitRequest, &decision.unmet_floors),
     ];
 
     let mut reports = Vec::new();
@@ -108,10 +108,10 @@ fn unexpected_faults(draft: &Draft<'_>, prepared: &PreparedInput, decision: &Dec
     let mut faults: Vec<Fault> = decision
         .faults
         .iter()
-        .filter(|fault| expected.get(fault.record.as_str()) != Some(&fault.kind))
+        .filter(|fault| expected.get(fault.item_name.as_str()) != Some(&fault.kind))
         .cloned()
         .collect();
-    faults.sort_by(|a, b| (&a.record, a.kind).cmp(&(&b.record, b.kind)));
+    faults.sort_by(|a, b| (&a.item_name, a.kind).cmp(&(&b.item_name, b.kind)));
     faults.dedup();
     faults
 }

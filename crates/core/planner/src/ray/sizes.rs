@@ -136,7 +136,7 @@ impl Snapshot {
 
 fn demand_requesting_memory(snapshot: &Snapshot) -> BTreeSet<DemandKey> {
     let Some((state, _)) = snapshot.observed_state() else { return BTreeSet::new() };
-    DemandRequest::all(&state.demand.tasks, &state.demand.gangs, &state.demand.floors)
+    DemandRequest::all(&state.demand.tasks, &state.demand.gangs, &state.demand.explicit_requests)
         .filter(|request| {
             request.alternatives().flatten().any(|bundle| !bundle.shape.resources.get(MEMORY).is_zero())
         })

@@ -104,7 +104,7 @@ fn request_other_hosts(
     let mut additions = Vec::new();
     for request in input.demands() {
         let unplaced_entries = match request.cause {
-            LaunchCause::Floor => &preliminary.unmet_floors,
+            LaunchCause::ExplicitRequest => &preliminary.unmet_floors,
             LaunchCause::Gang => &preliminary.unplaced_gangs,
             _ => &preliminary.unplaced_tasks,
         };
@@ -133,7 +133,7 @@ fn request_other_hosts(
     // strategy may not allow further nodes.
     for (cause, index, bundle) in additions {
         match cause {
-            LaunchCause::Floor => input.floors[index].tasks.push(bundle),
+            LaunchCause::ExplicitRequest => input.floors[index].tasks.push(bundle),
             LaunchCause::Gang => input.gangs.push(Gang {
                 strategy: Strategy::Pack,
                 bundles: alloc::vec![bundle],

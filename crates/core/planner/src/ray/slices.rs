@@ -27,7 +27,7 @@ impl Slices {
         for instance in
             draft.instances.values().filter(|instance| is_starting_or_running(instance.state().name()))
         {
-            let Some(cloud) = instance.state().cloud() else { continue };
+            let Some(cloud) = instance.state().cloud_id() else { continue };
             if let Some(slice) = slice_by_machine.get(&(cloud, instance.offering())) {
                 members.entry((instance.offering(), slice)).or_default().push(instance.serial());
             }

@@ -180,7 +180,7 @@ pub(super) fn launch_trial_node(
     let unplaced_by_cause = [
         (LaunchCause::Demand, &decision.unplaced_tasks),
         (LaunchCause::Gang, &decision.unplaced_gangs),
-        (LaunchCause::Floor, &decision.unmet_floors),
+        (LaunchCause::ExplicitRequest, &decision.unmet_floors),
     ];
     for (cause, unplaced) in unplaced_by_cause {
         if unplaced.is_empty() {

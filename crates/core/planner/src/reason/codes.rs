@@ -34,10 +34,10 @@ macro_rules! reasons {
 
 reasons! {
     Self::Wanted { cause: LaunchCause::Min } => "launch_min", "A new node brings its pool to its minimum.", "";
-    Self::Wanted { cause: LaunchCause::Floor } => "launch_floor", "A new node provides the capacity that `request_resources` asks for.", "";
+    Self::Wanted { cause: LaunchCause::ExplicitRequest } => "launch_floor", "A new node provides the capacity that `request_resources` asks for.", "";
     Self::Wanted { cause: LaunchCause::Gang } => "launch_gang", "A new node is needed to place a placement group.", "";
     Self::Wanted { cause: LaunchCause::Demand } => "launch_demand", "A new node is needed for pending tasks, actors or pods.", "";
-    Self::Wanted { cause: LaunchCause::Target } => "launch_target", "A new worker brings the Polars cluster to the size that its scheduler requested.", "";
+    Self::Wanted { cause: LaunchCause::PolarsTarget } => "launch_target", "A new worker brings the Polars cluster to the size that its scheduler requested.", "";
     Self::Wanted { cause: LaunchCause::Headroom } => "launch_headroom", "A new node provides headroom.", "";
     Self::Wanted { cause: LaunchCause::Replacement } => "launch_replacement", "A new node replaces more expensive or outdated ones, which are drained once it is up.", "";
     Self::LaunchTurn => "launch_turn", "The provider was asked for the machine.", "";
@@ -92,11 +92,11 @@ reasons! {
     Self::Removed { cause: RemovalCause::Outdated } => "removed_outdated", "The node was launched with an older configuration.", "";
     Self::Removed { cause: RemovalCause::Expired } => "removed_expired", "The node has reached the `max_age` of its pool.", "";
     Self::Removed { cause: RemovalCause::Broken } => "removed_broken", "The node had lost a device, or had one of `repair.conditions`, for `repair.after`.", "";
-    Self::Removed { cause: RemovalCause::PoolGone } => "removed_pool_gone", "The node's pool is no longer configured.", "";
-    Self::Removed { cause: RemovalCause::PendingIdle | RemovalCause::NeverNeeded } => "removed_pending_idle", "The node was still starting or has just joined, and nothing needs it any longer.", "";
+    Self::Removed { cause: RemovalCause::RemovedFromConfig } => "removed_pool_gone", "The node's pool is no longer configured.", "";
+    Self::Removed { cause: RemovalCause::UnneededWhileStarting | RemovalCause::NeverNeeded } => "removed_pending_idle", "The node was still starting or has just joined, and nothing needs it any longer.", "";
     Self::Removed { cause: RemovalCause::PoolRefused } => "removed_pool_refused", "A queued launch was cancelled because its pool is backing off. Other pools take over its demand.", "";
     Self::Removed { cause: RemovalCause::Surplus } => "removed_surplus", "There were more workers than the scheduler requested.", "";
-    Self::Removed { cause: RemovalCause::Asked } => "removed_asked", "An operator asked to drain this node, or the Polars scheduler asked to delete this worker.", "";
+    Self::Removed { cause: RemovalCause::Requested } => "removed_asked", "An operator asked to drain this node, or the Polars scheduler asked to delete this worker.", "";
     Self::Removed { cause: RemovalCause::Underused } => "removed_underused", "The node was underutilized, and its pods fit on other nodes.", "";
     Self::Removed { cause: RemovalCause::Consolidated } => "removed_consolidated", "Its pods or tasks can run for less: on the other nodes, or on cheaper ones that replace it.", "";
     Self::Removed { cause: RemovalCause::Unready } => "removed_unready", "The node was not ready for too long.", "";

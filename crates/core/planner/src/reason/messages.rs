@@ -133,7 +133,7 @@ impl Reason {
             Self::TerminationRefused { failure } => format!("termination failed, trying again: {failure}"),
             Self::TerminationOverdue { after } => format!("not terminated after {after}, trying again"),
             Self::Stuck { state } => format!("stuck in state `{state}`"),
-            Self::BadRecord { fault } => format!("{} {}", fault.record, vocabulary.fault_text(fault.kind)),
+            Self::BadRecord { fault } => format!("{} {}", fault.item_name, vocabulary.fault_text(fault.kind)),
             Self::Unreadable { record } => format!("skipped, cannot be read: {record}"),
             Self::UnknownNodeStatus { status, .. } => format!("unknown status {status}"),
             Self::PodIgnored { why } | Self::Would { what: why } | Self::Illegal { message: why } => {
@@ -148,10 +148,10 @@ impl Reason {
             Self::NodeClosed { why: CloseReason::Unneeded } => {
                 "closed to new pods: it is not needed".to_string()
             }
-            Self::NodeClosed { why: CloseReason::Due { cause, .. } } => {
+            Self::NodeClosed { why: CloseReason::MustBeRemoved { cause, .. } } => {
                 format!("closed to new pods: {}", vocabulary.removal_cause(*cause))
             }
-            Self::NodeClosed { why: CloseReason::Reserved { .. } } => {
+            Self::NodeClosed { why: CloseReason::CostlierStartingNode { .. } } => {
                 "closed until cheaper new nodes are filled, so that its room is left for larger pods"
                     .to_string()
             }
@@ -370,11 +370,11 @@ impl Vocabulary {
     pub const fn launch_cause(self, cause: LaunchCause) -> &'static str {
         match (cause, self) {
             (LaunchCause::Min, _) => "to reach the minimum",
-            (LaunchCause::Floor, _) => "for request_resources",
+            (LaunchCause::ExplicitRequest, _) => "for request_resources",
             (LaunchCause::Gang, _) => "for a placement group",
             (LaunchCause::Demand, Self::Kubernetes) => "for pending pods",
             (LaunchCause::Demand, _) => "for pending tasks and actors",
-            (LaunchCause::Target, _) => "requested by the scheduler",
+            (LaunchCause::PolarsTarget, _) => "requested by the scheduler",
             (LaunchCause::Headroom, _) => "as headroom",
             (LaunchCause::Replacement, _) => "to replace other nodes",
         }
@@ -386,8 +386,8 @@ impl Vocabulary {
             (RemovalCause::Outdated, _) => "launched with an older configuration",
             (RemovalCause::Expired, _) => "older than `max_age`",
             (RemovalCause::Broken, _) => "broken",
-            (RemovalCause::PoolGone, Self::Ray) => "its node type is no longer configured",
-            (RemovalCause::PoolGone, _) => "its pool is no longer configured",
+            (RemovalCause::RemovedFromConfig, Self::Ray) => "its node type is no longer configured",
+            (RemovalCause::RemovedFromConfig, _) => "its pool is no longer configured",
             (RemovalCause::MaxPerPool, Self::Ray) => "its node type is over its maximum",
             (RemovalCause::MaxPerPool, _) => "its pool is over its maximum",
             (RemovalCause::MaxTotal, _) => "the cluster is over its maximum",
@@ -401,7 +401,7 @@ impl Vocabulary {
             }
             (RemovalCause::RoomInLimits, _) => "waiting work needs its share of the cluster's `limits`",
             (RemovalCause::NeverNeeded, _) => "not needed for most of its boot",
-            (RemovalCause::PendingIdle, _) => "no longer needed",
+            (RemovalCause::UnneededWhileStarting, _) => "no longer needed",
             (RemovalCause::PoolRefused, Self::Ray) => "its node type is backing off after a failure",
             (RemovalCause::PoolRefused, _) => "its pool is backing off after a failure",
             (RemovalCause::NodeDead, Self::Polars) => "the worker died",
@@ -416,8 +416,8 @@ impl Vocabulary {
             (RemovalCause::HandedBack, _) => "the node was handed back to Karpenter, and keeps running",
             (RemovalCause::Replaced, Self::Polars) => "another worker is now running on its machine",
             (RemovalCause::Replaced, _) => "another node is now running on its machine",
-            (RemovalCause::Asked, Self::Polars) => "the scheduler asked to delete it",
-            (RemovalCause::Asked, _) => "drained at an operator's request",
+            (RemovalCause::Requested, Self::Polars) => "the scheduler asked to delete it",
+            (RemovalCause::Requested, _) => "drained at an operator's request",
             (RemovalCause::Surplus, _) => "more workers than requested",
             (RemovalCause::Underused, _) => "underutilized, and its pods fit on other nodes",
             (RemovalCause::Consolidated, Self::Ray) => {
@@ -473,36 +473,40 @@ impl Vocabulary {
             KubeKeepReason::PodFitsNowhere { pod, why } => {
                 return format!("pod {pod} {}", immovable_pod_text(*why));
             }
-            KubeKeepReason::Spread { pod } => {
+            KubeKeepReason::WouldCollapseSpread { pod } => {
                 return format!("keeps pod {pod} apart from its other replicas");
             }
-            KubeKeepReason::Due { cause, pod } => {
+            KubeKeepReason::ForcedRemovalLacksRoom { cause, pod } => {
                 return format!("{}, but pod {pod} fits on no other node", self.removal_cause(*cause));
             }
-            KubeKeepReason::AwaitsTurn { cause } => {
+            KubeKeepReason::AwaitsOtherNodes { cause } => {
                 return format!(
                     "{}, but waits for other nodes that are starting or leaving, or for the scheduler",
                     self.removal_cause(*cause)
                 );
             }
-            KubeKeepReason::Blocked { pod, by } => return format!("pod {pod} cannot be evicted: {by}"),
-            KubeKeepReason::NotLongEnough => "unneeded for less than `scale_down.unneeded`",
+            KubeKeepReason::UnevictablePod { pod, by } => {
+                return format!("pod {pod} cannot be evicted: {by}");
+            }
+            KubeKeepReason::AwaitsUnneededTime => "unneeded for less than `scale_down.unneeded`",
             KubeKeepReason::Cooldown => "scale-down pauses after a new node (`scale_down.delay_after_add`)",
             KubeKeepReason::PendingPod { pod } => return format!("pod {pod} is pending and could run here"),
-            KubeKeepReason::DrainBudget => "the disruption budget allows no more drains at the moment",
-            KubeKeepReason::Held => {
+            KubeKeepReason::DrainBudgetExhausted => {
+                "the disruption budget allows no more drains at the moment"
+            }
+            KubeKeepReason::Protected => {
                 "an annotation keeps it, another autoscaler is removing it, or a pod on it cannot be read"
             }
             KubeKeepReason::DrainFailed => "its last drain failed",
             KubeKeepReason::TooManyUnready => "not ready, but too many nodes are not ready at once",
             KubeKeepReason::NotObserved => "its provider cannot be reached",
-            KubeKeepReason::CannotRemove => "its provider cannot remove it at the moment",
+            KubeKeepReason::ProviderCannotTerminate => "its provider cannot remove it at the moment",
             KubeKeepReason::Paused => "an operator has paused removals",
             KubeKeepReason::ScaleDownDisabled => "scale-down is disabled",
             KubeKeepReason::Rollout { node, taint } => {
                 return format!("its pool is being rolled: node {node} has the taint {taint}");
             }
-            KubeKeepReason::Replacing => "replaces nodes that are still draining",
+            KubeKeepReason::IsReplacement => "replaces nodes that are still draining",
             KubeKeepReason::AwaitsReplacement => "waiting for its replacement",
             KubeKeepReason::MoveBackoff => "the last move of its pods saved nothing",
             KubeKeepReason::MovesCostMore => {
@@ -537,11 +541,11 @@ impl Vocabulary {
 const fn immovable_pod_text(why: Option<NoPlaceReason>) -> &'static str {
     let Some(why) = why else { return "fits on no other node" };
     match why {
-        NoPlaceReason::Alone => "fits on no other node: there is none that stays",
-        NoPlaceReason::Unsuitable => {
+        NoPlaceReason::NoOtherNode => "fits on no other node: there is none that stays",
+        NoPlaceReason::NoMatchingNode => {
             "fits on no other node: none that stays meets its selectors and tolerations"
         }
-        NoPlaceReason::Full => "fits on no other node: none has enough room",
+        NoPlaceReason::InsufficientResources => "fits on no other node: none has enough room",
         NoPlaceReason::TakenByOthers => "fits on no other node: other pods that must move need the room",
         NoPlaceReason::Spread => "fits on no other node: its topology spread rules out those with room",
         NoPlaceReason::Affinity => {
@@ -549,7 +553,7 @@ const fn immovable_pod_text(why: Option<NoPlaceReason>) -> &'static str {
         }
         NoPlaceReason::Volume => "fits on no other node: its volumes rule out those with room",
         NoPlaceReason::Port => "fits on no other node: its host ports rule out those with room",
-        NoPlaceReason::ShortLived => {
+        NoPlaceReason::OnlyShortLivedNodes => {
             "fits only on nodes that new Jobs keep, or that are part of a replacement"
         }
     }

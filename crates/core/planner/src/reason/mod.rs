@@ -470,12 +470,17 @@ impl Reason {
     /// Whether a Kubernetes node is kept only until it can be removed or replaced.
     pub const fn is_awaiting_removal(&self) -> bool {
         use ostler_scaling::kubernetes::types::KeepReason::{
-            AwaitsReplacement, AwaitsTurn, DrainBudget, Due, NotLongEnough,
+            AwaitsOtherNodes, AwaitsReplacement, AwaitsUnneededTime, DrainBudgetExhausted,
+            ForcedRemovalLacksRoom,
         };
         matches!(
             self,
             Self::NodeKept {
-                why: AwaitsTurn { .. } | DrainBudget | Due { .. } | NotLongEnough | AwaitsReplacement
+                why: AwaitsOtherNodes { .. }
+                    | DrainBudgetExhausted
+                    | ForcedRemovalLacksRoom { .. }
+                    | AwaitsUnneededTime
+                    | AwaitsReplacement
             }
         )
     }

@@ -112,7 +112,7 @@ impl Vocabulary {
 
     fn text_without_amounts(self, unfit: &Unfit) -> String {
         match unfit {
-            Unfit::TooLarge { resource, .. } | Unfit::TakenByDaemons { resource, .. } => {
+            Unfit::TooLarge { resource, .. } | Unfit::TakenByDaemonSets { resource, .. } => {
                 format!("not enough {resource}")
             }
             other => self.describe_unfit(other),
@@ -149,7 +149,7 @@ impl Vocabulary {
                 let has = amount(resource, *has);
                 format!("not enough {resource} ({asked} requested, {has} per {}{declared})", self.node())
             }
-            Unfit::TakenByDaemons { resource, asked, has, taken, daemons, declared } => {
+            Unfit::TakenByDaemonSets { resource, asked, has, taken, daemons, declared } => {
                 let declared = declared_suffix(resource, declared);
                 let asked = amount(resource, *asked);
                 let has = amount(resource, *has);
@@ -158,9 +158,9 @@ impl Vocabulary {
                     "not enough {resource} ({asked} requested, {has} per node{declared}, {taken} of it for DaemonSets: {daemons})"
                 )
             }
-            Unfit::NotTaken => format!("the scheduler did not place it on its {}s", self.node()),
+            Unfit::NotScheduled => format!("the scheduler did not place it on its {}s", self.node()),
             Unfit::Labels => "does not have the requested labels".to_string(),
-            Unfit::PoolAtMax { max } => format!("at its maximum of {}", self.nodes((*max).into())),
+            Unfit::OfferingAtMax { max } => format!("at its maximum of {}", self.nodes((*max).into())),
             Unfit::TotalAtMax { max } => {
                 format!("the cluster is at its maximum (`{}: {max}`)", self.max_total())
             }
@@ -173,7 +173,7 @@ impl Vocabulary {
                     .to_string()
             }
             Unfit::Reserved => "reserved for work that asks for its GPUs or custom resources".to_string(),
-            Unfit::GroupAtMax { max } => {
+            Unfit::WholePoolAtMax { max } => {
                 format!("its group is at its maximum of {}", self.nodes((*max).into()))
             }
             Unfit::NoRoom { resource, asked, free } => {
@@ -196,12 +196,12 @@ impl Vocabulary {
             Unfit::Spread { topology } => {
                 format!("does not meet the topology spread constraint ({topology})")
             }
-            Unfit::VolumePlace { volume } => format!("volume {volume} is not available there"),
+            Unfit::VolumeUnreachable { volume } => format!("volume {volume} is not available there"),
             Unfit::VolumeLimit { driver } => format!("cannot attach more volumes of {driver}"),
             Unfit::VolumeInUse { volume } => format!("volume {volume} is in use by another pod"),
             Unfit::VolumeMissing { what } => format!("volume is missing: {what}"),
             Unfit::Feature { feature } => format!("does not have the feature {feature}"),
-            Unfit::CannotJudge { what } => format!("cannot tell whether it fits: {what}"),
+            Unfit::CannotSimulate { what } => format!("cannot tell whether it fits: {what}"),
         }
     }
 }
@@ -209,7 +209,7 @@ impl Vocabulary {
 /// How much a node has of the resource that it has too little of. Zero for other kinds of reasons.
 fn node_amount(unfit: &Unfit) -> Quantity {
     match unfit {
-        Unfit::TooLarge { has, .. } | Unfit::TakenByDaemons { has, .. } => *has,
+        Unfit::TooLarge { has, .. } | Unfit::TakenByDaemonSets { has, .. } => *has,
         _ => Quantity::ZERO,
     }
 }
@@ -218,9 +218,9 @@ fn node_amount(unfit: &Unfit) -> Quantity {
 const fn is_temporary(unfit: &Unfit) -> bool {
     matches!(
         unfit,
-        Unfit::PoolAtMax { .. }
+        Unfit::OfferingAtMax { .. }
             | Unfit::TotalAtMax { .. }
-            | Unfit::GroupAtMax { .. }
+            | Unfit::WholePoolAtMax { .. }
             | Unfit::AtLimit { .. }
             | Unfit::BackingOff
     )
@@ -248,7 +248,7 @@ mod tests {
             "gpu/large: backing off after a failure; general: not enough cpu (400 requested, 300 per node)"
         );
         assert_eq!(
-            describe(&|n| if n > 200 { Unfit::GroupAtMax { max: 5 } } else { too_large(n) }),
+            describe(&|n| if n > 200 { Unfit::WholePoolAtMax { max: 5 } } else { too_large(n) }),
             "general (100/300): its group is at its maximum of 5 nodes; gpu/large: backing off after a failure"
         );
     }

@@ -6,8 +6,8 @@ use alloc::format;
 use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 use ostler_model::{
-    DemandRequest, Floor, Gang, LaunchCause, Policy, Quantity, Resources, Selector, Shape, WorkloadPolicy,
-    pluralize,
+    DemandRequest, ExplicitRequest, Gang, LaunchCause, Policy, Quantity, Resources, Selector, Shape,
+    WorkloadPolicy, pluralize,
 };
 
 /// The system whose terminology a message uses.
@@ -84,7 +84,7 @@ impl Vocabulary {
         match (self, kind, is_plural) {
             (_, LaunchCause::Gang, false) => "placement group",
             (_, LaunchCause::Gang, true) => "placement groups",
-            (_, LaunchCause::Floor, _) => "request_resources",
+            (_, LaunchCause::ExplicitRequest, _) => "request_resources",
             (Self::Kubernetes, _, false) => "pod",
             (Self::Kubernetes, _, true) => "pods",
             (_, _, false) => "task or actor",
@@ -150,7 +150,7 @@ impl Vocabulary {
     }
 
     /// Formats a call of `request_resources`, such as `request_resources: 2 × {CPU: 2}`.
-    pub fn floor(self, floor: &Floor) -> String {
+    pub fn floor(self, floor: &ExplicitRequest) -> String {
         let tasks = floor.tasks.iter().map(|task| (task.count, &task.shape));
         format!("request_resources: {}", self.format_bundles(tasks))
     }
@@ -160,7 +160,7 @@ impl Vocabulary {
         match (request.gang, request.bundles) {
             (Some(gang), _) => self.gang(gang),
             (None, [task]) if request.cause == LaunchCause::Demand => self.shape(&task.shape),
-            (None, tasks) => self.floor(&Floor { tasks: tasks.to_vec() }),
+            (None, tasks) => self.floor(&ExplicitRequest { tasks: tasks.to_vec() }),
         }
     }
 

@@ -29,7 +29,7 @@ use ostler_model::{
 };
 use ostler_scaling::decision::Unfit;
 use ostler_scaling::kubernetes::overspend::Overspend;
-use ostler_scaling::kubernetes::types::Waste;
+use ostler_scaling::kubernetes::types::RemovalWait;
 use ostler_scaling::polars::Decision;
 use ostler_scaling::ray::types::{Fault, KeepReason};
 use removal_times::RemovalTimes;
@@ -232,7 +232,7 @@ pub struct InstanceReport {
     pub closed: Option<Reason>,
     /// What removing or replacing the node would save, if it is unneeded.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub waste: Option<Waste>,
+    pub waste: Option<RemovalWait>,
     /// How much the node has cost beyond the value of its pods.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub overspend: Option<Overspend>,
@@ -351,7 +351,7 @@ impl InstanceReport {
             offering: instance.offering().clone(),
             state: instance.state().name(),
             since: instance.failed_termination().map_or(instance.since(), |failed| failed.since),
-            cloud: instance.state().cloud().cloned(),
+            cloud: instance.state().cloud_id().cloned(),
             node: instance.state().node().cloned(),
             launched_for: instance.launch_cause(),
             kept: None,

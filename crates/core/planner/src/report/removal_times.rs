@@ -33,7 +33,7 @@ impl<'a> RemovalTimes<'a> {
         explanation: &Explanation,
     ) -> Option<Timestamp> {
         let node = instance.state().node()?;
-        if self.memory.overrides.has_a_pause() {
+        if self.memory.overrides.is_paused_in_any_way() {
             return None;
         }
 
@@ -41,8 +41,8 @@ impl<'a> RemovalTimes<'a> {
             (_, Some(Reason::Protected)) => None,
             // For a Kubernetes node, the scaling policy has computed the end of the wait, and reports it with the
             // node's `waste` (what removing it would save).
-            (_, Some(Reason::NodeKept { why: KubeKeepReason::NotLongEnough })) => {
-                Some(explanation.waste?.until)
+            (_, Some(Reason::NodeKept { why: KubeKeepReason::AwaitsUnneededTime })) => {
+                Some(explanation.waste?.ends_at)
             }
             // A Ray node is removed one idle timeout after it became idle.
             (Some(KeepReason::NotIdleLongEnough), _) => {

@@ -171,8 +171,8 @@ fn add_requests<'a>(totals: &mut BTreeMap<&'a str, Quantity>, requests: &'a Reso
 fn pod_counts(cluster: &Cluster) -> Vec<u64> {
     let pods = cluster.pods.iter().map(|pod| (pod.spec, 1));
     let daemon_sets = cluster.daemon_sets.iter().map(|daemon_set| (daemon_set.spec, 1));
-    let headroom = cluster.headroom.iter().map(|headroom| (headroom.spec, headroom.count));
-    let requested = cluster.requests.iter().flat_map(|request| request.pod_sets.iter().copied());
+    let headroom = cluster.capacity_buffers.iter().map(|headroom| (headroom.spec, headroom.count));
+    let requested = cluster.provisioning_requests.iter().flat_map(|request| request.pod_sets.iter().copied());
 
     let mut counts = alloc::vec![0_u64; cluster.specs.len()];
     for (spec, count) in pods.chain(daemon_sets).chain(headroom).chain(requested) {

@@ -52,7 +52,7 @@ impl Examples {
             if matches!(&report.outcome, EffectOutcome::Failed(_))
                 && let Some(record) = snapshot.instances.iter().find(|record| *record.id() == report.instance)
                 // A record without a machine id means that the failed call was a launch.
-                && record.state().cloud().is_none()
+                && record.state().cloud_id().is_none()
             {
                 examples.faulty.insert(record.offering().clone());
             }

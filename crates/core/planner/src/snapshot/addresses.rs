@@ -44,7 +44,7 @@ fn find_matches(snapshot: &Snapshot) -> Vec<NodeMatch> {
     let recorded_machines: BTreeMap<_, _> = snapshot
         .instances
         .iter()
-        .filter_map(|record| Some((record.state().node()?, (record.state().cloud()?, record.offering()))))
+        .filter_map(|record| Some((record.state().node()?, (record.state().cloud_id()?, record.offering()))))
         .collect();
     let machines_with_node: BTreeSet<&CloudId> =
         nodes.iter().filter_map(|node| node.cloud.as_ref()).collect();

@@ -105,7 +105,7 @@ impl SnapshotView<'_> {
     fn unrecorded_workers(&self) -> Vec<&CloudInstance> {
         let unowned = self.unowned_machines();
         let mut excluded: BTreeSet<&CloudId> =
-            self.instances.iter().filter_map(|record| record.state().cloud()).collect();
+            self.instances.iter().filter_map(|record| record.state().cloud_id()).collect();
         excluded.extend(unowned.iter().map(|machine| &machine.cloud));
 
         let mut machines: Vec<&CloudInstance> = self.machines().map(|(_, machine)| machine).collect();

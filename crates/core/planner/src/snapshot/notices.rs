@@ -65,7 +65,7 @@ impl<'a> Notices<'a> {
 
     /// Whether the provider would refuse to terminate the record's machine.
     pub(crate) fn cannot_terminate(&self, instance: &Instance) -> bool {
-        let Some(cloud) = instance.state().cloud() else { return false };
+        let Some(cloud) = instance.state().cloud_id() else { return false };
         self.unremovable.contains_key(&(cloud, instance.offering()))
     }
 
@@ -76,12 +76,12 @@ impl<'a> Notices<'a> {
 
     /// Why the provider wants the record's machine replaced, if it does.
     pub(crate) fn why_outdated(&self, instance: &Instance) -> Option<&'a str> {
-        self.outdated.get(&(instance.state().cloud()?, instance.offering())).copied()
+        self.outdated.get(&(instance.state().cloud_id()?, instance.offering())).copied()
     }
 
     /// The termination notice for the record's machine, if it has one.
     pub(crate) fn termination_notice(&self, instance: &Instance) -> Option<&'a TerminationNotice> {
-        self.termination_notices.get(&(instance.state().cloud()?, instance.offering())).copied()
+        self.termination_notices.get(&(instance.state().cloud_id()?, instance.offering())).copied()
     }
 
     /// The stage in which the scaling policies should see the machine. A machine with a termination notice counts as

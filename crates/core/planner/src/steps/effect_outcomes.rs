@@ -49,7 +49,7 @@ fn apply_outcome(draft: &mut Draft<'_>, serial: Serial, report: &EffectReport) {
         }
         (EffectOutcome::LaunchCancelled, StateName::Requested) => {
             // `PendingIdle` is the cause for a launch that is no longer needed.
-            let cause = RemovalCause::PendingIdle;
+            let cause = RemovalCause::UnneededWhileStarting;
             draft.apply(serial, Event::Withdrawn { cause }, Reason::Removed { cause });
         }
         (EffectOutcome::Failed(failure), StateName::Installing) => {

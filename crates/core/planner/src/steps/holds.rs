@@ -29,11 +29,11 @@ pub(crate) fn confirm_membership(draft: &mut Draft<'_>, cluster_match: &ClusterM
     transfer_adoptions(draft);
 
     let identity = &draft.memory.identity;
-    if identity.unconfirmed.is_empty() && !identity.awaits_a_node {
+    if identity.unconfirmed.is_empty() && !identity.awaits_first_node_after_switch {
         return;
     }
     if draft.members().any_has_node() {
-        draft.memory.identity.awaits_a_node = false;
+        draft.memory.identity.awaits_first_node_after_switch = false;
     }
 
     draft.memory.identity.unconfirmed = unconfirmed_records(draft);
@@ -49,7 +49,7 @@ fn unconfirmed_records(draft: &Draft<'_>) -> BTreeSet<InstanceId> {
     for record in draft.instances.values().filter(|record| !record.state().name().is_final()) {
         let needs_confirmation = identity.unconfirmed.contains(record.id())
             || (unconfirmed_offerings.contains(record.offering()) && is_booting(record));
-        let is_adopted = record.state().cloud().is_some_and(|cloud| identity.adopted.contains(cloud));
+        let is_adopted = record.state().cloud_id().is_some_and(|cloud| identity.adopted.contains(cloud));
         if needs_confirmation && !is_adopted && !draft.members().is_confirmed(record) {
             unconfirmed.insert(record.id().clone());
         }
@@ -80,7 +80,7 @@ fn leave_former_cluster(draft: &mut Draft<'_>) {
             memory.identity.unconfirmed.insert(record.id().clone());
         }
     }
-    memory.identity.awaits_a_node = true;
+    memory.identity.awaits_first_node_after_switch = true;
 }
 
 /// Closes the open launches of a copied Polars store. The original store sends the same launches, and Polars has no
@@ -88,7 +88,7 @@ fn leave_former_cluster(draft: &mut Draft<'_>) {
 fn abandon_launches(draft: &mut Draft<'_>) {
     let reason = Reason::WorkloadHeld { why: HoldReason::StoreCopied };
     for serial in draft.serials_where(|record| record.state().name() == StateName::Queued) {
-        draft.apply(serial, Event::Withdrawn { cause: RemovalCause::PendingIdle }, reason.clone());
+        draft.apply(serial, Event::Withdrawn { cause: RemovalCause::UnneededWhileStarting }, reason.clone());
     }
     for serial in draft.serials_where(|record| record.state().name() == StateName::Requested) {
         let failure = Failure::new(FailureClass::Transient, "the launch was copied with the store");
@@ -104,7 +104,7 @@ fn transfer_adoptions(draft: &mut Draft<'_>) {
         return;
     }
     let recorded: BTreeSet<&CloudId> =
-        draft.instances.values().filter_map(|record| record.state().cloud()).collect();
+        draft.instances.values().filter_map(|record| record.state().cloud_id()).collect();
     memory.identity.adopted.extend(memory.overrides.adopted.extract_if(.., |cloud| recorded.contains(cloud)));
     memory.identity.adopted.retain(|cloud| recorded.contains(cloud));
 }
@@ -192,7 +192,7 @@ fn describe_held_machine(draft: &Draft<'_>, serial: Serial, reason: &Reason) -> 
     }
     Some(HeldMachine {
         instance: record.id().clone(),
-        cloud: record.state().cloud()?.clone(),
+        cloud: record.state().cloud_id()?.clone(),
         offering: record.offering().clone(),
         price: draft.report.price_of(record.offering()),
         reason: reason.clone(),

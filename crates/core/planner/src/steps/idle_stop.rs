@@ -18,7 +18,7 @@ pub(crate) fn report_idle_cluster(draft: &mut Draft<'_>, state: &WorkloadState, 
 
     // Never stop a cluster while scaling is on hold or paused, or while an operator protects one of its nodes.
     let overrides = &draft.memory.overrides;
-    if draft.report.hold.is_some() || !overrides.protected.is_empty() || overrides.has_a_pause() {
+    if draft.report.hold.is_some() || !overrides.protected.is_empty() || overrides.is_paused_in_any_way() {
         return;
     }
     let Some(idle_for) = cluster_idle_time(state) else { return };
@@ -54,7 +54,8 @@ pub(crate) fn report_idle_cluster(draft: &mut Draft<'_>, state: &WorkloadState, 
 fn cluster_idle_time(state: &WorkloadState) -> Option<Millis> {
     let demand = &state.demand;
     // `floors` are calls of `request_resources`, and `gangs` are placement groups.
-    let mut requests = demand.tasks.iter().chain(demand.floors.iter().flat_map(|floor| &floor.tasks));
+    let mut requests =
+        demand.tasks.iter().chain(demand.explicit_requests.iter().flat_map(|floor| &floor.tasks));
     let has_demand = requests.any(|task| task.count > 0) || !demand.gangs.is_empty();
     if has_demand || !state.skipped.is_empty() || !state.nodes.iter().all(allows_stop) {
         return None;

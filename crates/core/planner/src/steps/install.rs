@@ -22,7 +22,7 @@ pub(crate) fn start_installs(draft: &mut Draft<'_>) {
         .map(|machine| &machine.id)
         .collect();
     let ready_for_setup = draft.serials_where(|record| {
-        record.state().cloud().is_some_and(|cloud| running_machines.contains(cloud))
+        record.state().cloud_id().is_some_and(|cloud| running_machines.contains(cloud))
             && snapshot.policy.installs_machines(record.offering())
             && record.kind() == NodeKind::Worker
             && record.state().name() == StateName::Allocated

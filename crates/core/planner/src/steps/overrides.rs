@@ -26,7 +26,7 @@ pub(crate) fn start_requested_drains(draft: &mut Draft<'_>, observed_at: Timesta
         requested.contains(record.id()) && is_running(record) && draft.has_listing(record.offering())
     });
     for serial in drainable {
-        execute::start_removal(draft, serial, RemovalCause::Asked, observed_at);
+        execute::start_removal(draft, serial, RemovalCause::Requested, observed_at);
     }
 }
 
@@ -48,7 +48,7 @@ pub(crate) fn prune_and_report_overrides(draft: &mut Draft<'_>) {
 
     // Release 0.5 stored a pause without its start time.
     let overrides = &mut draft.memory.overrides;
-    if overrides.has_a_pause() {
+    if overrides.is_paused_in_any_way() {
         overrides.paused_at.get_or_insert(draft.snapshot.now);
     }
 

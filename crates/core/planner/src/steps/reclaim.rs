@@ -80,7 +80,7 @@ fn keep_notices_of_unlisted_machines(draft: &mut Draft<'_>, known_notices: &Time
     }
     let listed = WorkerNames::from_listings(&draft.snapshot.listings, &draft.snapshot.workload);
     for record in draft.instances.values() {
-        if record.state().cloud().is_some()
+        if record.state().cloud_id().is_some()
             && !listed.has_machine_of(record)
             && let Some(&noticed_at) = known_notices.get(record.id())
         {
@@ -120,7 +120,7 @@ fn runs_only_ray_workers(draft: &Draft<'_>, serial: Serial) -> bool {
     let mut pods =
         cluster.pods.iter().filter(|pod| pod.is_movable() && pod.node.as_ref() == Some(node)).peekable();
     pods.peek().is_some()
-        && pods.all(|pod| pod.eviction.worker.is_some())
+        && pods.all(|pod| pod.eviction.ray_worker.is_some())
         && draft.memory.kube.nodes.get(node).drain_failed_at.is_none()
 }
 

@@ -70,8 +70,8 @@ fn report_invalid_records(draft: &mut Draft<'_>) {
         .map(|record| record.id().to_string())
         .collect();
     for fault in draft.report.faults.clone() {
-        if !being_removed.contains(&fault.record) {
-            let subject = Subject::Record(fault.record.clone());
+        if !being_removed.contains(&fault.item_name) {
+            let subject = Subject::Record(fault.item_name.clone());
             draft.note(subject, Severity::Warning, Reason::BadRecord { fault });
         }
     }

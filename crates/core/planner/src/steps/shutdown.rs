@@ -34,7 +34,7 @@ pub(crate) fn remove_all_machines(draft: &mut Draft<'_>, is_past_deadline: bool)
         if !is_owned(record, &owned) {
             // The report shows a machine that somebody else launched as protected.
             draft.explain_kept(serial, KeepReason::Protected);
-        } else if record.state().cloud().is_none() {
+        } else if record.state().cloud_id().is_none() {
             withdraw_launch(draft, serial);
         } else if hold.is_none() && draft.has_listing(record.offering()) {
             remove_machine(draft, serial, is_past_deadline);
@@ -80,7 +80,7 @@ fn owned_machines(draft: &Draft<'_>) -> BTreeSet<(CloudId, OfferingId)> {
         .instances
         .values()
         .filter(|record| was_used_in_own_cluster(record))
-        .filter_map(|record| record.state().cloud())
+        .filter_map(|record| record.state().cloud_id())
         .collect();
     let has_valid_token = |machine: &CloudInstance| {
         let Some((name, _)) = &machine.launched_for else { return false };
@@ -113,7 +113,7 @@ fn is_owned(record: &Instance, owned: &BTreeSet<(CloudId, OfferingId)>) -> bool 
     record.launch_cause().is_some()
         || record
             .state()
-            .cloud()
+            .cloud_id()
             .is_some_and(|cloud| owned.contains(&(cloud.clone(), record.offering().clone())))
 }
 
@@ -165,6 +165,6 @@ fn remove_machine(draft: &mut Draft<'_>, serial: Serial, is_past_deadline: bool)
 fn ready_node_on<'a>(snapshot: &'a Snapshot, record: &Instance) -> Option<&'a Node> {
     snapshot.observed_nodes().iter().find(|node| {
         matches!(node.status, NodeStatus::Running | NodeStatus::Idle)
-            && node.cloud.as_ref() == record.state().cloud()
+            && node.cloud.as_ref() == record.state().cloud_id()
     })
 }

@@ -62,7 +62,7 @@ fn prune_adoptions(draft: &mut Draft<'_>, machines: &[&CloudInstance]) {
         return;
     }
     let listed = machines.iter().map(|machine| &machine.id);
-    let recorded = draft.instances.values().filter_map(|record| record.state().cloud());
+    let recorded = draft.instances.values().filter_map(|record| record.state().cloud_id());
     let existing: BTreeSet<&CloudId> = listed.chain(recorded).collect();
     draft.memory.overrides.adopted.retain(|id| existing.contains(id));
 }
@@ -74,7 +74,7 @@ fn records_match_listings(draft: &Draft<'_>, machines: &[&CloudInstance]) -> boo
     let mut recorded: Vec<_> = draft
         .instances
         .values()
-        .filter_map(|record| Some((record.state().cloud()?, record.offering())))
+        .filter_map(|record| Some((record.state().cloud_id()?, record.offering())))
         .collect();
     recorded.sort();
     recorded.into_iter().eq(machines.iter().map(|machine| (&machine.id, &machine.offering)))
@@ -146,7 +146,7 @@ fn catch_up_outdated_store(draft: &mut Draft<'_>, machines: &[&CloudInstance]) -
 /// Moves the launches in flight that would now exceed a limit back into the queue. An outdated store would otherwise
 /// repeat all launches that were in flight when it was copied.
 fn requeue_launches_over_limit(draft: &mut Draft<'_>) {
-    let mut limits = draft.launch_limits(|record| record.state().cloud().is_some());
+    let mut limits = draft.launch_limits(|record| record.state().cloud_id().is_some());
     let offering_indexes = draft.offering_indexes();
     for serial in draft.serials_where(|record| record.state().name() == StateName::Requested) {
         let Some(&offering) = offering_indexes.get(draft.instances[&serial].offering()) else { continue };
@@ -173,7 +173,7 @@ fn claim_launched_machines(draft: &mut Draft<'_>, machines: &[&CloudInstance]) {
     let listed = machine_keys(machines);
     let nodes_up = draft.snapshot.observed_nodes().iter().filter(|node| node.status.is_up());
     let with_live_node: BTreeSet<&CloudId> = nodes_up.filter_map(|node| node.cloud.as_ref()).collect();
-    let claimants = draft.serials_where(|record| match record.state().cloud() {
+    let claimants = draft.serials_where(|record| match record.state().cloud_id() {
         None => record.state().name() == StateName::Requested,
         // A machine whose node is up has not been renamed, even if it is missing from the listing. The other machine
         // with the same token then comes from another launch attempt.
@@ -188,7 +188,7 @@ fn claim_launched_machines(draft: &mut Draft<'_>, machines: &[&CloudInstance]) {
         let record = &draft.instances[&serial];
         let Some(candidates) = unclaimed.get(record.id()) else { continue };
         let Some(machine) = machine_of_latest_attempt(draft, record, candidates) else { continue };
-        if record.state().cloud().is_none() {
+        if record.state().cloud_id().is_none() {
             allocate(draft, serial, machine);
         } else if may_be_renamed(draft, record, machine) {
             draft.apply(serial, Event::Renamed { cloud: machine.id.clone() }, Reason::MachineRenamed);
@@ -224,7 +224,7 @@ fn record_successful_launch(draft: &mut Draft<'_>, serial: Serial) {
     let other_machines = draft
         .instances
         .values()
-        .filter(|other| other.offering() == offering && other.state().cloud().is_some());
+        .filter(|other| other.offering() == offering && other.state().cloud_id().is_some());
     let machine_count = 1 + other_machines.count();
 
     // A shortage stores how many machines the offering had when one more was refused. It is over once there are more.
@@ -241,7 +241,7 @@ fn machine_of_latest_attempt<'m>(
     candidates: &[&'m CloudInstance],
 ) -> Option<&'m CloudInstance> {
     // A provider may answer a launch with another offering of the same pool. A renamed machine keeps its offering.
-    let has_expected_offering = |machine: &CloudInstance| match record.state().cloud() {
+    let has_expected_offering = |machine: &CloudInstance| match record.state().cloud_id() {
         Some(_) => machine.offering == *record.offering(),
         None => draft.pool_name(&machine.offering) == draft.pool_name(record.offering()),
     };
@@ -272,9 +272,9 @@ fn close_records_of_vanished_machines(
     let up_nodes: BTreeSet<&NodeId> =
         state.nodes.iter().filter(|node| node.status.is_up()).map(|node| &node.id).collect();
     let listed = machine_keys(machines);
-    for serial in draft.serials_where(|record| record.state().cloud().is_some()) {
+    for serial in draft.serials_where(|record| record.state().cloud_id().is_some()) {
         let record = &draft.instances[&serial];
-        let Some(cloud) = record.state().cloud() else { continue };
+        let Some(cloud) = record.state().cloud_id() else { continue };
         if listed.contains(&(cloud, record.offering())) {
             continue;
         }
@@ -369,7 +369,7 @@ fn adopt_unrecorded_machines(draft: &mut Draft<'_>, machines: &[&CloudInstance])
             draft.apply(
                 original,
                 // `PendingIdle` is the cause for a launch that is no longer needed.
-                Event::Withdrawn { cause: RemovalCause::PendingIdle },
+                Event::Withdrawn { cause: RemovalCause::UnneededWhileStarting },
                 Reason::MachineAppearedLate,
             );
         }

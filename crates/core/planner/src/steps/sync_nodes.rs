@@ -273,7 +273,7 @@ fn replace_node(draft: &mut Draft<'_>, old_serial: Serial, new_node: &Node) {
 /// lifecycle. The caller must end the old record. Returns `None` if that record has no machine.
 pub(super) fn create_successor(draft: &mut Draft<'_>, old_serial: Serial, reason: Reason) -> Option<Serial> {
     let old = draft.instances[&old_serial].clone();
-    let cloud = old.state().cloud()?.clone();
+    let cloud = old.state().cloud_id()?.clone();
     let (serial, id) = draft.memory.next_id();
     let successor =
         Instance::adopted(id, serial, old.offering().clone(), NodeKind::Worker, cloud, draft.snapshot.now)

@@ -34,7 +34,7 @@ pub(crate) fn sync_session(draft: &mut Draft<'_>, state: &WorkloadState, cluster
     }
     remember_cluster_location(draft, state);
     // New machines carry this short hash of the cluster's identity as proof of ownership.
-    draft.memory.mark = ownership::cluster_mark(&draft.snapshot.policy, &draft.memory, Some(state));
+    draft.memory.cluster_mark = ownership::cluster_mark(&draft.snapshot.policy, &draft.memory, Some(state));
     remember_sites(draft);
 
     for record in &state.skipped {
@@ -86,7 +86,7 @@ fn remember_sites(draft: &mut Draft<'_>) {
     let mut sites = core::mem::take(&mut draft.memory.sites);
     sites.retain(|pool, _| {
         draft.instances.values().any(|record| {
-            record.state().cloud().is_some()
+            record.state().cloud_id().is_some()
                 && pool.names_offering_or_pool(record.offering(), &draft.pool_name(record.offering()).into())
         })
     });

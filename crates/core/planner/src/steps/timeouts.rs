@@ -107,7 +107,7 @@ fn time_waited(draft: &Draft<'_>, record: &Instance, boot_starts: &BootStarts<'_
 
             // Time in the provider's queue does not count. If the record is 20 minutes old, but the machine began to
             // boot 5 minutes ago, it has waited for 5.
-            match record.state().cloud().and_then(|cloud| boot_starts.get(&(cloud, record.offering()))) {
+            match record.state().cloud_id().and_then(|cloud| boot_starts.get(&(cloud, record.offering()))) {
                 Some(BootStart::StillQueued) => None,
                 Some(BootStart::At(started_at)) => Some(waited.min(now.since(*started_at))),
                 None => Some(waited),

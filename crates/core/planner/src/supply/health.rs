@@ -175,7 +175,7 @@ impl<'m> OfferingHealth<'m> {
             let must_wait = self.now < shortage.relaunch_at(self.policy);
             return if must_wait {
                 // Plan with at most as many machines as the provider gave before.
-                Some(PlacementGroupAdvice::Only(shortage.machine_count.into()))
+                Some(PlacementGroupAdvice::AtMost(shortage.machine_count.into()))
             } else {
                 None
             };
@@ -191,6 +191,6 @@ impl<'m> OfferingHealth<'m> {
         // succeed.
         let is_worth_waiting =
             !self.is_persistently_refused() && retry_at <= shortage.at + self.policy.launch_backoff_max;
-        is_worth_waiting.then_some(PlacementGroupAdvice::Hold)
+        is_worth_waiting.then_some(PlacementGroupAdvice::AwaitsRetry)
     }
 }

@@ -110,9 +110,9 @@ fn a_pod_group_needs_room_only_for_its_minimum() {
     let nodes = |min_count: Option<u32>| {
         let plan = changed(world, |snapshot| {
             let cluster = cluster(snapshot);
-            cluster.specs[0].group = Some("job".into());
+            cluster.specs[0].pod_group = Some("job".into());
             let group = |min_count| PodGroup { namespace: "shop".into(), name: "job".into(), min_count };
-            cluster.groups.extend(min_count.map(group));
+            cluster.pod_groups.extend(min_count.map(group));
         });
         bought(&plan).len()
     };

@@ -28,7 +28,7 @@ fn b86_status_time() {
 #[test]
 fn b87_is_cloud_instance_allocated() {
     let mut i = Instance::queued("i".into(), 1, "p".into(), LaunchCause::Min, Timestamp(1));
-    assert_eq!(i.state().cloud(), None);
+    assert_eq!(i.state().cloud_id(), None);
     let way = [
         (Event::LaunchRequested { launch_hash: String::new() }, None),
         (Event::Allocated { cloud: "c".into() }, Some("c")),
@@ -40,6 +40,6 @@ fn b87_is_cloud_instance_allocated() {
     ];
     for (event, cloud) in way {
         i.transition(&event, Timestamp(2)).expect("legal");
-        assert_eq!(i.state().cloud().map(ostler_model::CloudId::as_str), cloud, "after {event}");
+        assert_eq!(i.state().cloud_id().map(ostler_model::CloudId::as_str), cloud, "after {event}");
     }
 }

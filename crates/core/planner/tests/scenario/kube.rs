@@ -35,7 +35,7 @@ pub(super) fn cluster(nodes: &[Node], pods: Vec<PodLine>) -> Cluster {
             is_draining: false,
             is_stateful: false,
         });
-        let eviction = Eviction { worker, ..Eviction::default() };
+        let eviction = Eviction { ray_worker: worker, ..Eviction::default() };
         cluster.pods.push(Pod { eviction, ..pod(line.name, place, line.on) });
     }
     cluster
@@ -54,7 +54,7 @@ fn node(node: &Node) -> KubeNode {
         ready_since: NOW - Millis::secs(3600),
         created_at: NOW - Millis::secs(3600),
         draining: node.status == NodeStatus::Draining,
-        held: None,
+        protection_reason: None,
     }
 }
 
@@ -68,7 +68,7 @@ fn pod(name: String, spec: usize, on: Option<NodeId>) -> Pod {
         nominated: None,
         created_at: NOW - Millis::secs(60),
         terminating: false,
-        ignored: None,
+        ignore_reason: None,
         owner: Some(Arc::new(owner)),
         eviction: Eviction::default(),
     }

@@ -47,7 +47,7 @@ fn step(
 
 fn born(made: &Instance, snapshot: &Snapshot) -> Instance {
     let (id, serial, pool) = (made.id().clone(), made.serial(), made.offering().clone());
-    match (made.launch_cause(), made.state().cloud()) {
+    match (made.launch_cause(), made.state().cloud_id()) {
         (None, Some(cloud)) => Instance::adopted(id, serial, pool, made.kind(), cloud.clone(), snapshot.now),
         (cause, _) => Instance::queued(id, serial, pool, cause.unwrap_or(LaunchCause::Min), snapshot.now),
     }

@@ -42,9 +42,9 @@ use super::kube::{self, PodLine};
 use demand::{gang, tasks};
 use ostler_lifecycle::{Event, Instance};
 use ostler_model::{
-    Bundle, CloudInstance, CloudPhase, EffectOutcome, EffectReport, Failure, FailureClass, FailureScope,
-    Floor, Gang, LaunchCause, Millis, Node, NodeKind, NodeStatus, Observed, Offering, OfferingId, Operator,
-    OtherAutoscaler, PolarsPolicy, Policy, Pool, ProviderId, RayPolicy, RemovalCause, Resources,
+    Bundle, CloudInstance, CloudPhase, EffectOutcome, EffectReport, ExplicitRequest, Failure, FailureClass,
+    FailureScope, Gang, LaunchCause, Millis, Node, NodeKind, NodeStatus, Observed, Offering, OfferingId,
+    Operator, OtherAutoscaler, PolarsPolicy, Policy, Pool, ProviderId, RayPolicy, RemovalCause, Resources,
     ScaleRequest, Scoring, Selector, Shape, Strategy, Target, Task, Term, TerminationNotice, Timestamp,
     WorkloadPolicy, WorkloadState,
 };
@@ -220,7 +220,7 @@ impl Builder {
                 let task = tasks(words.0).pop().expect("one task");
                 self.state.demand.tasks.push(task);
             }
-            "floor" => self.state.demand.floors.push(Floor { tasks: tasks(words.0) }),
+            "floor" => self.state.demand.explicit_requests.push(ExplicitRequest { tasks: tasks(words.0) }),
             "wish" => self.wish(words),
             "gang" => self.state.demand.gangs.push(gang(words)),
             "pod" => self.pods.push(PodLine {
@@ -267,8 +267,8 @@ impl Builder {
         if let Some((pool, limit)) = words.get("start").and_then(|text| text.split_once(':')) {
             policy.start_timeouts.insert(pool.into(), Millis::secs(limit.parse().expect("seconds")));
         }
-        policy.ownership.shared.extend(words.get("shared").map(ProviderId::from));
-        policy.ownership.reachable.extend(words.get("reachable").map(ProviderId::from));
+        policy.ownership.shared_providers.extend(words.get("shared").map(ProviderId::from));
+        policy.ownership.reachable_providers.extend(words.get("reachable").map(ProviderId::from));
         policy.install |= words.has("install");
         policy.shutdown = words.get("shutdown").map(time);
         policy.replace_outdated |= words.has("replace_outdated");
@@ -341,7 +341,7 @@ impl Builder {
         let node_id = words.get("node").map_or_else(|| format!("n-{id}"), String::from);
         let record = record(self.serial, words, at, &cloud, &node_id);
         assert_eq!(record.state().name().code(), state, "{}", words.1);
-        let exists = record.state().cloud().is_some();
+        let exists = record.state().cloud_id().is_some();
         let has_node = matches!(state, "running" | "drain_requested" | "draining");
         if exists && !words.has("unlisted") {
             self.machine(
@@ -520,7 +520,7 @@ fn node(id: &str, pool: Option<&str>, cloud: Option<&str>, words: &Words<'_>) ->
 fn record(serial: u64, words: &Words<'_>, at: Timestamp, cloud: &str, node: &str) -> Instance {
     let cause = match words.get("for") {
         Some("min") => LaunchCause::Min,
-        Some("floor") => LaunchCause::Floor,
+        Some("floor") => LaunchCause::ExplicitRequest,
         Some("gang") => LaunchCause::Gang,
         _ => LaunchCause::Demand,
     };

@@ -52,9 +52,10 @@ fn join(state: &mut WorkloadState, instances: &[Instance], offerings: &[ostler_m
         }
     }
     for instance in instances.iter().filter(|i| i.state().name().code() == "allocated") {
-        let (Some(cloud), Some(offering)) =
-            (instance.state().cloud(), offerings.iter().find(|offering| offering.id == *instance.offering()))
-        else {
+        let (Some(cloud), Some(offering)) = (
+            instance.state().cloud_id(),
+            offerings.iter().find(|offering| offering.id == *instance.offering()),
+        ) else {
             continue;
         };
         Arc::make_mut(&mut state.nodes).push(Node {

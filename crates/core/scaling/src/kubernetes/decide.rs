@@ -67,7 +67,7 @@ fn scale_up_decision(sim: &mut Simulation<'_>, result: &ScaleUpResult) -> Decisi
         placed: core::mem::take(&mut sim.placed),
         unplaced: result.unplaced.clone(),
         has_displaced_pods: result.has_displaced_pods,
-        requests: result.provisioning_statuses.clone(),
+        provisioning_statuses: result.provisioning_statuses.clone(),
         missing_headroom: result.missing_headroom.clone(),
         missing_pool_headroom: scale_up::explain_headroom(sim, &result.missing_headroom),
         ..Decision::default()

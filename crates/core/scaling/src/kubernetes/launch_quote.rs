@@ -116,7 +116,7 @@ impl QuoteInput {
 
         // `values` has a dual price for each group, followed by a ceiling for each offering.
         decision.quote = Some(quote);
-        decision.ceilings = values.iter().copied().skip(specs.len()).collect();
+        decision.dual_price_ceilings = values.iter().copied().skip(specs.len()).collect();
         decision.dual_prices = specs.into_iter().zip(values).collect();
     }
 }

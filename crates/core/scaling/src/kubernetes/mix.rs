@@ -91,7 +91,7 @@ struct PodCounts {
 impl PodCounts {
     fn new(input: &ScalingInput<'_>) -> Self {
         let mut counts = Self::default();
-        for pod in input.cluster.pods.iter().filter(|pod| pod.is_movable() && pod.ignored.is_none()) {
+        for pod in input.cluster.pods.iter().filter(|pod| pod.is_movable() && pod.ignore_reason.is_none()) {
             let count = u128::from(!input.must_complete(pod));
             *counts.all.entry(pod.spec).or_default() += count;
 

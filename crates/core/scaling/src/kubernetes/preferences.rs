@@ -42,7 +42,7 @@ pub(super) fn decide<T>(
     // such nodes, if either of these fits nowhere: an evicted or preempted pod (`has_displaced_pods`), or a pod on a
     // node that must be removed regardless of cost.
     if decision.has_displaced_pods
-        || decision.kept.iter().any(|(_, reason)| matches!(reason, KeepReason::Due { .. }))
+        || decision.kept.iter().any(|(_, reason)| matches!(reason, KeepReason::ForcedRemovalLacksRoom { .. }))
     {
         strict.drop_preferences_on_nodes_to_remove();
         (decision, stats) = decide(&strict.scaling_input());
@@ -95,7 +95,7 @@ impl<'p> StrictCluster<'p> {
             |pod: &Pod| self.strictest.get(pod.spec.index()).is_some_and(|&spec| spec != pod.spec);
         let mut pods = Vec::new();
         for (index, pod) in original.pods.iter().enumerate() {
-            if has_preferences(pod) && pod.is_movable() && pod.ignored.is_none() {
+            if has_preferences(pod) && pod.is_movable() && pod.ignore_reason.is_none() {
                 pods.push(index);
             }
         }

@@ -59,24 +59,24 @@ pub enum KeepReason {
     },
     /// Without the node, all replicas with a topology spread constraint would be in one domain.
     #[serde(rename = "spread")]
-    Spread {
+    WouldCollapseSpread {
         /// One of the replicas.
         pod: Arc<str>,
     },
     /// The node must be removed regardless of cost, for example because it has expired, but `pod` fits on no other
     /// node.
     #[serde(rename = "due")]
-    Due { cause: RemovalCause, pod: Arc<str> },
+    ForcedRemovalLacksRoom { cause: RemovalCause, pod: Arc<str> },
     /// The node will be removed or replaced for `cause`, once other nodes that its pods could use have finished
     /// starting or draining.
     #[serde(rename = "awaits_turn")]
-    AwaitsTurn { cause: RemovalCause },
+    AwaitsOtherNodes { cause: RemovalCause },
     /// A pod on the node may not be evicted.
     #[serde(rename = "blocked")]
-    Blocked { pod: Arc<str>, by: EvictionBlocker },
+    UnevictablePod { pod: Arc<str>, by: EvictionBlocker },
     /// The node is unneeded, but its wait (such as the setting `scale_down.unneeded`) has not ended yet.
     #[serde(rename = "not_long_enough")]
-    NotLongEnough,
+    AwaitsUnneededTime,
     /// Scale-down is in its cooldown after a scale-up or a failed drain.
     #[serde(rename = "quiet")]
     Cooldown,
@@ -84,14 +84,14 @@ pub enum KeepReason {
     PendingPod { pod: Arc<str> },
     /// A drain budget, which limits how many nodes are drained at once or within a period, is used up.
     #[serde(rename = "drain_budget")]
-    DrainBudget,
+    DrainBudgetExhausted,
     /// The machine is protected from scale-down, for one of these causes:
     ///
     /// - An operator has protected it.
     /// - Its node has an annotation that forbids removal, or the taint of another autoscaler.
     /// - Its node runs a pod that Ostler cannot parse.
     #[serde(rename = "held")]
-    Held,
+    Protected,
     /// A drain of the node failed recently.
     DrainFailed,
     /// The node is NotReady, but the number of NotReady nodes is so high that a cluster-wide outage is likely.
@@ -101,7 +101,7 @@ pub enum KeepReason {
     NotObserved,
     /// The provider would refuse to terminate the machine.
     #[serde(rename = "cannot_remove")]
-    CannotRemove,
+    ProviderCannotTerminate,
     /// Scale-down is switched off.
     #[serde(rename = "off")]
     ScaleDownDisabled,
@@ -116,7 +116,7 @@ pub enum KeepReason {
     },
     /// The machine was launched to replace others that have not been removed yet.
     #[serde(rename = "replacing")]
-    Replacing,
+    IsReplacement,
     /// The node will be removed once the machine that is to run its pods has started.
     #[serde(rename = "replacement_coming")]
     AwaitsReplacement,
@@ -134,13 +134,13 @@ pub enum KeepReason {
 pub enum NoPlaceReason {
     /// There is no other node.
     #[serde(rename = "alone")]
-    Alone,
+    NoOtherNode,
     /// No other node has labels and taints that allow the pod.
     #[serde(rename = "unsuitable")]
-    Unsuitable,
+    NoMatchingNode,
     /// No suitable node has enough free resources.
     #[serde(rename = "full")]
-    Full,
+    InsufficientResources,
     /// Some nodes have room, but the pods that move before this one use it up.
     TakenByOthers,
     /// The nodes with room would violate the pod's topology spread constraints.
@@ -154,7 +154,7 @@ pub enum NoPlaceReason {
     /// The pod fits only on nodes that are likely to be removed soon, or that were launched for the pods of other
     /// nodes.
     #[serde(rename = "short_lived")]
-    ShortLived,
+    OnlyShortLivedNodes,
 }
 
 impl KeepReason {

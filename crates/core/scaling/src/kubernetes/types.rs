@@ -348,7 +348,7 @@ pub struct Decision {
     pub dual_prices: Vec<(SpecIx, u64)>,
     /// For each offering, the most that the [`Self::dual_prices`] of the pods on one node can add up to. That is the
     /// offering's price, unless a maximum makes the offering scarce.
-    pub ceilings: Vec<u64>,
+    pub dual_price_ceilings: Vec<u64>,
     /// The machines to drain and terminate, in the order in which to begin.
     pub removals: Vec<Removal>,
     /// Draining machines that are kept after all, because their pods no longer fit elsewhere or they are needed again.
@@ -360,13 +360,13 @@ pub struct Decision {
     /// The unneeded machines that are not below their utilization threshold.
     pub above_threshold: Vec<MachineIx>,
     /// For each machine that could be removed or replaced, the possible saving and the end of its wait.
-    pub waste: Vec<(MachineIx, Waste)>,
+    pub removal_waits: Vec<(MachineIx, RemovalWait)>,
     /// What machines have cost beyond the cheapest way to run their pods. The planner stores it for the next plan.
     pub overspend: Vec<(MachineIx, Overspend)>,
     /// The reason for each machine that is not removed.
     pub kept: Vec<(MachineIx, KeepReason)>,
     /// Machines that must be removed regardless of cost, but whose drain a pod blocks.
-    pub overdue: Vec<Overdue>,
+    pub overdue: Vec<BlockedRemoval>,
     /// Machines on which room is kept free as headroom.
     pub with_headroom: BTreeSet<MachineIx>,
     /// Machines to taint with `PreferNoSchedule` so that the scheduler prefers other nodes, each with the reason.
@@ -386,7 +386,7 @@ pub struct Decision {
     /// Whether some pods that fit nowhere still have a node: they are on a draining machine, or would be preempted.
     pub has_displaced_pods: bool,
     /// The response to each ProvisioningRequest in [`Cluster::provisioning_requests`].
-    pub requests: Vec<ProvisioningStatus>,
+    pub provisioning_statuses: Vec<ProvisioningStatus>,
     /// Where scale-down resumes in the next plan.
     pub scan_cursor: ScanCursor,
     /// Headroom that no pool can provide: an index, and the number of pods without room. The index counts through
@@ -398,7 +398,7 @@ pub struct Decision {
 
 /// A machine that must be removed, and the pod that blocks its drain.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Overdue {
+pub struct BlockedRemoval {
     pub machine: MachineIx,
     /// Why the machine must be removed.
     pub cause: RemovalCause,
@@ -418,16 +418,16 @@ pub struct Change {
 
 /// How long an unneeded machine waits before it is removed or replaced, and what that will save.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Waste {
+pub struct RemovalWait {
     /// The start of the machine's unneeded timer.
     #[serde(rename = "since")]
-    pub since: Timestamp,
+    pub unneeded_since: Timestamp,
     /// When the wait ends.
     #[serde(rename = "until")]
-    pub until: Timestamp,
+    pub ends_at: Timestamp,
     /// What removing or replacing the machine would save per hour.
     #[serde(rename = "per_hour")]
-    pub per_hour: Price,
+    pub hourly_saving: Price,
 }
 
 /// The node on which a pending pod is planned to run.
@@ -467,7 +467,7 @@ pub enum CloseReason {
     Unneeded,
     /// The node must be removed regardless of cost, for example because it has expired.
     #[serde(rename = "due")]
-    Due {
+    MustBeRemoved {
         cause: RemovalCause,
         /// Whether the node also gets the cordon taint. That is done if only a PodDisruptionBudget blocks the drain,
         /// because a Kubernetes operator may relax its budget when it sees the taint.
@@ -481,7 +481,7 @@ pub enum CloseReason {
         cost_percent: u32,
         /// Whether the node should get pods only after the spare nodes, the empty ones that `headroom: auto` keeps.
         #[serde(rename = "last", default, skip_serializing_if = "core::ops::Not::not")]
-        last: bool,
+        ranks_after_spares: bool,
     },
     /// The node is among the emptiest of its zone, and should get only pods that fit nowhere else. Small pods then fill
     /// the gaps on the other nodes, and the free room does not fragment.
@@ -494,7 +494,7 @@ pub enum CloseReason {
     /// The node starts together with cheaper nodes, which the scheduler should fill first. Otherwise small pods would
     /// take the room that was launched for large ones.
     #[serde(rename = "reserved")]
-    Reserved {
+    CostlierStartingNode {
         /// The number of taints, which is the number of cheaper price tiers.
         rank: usize,
     },
@@ -513,14 +513,14 @@ impl CloseReason {
     /// The keys of the taints that the node should have.
     pub fn taints(self) -> &'static [&'static str] {
         let count = match self {
-            Self::Due { signals_operators: true, .. } => {
+            Self::MustBeRemoved { signals_operators: true, .. } => {
                 return &[CLOSED_TAINTS[0], CLOSED_TAINTS[1], CLOSED_TAINTS[2], CORDON_TAINT];
             }
-            Self::Emptying { rank } | Self::Reserved { rank } | Self::Spare { rank } => rank,
+            Self::Emptying { rank } | Self::CostlierStartingNode { rank } | Self::Spare { rank } => rank,
             Self::Unneeded
-            | Self::Due { .. }
+            | Self::MustBeRemoved { .. }
             | Self::NoRoomForDependents
-            | Self::Overpriced { last: true, .. } => CLOSED_TAINTS.len(),
+            | Self::Overpriced { ranks_after_spares: true, .. } => CLOSED_TAINTS.len(),
             _ => 1,
         };
         &CLOSED_TAINTS[..count.min(CLOSED_TAINTS.len())]

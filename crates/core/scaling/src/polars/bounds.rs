@@ -57,7 +57,7 @@ fn max_within_weighted_limits(input: &ScalingInput) -> u32 {
 
         // As in a real scale-up, minimums use the limits first. An offering whose launches are paused after a provider
         // error launches nothing for its minimum.
-        if !offering.unavailable {
+        if !offering.is_launch_paused {
             let missing = offering.min.saturating_sub(existing[index]);
             total = total.saturating_add(limits.reserve_up_to(index, missing.into()) as u32);
         }

@@ -47,13 +47,13 @@ pub struct Offering {
     /// The maximum number of workers.
     pub max: u32,
     /// Whether launches are paused, because the provider refused one or cannot be reached.
-    pub unavailable: bool,
+    pub is_launch_paused: bool,
     /// Whether machines of the offering failed recently. If so, other offerings are preferred.
     pub recently_failed: bool,
     /// The number of workers that are being removed. They occupy room under the maximum until they are gone.
     pub terminating: u32,
     /// Whether the provider itself chooses which machine to terminate, so that Ostler cannot name one.
-    pub provider_picks_victims: bool,
+    pub provider_chooses_machine: bool,
 }
 
 /// A running or starting worker.
@@ -72,7 +72,7 @@ pub struct Worker {
     pub delete_requested: bool,
     /// Whether the worker cannot be terminated at the moment, because its provider is unreachable or blocks the
     /// termination.
-    pub provider_unreachable: bool,
+    pub cannot_be_terminated: bool,
 }
 
 /// The workers to launch and to remove.

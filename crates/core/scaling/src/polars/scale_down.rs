@@ -19,7 +19,7 @@ pub(super) fn remove_regardless_of_goal(input: &ScalingInput, decision: &mut Dec
         // A provider that chooses the machine itself might terminate another worker than the one to delete.
         if worker.delete_requested && !provider_chooses_machine(input, worker) && is_removable(input, worker)
         {
-            decision.removals.insert(index, RemovalCause::Asked);
+            decision.removals.insert(index, RemovalCause::Requested);
         }
     }
 
@@ -28,7 +28,7 @@ pub(super) fn remove_regardless_of_goal(input: &ScalingInput, decision: &mut Dec
         // is in flight: the request cannot be cancelled, so a replacement would be one worker too many.
         let worker = &input.workers[index];
         if worker.offering.is_none() && worker.stage != Stage::Requested {
-            try_remove(input, decision, index, RemovalCause::PoolGone);
+            try_remove(input, decision, index, RemovalCause::RemovedFromConfig);
         }
     }
 
@@ -105,7 +105,7 @@ const fn startup_progress(stage: Stage) -> u8 {
 /// Whether the worker may be removed: the scheduler has not asked to keep (protect) it, its provider can terminate it,
 /// and the removal cannot hit a protected worker instead.
 fn is_removable(input: &ScalingInput, worker: &Worker) -> bool {
-    if worker.protected || worker.provider_unreachable {
+    if worker.protected || worker.cannot_be_terminated {
         return false;
     }
     // A provider that chooses the machine itself might terminate any worker.
@@ -116,5 +116,5 @@ fn is_removable(input: &ScalingInput, worker: &Worker) -> bool {
 
 /// Whether the worker's provider can only reduce a count, and picks the machine to terminate itself.
 fn provider_chooses_machine(input: &ScalingInput, worker: &Worker) -> bool {
-    worker.offering.is_some_and(|offering| input.offerings[offering].provider_picks_victims)
+    worker.offering.is_some_and(|offering| input.offerings[offering].provider_chooses_machine)
 }

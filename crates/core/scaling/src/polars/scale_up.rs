@@ -72,23 +72,23 @@ fn plan_launches(input: &ScalingInput, decision: &Decision, mut order: Vec<Offer
     // Fill each offering up to its minimum.
     let retained = retained_by_offering(input, decision);
     for (index, offering) in OfferingIx::enumerate(&input.offerings) {
-        if !offering.unavailable {
+        if !offering.is_launch_paused {
             plan.launch_up_to(index, LaunchCause::Min, offering.min.saturating_sub(retained[index]).into());
         }
     }
 
     // Use the room that is free now. `LaunchCause::Target` marks launches toward the goal.
-    order.retain(|&offering| !input.offerings[offering].unavailable);
+    order.retain(|&offering| !input.offerings[offering].is_launch_paused);
     for &offering in &order {
         // `None` means that no worker is terminating, so that all room is free now.
         let free_now =
             plan.limits.without_last_resort().map_or(u64::MAX, |limits| limits.remaining(offering));
-        plan.launch_up_to(offering, LaunchCause::Target, free_now);
+        plan.launch_up_to(offering, LaunchCause::PolarsTarget, free_now);
     }
 
     // Then use the room of workers that are being removed. These launches wait until those workers are gone.
     for &offering in &order {
-        plan.launch_up_to(offering, LaunchCause::Target, u64::MAX);
+        plan.launch_up_to(offering, LaunchCause::PolarsTarget, u64::MAX);
     }
     plan
 }

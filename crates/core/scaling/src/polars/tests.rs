@@ -18,10 +18,10 @@ fn parse_input(amount: Option<u32>, offerings: &str, workers: &str) -> ScalingIn
         Offering {
             min: min.parse().expect("a number"),
             max: max.parse().expect("a number"),
-            unavailable: text.contains('!'),
+            is_launch_paused: text.contains('!'),
             recently_failed: text.contains('?'),
             terminating: 0,
-            provider_picks_victims: text.contains('~'),
+            provider_chooses_machine: text.contains('~'),
         }
     });
     let workers = workers.split_whitespace().map(|text| Worker {
@@ -34,7 +34,7 @@ fn parse_input(amount: Option<u32>, offerings: &str, workers: &str) -> ScalingIn
         },
         protected: text[2..].contains('k'),
         delete_requested: text[2..].contains('d'),
-        provider_unreachable: text[2..].contains('u'),
+        cannot_be_terminated: text[2..].contains('u'),
     });
     ScalingInput {
         requested: amount,
@@ -103,14 +103,14 @@ fn protected_workers_stay_whatever_is_requested() {
     check(0, "0..8", "0rk 0rk 0r", "goal 2, -2 Surplus");
     check(1, "0..8", "0rkd 0r", "goal 1, -1 Surplus");
     check(1, "0..1", "0rk 0rk", "goal 2");
-    check(0, "0..8", "xrk xr", "goal 1, -1 PoolGone");
+    check(0, "0..8", "xrk xr", "goal 1, -1 RemovedFromConfig");
 }
 
 #[test]
 fn workers_to_delete_are_removed_and_replaced() {
-    check(2, "0..2", "0rd 0r", "goal 2, +1 in 0 for target, -0 Asked");
-    check(1, "0..2", "0rd 0r", "goal 1, -0 Asked");
-    check(0, "1..2", "0rd", "goal 1, +1 in 0 for min, -0 Asked");
+    check(2, "0..2", "0rd 0r", "goal 2, +1 in 0 for target, -0 Requested");
+    check(1, "0..2", "0rd 0r", "goal 1, -0 Requested");
+    check(0, "1..2", "0rd", "goal 1, +1 in 0 for min, -0 Requested");
 }
 
 #[test]
@@ -168,7 +168,7 @@ fn check_properties(input: &ScalingInput) {
         decision
             .removals
             .keys()
-            .all(|&n| !input.workers[n].protected && !input.workers[n].provider_unreachable),
+            .all(|&n| !input.workers[n].protected && !input.workers[n].cannot_be_terminated),
         "{}",
         words()
     );
@@ -180,7 +180,7 @@ fn check_properties(input: &ScalingInput) {
             "{}",
             words()
         );
-        assert!(new == 0 || !offering.unavailable, "{}", words());
+        assert!(new == 0 || !offering.is_launch_paused, "{}", words());
     }
     let launched: u64 = decision.launches.iter().map(|launch| launch.count).sum();
     let after = (input.workers.len() - decision.removals.len()) as u64 + launched;
@@ -203,7 +203,7 @@ fn check_properties(input: &ScalingInput) {
             protected: false,
             may_be_busy: false,
             delete_requested: false,
-            provider_unreachable: false,
+            cannot_be_terminated: false,
         };
         next.workers.extend((0..launch.count).map(|_| new));
     }

@@ -157,7 +157,7 @@ fn record_placements(
     decision: &ray_exact::Decision,
     instances: &InstanceList,
 ) -> Option<BTreeMap<usize, NewNode>> {
-    let floor_requests: Vec<PendingRequest> = ctx.requests_of_kind(LaunchCause::Floor).collect();
+    let floor_requests: Vec<PendingRequest> = ctx.requests_of_kind(LaunchCause::ExplicitRequest).collect();
     let mut new_nodes: BTreeMap<usize, NewNode> = BTreeMap::new();
     let mut counted_pack_nodes = BTreeSet::new();
 
@@ -178,7 +178,7 @@ fn record_placements(
             Demand::Request(task) => (LaunchCause::Demand, ctx.first_alternative(DemandId::task(task))),
             Demand::Gang(gang) => (LaunchCause::Gang, ctx.first_alternative(DemandId::gang(gang))),
             Demand::Constraint(index) => {
-                (LaunchCause::Floor, floor_requests.get(index..=index).unwrap_or_default())
+                (LaunchCause::ExplicitRequest, floor_requests.get(index..=index).unwrap_or_default())
             }
         };
         let requests: Vec<usize> = pending.iter().map(|pending| pending.request).collect();

@@ -128,7 +128,7 @@ fn can_run_ray_scheduler(ctx: &Context<'_>, scored: &Plan) -> bool {
     // Ray's scheduler plans one machine at a time, and its counts can overflow, so huge inputs are decided without it.
     let request_count = ctx
         .requests_of_kind(LaunchCause::Demand)
-        .chain(ctx.requests_of_kind(LaunchCause::Floor))
+        .chain(ctx.requests_of_kind(LaunchCause::ExplicitRequest))
         .map(|pending| pending.count)
         .fold(0, u64::saturating_add);
     let launch_count = scored.launches.values().copied().fold(0, u64::saturating_add);

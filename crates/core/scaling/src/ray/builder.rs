@@ -157,7 +157,7 @@ impl<'c, 'a> PlanBuilder<'c, 'a> {
     /// Places the floors. A floor asks for capacity to exist, so it ignores what runs on the machines.
     fn place_floors(&mut self) {
         let ctx = self.ctx;
-        let mut batch = RequestBatch::new(ctx, ctx.requests_of_kind(LaunchCause::Floor));
+        let mut batch = RequestBatch::new(ctx, ctx.requests_of_kind(LaunchCause::ExplicitRequest));
         if batch.is_all_placed() {
             return;
         }
@@ -173,12 +173,13 @@ impl<'c, 'a> PlanBuilder<'c, 'a> {
         // To tasks and gangs, the new machines are empty. Whether their accelerators and custom resources are wasted
         // depends only on the floor's requests.
         for launch in &placement.on_new {
-            let group = MachineGroup::from_launch(ctx, launch.target, launch.count, LaunchCause::Floor);
+            let group =
+                MachineGroup::from_launch(ctx, launch.target, launch.count, LaunchCause::ExplicitRequest);
             self.plan.cluster.groups.push(group);
             let usage = Usage::from_requests(ctx, batch.request_indices(&launch.load));
             self.plan.record_waste(ctx, launch.target, launch.count, usage);
         }
-        self.record_unplaced(LaunchCause::Floor, &batch.pending);
+        self.record_unplaced(LaunchCause::ExplicitRequest, &batch.pending);
     }
 
     /// Attributes leftover requests to the demands of one kind. If several demands have the same request, the last

@@ -64,7 +64,7 @@ pub(super) fn move_floors_to_cheaper_machines(
         let floor_launches: Vec<(OfferingIx, u64)> = plan
             .launches
             .iter()
-            .filter(|&(&(_, cause), _)| cause == LaunchCause::Floor)
+            .filter(|&(&(_, cause), _)| cause == LaunchCause::ExplicitRequest)
             .map(|(&(offering, _), &count)| (offering, count))
             .collect();
         if only_changes_spot_markets(ctx, replaced, &floor_launches) {
@@ -133,7 +133,7 @@ fn restore_machines(ctx: &Context<'_>, current: &Plan, plan: &mut Plan, machines
         machines.iter().partition(|&&machine| current.needed_by[machine] == NeededBy::Floor);
     for machine in holding_floor.into_iter().chain(others) {
         if let Some(offering) = ctx.offering_of[machine]
-            && let Some(count) = plan.launches.get_mut(&(offering, LaunchCause::Floor))
+            && let Some(count) = plan.launches.get_mut(&(offering, LaunchCause::ExplicitRequest))
             && *count > 0
         {
             *count -= 1;

@@ -27,7 +27,7 @@ impl DemandId {
     }
 
     pub(super) const fn floor(index: usize) -> Self {
-        Self { cause: LaunchCause::Floor, index }
+        Self { cause: LaunchCause::ExplicitRequest, index }
     }
 }
 

@@ -19,7 +19,7 @@ pub(super) fn report_unplaced(ctx: &Context<'_>, plan: &Plan, decision: &mut Dec
         // Unmet minimums are not demand. A floor or a gang counts as one, and tasks by their number.
         let (list, count) = match demand.cause {
             LaunchCause::Min => continue,
-            LaunchCause::Floor => (&mut decision.unmet_floors, 1),
+            LaunchCause::ExplicitRequest => (&mut decision.unmet_floors, 1),
             LaunchCause::Gang => (&mut decision.unplaced_gangs, 1),
             _ => (&mut decision.unplaced_tasks, shortfall),
         };
@@ -49,7 +49,7 @@ fn reasons_by_offering(ctx: &Context<'_>, plan: &Plan, demand: DemandId) -> Vec<
         // If the provider has refused machines of the offering (a shortage), the offering's maximum may have been
         // lowered to stop launches. So for a gang, report the refusal, unless there is a reason besides that maximum.
         let has_shortage = ctx.input.shortages.contains_key(&offering);
-        if is_gang && has_shortage && matches!(reason, None | Some(Unfit::PoolAtMax { .. })) {
+        if is_gang && has_shortage && matches!(reason, None | Some(Unfit::OfferingAtMax { .. })) {
             reason = Some(Unfit::BackingOff);
         } else if is_gang && reason.is_none() && plan.is_unplaced(demand) {
             // Each bundle fits on its own, so the gang needs more machines than some limit allows. To find that limit,
@@ -109,7 +109,9 @@ pub(super) fn why_not_on_offering(
 /// the one in `limits` also counts the head.
 fn blocking_limit(ctx: &Context<'_>, limits: &LaunchLimits, offering: OfferingIx) -> Option<Unfit> {
     match limits.blocking_limit(offering)? {
-        Unfit::PoolAtMax { .. } => Some(Unfit::PoolAtMax { max: ctx.input.offerings[offering].offering.max }),
+        Unfit::OfferingAtMax { .. } => {
+            Some(Unfit::OfferingAtMax { max: ctx.input.offerings[offering].offering.max })
+        }
         other => Some(other),
     }
 }

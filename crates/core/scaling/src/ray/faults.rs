@@ -21,7 +21,7 @@ pub(super) fn find_faults(ctx: &Context<'_>, fleet: &RetainedFleet) -> Vec<Fault
         // affected most.
         let last = ctx.input.offerings.iter().rfind(|state| state.offering.min > 0);
         let record = last.map(|state| state.offering.id.to_string()).unwrap_or_default();
-        faults.push(Fault { record, kind: FaultKind::MinAboveMax });
+        faults.push(Fault { item_name: record, kind: FaultKind::MinAboveMax });
     }
 
     for demand in ctx.input.demands() {
@@ -36,7 +36,7 @@ fn check_machine(machine: &Machine, is_configured: bool, faults: &mut Vec<Fault>
     if matches!(machine.stage, Stage::DrainRequested | Stage::Draining | Stage::Terminating) {
         return;
     }
-    let fault = |kind| Fault { record: machine.instance.to_string(), kind };
+    let fault = |kind| Fault { item_name: machine.instance.to_string(), kind };
 
     if !is_configured {
         faults.push(fault(FaultKind::UnknownPool));
@@ -60,8 +60,8 @@ fn check_demand(demand: DemandRequest<'_>, faults: &mut Vec<Fault>) {
     for bundle in demand.bundles {
         // Only placement groups have an id, so other demand is named by its shape.
         let fault = |kind| match demand.gang {
-            Some(gang) => Fault { record: gang.id.to_string(), kind },
-            None => Fault { record: bundle.shape.to_string(), kind },
+            Some(gang) => Fault { item_name: gang.id.to_string(), kind },
+            None => Fault { item_name: bundle.shape.to_string(), kind },
         };
         if has_negative_amount(&bundle.shape.resources) {
             faults.push(fault(FaultKind::NegativeAmount));
@@ -74,7 +74,7 @@ fn check_demand(demand: DemandRequest<'_>, faults: &mut Vec<Fault>) {
     if let Some(gang) = demand.gang
         && gang.bundles.is_empty()
     {
-        faults.push(Fault { record: gang.id.to_string(), kind: FaultKind::Empty });
+        faults.push(Fault { item_name: gang.id.to_string(), kind: FaultKind::Empty });
     }
 }
 

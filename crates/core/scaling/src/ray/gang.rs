@@ -79,7 +79,7 @@ fn place_gang(builder: &mut PlanBuilder<'_, '_>, gang: usize) {
     // The refusal has lowered the offering's maximum to stop launches, so test that with the configured maximum.
     let mut will_retry = false;
     for (&offering, &shortage) in &ctx.input.shortages {
-        if shortage == Shortage::Hold {
+        if shortage == Shortage::AwaitsRetry {
             limits.set_max(offering, ctx.max_machines(offering));
             will_retry = true;
         }
@@ -100,7 +100,7 @@ pub(super) fn limits_for_gangs(builder: &PlanBuilder<'_, '_>) -> LaunchLimits {
         return limits;
     }
     for (&offering, &shortage) in &ctx.input.shortages {
-        if let Shortage::Only(max) = shortage {
+        if let Shortage::AtMost(max) = shortage {
             // For example, with `AtMost(5)` and 3 machines that exist or are planned, the gang may launch 2 more.
             let used = ctx.max_machines(offering).saturating_sub(limits.remaining_in_offering(offering));
             limits.cap(offering, max.saturating_sub(used));
@@ -162,7 +162,7 @@ fn launch_is_probe(ctx: &Context<'_>, offering: OfferingIx) -> bool {
         Some(Shortage::Probe) => true,
         // Some candidate plans ignore the starting machines, to reproduce the previous decision. In those, a probe that
         // is already in flight appears as a launch again.
-        Some(Shortage::Hold | Shortage::Only(_)) => ctx
+        Some(Shortage::AwaitsRetry | Shortage::AtMost(_)) => ctx
             .machines_by_id
             .iter()
             .any(|&machine| ctx.offering_of[machine] == Some(offering) && is_probe_in_flight(ctx, machine)),

@@ -182,7 +182,8 @@ fn find_hosts(ctx: &Context<'_>, plan: &Plan) -> Vec<Host> {
 /// Subtracts the tasks and placement groups that `plan` places from the hosts that it needs for them.
 /// `request_resources` calls are skipped, because they use no capacity.
 fn subtract_pending_work(ctx: &Context<'_>, plan: &Plan, hosts: &mut [Host]) {
-    let work = plan.placed_requests(ctx).into_iter().filter(|pending| pending.cause != LaunchCause::Floor);
+    let work =
+        plan.placed_requests(ctx).into_iter().filter(|pending| pending.cause != LaunchCause::ExplicitRequest);
     for mut pending in RequestBatch::new(ctx, work).pending {
         for host in hosts.iter_mut().filter(|host| plan.needed_by[host.machine] == NeededBy::Demand) {
             if pending.count == 0 {

@@ -93,7 +93,7 @@ impl IdleMachines {
         // Cancel unneeded starting machines if the offering has had any for longer than `pending_idle_timeout`. All its
         // machines share that timer. A missing timeout counts as zero, but only queued launches are cancelled then.
         let pending_timeout = ctx.input.pending_idle_timeout;
-        let launches_unneeded_for = state.and_then(|state| state.pending_unneeded);
+        let launches_unneeded_for = state.and_then(|state| state.unneeded_launches_for);
         let mut cancelled = Vec::new();
         if launches_unneeded_for.is_some_and(|duration| duration > pending_timeout.unwrap_or_default()) {
             cancelled.extend(
@@ -133,7 +133,8 @@ impl IdleMachines {
 
         for machine in cancelled {
             keep_reasons[machine] = None;
-            self.removals.push(Removal { machine: MachineIx(machine), cause: RemovalCause::PendingIdle });
+            self.removals
+                .push(Removal { machine: MachineIx(machine), cause: RemovalCause::UnneededWhileStarting });
         }
         for machine in expired {
             keep_reasons[machine] = None;

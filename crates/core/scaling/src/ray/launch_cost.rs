@@ -131,12 +131,12 @@ impl LaunchCost {
 
         // The proof starts from a packing that holds every request. If a quick packing does not, there is no bound.
         let mut quote =
-            Quote { machines: self.machine_count, cost: self.price, bound: Price::ZERO, caveat: None };
+            Quote { machines: self.machine_count, cost: self.price, lower_bound: Price::ZERO, caveat: None };
         let quick_packing =
             binpack::pack(&binpack::PackingInput { search_time: Some(Millis(0)), ..packing_input });
         if quick_packing.unplaced_count() == 0 {
             let (proven, _dual_prices) = binpack::quote(&packing_input, quick_packing.batches);
-            quote.bound = proven.bound;
+            quote.lower_bound = proven.lower_bound;
             quote.caveat = proven.caveat;
         }
         quote

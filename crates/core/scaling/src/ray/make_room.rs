@@ -47,7 +47,7 @@ pub(super) fn find_early_removals(
 
     // Nodes without capacity are removed first, and then those that the plan needs the least.
     let mut idle = removable_above_minimum(ctx, plan, |machine| may_remove_early(ctx, plan, machine));
-    idle.sort_by_key(|&machine| (!ctx.input.machines[machine].takes_no_work(), plan.needed_by[machine]));
+    idle.sort_by_key(|&machine| (!ctx.input.machines[machine].has_no_capacity(), plan.needed_by[machine]));
 
     // Try ever larger sets of machines, beginning with those that are the smallest loss.
     let mut candidate_sets: Vec<Vec<usize>> = Vec::new();
@@ -95,7 +95,7 @@ fn may_remove_early(ctx: &Context<'_>, plan: &Plan, index: usize) -> bool {
     if node.busy || !is_idle {
         return false;
     }
-    if machine.takes_no_work() {
+    if machine.has_no_capacity() {
         return true;
     }
 
@@ -195,7 +195,7 @@ fn is_improvement(plan: &Plan, current: &Plan, removed: &[usize]) -> bool {
     let shortfall = |plan: &Plan| {
         let mut total: u64 = 0;
         for (demand, count) in plan.shortfalls() {
-            let counts_as_one = replaces_floor_machines && demand.cause == LaunchCause::Floor;
+            let counts_as_one = replaces_floor_machines && demand.cause == LaunchCause::ExplicitRequest;
             total = total.saturating_add(if counts_as_one { 1 } else { count });
         }
         total
@@ -217,7 +217,7 @@ fn blocking_machines(ctx: &Context<'_>, plan: &Plan, removed: &[usize]) -> Vec<u
         };
 
         // The machine can stay in place of a launch of its own offering.
-        if launches[offering] > 0 && !ctx.input.machines[machine].takes_no_work() {
+        if launches[offering] > 0 && !ctx.input.machines[machine].has_no_capacity() {
             launches[offering] -= 1;
             continue;
         }
@@ -245,7 +245,8 @@ fn limit_to_probe(ctx: &Context<'_>, current: &mut Plan, proposal: &Proposal) ->
     // Find a refused offering of which the proposal launches more. A placement group whose launches wait for a probe
     // also makes the proposal depend on one.
     let probe = proposal.plan.launches.keys().copied().find(|&(offering, _)| {
-        ctx.input.probed.contains(&offering) && proposed_launches[offering] > current_launches[offering]
+        ctx.input.refused_offerings.contains(&offering)
+            && proposed_launches[offering] > current_launches[offering]
     });
     if probe.is_none() && proposal.plan.gangs_awaiting_probe.is_empty() {
         return None;

@@ -185,7 +185,7 @@ fn decide_with_context(mut ctx: Context<'_>, allowed: AllowedPlans) -> Decision 
     explain::report_unplaced(&ctx, &plan, &mut decision);
     decision.startable_gangs = gang::startable_gangs(&ctx, &plan);
     decision.kept = idle.kept;
-    decision.pending_unneeded = idle.offerings_with_unneeded_launches;
+    decision.offerings_with_unneeded_launches = idle.offerings_with_unneeded_launches;
     decision
 }
 

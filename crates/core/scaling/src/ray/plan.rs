@@ -31,7 +31,7 @@ impl NeededBy {
     pub(super) const fn from_cause(cause: LaunchCause) -> Self {
         match cause {
             LaunchCause::Min => Self::Nothing,
-            LaunchCause::Floor => Self::Floor,
+            LaunchCause::ExplicitRequest => Self::Floor,
             _ => Self::Demand,
         }
     }

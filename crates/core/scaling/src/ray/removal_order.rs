@@ -125,7 +125,7 @@ pub(super) fn removable_above_minimum(
         let Some(offering) = ctx.offering_of[machine] else { continue };
         let offering = &ctx.input.offerings[offering].offering;
         let surplus = surplus_by_minimum.entry(minimum_key(offering)).or_insert(-nodes_to_keep(offering));
-        if !ctx.input.machines[machine].takes_no_work() {
+        if !ctx.input.machines[machine].has_no_capacity() {
             *surplus += 1;
         }
     }
@@ -136,7 +136,7 @@ pub(super) fn removable_above_minimum(
             removable.push(machine);
             continue;
         };
-        let has_no_capacity = ctx.input.machines[machine].takes_no_work();
+        let has_no_capacity = ctx.input.machines[machine].has_no_capacity();
         let surplus =
             surplus_by_minimum.entry(minimum_key(&ctx.input.offerings[offering].offering)).or_default();
         if !has_no_capacity {

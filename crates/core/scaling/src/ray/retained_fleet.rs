@@ -143,7 +143,7 @@ impl RetainedFleet {
                 continue;
             }
             if machine.stage.is_starting() && !ctx.is_configured(index) {
-                self.remove(ctx, index, RemovalCause::PoolGone);
+                self.remove(ctx, index, RemovalCause::RemovedFromConfig);
             } else if machine.outdated {
                 self.remove(ctx, index, RemovalCause::Outdated);
             }

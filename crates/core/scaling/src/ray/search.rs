@@ -150,7 +150,7 @@ fn request_group(
     active: &[(usize, &PendingRequest)],
 ) -> RequestGroup {
     let resource_count = ctx.resources.len();
-    let offset = if pending.cause == LaunchCause::Floor { resource_count } else { 0 };
+    let offset = if pending.cause == LaunchCause::ExplicitRequest { resource_count } else { 0 };
     let resources = ctx.requests.all[pending.request]
         .amounts
         .iter()

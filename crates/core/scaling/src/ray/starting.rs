@@ -54,7 +54,8 @@ pub(super) fn subtract_from_launches(
             .max()
             .unwrap_or(NeededBy::Nothing);
 
-        for cause in [LaunchCause::Min, LaunchCause::Floor, LaunchCause::Gang, LaunchCause::Demand] {
+        for cause in [LaunchCause::Min, LaunchCause::ExplicitRequest, LaunchCause::Gang, LaunchCause::Demand]
+        {
             let Some(count) = plan.launches.get_mut(&(planned, cause)) else { continue };
             let need = if cause == LaunchCause::Min { need_of_minimum } else { NeededBy::from_cause(cause) };
             while *count > 0

@@ -7,7 +7,7 @@ use crate::fleet::{MachineIx, Stage};
 use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 use ostler_model::{
-    Floor, Millis, NodeKind, Offering, Pool, Price, Quantity, RemovalCause, Resources, Shape, Task,
+    ExplicitRequest, Millis, NodeKind, Offering, Pool, Price, Quantity, RemovalCause, Resources, Shape, Task,
 };
 
 fn resources(text: &str) -> Resources {
@@ -31,7 +31,7 @@ fn offering(id: &str, has: &str, min: u32, max: u32) -> OfferingState {
         availability,
         recoverable_availability: recoverable,
         backing_off: false,
-        pending_unneeded: None,
+        unneeded_launches_for: None,
     }
 }
 
@@ -121,7 +121,7 @@ fn launches_come_with_a_lower_bound() {
     let decision =
         super::decide(&scaling_input(offerings.into(), Vec::new(), [tasks_needing(36, "CPU 1")].into()));
     let quote = decision.quote.expect("there are prices");
-    assert_eq!((quote.machines, quote.cost, quote.bound), (3, Price(700_000), Price(700_000)));
+    assert_eq!((quote.machines, quote.cost, quote.lower_bound), (3, Price(700_000), Price(700_000)));
 }
 
 #[test]
@@ -198,7 +198,7 @@ fn request_resources_keeps_the_cheapest_idle_machine() {
         machines.into(),
         Vec::new(),
     );
-    input.floors = [Floor { tasks: [tasks_needing(4, "CPU 1")].into() }].into();
+    input.floors = [ExplicitRequest { tasks: [tasks_needing(4, "CPU 1")].into() }].into();
     assert_eq!(decide_as_text(&input), "-dear");
 }
 
@@ -280,7 +280,7 @@ fn a_pool_that_backs_off_leaves_the_demand_to_another() {
     let decision = decide(&input);
     assert!(decision.launches.is_empty());
     let why = decision.unplaced_tasks[0].reasons.iter().map(|(_, why)| why.clone()).collect::<Vec<_>>();
-    assert_eq!(why, [Unfit::BackingOff, Unfit::PoolAtMax { max: 0 }]);
+    assert_eq!(why, [Unfit::BackingOff, Unfit::OfferingAtMax { max: 0 }]);
 }
 
 #[test]
@@ -291,12 +291,15 @@ fn unneeded_launches_are_cancelled_after_their_timeout() {
         Vec::new(),
     );
     input.pending_idle_timeout = Some(Millis::secs(60));
-    assert_eq!(decide(&input).pending_unneeded.iter().map(ToString::to_string).collect::<Vec<_>>(), ["a"]);
-    input.offerings[0].pending_unneeded = Some(Millis::secs(60));
+    assert_eq!(
+        decide(&input).offerings_with_unneeded_launches.iter().map(ToString::to_string).collect::<Vec<_>>(),
+        ["a"]
+    );
+    input.offerings[0].unneeded_launches_for = Some(Millis::secs(60));
     assert_eq!(decide_as_text(&input), "");
-    input.offerings[0].pending_unneeded = Some(Millis::secs(61));
-    assert_eq!(decide(&input).removals[0].cause, RemovalCause::PendingIdle);
-    assert!(decide(&input).pending_unneeded.is_empty());
+    input.offerings[0].unneeded_launches_for = Some(Millis::secs(61));
+    assert_eq!(decide(&input).removals[0].cause, RemovalCause::UnneededWhileStarting);
+    assert!(decide(&input).offerings_with_unneeded_launches.is_empty());
 }
 
 #[test]

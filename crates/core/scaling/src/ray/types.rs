@@ -12,7 +12,7 @@ use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::string::String;
 use alloc::vec::Vec;
 use ostler_model::{
-    DemandRequest, Floor, Gang, InstanceId, Labels, Millis, NodeId, NodeKind, Offering, OfferingId,
+    DemandRequest, ExplicitRequest, Gang, InstanceId, Labels, Millis, NodeId, NodeKind, Offering, OfferingId,
     OfferingIx, PoolName, Quantity, Resources, Task,
 };
 use serde::{Deserialize, Serialize};
@@ -35,7 +35,7 @@ pub struct ScalingInput {
     pub shortages: BTreeMap<OfferingIx, Shortage>,
     /// The offerings whose last launch was refused. They launch a single machine, a probe, to test the provider's
     /// capacity before any others.
-    pub probed: BTreeSet<OfferingIx>,
+    pub refused_offerings: BTreeSet<OfferingIx>,
     /// The offerings that are used only for demand that no other offering can serve, because they are sold out or
     /// failed recently.
     pub last_resort: BTreeSet<OfferingIx>,
@@ -48,7 +48,7 @@ pub struct ScalingInput {
     /// Pending placement groups (gangs), each of which is placed completely or not at all.
     pub gangs: Vec<Gang>,
     /// The `request_resources` calls (floors): capacity that must exist, whether it is in use or not.
-    pub floors: Vec<Floor>,
+    pub floors: Vec<ExplicitRequest>,
     /// Capacity to keep free for future work.
     pub headroom: Vec<Headroom>,
     /// Whether launches have just been decided or are still queued. If so, nothing is launched for headroom yet.
@@ -99,19 +99,19 @@ pub struct OfferingState {
     /// Whether launches are paused, because the provider refused one or cannot be reached.
     pub backing_off: bool,
     /// For how long the offering has had starting machines that nothing needs. `None` if all are needed.
-    pub pending_unneeded: Option<Millis>,
+    pub unneeded_launches_for: Option<Millis>,
 }
 
 /// How a placement group treats an offering whose provider refused to launch more machines.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Shortage {
     /// The refused machines will soon be requested again. Until then the group keeps the nodes that it has.
-    Hold,
+    AwaitsRetry,
     /// The refused machines are requested first, and the group's other machines once these exist.
     Probe,
     /// The group may count on only this many machines of the offering. Planning with more would again launch machines
     /// for a group that cannot be completed.
-    Only(u64),
+    AtMost(u64),
 }
 
 /// A machine of the cluster, at any stage from a queued launch to termination.
@@ -156,7 +156,7 @@ pub struct RunningNode {
 
 impl Machine {
     /// Whether the machine's node is running, but reports no resources, so that no work can be placed on it.
-    pub fn takes_no_work(&self) -> bool {
+    pub fn has_no_capacity(&self) -> bool {
         self.node.as_ref().is_some_and(|node| node.total.0.is_empty())
     }
 }
@@ -184,7 +184,7 @@ pub struct Decision {
     pub kept: Vec<(MachineIx, KeepReason)>,
     /// The offerings with starting machines that nothing needs. The planner remembers since when, and passes the
     /// duration back in [`OfferingState::unneeded_launches_for`].
-    pub pending_unneeded: Vec<OfferingId>,
+    pub offerings_with_unneeded_launches: Vec<OfferingId>,
     /// The invalid machines, minimums and requests in the input.
     pub faults: Vec<Fault>,
 }
@@ -245,7 +245,7 @@ pub enum KeepReason {
 pub struct Fault {
     /// The name of the item: a machine, an offering, a placement group or a request.
     #[serde(rename = "record")]
-    pub record: String,
+    pub item_name: String,
     pub kind: FaultKind,
 }
 

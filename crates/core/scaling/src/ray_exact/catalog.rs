@@ -5,7 +5,7 @@
 use alloc::boxed::Box;
 use alloc::vec::Vec;
 
-use super::decision::{Demand, Record};
+use super::decision::{Demand, InputItem};
 use super::input::{Amounts, Input, Request};
 use super::intern::NameInterner;
 use super::labels::{Label, LabelTable};
@@ -103,7 +103,7 @@ impl<'a> Catalog<'a> {
             catalog.sort_into_runs(included_requests(&input.constraint, Demand::Constraint, excluded));
         let mut gangs = Vec::new();
         for gang in order::sort_gangs(&input.gangs) {
-            if excluded.contains(Record::Demand(Demand::Gang(gang))) {
+            if excluded.contains(InputItem::Demand(Demand::Gang(gang))) {
                 continue;
             }
             let bundles = order::merge_affine_bundles(&input.gangs[gang]);
@@ -196,5 +196,5 @@ fn included_requests<'r, 'a>(
         .iter()
         .enumerate()
         .map(move |(index, request)| (to_demand(index), request))
-        .filter(|&(demand, _)| !excluded.contains(Record::Demand(demand)))
+        .filter(|&(demand, _)| !excluded.contains(InputItem::Demand(demand)))
 }

@@ -23,7 +23,7 @@ use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
 use super::catalog::Catalog;
-use super::decision::{NodeRef, Placed, Record, TerminationCause};
+use super::decision::{InputItem, NodeRef, Placed, TerminationCause};
 use super::input::{Amounts, Input, Instance, InstanceStatus, Node, NodeKind, NodeType};
 use super::node_state::{NO_PLACED_SHAPES, NodeState, NodeStateTable, StateId};
 use super::score::OrderedFloat;
@@ -148,7 +148,7 @@ impl<'i, 'a> ScheduleContext<'i, 'a> {
             placed: Vec::new(),
             type_count: type_count as usize,
             is_type_usable: (0..input.node_types.len())
-                .map(|index| !excluded.contains(Record::NodeType(index)))
+                .map(|index| !excluded.contains(InputItem::NodeType(index)))
                 .collect(),
             type_ranks: Vec::new(),
             new_node_types: Vec::new(),
@@ -158,7 +158,7 @@ impl<'i, 'a> ScheduleContext<'i, 'a> {
         };
         ctx.type_ranks = type_ranks(&ctx, &types_by_name);
         for (index, instance) in input.instances.iter().enumerate() {
-            if !excluded.contains(Record::Instance(index)) {
+            if !excluded.contains(InputItem::Instance(index)) {
                 ctx.add_instance(index as u32, instance, instance_types[index]);
             }
         }

@@ -107,13 +107,13 @@ pub enum Demand {
 /// An item of the input on which Ray would raise an exception, and so decide nothing in that round.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Fault {
-    pub record: Record,
+    pub item: InputItem,
     pub code: FaultCode,
 }
 
 /// Identifies a node type, an instance or a demand of the input.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Record {
+pub enum InputItem {
     /// The index of a node type.
     NodeType(usize),
     /// The index of an instance.

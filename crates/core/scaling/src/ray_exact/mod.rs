@@ -40,7 +40,7 @@ mod tests;
 use alloc::vec::Vec;
 
 pub use decision::{
-    Decision, Demand, Fault, FaultCode, Launch, Memory, NodeRef, Placed, Record, Termination,
+    Decision, Demand, Fault, FaultCode, InputItem, Launch, Memory, NodeRef, Placed, Termination,
     TerminationCause, Unplaced,
 };
 pub use input::{

@@ -16,7 +16,7 @@ use core::cmp::Reverse;
 
 use super::catalog::RequestRun;
 use super::context::{ListEntry, RequestSource, ScheduleContext, SchedulingNode, StableNodeId, TypeIndex};
-use super::decision::{Demand, Fault, FaultCode, NodeRef, Record};
+use super::decision::{Demand, Fault, FaultCode, InputItem, NodeRef};
 use super::node_fit::{FitError, Load, NodeFitter};
 use super::node_state::StateId;
 use super::score::Score;
@@ -473,19 +473,19 @@ impl<'c, 'i, 'a, 'r> Scheduler<'c, 'i, 'a, 'r> {
     fn to_fault(&self, phase: Phase<'_>, group: u32, error: FitError) -> Fault {
         if let FitError::LabelConflict { run } = error {
             let (demand, _) = self.fitter.runs[run as usize].demands[self.cursors[run as usize].demand];
-            return Fault { record: Record::Demand(demand), code: FaultCode::LabelConflict };
+            return Fault { item: InputItem::Demand(demand), code: FaultCode::LabelConflict };
         }
 
         let record = match phase {
-            Phase::NewNodes(node_types) => Record::NodeType(node_types[group as usize] as usize),
+            Phase::NewNodes(node_types) => InputItem::NodeType(node_types[group as usize] as usize),
             Phase::ExistingNodes(entries) => {
                 let entry = entries[self.groups[group as usize].position as usize];
                 match self.ctx.node_ref(entry.id) {
-                    NodeRef::Instance(instance) => Record::Instance(instance),
-                    NodeRef::New(_, node_type) => Record::NodeType(node_type),
+                    NodeRef::Instance(instance) => InputItem::Instance(instance),
+                    NodeRef::New(_, node_type) => InputItem::NodeType(node_type),
                 }
             }
         };
-        Fault { record, code: FaultCode::UtilizationOutOfRange }
+        Fault { item: record, code: FaultCode::UtilizationOutOfRange }
     }
 }

@@ -135,7 +135,7 @@ fn render(input: &Input<'_>, decision: &Decision) -> String {
     if decision.infeasible_constraint {
         lines.push("left the constraint".into());
     }
-    lines.extend(decision.faults.iter().map(|fault| format!("without {:?}: {}", fault.record, fault.code)));
+    lines.extend(decision.faults.iter().map(|fault| format!("without {:?}: {}", fault.item, fault.code)));
     lines.join("\n")
 }
 

@@ -5,21 +5,21 @@
 use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 
-use super::decision::{Demand, Fault, FaultCode, Record};
+use super::decision::{Demand, Fault, FaultCode, InputItem};
 use super::input::{Gang, Input, Instance, InstanceStatus, NodeKind, NodeType, Request};
 
 /// The items of the input that a decision ignores because they have a fault.
 #[derive(Debug, Default)]
 pub(super) struct ExcludedItems {
-    items: BTreeSet<Record>,
+    items: BTreeSet<InputItem>,
 }
 
 impl ExcludedItems {
     pub(super) fn add_all(&mut self, faults: &[Fault]) {
-        self.items.extend(faults.iter().map(|fault| fault.record));
+        self.items.extend(faults.iter().map(|fault| fault.item));
     }
 
-    pub(super) fn contains(&self, record: Record) -> bool {
+    pub(super) fn contains(&self, record: InputItem) -> bool {
         self.items.contains(&record)
     }
 }
@@ -31,30 +31,30 @@ pub(super) fn find_faults(input: &Input<'_>) -> Vec<Fault> {
     let mut valid_types: BTreeSet<&str> = BTreeSet::new();
     for (index, node_type) in input.node_types.iter().enumerate() {
         if let Some(code) = node_type_fault(input, node_type) {
-            faults.push(Fault { record: Record::NodeType(index), code });
+            faults.push(Fault { item: InputItem::NodeType(index), code });
         } else {
             valid_types.insert(node_type.name);
         }
     }
     for (index, instance) in input.instances.iter().enumerate() {
         if let Some(code) = instance_fault(input, &valid_types, instance) {
-            faults.push(Fault { record: Record::Instance(index), code });
+            faults.push(Fault { item: InputItem::Instance(index), code });
         }
     }
 
     for (index, request) in input.requests.iter().enumerate() {
         if let Some(code) = request_fault(request) {
-            faults.push(Fault { record: Record::Demand(Demand::Request(index)), code });
+            faults.push(Fault { item: InputItem::Demand(Demand::Request(index)), code });
         }
     }
     for (index, request) in input.constraint.iter().enumerate() {
         if let Some(code) = request_fault(request) {
-            faults.push(Fault { record: Record::Demand(Demand::Constraint(index)), code });
+            faults.push(Fault { item: InputItem::Demand(Demand::Constraint(index)), code });
         }
     }
     for (index, gang) in input.gangs.iter().enumerate() {
         if let Some(code) = gang_fault(gang) {
-            faults.push(Fault { record: Record::Demand(Demand::Gang(index)), code });
+            faults.push(Fault { item: InputItem::Demand(Demand::Gang(index)), code });
         }
     }
     faults

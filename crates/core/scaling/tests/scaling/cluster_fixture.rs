@@ -99,7 +99,7 @@ pub(crate) fn bare_node(name: &str) -> KubeNode {
         ready_since: Timestamp::default(),
         created_at: Timestamp::default(),
         draining: false,
-        held: None,
+        protection_reason: None,
     }
 }
 
@@ -158,7 +158,7 @@ pub(crate) fn seated(name: &str, spec: SpecIx, node: Option<NodeId>) -> Pod {
         nominated: None,
         created_at: Timestamp::default(),
         terminating: false,
-        ignored: None,
+        ignore_reason: None,
         owner: None,
         eviction: Eviction::default(),
     }

@@ -51,7 +51,7 @@ pub(crate) fn pool(n: u64, resources: Resources) -> OfferingState {
         availability,
         recoverable_availability: recoverable,
         backing_off: false,
-        pending_unneeded: None,
+        unneeded_launches_for: None,
     }
 }
 

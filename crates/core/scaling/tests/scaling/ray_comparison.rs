@@ -132,7 +132,7 @@ fn every_surprise_is_in_the_document() {
 fn show(problem: &ScalingInput, decision: &Decision) -> String {
     let mut text = String::new();
     for launch in &decision.launches {
-        let cause = format!("{:?}", launch.cause).to_lowercase();
+        let cause = launch.cause.code();
         write!(text, " +{} {} ({cause})", launch.count, problem.offerings[launch.offering].offering.id)
             .unwrap();
     }
@@ -149,7 +149,7 @@ fn show(problem: &ScalingInput, decision: &Decision) -> String {
         text.push_str(" floor not met in full");
     }
     for fault in &decision.faults {
-        write!(text, " fault {:?} {}", fault.kind, fault.record).unwrap();
+        write!(text, " fault {:?} {}", fault.kind, fault.item_name).unwrap();
     }
     text
 }
@@ -170,7 +170,7 @@ fn what_it_does_where_ray_is_odd() {
         type-removed-while-running: fault UnknownPool i-11
         available-above-total: waits 1 of GPU 1 fault AvailableAboveTotal i-13
         pending-check-on-launch-hash:
-        idle-node-dies-for-a-queued-one: -i-18 (PendingIdle)
+        idle-node-dies-for-a-queued-one: -i-18 (UnneededWhileStarting)
         constraint-is-all-or-nothing: +10 a (floor) floor not met in full
         constraint-one-bad-bundle: +3 a (floor) floor not met in full
         more-resource-types-beat-size: +1 cpu (demand) +1 lic (demand)

@@ -3,7 +3,8 @@
 
 use crate::ray_brute_force::{pool, resources};
 use ostler_model::{
-    Bundle, Floor, Gang, LimitKind, Millis, NodeKind, Offering, Price, Quantity, Resources, Shape, Strategy,
+    Bundle, ExplicitRequest, Gang, LimitKind, Millis, NodeKind, Offering, Price, Quantity, Resources, Shape,
+    Strategy,
 };
 use ostler_scaling::fleet::Stage;
 use ostler_scaling::limits::WeightedLimit;
@@ -87,7 +88,7 @@ fn add_demand(dice: &mut Dice, problem: &mut ScalingInput, fleet: &[Offering]) {
     }
     problem.gangs.iter_mut().for_each(|gang| gang.bundles.retain(|bundle| bundle.count > 0));
     problem.gangs.retain(|gang| gang.size() > 0);
-    problem.floors.extend((dice.below(4) == 0).then(|| Floor { tasks: vec![standing] }));
+    problem.floors.extend((dice.below(4) == 0).then(|| ExplicitRequest { tasks: vec![standing] }));
 }
 
 fn planted(seed: u64) -> ScalingInput {

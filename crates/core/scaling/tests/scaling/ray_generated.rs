@@ -32,7 +32,7 @@ fn problem(dice: &mut Dice) -> ScalingInput {
                 availability: Quantity::ONE,
                 recoverable_availability: Quantity::ONE,
                 backing_off: false,
-                pending_unneeded: None,
+                unneeded_launches_for: None,
             });
         }
     }

@@ -12,7 +12,7 @@ use std::sync::{Arc, OnceLock};
 
 /// The credential sources, in the order in which they are tried.
 #[derive(Debug, Clone)]
-pub(crate) struct Sources {
+pub(crate) struct CredentialSources {
     all: Arc<[Source]>,
     /// The index of the first source that yielded credentials. Shared between clones.
     chosen: Arc<OnceLock<usize>>,
@@ -37,7 +37,7 @@ impl Source {
     }
 }
 
-impl Sources {
+impl CredentialSources {
     pub(crate) fn new(profile: Option<&str>) -> Self {
         let mut files =
             DefaultCredentialProvider::builder().no_env().no_web_identity().no_process().no_ecs().no_imds();
@@ -63,7 +63,7 @@ impl Sources {
     }
 }
 
-impl ProvideCredential for Sources {
+impl ProvideCredential for CredentialSources {
     type Credential = Credential;
 
     async fn provide_credential(&self, context: &Context) -> Result<Option<Credential>> {
@@ -120,7 +120,7 @@ mod tests {
     }
 
     /// The id of the key that is found, or the error.
-    async fn found(sources: &Sources, profile: &'static str, variables: &[(&str, &str)]) -> String {
+    async fn found(sources: &CredentialSources, profile: &'static str, variables: &[(&str, &str)]) -> String {
         let usual =
             [("AWS_CONFIG_FILE", "/config"), ("AWS_CONTAINER_CREDENTIALS_FULL_URI", "http://127.0.0.1/role")];
         let envs = usual.iter().chain(variables).map(|&(name, value)| (name.into(), value.into())).collect();
@@ -139,7 +139,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_source_that_fails_ends_the_search() {
-        let sources = Sources::new(Some("workers"));
+        let sources = CredentialSources::new(Some("workers"));
         let web_identity =
             [("AWS_ROLE_ARN", "arn:aws:iam::1:role/r"), ("AWS_WEB_IDENTITY_TOKEN_FILE", "/token")];
         let broken_endpoint = [("AWS_CONTAINER_CREDENTIALS_FULL_URI", "http://127.0.0.1/broken")];
@@ -155,12 +155,12 @@ mod tests {
 
     #[tokio::test]
     async fn the_first_source_that_worked_stays() {
-        let sources = Sources::new(Some("workers"));
+        let sources = CredentialSources::new(Some("workers"));
         assert_eq!(found(&sources.clone(), KEYS, &[]).await, "PROFILE");
         assert!(found(&sources, "", &[]).await.starts_with("the profile no longer has any"));
         assert_eq!(found(&sources, KEYS, &[]).await, "PROFILE");
 
-        let sources = Sources::new(Some("workers"));
+        let sources = CredentialSources::new(Some("workers"));
         assert_eq!(found(&sources, "", &[]).await, "CONTAINER");
         assert_eq!(found(&sources, KEYS, &[]).await, "CONTAINER");
     }

@@ -5,8 +5,8 @@
 
 use super::api::{AutoScaling, GroupDescription, LaunchTemplateRef};
 use super::managed::NodeGroup;
-use crate::api::{AUTO_SCALING, Api, EC2, EKS, Location, Parameters};
-use crate::credentials::Sources;
+use crate::api::{AUTO_SCALING, Api, CallTarget, EC2, EKS, Parameters};
+use crate::credentials::CredentialSources;
 use crate::instances::{Page, Set};
 use ostler_model::Access;
 use ostler_provider::ProviderError;
@@ -16,7 +16,7 @@ use std::collections::BTreeMap;
 
 /// A client for the Auto Scaling groups of one region. Uses the credentials from the environment.
 #[derive(Debug)]
-pub struct Account {
+pub struct AutoScalingGroups {
     ec2: Api,
     scaling: AutoScaling,
     eks: Api,
@@ -31,7 +31,7 @@ pub struct Group {
     pub zones: Vec<String>,
     pub tags: BTreeMap<String, String>,
     /// Whether each instance that is in service is protected from scale-in, by EC2 instance id.
-    pub instances: BTreeMap<String, bool>,
+    pub scale_in_protection: BTreeMap<String, bool>,
     pub protects_new_instances: bool,
     /// Whether the group belongs to an EKS managed node group.
     pub is_managed: bool,
@@ -48,7 +48,7 @@ impl Group {
             max: description.max_size,
             zones: description.zones().to_vec(),
             tags: description.tags().map(|(key, value)| (key.to_owned(), value.to_owned())).collect(),
-            instances: description
+            scale_in_protection: description
                 .members()
                 .iter()
                 .filter_map(|member| Some((member.instance_id.clone(), member.protection()?)))
@@ -67,7 +67,7 @@ pub struct Hardware {
     pub instance_types: Vec<String>,
     pub is_spot: bool,
     /// The size of the largest EBS volume in GiB, or `None` if no size is set.
-    pub largest_volume: Option<u32>,
+    pub largest_volume_gib: Option<u32>,
 }
 
 /// A block device mapping, as EC2 or Auto Scaling writes it.
@@ -106,10 +106,10 @@ struct TemplateData {
 
 /// All methods fail if AWS refuses a call or does not answer.
 #[allow(clippy::missing_errors_doc, reason = "the comment on the impl block covers all methods")]
-impl Account {
+impl AutoScalingGroups {
     pub fn open(region: &str, access: Access) -> Result<Self, ProviderError> {
-        let location = Location { region, endpoint: None, profile: None };
-        let sources = Sources::new(None);
+        let location = CallTarget { region, endpoint: None, profile: None };
+        let sources = CredentialSources::new(None);
         let api = |service| Api::new(service, location, &sources, access);
         Ok(Self { ec2: api(EC2)?, scaling: AutoScaling(api(AUTO_SCALING)?), eks: api(EKS)? })
     }
@@ -139,7 +139,7 @@ impl Account {
         }
 
         // The policy names the instance types, so the template only adds the disk size. Ignore a failure to read it.
-        Ok(Hardware { largest_volume: from_template.unwrap_or_default().largest_volume, ..mixed })
+        Ok(Hardware { largest_volume_gib: from_template.unwrap_or_default().largest_volume_gib, ..mixed })
     }
 
     /// Turns scale-in protection for the group's future instances on or off.
@@ -173,7 +173,7 @@ impl Account {
         let hardware = |TemplateVersion { launch_template_data: data }| Hardware {
             instance_types: Vec::from_iter(data.instance_type),
             is_spot: data.instance_market_options.is_some(),
-            largest_volume: largest_volume(&data.block_device_mapping_set.item),
+            largest_volume_gib: largest_volume(&data.block_device_mapping_set.item),
         };
         Ok(page.items.item.into_iter().next().map(hardware).unwrap_or_default())
     }

@@ -241,7 +241,7 @@ impl GroupDescription {
             instance_types: self.overrides().iter().filter_map(|entry| entry.instance_type.clone()).collect(),
             is_spot: distribution
                 .is_some_and(|distribution| distribution.on_demand_percentage_above_base_capacity == "0"),
-            largest_volume: None,
+            largest_volume_gib: None,
         }
     }
 
@@ -354,7 +354,9 @@ impl AutoScaling {
         let hardware = |configuration: LaunchConfiguration| Hardware {
             instance_types: vec![configuration.instance_type],
             is_spot: !configuration.spot_price.is_empty(),
-            largest_volume: configuration.block_device_mappings.and_then(|list| largest_volume(&list.member)),
+            largest_volume_gib: configuration
+                .block_device_mappings
+                .and_then(|list| largest_volume(&list.member)),
         };
         Ok(response.result.list.member.into_iter().next().map(hardware).unwrap_or_default())
     }

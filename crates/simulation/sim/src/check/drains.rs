@@ -67,7 +67,7 @@ impl DrainCheck {
         // of a machine which never joined.
         if matches!(
             cause,
-            RemovalCause::Asked
+            RemovalCause::Requested
                 | RemovalCause::Shutdown
                 | RemovalCause::Reclaimed
                 | RemovalCause::NeverJoined
@@ -80,8 +80,8 @@ impl DrainCheck {
         let is_overridden = stops_drain(&workload_env.memory.overrides, workload_env, node)
             && published.is_some_and(|overrides| stops_drain(overrides, workload_env, node));
         // Budgets do not apply to a machine that is still starting.
-        let has_zero_budget =
-            cause != RemovalCause::PendingIdle && policy.budgets.iter().any(forbids_all_drains);
+        let has_zero_budget = cause != RemovalCause::UnneededWhileStarting
+            && policy.drain_budgets.iter().any(forbids_all_drains);
 
         is_overridden || cluster.do_not_disrupt_nodes.contains(node) || !policy.scale_down || has_zero_budget
     }
@@ -90,7 +90,7 @@ impl DrainCheck {
 /// Whether the overrides pause disruption or protect the node.
 fn stops_drain(overrides: &Overrides, workload_env: &WorkloadEnv, node: &NodeId) -> bool {
     let mut protected = overrides.protected.iter().filter_map(|id| workload_env.records.get(id));
-    overrides.has_a_pause() || protected.any(|record| record.state().node() == Some(node))
+    overrides.is_paused_in_any_way() || protected.any(|record| record.state().node() == Some(node))
 }
 
 /// Whether the budget allows zero nodes, for every reason, at all times and for all labels.

@@ -89,11 +89,12 @@ fn is_at_a_limit(next: &Snapshot, plan: &Plan) -> bool {
 
 /// Whether the step enforces a bound, or removes a machine that is outdated, unready or unneeded while it starts.
 fn is_forced(step: &Step) -> bool {
-    use RemovalCause::{MaxPerPool, MaxTotal, Outdated, PendingIdle, PoolGone, Unready};
+    use RemovalCause::{MaxPerPool, MaxTotal, Outdated, RemovedFromConfig, UnneededWhileStarting, Unready};
     matches!(
         step.reason,
-        Reason::Removed { cause: MaxPerPool | MaxTotal | Outdated | PendingIdle | PoolGone | Unready }
-            | Reason::Wanted { cause: LaunchCause::Min }
+        Reason::Removed {
+            cause: MaxPerPool | MaxTotal | Outdated | UnneededWhileStarting | RemovedFromConfig | Unready
+        } | Reason::Wanted { cause: LaunchCause::Min }
     )
 }
 
@@ -113,7 +114,7 @@ fn swaps_floor_machines(first: &Plan, second: &[Step]) -> bool {
 
     // `Wanted` is the decision to launch a machine, and `LaunchRequested` the launch call that follows from it.
     let is_part_of_swap = |step: &Step| match step.reason {
-        Reason::Wanted { cause } => cause == LaunchCause::Floor,
+        Reason::Wanted { cause } => cause == LaunchCause::ExplicitRequest,
         Reason::Removed { cause } => cause == RemovalCause::Idle && kept_for_floor.contains(&&step.instance),
         _ => matches!(step.event, Some(Event::LaunchRequested { .. })),
     };

@@ -64,7 +64,7 @@ impl LostWorkCheck {
         for record in workload_env.records.values() {
             // `cloud()` is the id of the record's machine, and is `None` if there is no machine.
             let is_being_removed =
-                record.state().removal_cause().is_some() && record.state().cloud().is_some();
+                record.state().removal_cause().is_some() && record.state().cloud_id().is_some();
             let name = record.name().as_str();
             if is_being_removed && polars.has_released(name, now - MAX_COMMIT_DELAY) {
                 self.released_workers.insert(name.into(), now);
@@ -87,8 +87,8 @@ fn may_interrupt_work(env: &Environment, workload_env: &WorkloadEnv, cause: Remo
         RemovalCause::MaxPerPool
             | RemovalCause::MaxTotal
             | RemovalCause::Outdated
-            | RemovalCause::PoolGone
-            | RemovalCause::Asked
+            | RemovalCause::RemovedFromConfig
+            | RemovalCause::Requested
             | RemovalCause::Reclaimed
     );
     // To Ostler, a node that is missing from observations or has an unknown status appears never to have joined.

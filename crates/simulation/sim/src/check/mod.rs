@@ -83,7 +83,7 @@ pub(crate) fn all() -> Vec<Box<dyn Check>> {
 /// The instance record of a machine, which is Ostler's stored state for it: the record that has the machine's id, or
 /// else its [`requesting_record`].
 pub(crate) fn record_of<'s>(workload_env: &'s WorkloadEnv, machine: &CloudInstance) -> Option<&'s Instance> {
-    let has_machine = |record: &&Instance| record.state().cloud() == Some(&machine.id);
+    let has_machine = |record: &&Instance| record.state().cloud_id() == Some(&machine.id);
     let cached =
         workload_env.owners.get(&machine.id).and_then(|id| workload_env.records.get(id)).filter(has_machine);
     cached

@@ -98,7 +98,7 @@ fn a_launch_is_reported_as_cancelled_but_stays_open() {
 
     let at = simulation.env.now;
     let mut records = workload_env(&mut simulation).records.values();
-    let record = records.find(|record| record.state().cloud().is_none()).expect("a launch is open");
+    let record = records.find(|record| record.state().cloud_id().is_none()).expect("a launch is open");
     let (instance, epoch) = (record.id().clone(), record.epoch());
     let report = EffectReport { instance, epoch, at, outcome: EffectOutcome::LaunchCancelled };
     simulation.feed_engine(Input::EffectEnded { workload: workload(), report });
@@ -182,7 +182,7 @@ fn churn_of_unused_machines_is_caught() {
         inject_effect(
             &mut simulation,
             "b",
-            EffectKind::Terminate { cloud, cause: RemovalCause::PendingIdle },
+            EffectKind::Terminate { cloud, cause: RemovalCause::UnneededWhileStarting },
         );
         found = run_for(&mut simulation, 5);
     }

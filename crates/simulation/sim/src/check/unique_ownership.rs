@@ -33,7 +33,7 @@ impl Check for UniqueOwnershipCheck {
 fn check_one_record_per_machine(workload_env: &WorkloadEnv) -> Result<(), String> {
     let mut owners = BTreeMap::new();
     for record in workload_env.records.values() {
-        let Some(machine_id) = record.state().cloud() else { continue };
+        let Some(machine_id) = record.state().cloud_id() else { continue };
         if let Some(other) = owners.insert(machine_id, record.id()) {
             return Err(format!("machine {machine_id} belongs to {other} and to {}", record.id()));
         }

@@ -188,7 +188,7 @@ impl SimKube {
             app.node_name = node_name;
         }
         app.unschedulable_reason = if event.gated { Some("it has a scheduling gate") } else { None };
-        app.spec.group = if event.gang { Some(event.app.as_str().into()) } else { None };
+        app.spec.pod_group = if event.gang { Some(event.app.as_str().into()) } else { None };
         apply_constraints(&mut app.spec, event);
     }
 

@@ -62,7 +62,7 @@ impl SimKube {
         let drain = DrainingNode {
             annotations: DrainAnnotations::default(),
             cause: DrainCause::Preemption,
-            removal_cause: RemovalCause::Asked,
+            removal_cause: RemovalCause::Requested,
             audit: DrainAudit::default(),
         };
         self.draining.insert(node, drain);
@@ -211,7 +211,7 @@ impl SimKube {
                 node: node.clone(),
                 annotations,
                 is_unreachable: self.unreachable_nodes.contains_key(node),
-                is_held: self.do_not_disrupt_nodes.contains(node),
+                is_protected: self.do_not_disrupt_nodes.contains(node),
                 pods: Vec::new(),
                 unreadable_pod: None,
             };

@@ -210,7 +210,8 @@ impl SimKube {
     /// Whether the pod belongs to a Job or a Workflow that the policy lets finish.
     fn must_run_to_completion(&self, pod: &PodState) -> bool {
         let Some(app) = self.apps.get(&pod.app) else { return false };
-        let may_be_interrupted = app.eviction.safe == Some(true) || self.policy.is_expendable(&app.spec);
+        let may_be_interrupted =
+            app.eviction.safe_to_evict == Some(true) || self.policy.is_expendable(&app.spec);
         matches!(app.owner_kind, Some("Job" | "Workflow"))
             && self.policy.drain.let_jobs_finish
             && !may_be_interrupted
@@ -221,6 +222,6 @@ impl SimKube {
 pub(super) const fn has_deadline(cause: RemovalCause) -> bool {
     matches!(
         cause,
-        RemovalCause::Reclaimed | RemovalCause::Asked | RemovalCause::Broken | RemovalCause::Shutdown
+        RemovalCause::Reclaimed | RemovalCause::Requested | RemovalCause::Broken | RemovalCause::Shutdown
     )
 }

@@ -6,8 +6,8 @@ use super::nodes::ManagedNode;
 use super::{PodState, SimKube};
 use ostler_kube_sim::nodes::daemon_pod;
 use ostler_model::kube::{
-    Cluster, DaemonSetTemplate, DisruptionBudget, Eviction, Headroom, KubeNode, LabelSelector, NodeTemplate,
-    Owner, Pod, PodSpec,
+    CapacityBuffer, Cluster, DaemonSetTemplate, DisruptionBudget, Eviction, KubeNode, LabelSelector,
+    NodeTemplate, Owner, Pod, PodSpec,
 };
 use ostler_model::{Millis, Node, NodeId, NodeStatus, Resources, SpecIx, Timestamp, WorkloadState};
 use std::cell::LazyCell;
@@ -51,7 +51,7 @@ impl SimKube {
             .iter()
             .filter(|(_, condition)| self.policy.repair.conditions.contains(*condition));
         cluster.conditions = conditions.map(|(node, condition)| (node.clone(), condition.clone())).collect();
-        cluster.budgets = self.budgets(now);
+        cluster.pdbs = self.budgets(now);
         WorkloadState { nodes: nodes.into(), cluster: Some(Arc::new(cluster)), ..WorkloadState::default() }
     }
 
@@ -91,7 +91,11 @@ impl SimKube {
             created_at,
             draining: self.draining.contains_key(&managed.id),
             // Why the node must not be removed.
-            held: if is_annotated { Some("annotation ostler.dev/do-not-disrupt".into()) } else { None },
+            protection_reason: if is_annotated {
+                Some("annotation ostler.dev/do-not-disrupt".into())
+            } else {
+                None
+            },
         }
     }
 
@@ -116,7 +120,7 @@ impl SimKube {
             nominated: None,
             created_at: state.created_at,
             terminating: self.terminating.contains_key(name),
-            ignored: ignored.map(Arc::from),
+            ignore_reason: ignored.map(Arc::from),
             owner,
             eviction,
         }
@@ -152,7 +156,11 @@ impl SimKube {
         }
         for (n, (spec, count)) in self.headroom.iter().enumerate() {
             let name = format!("buffer-{n}").into();
-            cluster.headroom.push(Headroom { name, spec: intern_spec(&mut specs, spec), count: *count });
+            cluster.capacity_buffers.push(CapacityBuffer {
+                name,
+                spec: intern_spec(&mut specs, spec),
+                count: *count,
+            });
         }
 
         let mut ordered: Vec<(&PodSpec, SpecIx)> = specs.into_iter().collect();

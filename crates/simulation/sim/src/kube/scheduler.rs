@@ -35,10 +35,10 @@ impl SimKube {
         self.place_daemon_pods(&cluster, &mut scheduler);
 
         let mut pending: Vec<&Pod> =
-            cluster.pods.iter().filter(|pod| pod.node.is_none() && pod.ignored.is_none()).collect();
+            cluster.pods.iter().filter(|pod| pod.node.is_none() && pod.ignore_reason.is_none()).collect();
         pending.sort_by_key(|pod| (Reverse(cluster.specs[pod.spec].priority), self.pods[&pod.name].number));
         for pod in pending {
-            if cluster.specs[pod.spec].group.is_some() && !self.is_gang_admitted(&mut scheduler, pod) {
+            if cluster.specs[pod.spec].pod_group.is_some() && !self.is_gang_admitted(&mut scheduler, pod) {
                 continue;
             }
             // An injected scheduling rule that Ostler cannot see: the app avoids nodes with this `kind` label.

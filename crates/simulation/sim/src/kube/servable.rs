@@ -36,7 +36,7 @@ impl SimKube {
         let pending: Vec<&Pod> = cluster
             .pods
             .iter()
-            .filter(|pod| pod.node.is_none() && pod.ignored.is_none())
+            .filter(|pod| pod.node.is_none() && pod.ignore_reason.is_none())
             // Ostler launches no nodes for pods below the expendable priority cutoff.
             .filter(|pod| !self.policy.is_expendable(&cluster.specs[pod.spec]))
             .collect();
@@ -55,7 +55,7 @@ impl SimKube {
             }
 
             // A gang may need one new node for each of its pods.
-            if cluster.specs[pod.spec].group.is_some() {
+            if cluster.specs[pod.spec].pod_group.is_some() {
                 let gang_size = pending.iter().filter(|other| other.spec == pod.spec).count() as u64;
                 if !self.offerings.values().any(|(offering, _)| has_room(offering, gang_size)) {
                     continue;

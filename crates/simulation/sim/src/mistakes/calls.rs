@@ -140,7 +140,7 @@ impl Environment {
         for step in &plan.steps {
             let Some(Event::DrainRequested { cause, .. }) = &step.event else { continue };
             let record = plan.changed.iter().find(|record| *record.id() == step.instance);
-            let machine_id = record.and_then(|record| record.state().cloud());
+            let machine_id = record.and_then(|record| record.state().cloud_id());
             if *cause != RemovalCause::Reclaimed
                 && self.machines().any(|machine| Some(&machine.id) == machine_id)
             {

@@ -146,7 +146,7 @@ impl Mistakes {
         let policy = &mut workload_env.setup.policy;
         // Providers with existing groups, such as Auto Scaling groups, may also list the machines of other clusters.
         let with_groups = self.clouds.iter().filter(|(_, cloud)| cloud.groups);
-        policy.ownership.shared.extend(with_groups.map(|(id, _)| id.clone()));
+        policy.ownership.shared_providers.extend(with_groups.map(|(id, _)| id.clone()));
         // The mark is a hash of the cluster's identity in machine names, so a wrong cluster has another mark.
         policy.ownership.mark = match self.mark {
             Some(own) if self.uses_wrong_cluster(workload) => {
@@ -163,7 +163,7 @@ impl Mistakes {
         let shutdown = self.active_for(MistakeKind::DownElsewhere, workload);
         policy.shutdown =
             shutdown.map(|active| active.since + Millis(active.until.since(active.since).0 / 2));
-        policy.ownership.reachable = self.clouds.keys().cloned().collect();
+        policy.ownership.reachable_providers = self.clouds.keys().cloned().collect();
 
         // Ostler stores its host and the address that it observes (together, the `observer`), to detect these mistakes.
         // A copied store runs on another host, and a wrong cluster has another address. Kubernetes needs neither to

@@ -184,7 +184,7 @@ impl WorkloadEnv {
     pub(super) fn has_no_sign_of_wrong_cluster(&self, offering: &ostler_model::OfferingId) -> bool {
         let identity = &self.memory.identity;
         let is_of_offering = |id| self.records.get(id).is_some_and(|record| record.offering() == offering);
-        let has_unconfirmed_switch = identity.awaits_a_node;
+        let has_unconfirmed_switch = identity.awaits_first_node_after_switch;
         !has_unconfirmed_switch && !identity.unconfirmed.iter().any(is_of_offering)
     }
 }

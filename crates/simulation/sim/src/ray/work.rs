@@ -7,8 +7,8 @@
 use ostler_config::scenario::{Event, PlacementGroup, RequestResources, Tasks};
 use ostler_model::demand::ACCELERATORS;
 use ostler_model::{
-    Bundle, Demand, Floor, Gang, GangId, Labels, Millis, NodeId, Operator, Quantity, Resources, RunningTasks,
-    Selector, Shape, Strategy, Task, Term, Timestamp,
+    Bundle, Demand, ExplicitRequest, Gang, GangId, Labels, Millis, NodeId, Operator, Quantity, Resources,
+    RunningTasks, Selector, Shape, Strategy, Task, Term, Timestamp,
 };
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -158,12 +158,12 @@ pub(super) fn demand(work: &[Work], first_unfinished: usize, submitted_by: Times
                 details: String::new(),
             }),
             WorkKind::RequestResources { shape, count } => {
-                floors.push(Floor { tasks: vec![Task { shape: shape.clone(), count: *count }] });
+                floors.push(ExplicitRequest { tasks: vec![Task { shape: shape.clone(), count: *count }] });
             }
         }
     }
     let tasks = tasks.into_iter().map(|(shape, count)| Task { shape: shape.clone(), count }).collect();
-    Demand { tasks, gangs, floors }
+    Demand { tasks, gangs, explicit_requests: floors }
 }
 
 /// How much of a resource `count` bundles need on one node. A fractional request cannot span two accelerators, so three

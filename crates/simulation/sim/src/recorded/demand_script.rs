@@ -259,7 +259,7 @@ impl<'h> ScriptBuilder<'_, 'h> {
             }
             if !self.nodes_with_bound_pods.contains(&node) {
                 spec = unbound;
-                eviction.safe = Some(false);
+                eviction.safe_to_evict = Some(false);
             }
         }
         // Keep the pod on its machine class, such as spot or Arm, if the case restricts that.

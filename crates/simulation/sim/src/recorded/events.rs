@@ -185,7 +185,7 @@ fn lost_machines(earlier: &Snapshot, later: &Snapshot) -> Events {
                 continue;
             }
             let listed_later = later_machines.iter().find(|other| other.id == machine.id);
-            let record = later.instances.iter().find(|record| record.state().cloud() == Some(&machine.id));
+            let record = later.instances.iter().find(|record| record.state().cloud_id() == Some(&machine.id));
             let is_removed_by_ostler = record.is_none_or(|record| record.state().removal_cause().is_some());
             let pool = machine.offering.to_string();
 

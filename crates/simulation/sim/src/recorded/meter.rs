@@ -244,12 +244,14 @@ fn find_obstacle(record: &InstanceReport) -> Option<Obstacle> {
         KeepReason::AtMinimum => Obstacle::new(MINIMUMS, "lower the pool's `min`"),
         KeepReason::Headroom => Obstacle::new("headroom", "lower `headroom`"),
         KeepReason::ScaleDownDisabled => Obstacle::new("disabled scale-down", "set `scale_down.enabled`"),
-        KeepReason::NotLongEnough => {
+        KeepReason::AwaitsUnneededTime => {
             Obstacle::new("the wait before a removal", "lower `scale_down.unneeded` or `scale_down.empty`")
         }
-        KeepReason::DrainBudget => Obstacle::new("drain budgets", "raise `scale_down.budgets`"),
-        KeepReason::Spread { .. } => Obstacle::new("topology spread constraints", "raise their `maxSkew`"),
-        KeepReason::Blocked { by, .. } => eviction_obstacle(*by),
+        KeepReason::DrainBudgetExhausted => Obstacle::new("drain budgets", "raise `scale_down.budgets`"),
+        KeepReason::WouldCollapseSpread { .. } => {
+            Obstacle::new("topology spread constraints", "raise their `maxSkew`")
+        }
+        KeepReason::UnevictablePod { by, .. } => eviction_obstacle(*by),
         _ => return None,
     })
 }
@@ -261,13 +263,13 @@ const fn eviction_obstacle(blocker: EvictionBlocker) -> Obstacle {
             "pods with local storage",
             "allow their eviction with `scale_down.empty_dir` or `scale_down.local_storage`",
         ),
-        EvictionBlocker::Uncontrolled => {
+        EvictionBlocker::NoController => {
             Obstacle::new("pods without a controller", "annotate them as `safe-to-evict`")
         }
         EvictionBlocker::MustComplete => {
             Obstacle::new("running Jobs", "annotate those that may restart as `safe-to-evict`")
         }
-        EvictionBlocker::Budget | EvictionBlocker::Budgets => Obstacle::new(
+        EvictionBlocker::PdbExhausted | EvictionBlocker::MultiplePdbs => Obstacle::new(
             "PodDisruptionBudgets",
             "give each pod one budget, with a `maxUnavailable` of at least 1",
         ),

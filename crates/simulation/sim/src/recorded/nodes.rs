@@ -262,7 +262,7 @@ fn current_hold(node: &KubeNode) -> Option<NodeHold> {
         Some(NodeHold::Cordoned)
     } else if !node.ready {
         Some(NodeHold::NotReady)
-    } else if node.held.is_some() {
+    } else if node.protection_reason.is_some() {
         Some(NodeHold::Protected)
     } else {
         None

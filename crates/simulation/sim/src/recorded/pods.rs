@@ -199,7 +199,7 @@ impl PodTracker {
         }
 
         // A pod that is held back, for example by a scheduling gate, becomes demand only when it is released.
-        if pod.terminating || pod.ignored.is_some() {
+        if pod.terminating || pod.ignore_reason.is_some() {
             return;
         }
         let mut recorded = RecordedPod::new(now, &pod, spec);
@@ -394,10 +394,14 @@ fn find_successor(pods: &[RecordedPod], siblings: &[usize], index: usize) -> Opt
 /// A pod's eviction rules without the state of the drains that were in progress. A real Ostler can ask the Ray worker
 /// in a pod to move its work. A simulated worker cannot be asked, so a busy one is marked as not safe to evict instead.
 fn simulated_eviction(eviction: Eviction) -> Eviction {
-    let is_busy_worker = eviction.worker.is_some_and(|worker| worker.is_busy);
+    let is_busy_worker = eviction.ray_worker.is_some_and(|worker| worker.is_busy);
     Eviction {
-        worker: None,
-        safe: if is_busy_worker { eviction.safe.or(Some(false)) } else { eviction.safe },
+        ray_worker: None,
+        safe_to_evict: if is_busy_worker {
+            eviction.safe_to_evict.or(Some(false))
+        } else {
+            eviction.safe_to_evict
+        },
         is_exempt_from_budget: false,
         surge: eviction.surge.map(|_| Surge::Possible),
         ..eviction

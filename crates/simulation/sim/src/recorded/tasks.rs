@@ -12,7 +12,7 @@ use super::history::FrameTime;
 use super::nodes::NodeTracker;
 use super::timing::time_between;
 use crate::ray::WorkKind;
-use ostler_model::{Demand, Floor, Gang, GangId, Millis, NodeId, Quantity, Resources, Shape};
+use ostler_model::{Demand, ExplicitRequest, Gang, GangId, Millis, NodeId, Quantity, Resources, Shape};
 use ostler_wire::changes::Frame;
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, VecDeque};
@@ -139,7 +139,7 @@ pub(super) struct TaskTracker {
     /// The pending and the running placement groups.
     gangs: BTreeMap<GangId, (Gang, Batch)>,
     /// The calls of `request_resources` that are in force, each with the time at which it was made.
-    floors: Vec<(Floor, Millis)>,
+    floors: Vec<(ExplicitRequest, Millis)>,
     /// Since when work has been pending without a new node appearing.
     pending_since: Option<Millis>,
     /// The number of nodes that had ever existed at the previous frame.
@@ -280,10 +280,12 @@ impl TaskTracker {
 
     /// Ends the calls of `request_resources` that Ray no longer reports, and notes new ones.
     fn update_floors(&mut self, at: Millis) {
-        for (floor, since) in self.floors.extract_if(.., |(floor, _)| !self.demand.floors.contains(floor)) {
+        for (floor, since) in
+            self.floors.extract_if(.., |(floor, _)| !self.demand.explicit_requests.contains(floor))
+        {
             self.history.add_floor(&floor, since, WorkEnd::Finished(at));
         }
-        for floor in &self.demand.floors {
+        for floor in &self.demand.explicit_requests {
             if self.floors.iter().all(|(known, _)| known != floor) {
                 self.floors.push((floor.clone(), at));
             }
@@ -348,7 +350,7 @@ impl TaskHistory {
     }
 
     /// Adds a call of `request_resources` that was in force from `since` to `end`.
-    fn add_floor(&mut self, floor: &Floor, since: Millis, end: WorkEnd) {
+    fn add_floor(&mut self, floor: &ExplicitRequest, since: Millis, end: WorkEnd) {
         let batch = Batch { count: 1, arrived_at: since, started_at: Some(since), is_guessed: false };
         for task in &floor.tasks {
             self.add(WorkKind::RequestResources { shape: task.shape.clone(), count: task.count }, batch, end);

@@ -52,7 +52,7 @@ fn a_successor_that_never_becomes_ready_is_taken_back() {
 
 fn worker(is_busy: bool, is_leaving: bool) -> App {
     let mut app = App::new("web", 1, 3000, 512);
-    app.eviction.worker = Some(RayWorker { is_busy, is_draining: is_leaving, is_stateful: false });
+    app.eviction.ray_worker = Some(RayWorker { is_busy, is_draining: is_leaving, is_stateful: false });
     app
 }
 

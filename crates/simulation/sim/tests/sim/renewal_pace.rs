@@ -28,7 +28,7 @@ fn forty_nodes_with_mixed_pods_are_renewed_in_25_minutes() {
     simulation.run().expect("every invariant holds");
 
     let site = simulation.env.workloads.values().next().expect("a workload");
-    let machines = site.records.values().filter(|record| record.state().cloud().is_some());
+    let machines = site.records.values().filter(|record| record.state().cloud_id().is_some());
     let (new, old): (Vec<_>, Vec<_>) =
         machines.partition(|record| record.launch_hash() == site.setup.offerings[0].launch_hash);
     assert!(new.len() > 30 && old.is_empty(), "{} new and {} old nodes", new.len(), old.len());

@@ -68,7 +68,7 @@ fn only_named_conditions_count_and_budgets_apply() {
     let (mut world, nodes) = with_nodes(2, 8);
     world.kube().repair.conditions.insert("KernelDeadlock=True".into());
     let reasons = [DrainReason::Unready].into();
-    world.kube().budgets = vec![DrainBudget {
+    world.kube().drain_budgets = vec![DrainBudget {
         nodes: NodeAllowance::Count(0),
         per: None,
         labels: Labels::new(),
@@ -80,7 +80,7 @@ fn only_named_conditions_count_and_budgets_apply() {
     world.cluster_mut().conditions.insert(nodes[1].clone(), "DiskPressure=True".into());
     world.run(HOUR);
     assert_eq!(world.made(), 2);
-    world.kube().budgets.clear();
+    world.kube().drain_budgets.clear();
     world.run(HOUR);
     assert!(world.made() == 3 && hosts(&world).contains(&nodes[1]) && !hosts(&world).contains(&nodes[0]));
 }

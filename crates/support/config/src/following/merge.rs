@@ -243,7 +243,7 @@ fn merge_workload(
 
         let mut pool = editor.overlay(addition, &editor.node(&settings));
         // The NodePool was deleted, or has no valid settings.
-        if matches!(node_pools, NodePools::Read(settings) if settings.closed_pools.contains(&name)) {
+        if matches!(node_pools, NodePools::Read(settings) if settings.frozen_pools.contains(&name)) {
             pool = freeze_pool(editor, &pool);
         }
         workload = editor.set(Some(&workload), &["pools", &name], Some(pool));

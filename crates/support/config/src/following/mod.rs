@@ -44,7 +44,7 @@ pub struct NodePoolSettings {
     pub workload: Json,
     /// The pools whose NodePool was deleted or has no valid settings. They must not launch or replace nodes, whatever
     /// the file says, and only their empty nodes are removed.
-    pub closed_pools: BTreeSet<String>,
+    pub frozen_pools: BTreeSet<String>,
     /// The NodePools that Karpenter still scales, because `ostler handover` has not yet transferred them to Ostler.
     pub scaled_by_karpenter: BTreeSet<String>,
     /// The URL of Karpenter's metrics, which contain its prices.

@@ -170,7 +170,7 @@ fn kube_policy(settings: &Kubernetes) -> KubePolicy {
         pending_hold: scale_down.pending_hold,
         not_taken_retry: settings.not_taken_retry,
         node_settle: settings.node_settle,
-        budgets: scale_down.budgets.0.iter().map(|(_, budget)| drain_budget(budget)).collect(),
+        drain_budgets: scale_down.budgets.0.iter().map(|(_, budget)| drain_budget(budget)).collect(),
         drain: DrainRules {
             evict_local_storage: scale_down.local_storage,
             evict_empty_dir: scale_down.empty_dir,

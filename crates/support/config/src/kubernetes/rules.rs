@@ -61,7 +61,7 @@ pub(super) fn rules_by_offering(
         let Rules { scale_down, max_age, drain_first, renewal_room, rollout_taints } = pool.rules.clone();
         let rules = PoolRules {
             // `keep` disables scale-down for the pool.
-            keep: scale_down.enabled == Some(false),
+            is_scale_down_disabled: scale_down.enabled == Some(false),
             utilization_threshold_percent: scale_down.utilization_threshold,
             unneeded: scale_down.unneeded,
             consolidate: scale_down.consolidate,

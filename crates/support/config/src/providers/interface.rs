@@ -68,7 +68,7 @@ pub struct ListingProperties {
     /// for local processes, whose state directory is locked.
     pub may_be_shared: bool,
     /// The list can be incomplete without an error.
-    pub may_be_omitted: bool,
+    pub may_be_incomplete: bool,
     /// The machines have no tags, so they are found only as long as their pool is configured.
     pub are_found_by_pool: bool,
     /// An Ostler on another host can list the same machines.
@@ -79,13 +79,14 @@ impl ListingProperties {
     /// Tagged machines in an account that other clusters may use too. This is the cautious choice for a new provider.
     pub(crate) const CLOUD: Self = Self {
         may_be_shared: true,
-        may_be_omitted: true,
+        may_be_incomplete: true,
         are_found_by_pool: false,
         are_reachable_from_other_hosts: true,
     };
 
     /// Objects of the workload's own Kubernetes cluster, whose API server returns complete lists.
-    pub(crate) const KUBERNETES: Self = Self { may_be_shared: false, may_be_omitted: false, ..Self::CLOUD };
+    pub(crate) const KUBERNETES: Self =
+        Self { may_be_shared: false, may_be_incomplete: false, ..Self::CLOUD };
 }
 
 /// The context for validating one provider, and for filling in its defaults.

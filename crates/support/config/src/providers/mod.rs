@@ -35,7 +35,7 @@ pub use kwok::{KwokConfig, KwokTemplate};
 pub use nodeclaims::{NodeClaimsConfig, NodeClaimsTemplate, NodeClass, NodePoolOrigin};
 pub use pods::{PodsConfig, PodsTemplate};
 pub use process::{ProcessConfig, ProcessTemplate};
-pub use ray::{RayNodesConfig, RedactedJson};
+pub use ray::{RayNodeProviderConfig, RedactedJson};
 pub use slurm::{SlurmConfig, SlurmTemplate};
 pub use ssh::SshConfig;
 pub use webhook::WebhookConfig;
@@ -64,7 +64,7 @@ one_of! {
         NodeClaims(NodeClaimsConfig) = "nodeclaims";
         Pods(PodsConfig) = "pods";
         Process(ProcessConfig) = "process", once "local";
-        Ray(RayNodesConfig) = "ray";
+        Ray(RayNodeProviderConfig) = "ray";
         Slurm(SlurmConfig) = "slurm";
         Ssh(SshConfig) = "ssh";
         Webhook(WebhookConfig) = "webhook";
@@ -100,7 +100,7 @@ impl ProviderConfig {
     }
 
     /// What Ostler may assume about the provider's list of machines.
-    pub fn machine_traits(&self) -> ListingProperties {
+    pub fn listing_properties(&self) -> ListingProperties {
         self.settings().listing_properties()
     }
 

@@ -70,7 +70,7 @@ impl ProviderSettings for ProcessConfig {
         // list is never incomplete.
         ListingProperties {
             may_be_shared: false,
-            may_be_omitted: false,
+            may_be_incomplete: false,
             are_found_by_pool: false,
             are_reachable_from_other_hosts: false,
         }

@@ -20,7 +20,7 @@ use std::path::{Path, PathBuf};
 settings! {
     /// Launches machines through one of Ray's node providers: for a cloud that `ray up` supports, or a Python class of
     /// your own. Needs Ray on this host. See `docs/guides/ray.md`.
-    struct RayNodesConfig("providers.NAME (type: ray)") {
+    struct RayNodeProviderConfig("providers.NAME (type: ray)") {
         /// The `provider` section of a Ray cluster file, such as `{type: aws, region: us-west-2}`.
         provider: RedactedJson = required;
         /// The cluster's name, by which the node provider tags its machines.
@@ -56,7 +56,7 @@ settings! {
 
 /// The provider's identity, which must not change while it has machines, consists of its `site` tag and the cluster's
 /// name.
-impl ProviderSettings for RayNodesConfig {
+impl ProviderSettings for RayNodeProviderConfig {
     fn site_mut(&mut self) -> Option<&mut String> {
         Some(&mut self.site)
     }

@@ -9,7 +9,7 @@
 
 use crate::configuration::{ProcessConfig, ProviderConfig, StoreConfig};
 use crate::providers::interface::ProviderSection;
-use crate::providers::{LoginConfig, RayNodesConfig, RedactedJson, SshConfig};
+use crate::providers::{LoginConfig, RayNodeProviderConfig, RedactedJson, SshConfig};
 use crate::ray::cluster_file::{ClusterNodeType, RayCluster};
 use crate::ray::options::RayOptions;
 use crate::ray::up;
@@ -171,7 +171,7 @@ impl RayProvider {
                 site: cluster.cluster_name.clone(),
                 ..Settings::read(&defaults)
             }),
-            Self::NodeProvider(_, settings) => ProviderConfig::Ray(RayNodesConfig {
+            Self::NodeProvider(_, settings) => ProviderConfig::Ray(RayNodeProviderConfig {
                 provider: settings.clone(),
                 cluster_name: cluster.cluster_name.clone(),
                 site: cluster.cluster_name.clone(),

@@ -150,7 +150,7 @@ impl Expansion {
     }
 
     /// The offerings that the expansion created, except for those that it kept only because they still have machines.
-    pub fn chosen(&self) -> impl Iterator<Item = &OfferingId> {
+    pub fn eligible_offerings(&self) -> impl Iterator<Item = &OfferingId> {
         self.offerings.iter().filter(|(_, priced_type)| priced_type.is_chosen).map(|(id, _)| id)
     }
 }

@@ -57,7 +57,7 @@ fn everything_is_understood() {
     let kube = policy.kubernetes().expect("it is a Kubernetes cluster");
     assert_eq!((kube.expander, kube.utilization_threshold_percent), (Expander::Priority, 40));
     assert!(kube.filters_off.contains(&Filter::PodTopologySpread));
-    let budget = &kube.budgets[0];
+    let budget = &kube.drain_budgets[0];
     assert_eq!(budget.reasons, [DrainReason::Underused].into());
     assert_eq!(
         (budget.nodes, budget.windows[0].from),

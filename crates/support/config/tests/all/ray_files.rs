@@ -511,7 +511,7 @@ fn the_file_on_a_head_is_read_as_it_is() {
     expect![[r#"
         {
             "aws": Ray(
-                RayNodesConfig {
+                RayNodeProviderConfig {
                     provider: …,
                     cluster_name: "vision",
                     login: LoginConfig {

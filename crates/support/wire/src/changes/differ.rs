@@ -2,7 +2,9 @@
 //! the previous one. An *offering* is one kind of machine in a pool.
 
 use super::{Conversion, Delta, Frame, Worker};
-use ostler_model::kube::{Cluster, DaemonSetTemplate, DisruptionBudget, Headroom, KubeNode, Pod, PodSpec};
+use ostler_model::kube::{
+    CapacityBuffer, Cluster, DaemonSetTemplate, DisruptionBudget, KubeNode, Pod, PodSpec,
+};
 use ostler_model::{
     Demand, Labels, Node, NodeId, NodeStatus, Offering, OfferingId, Policy, Quantity, Resources, SpecIx,
     Timestamp, WorkloadState,
@@ -30,7 +32,7 @@ pub struct Differ {
     nodes: BTreeMap<NodeId, KubeNode>,
     pods: BTreeMap<Arc<str>, Pod>,
     daemons: Option<Vec<DaemonSetTemplate>>,
-    headroom: Option<Vec<Headroom>>,
+    headroom: Option<Vec<CapacityBuffer>>,
     budgets: BTreeMap<String, DisruptionBudget>,
     namespaces: BTreeMap<Arc<str>, Labels>,
     workers: BTreeMap<NodeId, Worker>,
@@ -132,10 +134,15 @@ impl Differ {
         // Blank out why a pod is ignored. The text may contain a countdown, which would change in every frame.
         let no_text: Arc<str> = Arc::from("");
         let pods = cluster.pods.iter().filter_map(|pod| {
-            let ignored = pod.ignored.as_ref().map(|_| no_text.clone());
+            let ignored = pod.ignore_reason.as_ref().map(|_| no_text.clone());
             Some((
                 pod.uid.clone(),
-                Pod { spec: recorded_index(pod.spec)?, nominated: None, ignored, ..pod.clone() },
+                Pod {
+                    spec: recorded_index(pod.spec)?,
+                    nominated: None,
+                    ignore_reason: ignored,
+                    ..pod.clone()
+                },
             ))
         });
         frame.pods = Delta::update(&mut self.pods, pods);
@@ -148,13 +155,13 @@ impl Differ {
         });
         frame.daemons = update_if_changed(&mut self.daemons, daemon_sets.collect());
 
-        let headroom = cluster.headroom.iter().filter_map(|headroom| {
-            Some(Headroom { spec: recorded_index(headroom.spec)?, ..headroom.clone() })
+        let headroom = cluster.capacity_buffers.iter().filter_map(|headroom| {
+            Some(CapacityBuffer { spec: recorded_index(headroom.spec)?, ..headroom.clone() })
         });
         frame.headroom = update_if_changed(&mut self.headroom, headroom.collect());
 
         let budgets = cluster
-            .budgets
+            .pdbs
             .iter()
             .map(|budget| (format!("{}/{}", budget.namespace, budget.name), budget.clone()));
         frame.budgets = Delta::update(&mut self.budgets, budgets);

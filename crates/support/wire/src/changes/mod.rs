@@ -9,7 +9,7 @@ mod file;
 pub use differ::Differ;
 pub use file::{ClusterIdentity, EXTENSION, Header, Reader, Writer};
 
-use ostler_model::kube::{DaemonSetTemplate, DisruptionBudget, Headroom, KubeNode, Pod, PodSpec};
+use ostler_model::kube::{CapacityBuffer, DaemonSetTemplate, DisruptionBudget, KubeNode, Pod, PodSpec};
 use ostler_model::{
     Demand, Labels, NodeId, Offering, OfferingId, Policy, Resources, Timestamp, WorkloadPolicy,
 };
@@ -108,7 +108,7 @@ pub struct Frame {
     pub daemons: Option<Vec<DaemonSetTemplate>>,
     /// The complete list of CapacityBuffers, if any of them changed.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub headroom: Option<Vec<Headroom>>,
+    pub headroom: Option<Vec<CapacityBuffer>>,
     /// The PodDisruptionBudgets, by `NAMESPACE/NAME`.
     #[serde(skip_serializing_if = "Delta::is_empty")]
     pub budgets: Delta<String, DisruptionBudget>,

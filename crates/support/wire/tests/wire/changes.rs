@@ -18,7 +18,7 @@ fn pod(number: u64) -> Pod {
         nominated: None,
         created_at: Timestamp(0),
         terminating: false,
-        ignored: None,
+        ignore_reason: None,
         owner: None,
         eviction: Eviction::default(),
     }

@@ -25,7 +25,7 @@ impl Facts {
                 annotations,
                 is_unreachable: facts.is_unreachable,
                 // `held` is the reason why the node must not be removed, such as a `do-not-disrupt` annotation.
-                is_held: facts.node.held.is_some(),
+                is_protected: facts.node.protection_reason.is_some(),
                 pods: Vec::new(),
                 unreadable_pod: unreadable.remove(&facts.node.id),
             };

@@ -16,7 +16,7 @@ use super::specs::{SpecId, SpecTable};
 use super::templates::{BufferFacts, DaemonSetFacts, TemplateFacts};
 use ostler_drain::{DrainStatus, Settings, drain_statuses};
 use ostler_model::kube::moves::Surge;
-use ostler_model::kube::{Cluster, DaemonSetTemplate, Eviction, Headroom, KubeNode, Pod, PodSpec};
+use ostler_model::kube::{CapacityBuffer, Cluster, DaemonSetTemplate, Eviction, KubeNode, Pod, PodSpec};
 use ostler_model::{Millis, Node, NodeId, NodeStatus, Resources, SpecIx, Timestamp, WorkloadState};
 use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
 use std::sync::Arc;
@@ -152,7 +152,11 @@ impl StateBuilder {
         let headroom = templates
             .headroom
             .into_iter()
-            .map(|entry| Headroom { name: entry.name, spec: spec_index(entry.spec_id), count: entry.count })
+            .map(|entry| CapacityBuffer {
+                name: entry.name,
+                spec: spec_index(entry.spec_id),
+                count: entry.count,
+            })
             .collect();
 
         // Build the nodes.
@@ -176,10 +180,10 @@ impl StateBuilder {
                 .map(|((_, name), labels)| (name.clone(), labels.clone()))
                 .collect(),
             daemon_sets,
-            budgets: facts.budgets.iter().map(|(_, budget)| budget.clone()).collect(),
-            headroom,
-            requests,
-            groups: facts.pod_groups.iter().map(|(_, group)| group.clone()).collect(),
+            pdbs: facts.budgets.iter().map(|(_, budget)| budget.clone()).collect(),
+            capacity_buffers: headroom,
+            provisioning_requests: requests,
+            pod_groups: facts.pod_groups.iter().map(|(_, group)| group.clone()).collect(),
             conditions: broken_conditions.collect(),
             device_classes: self.specs.devices.extended_resources(),
             withheld_devices: self.specs.devices.withheld(facts),
@@ -232,7 +236,7 @@ impl StateBuilder {
             match old.next_if(|(source, _)| is_unchanged(source)) {
                 // An ignored pod (a pending one that must not trigger a scale-up) is always rebuilt, because the reason
                 // for ignoring it may have ended.
-                Some((mut source, pod)) if pod.ignored.is_none() => {
+                Some((mut source, pod)) if pod.ignore_reason.is_none() => {
                     if oldest.epoch != self.specs.epoch() {
                         source.spec_id = self.specs.id_for_pod(&source.facts);
                     }
@@ -266,8 +270,8 @@ impl StateBuilder {
         now: Timestamp,
     ) {
         for (pod, source) in pods.iter_mut().zip(sources) {
-            if pod.is_pending() && pod.ignored.is_none() {
-                pod.ignored = provisioning::hold_reason(facts, &source.facts);
+            if pod.is_pending() && pod.ignore_reason.is_none() {
+                pod.ignore_reason = provisioning::hold_reason(facts, &source.facts);
             }
         }
         for (_, request) in facts.provisioning_requests.iter() {
@@ -451,7 +455,7 @@ pub(super) fn build_pod(pod: &PodFacts, now: Timestamp) -> Pod {
         nominated: pod.nominated.clone(),
         created_at: pod.created_at,
         terminating: pod.deletion_timestamp.is_some(),
-        ignored: reason_to_ignore(pod, now),
+        ignore_reason: reason_to_ignore(pod, now),
         owner: pod.owner.clone(),
         eviction: Eviction { surge, ..pod.eviction.clone() },
     }

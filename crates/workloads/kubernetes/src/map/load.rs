@@ -80,7 +80,7 @@ pub(super) fn kube_node(facts: &Facts, node: &NodeFacts, unreadable_pod: Option<
     let unreadable_reason = unreadable_pod.map(|name| Arc::from(format!("pod {name} on it cannot be read")));
     KubeNode {
         attach_limits: limits.map(|limits| (**limits).clone()).unwrap_or_default(),
-        held: node.node.held.clone().or(unreadable_reason),
+        protection_reason: node.node.protection_reason.clone().or(unreadable_reason),
         ..node.node.clone()
     }
 }

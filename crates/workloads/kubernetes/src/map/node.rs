@@ -108,7 +108,7 @@ pub fn parse_node(object: Value) -> Result<NodeFacts, String> {
         ready: ready.is_some_and(|ready| ready.status == "True"),
         ready_since: ready_since.unwrap_or_else(|| creation_time(&metadata)),
         created_at: creation_time(&metadata),
-        held: removal_blocker(&metadata, &taints, is_from_karpenter),
+        protection_reason: removal_blocker(&metadata, &taints, is_from_karpenter),
         draining,
         allocatable,
         labels,

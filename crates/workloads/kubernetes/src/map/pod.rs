@@ -181,7 +181,7 @@ pub(super) fn pod_spec(
             .unwrap_or(0),
         never_preempts: spec.preemption_policy.as_deref() == Some("Never"),
         scheduler: spec.scheduler_name.as_deref().unwrap_or(DEFAULT_SCHEDULER).into(),
-        group: spec.scheduling_group.and_then(|group| group.pod_group_name).map(Arc::from),
+        pod_group: spec.scheduling_group.and_then(|group| group.pod_group_name).map(Arc::from),
         tolerations: tolerations(spec.tolerations, &mut unsupported),
         node_selector: to_labels(spec.node_selector),
         ..PodSpec::default()
@@ -315,7 +315,7 @@ fn eviction_rules(meta: &ObjectMeta, spec: &core::PodSpec, started_at: Timestamp
         only_empty_dir: !local_volumes.is_empty()
             && local_volumes.iter().all(|volume| volume.host_path.is_none()),
         is_exempt_from_budget: false,
-        safe: is_safe_to_evict,
+        safe_to_evict: is_safe_to_evict,
         // `do-not-disrupt` can also be a duration, such as `2h`, that protects the pod from its start.
         not_before: do_not_disrupt.and_then(duration::parse_millis).map(|duration| started_at + duration),
         // An invalid window becomes the default one, which has no length and so never allows the eviction.
@@ -324,7 +324,7 @@ fn eviction_rules(meta: &ObjectMeta, spec: &core::PodSpec, started_at: Timestamp
         on_completion: safe_to_evict == Some("on-completion") || is_protected_by_group,
         runs_once: spec.restart_policy.as_deref().is_some_and(|policy| policy != "Always"),
         grace: grace_secs.map_or(DEFAULT_GRACE_PERIOD, Millis::secs),
-        worker: moves::ray_worker(meta),
+        ray_worker: moves::ray_worker(meta),
         surge: None,
     }
 }

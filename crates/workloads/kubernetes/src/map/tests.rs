@@ -123,8 +123,8 @@ fn shown(state: &WorkloadState) -> String {
     cluster.pods.iter().for_each(|pod| line("pod", json(pod)));
     cluster.namespaces.iter().for_each(|namespace| line("namespace", json(namespace)));
     cluster.daemon_sets.iter().for_each(|daemon| line("daemon", json(daemon)));
-    cluster.budgets.iter().for_each(|budget| line("budget", json(budget)));
-    cluster.headroom.iter().for_each(|headroom| line("headroom", json(headroom)));
+    cluster.pdbs.iter().for_each(|budget| line("budget", json(budget)));
+    cluster.capacity_buffers.iter().for_each(|headroom| line("headroom", json(headroom)));
     state.skipped.iter().for_each(|skipped| line("skipped", json(skipped)));
     lines.join("\n") + "\n"
 }

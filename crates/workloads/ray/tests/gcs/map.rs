@@ -37,7 +37,7 @@ fn text(state: &WorkloadState) -> String {
             let _ = writeln!(out, "  or {}", bundles(fallback));
         }
     }
-    for f in &state.demand.floors {
+    for f in &state.demand.explicit_requests {
         let tasks: Vec<_> = f.tasks.iter().map(|t| format!("{} x {}", t.count, t.shape)).collect();
         let _ = writeln!(out, "floor {}", tasks.join("; "));
     }

@@ -128,7 +128,7 @@ async fn without_a_node_class_the_zones_are_those_of_the_nodes() {
         ready_since: now(),
         created_at: now(),
         draining: false,
-        held: None,
+        protection_reason: None,
     };
 
     let cluster = Cluster { nodes: vec![node("eu-west-1c"), node("0")], ..Cluster::default() };

@@ -96,10 +96,10 @@ fn skip_until_the_plan_is_reported(status: &StatusStore) {
 fn a_plan_that_hangs_is_reported_and_then_fails_the_liveness_probe() {
     with_daemon(&["hangs"], |status| {
         skip_until_the_plan_is_reported(status);
-        assert_eq!(status.alive(), Ok(()));
+        assert_eq!(status.liveness(), Ok(()));
 
         status.watchdog.lock().skip(TEN_MINUTES);
-        assert!(status.alive().is_err());
+        assert!(status.liveness().is_err());
         assert!(status.counters().plan_delays["hangs"] > TEN_MINUTES);
     });
 }
@@ -108,10 +108,10 @@ fn a_plan_that_hangs_is_reported_and_then_fails_the_liveness_probe() {
 fn plans_that_panic_are_reported_and_then_fail_the_liveness_probe() {
     with_daemon(&["panics"], |status| {
         wait_until("the notice about failed plans", || has_notice(status, "planning has been failing"));
-        assert_eq!(status.alive(), Ok(()));
+        assert_eq!(status.liveness(), Ok(()));
 
         status.watchdog.lock().skip(TEN_MINUTES);
-        wait_until("a failed probe", || status.alive().is_err());
+        wait_until("a failed probe", || status.liveness().is_err());
         assert!(status.counters().plan_delays["panics"] > TEN_MINUTES);
     });
 }
@@ -123,7 +123,7 @@ fn the_liveness_probe_passes_while_another_workload_is_planned() {
         status.watchdog.lock().skip(TEN_MINUTES);
 
         wait_until("a plan of the other workload", || status.counters().plan_delays["works"].is_zero());
-        assert_eq!(status.alive(), Ok(()));
+        assert_eq!(status.liveness(), Ok(()));
         assert!(has_notice(status, "Workload hangs") && !has_notice(status, "Workload works"));
     });
 }

@@ -98,7 +98,7 @@ impl<'a> Source<'a> {
             text(&node["spec"]["providerID"])
                 .rsplit('/')
                 .next()
-                .is_some_and(|id| self.group.instances.contains_key(id))
+                .is_some_and(|id| self.group.scale_in_protection.contains_key(id))
         };
         self.objects.iter().filter(is_member).collect()
     }
@@ -118,7 +118,7 @@ impl<'a> Source<'a> {
 
     /// The allocatable resources of a new node. The group may launch any of its types, so each is the smallest amount.
     fn resources(&mut self, types: &[MachineType]) -> Map<String, Value> {
-        let disk = self.managed.disk_size.max(self.hardware.largest_volume);
+        let disk = self.managed.disk_size.max(self.hardware.largest_volume_gib);
         let mut amounts = smallest(types.iter().map(|machine| upper_estimate(machine, disk)));
 
         for (name, value) in self.tags("resources/") {

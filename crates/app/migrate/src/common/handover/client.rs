@@ -72,12 +72,12 @@ impl Reply {
     pub fn verdict(&self) -> HandoverVerdict {
         match self {
             Self::Response(response) => match &response.about_nodes.verdict {
-                HandoverVerdict::Held(why) => {
-                    HandoverVerdict::Held(format!("Ostler runs, but launches no nodes: {why}"))
+                HandoverVerdict::LaunchesSuspended(why) => {
+                    HandoverVerdict::LaunchesSuspended(format!("Ostler runs, but launches no nodes: {why}"))
                 }
                 verdict => verdict.clone(),
             },
-            Self::TimedOut(why) => HandoverVerdict::Held(why.clone()),
+            Self::TimedOut(why) => HandoverVerdict::LaunchesSuspended(why.clone()),
             Self::NoNode => HandoverVerdict::Placed,
         }
     }
@@ -135,7 +135,7 @@ impl OstlerClient {
         let deadline = Instant::now() + self.response_timeout;
         let mut reply = self.send_once(node, request, deadline).await?;
 
-        while matches!(reply.verdict(), HandoverVerdict::Held(_)) && Instant::now() < deadline {
+        while matches!(reply.verdict(), HandoverVerdict::LaunchesSuspended(_)) && Instant::now() < deadline {
             match self.send_once(node, request, deadline).await? {
                 // Keep the earlier reply, whose reason is more helpful than a timeout.
                 Reply::TimedOut(_) => {}
@@ -310,7 +310,7 @@ impl OstlerClient {
 /// Unwraps the response. Fails if there is none, or if Ostler launches no nodes.
 fn require_response(reply: Reply) -> Result<Response, HandoverError> {
     match (reply.verdict(), reply) {
-        (HandoverVerdict::Held(why), _) => Err(HandoverError::Refused(why)),
+        (HandoverVerdict::LaunchesSuspended(why), _) => Err(HandoverError::Refused(why)),
         (_, Reply::Response(response)) => Ok(*response),
         _ => Err(HandoverError::Refused(
             "the cluster has no node through which Ostler could be asked".to_owned(),

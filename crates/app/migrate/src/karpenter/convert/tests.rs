@@ -212,7 +212,15 @@ fn a_stopped_node_pool_gives_the_same_file() {
     stopped[0]["metadata"]["annotations"] = json!({"ostler.dev/limits": r#"{"cpu":"1000"}"#});
     let (converted, workload) = convert(&stopped, METRICS);
     assert!(converted.text.contains("stopped without saving its budgets"), "{}", converted.text);
-    assert!(workload.policy.kubernetes().expect("Kubernetes").pools.values().all(|rules| rules.keep));
+    assert!(
+        workload
+            .policy
+            .kubernetes()
+            .expect("Kubernetes")
+            .pools
+            .values()
+            .all(|rules| rules.is_scale_down_disabled)
+    );
 }
 
 #[test]
@@ -236,7 +244,10 @@ fn a_new_field_that_the_api_server_adds_to_a_budget_is_only_noted() {
     pool["metadata"]["uid"] = "1234".into();
     let (converted, workload) = convert(&[pool], TABLE);
     assert!(converted.text.contains("`scope` of a budget is left out"), "{}", converted.text);
-    assert_eq!(workload.policy.kubernetes().expect("Kubernetes").budgets[0].nodes, NodeAllowance::Count(2));
+    assert_eq!(
+        workload.policy.kubernetes().expect("Kubernetes").drain_budgets[0].nodes,
+        NodeAllowance::Count(2)
+    );
 }
 
 #[test]
@@ -266,7 +277,7 @@ fn no_protection_is_weakened_or_given_to_another_pool() {
         for pool in workload.offerings.iter().map(|one| &one.offering) {
             let rules = policy.rules(&pool.id).expect("its rules");
             let found = (
-                rules.keep,
+                rules.is_scale_down_disabled,
                 rules.consolidate == Some(false) && rules.utilization_threshold_percent == Some(0),
             );
             assert_eq!(
@@ -277,7 +288,8 @@ fn no_protection_is_weakened_or_given_to_another_pool() {
             );
         }
         let is_of_other = |budget: &&DrainBudget| &*budget.labels["ostler.dev/nodepool"] == "other";
-        let of_other: Vec<_> = policy.budgets.iter().filter(is_of_other).map(|budget| budget.nodes).collect();
+        let of_other: Vec<_> =
+            policy.drain_budgets.iter().filter(is_of_other).map(|budget| budget.nodes).collect();
         assert_eq!(of_other, [NodeAllowance::Percent(10)], "{spec}: only its own default applies");
         assert!(policy.drain.evict_local_storage);
     }
@@ -297,7 +309,7 @@ fn limits_on_repairs_carry_over() {
         (marked("false"), vec![default], vec![default]),
     ] {
         let (_, workload) = convert(&[node_pool(spec.clone())], TABLE);
-        let budgets = &workload.policy.kubernetes().expect("Kubernetes").budgets;
+        let budgets = &workload.policy.kubernetes().expect("Kubernetes").drain_budgets;
         let limits = |reason| -> Vec<NodeAllowance> {
             let of_pool = budgets.iter().filter(|budget| !budget.labels.is_empty());
             of_pool.filter(|budget| budget.covers(reason)).map(|budget| budget.nodes).collect()
@@ -313,7 +325,7 @@ fn a_schedule_that_ostler_cannot_say_applies_more_often() {
         let budgets = json!([{"nodes": "0", "schedule": schedule, "duration": "1h"}]);
         let (converted, workload) = convert(&[node_pool(json!({"disruption": {"budgets": budgets}}))], TABLE);
         assert!(converted.notes.iter().any(|note| note.contains(schedule)), "{:?}", converted.notes);
-        workload.policy.kubernetes().expect("Kubernetes").budgets[0].windows.clone()
+        workload.policy.kubernetes().expect("Kubernetes").drain_budgets[0].windows.clone()
     };
     assert!(with("0 9 1 * *")[0].days.is_empty() && with("*/5 * * * *").is_empty());
 }

@@ -283,7 +283,7 @@ impl Follower {
         NodePoolSettings {
             scaled_by_karpenter: with_karpenter.map(|(name, _)| name.clone()).collect(),
             // The pools that launch nothing: those of deleted NodePools, and the placeholders.
-            closed_pools: pools
+            frozen_pools: pools
                 .keys()
                 .filter(|name| self.is_deleted(name) || !self.saved_settings.0.contains_key(*name))
                 .cloned()

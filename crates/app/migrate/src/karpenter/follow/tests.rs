@@ -129,7 +129,7 @@ fn a_file_adds_settings_and_a_converted_one_hides_no_edit() {
     let mut edited = node_pool("general", "r7i.large");
     edited["spec"]["disruption"]["budgets"] = json!([{"nodes": "3", "reasons": ["Empty"]}]);
     let followed = workload(&converted, &[edited]);
-    let budgets = &followed.policy.kubernetes().unwrap().budgets;
+    let budgets = &followed.policy.kubernetes().unwrap().drain_budgets;
     assert_eq!(pool(&followed, "general").instance_type, "r7i.large");
     assert_eq!(
         budgets.iter().map(|one| (one.nodes, one.reasons.clone())).collect::<Vec<_>>(),
@@ -193,7 +193,7 @@ fn only_a_list_with_other_node_pools_removes_a_pool() {
     let mut after = |names: &[&str], at| {
         let node_pools: Vec<Value> = names.iter().map(|name| node_pool(name, "m7i.large")).collect();
         follower.update(&Observation::from_objects(&cluster(&node_pools)), minute(at));
-        let NodePoolSettings { workload, closed_pools: closed, .. } = follower.settings();
+        let NodePoolSettings { workload, frozen_pools: closed, .. } = follower.settings();
         (workload["pools"].as_object().unwrap().len(), closed.len())
     };
 
@@ -325,7 +325,9 @@ fn a_node_pool_with_overwritten_budgets_gets_nodes_keeps_them_and_is_reported() 
         );
         let workload = follower.configuration().unwrap().workloads.remove(0);
         assert_eq!(pool(&workload, "general").instance_type, instance_type);
-        assert!(workload.policy.kubernetes().unwrap().pools.values().all(|rules| rules.keep));
+        assert!(
+            workload.policy.kubernetes().unwrap().pools.values().all(|rules| rules.is_scale_down_disabled)
+        );
 
         let warnings = follower.settings().warnings.concat();
         assert!(

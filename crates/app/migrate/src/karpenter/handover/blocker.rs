@@ -156,7 +156,7 @@ async fn evictable_pod(
     match drain_settings().reason_not_to_drain(&drain_pod, MOTIVE, must_be_empty, now()) {
         None => Ok(Some(drain_pod)),
         // For a pod of a PodGroup, the group is a more helpful reason than the general one.
-        Some(_) if drain_pod.spec.group.is_some() && drain_pod.pod.eviction.on_completion => {
+        Some(_) if drain_pod.spec.pod_group.is_some() && drain_pod.pod.eviction.on_completion => {
             Err(format!("pod {name} belongs to a PodGroup, whose other pods would probably restart with it"))
         }
         Some(why) => Err(why),

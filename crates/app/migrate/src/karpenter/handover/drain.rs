@@ -173,7 +173,7 @@ impl<'a> Drainer<'a> {
                     node: node.clone(),
                     annotations: annotations.clone(),
                     is_unreachable: false,
-                    is_held: false,
+                    is_protected: false,
                     pods,
                     unreadable_pod: None,
                 }),
@@ -209,7 +209,7 @@ impl<'a> Drainer<'a> {
         // The evictor acts only on permitted drains. Permit all nodes of the batch, as removals that the user
         // requested.
         let permitted: PermittedDrains =
-            self.annotations.keys().map(|node| (node.clone(), RemovalCause::Asked)).collect();
+            self.annotations.keys().map(|node| (node.clone(), RemovalCause::Requested)).collect();
         // The pods have just been read from the API server.
         let is_cache_fresh = true;
         let drains = observation.drains.clone();

@@ -36,7 +36,7 @@ pub(super) async fn check_placement(
 ) -> Result<HandoverVerdict, KubeError> {
     let pools = switch::wait_until_reconciled(client, selected, timeout).await?;
     if let Some(pool) = pools.with_names(selected).find(|pool| is_unreconciled(pool)) {
-        return Ok(HandoverVerdict::Held(format!(
+        return Ok(HandoverVerdict::LaunchesSuspended(format!(
             "Karpenter has not noticed the last change of NodePool {} within {} s, so nobody would launch nodes. Is it running?",
             name(pool),
             timeout.as_secs()

@@ -218,7 +218,7 @@ impl Run<'_> {
 
         (self.report)("waiting for Ostler to answer");
         let reply = self.ostler.send_to_any_node(&HandoverRequest::default()).await?;
-        if let HandoverVerdict::Held(why) = reply.verdict() {
+        if let HandoverVerdict::LaunchesSuspended(why) = reply.verdict() {
             return Err(HandoverError::Refused(why));
         }
         if matches!(reply, Reply::NoNode) {
@@ -357,7 +357,7 @@ impl Run<'_> {
                 HandoverVerdict::Unplaced(why) => {
                     self.outcome.remaining.insert(name.clone(), why);
                 }
-                HandoverVerdict::Held(why) => {
+                HandoverVerdict::LaunchesSuspended(why) => {
                     self.outcome.abort_reason = Some(why);
                     return Ok(Vec::new());
                 }
@@ -417,7 +417,7 @@ impl Run<'_> {
             match ostler_check::launch_replacements(&self.ostler.with_timeout(timeout), batch).await? {
                 HandoverVerdict::Placed => {}
                 HandoverVerdict::Unplaced(why) => return Ok(DrainOutcome::Refused(why)),
-                HandoverVerdict::Held(why) => return Ok(DrainOutcome::Failed(why)),
+                HandoverVerdict::LaunchesSuspended(why) => return Ok(DrainOutcome::Failed(why)),
             }
         } else if !replacement::launch(&self.client, &nonempty, Instant::now() + timeout).await? {
             (self.report)("no node could be launched ahead, so the pods wait for Karpenter to launch one");

@@ -30,9 +30,9 @@ pub(super) async fn launch_replacements(
     let request = HandoverRequest { launches_first: true, ..request_for(batch.iter()) };
 
     Ok(match ostler.send(&node, &request).await? {
-        Reply::TimedOut(_) => {
-            HandoverVerdict::Held("the new nodes are not ready in time; see `ostler status`".to_owned())
-        }
+        Reply::TimedOut(_) => HandoverVerdict::LaunchesSuspended(
+            "the new nodes are not ready in time; see `ostler status`".to_owned(),
+        ),
         reply => reply.verdict(),
     })
 }

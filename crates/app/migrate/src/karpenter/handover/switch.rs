@@ -137,7 +137,7 @@ fn why_not_with_ostler(pool: &Value, reply: &Reply) -> Option<String> {
         return Some("something has started it again, so Karpenter scales it too".to_owned());
     }
     // `Held` means that Ostler has not responded, or launches no nodes at the moment.
-    if let HandoverVerdict::Held(why) = reply.verdict() {
+    if let HandoverVerdict::LaunchesSuspended(why) = reply.verdict() {
         return Some(why);
     }
 

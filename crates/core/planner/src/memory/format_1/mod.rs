@@ -119,7 +119,7 @@ impl From<Memory> for StoredMemory {
         Self {
             seed: memory.seed,
             serial: memory.serial,
-            mark: memory.mark,
+            mark: memory.cluster_mark,
             sites: memory.sites,
             session: memory.session,
             identity: memory.identity,
@@ -159,7 +159,7 @@ impl From<StoredMemory> for Memory {
         Self {
             seed: stored.seed,
             serial: stored.serial,
-            mark: stored.mark,
+            cluster_mark: stored.mark,
             sites: stored.sites,
             session: stored.session,
             identity: stored.identity,

@@ -218,7 +218,7 @@ stored_as! {
         #[serde(skip_serializing_if = "is_default")]
         session_since: u64 = last_serial_of_former_session,
         #[serde(skip_serializing_if = "is_default")]
-        awaits_a_node: bool = awaits_a_node,
+        awaits_a_node: bool = awaits_first_node_after_switch,
         #[serde(skip_serializing_if = "Option::is_none")]
         former_seed: Option<u32> = former_seed,
         #[serde(skip_serializing_if = "BTreeSet::is_empty")]

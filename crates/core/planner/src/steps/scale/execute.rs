@@ -57,7 +57,7 @@ pub(crate) fn start_removal(
     // An operator's protection or pause (the `overrides`) keeps the machine, unless an operator asked for this very
     // drain. The provider's listing may also say that it would refuse the termination.
     let overrides = &draft.memory.overrides;
-    let is_requested_drain = cause == RemovalCause::Asked && overrides.to_drain.contains(record.id());
+    let is_requested_drain = cause == RemovalCause::Requested && overrides.to_drain.contains(record.id());
     let must_stay =
         (overrides.forbids_removal(record) && !is_requested_drain) || draft.notices.cannot_terminate(record);
     // A provider reclaims a machine even if it is protected, so its node should still be drained.

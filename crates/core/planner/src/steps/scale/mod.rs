@@ -83,7 +83,7 @@ fn withdraw_blocked_launches(draft: &mut Draft<'_>) {
     for serial in queued.into_iter().rev() {
         let offering = offering_indexes.get(draft.instances[&serial].offering()).copied();
         let cause = match offering {
-            None => RemovalCause::PoolGone,
+            None => RemovalCause::RemovedFromConfig,
             // A pool is suspended while another autoscaler runs it, which lowers its maximum to the machines that it
             // has.
             Some(offering) if draft.is_suspended(&snapshot.offerings[offering].id) => {
@@ -109,7 +109,7 @@ fn withdraw_blocked_launches(draft: &mut Draft<'_>) {
 pub(crate) fn add_declared_amount(draft: &Draft<'_>, (offering, why): &mut (OfferingId, Unfit)) {
     let (resource, needed, declared) = match why {
         Unfit::TooLarge { resource, asked, declared, .. } => (resource, *asked, declared),
-        Unfit::TakenByDaemons { resource, asked, taken, declared, .. } => {
+        Unfit::TakenByDaemonSets { resource, asked, taken, declared, .. } => {
             (resource, *asked + *taken, declared)
         }
         _ => return,

@@ -59,7 +59,7 @@ fn reason_to_skip(packer: &Packer<'_>) -> Option<Caveat> {
             return Some(Caveat::MissingPrice);
         }
         if packer.types[type_ix].price == PRICE_MAX {
-            return Some(Caveat::AbsurdPrice);
+            return Some(Caveat::ImplausiblePrice);
         }
     }
     (packer.input.groups.len() > GROUPS_MAX).then_some(Caveat::TooLarge)
@@ -78,10 +78,10 @@ pub(crate) fn quote(input: &PackingInput<'_>, batches: Vec<Batch>) -> (Quote, Ve
     let mut quote = Quote {
         machines: packing.machine_count(),
         cost,
-        bound: Price::ZERO,
+        lower_bound: Price::ZERO,
         caveat: reason_to_skip(&packer),
     };
-    if matches!(quote.caveat, Some(Caveat::MissingPrice | Caveat::AbsurdPrice)) {
+    if matches!(quote.caveat, Some(Caveat::MissingPrice | Caveat::ImplausiblePrice)) {
         return (quote, Vec::new());
     }
 
@@ -105,7 +105,7 @@ pub(crate) fn quote(input: &PackingInput<'_>, batches: Vec<Batch>) -> (Quote, Ve
         let target_gap = cost.0 as f64 / price_unit * GAP / 2.0;
         let finished = lp.solve(target_gap, u64::MAX, &mut budget);
         if !finished {
-            quote.caveat = Some(Caveat::OutOfTime);
+            quote.caveat = Some(Caveat::StepLimitReached);
         }
     }
 
@@ -114,14 +114,14 @@ pub(crate) fn quote(input: &PackingInput<'_>, batches: Vec<Batch>) -> (Quote, Ve
     let divisor = packer.usable_types().map(|type_ix| input.machine_types[type_ix].price).fold(0, gcd).max(1);
     // The factor just below 1 keeps a rounding error from raising the bound to the next multiple.
     let fractional_bound = (lp.lower_bound() * price_unit * (1.0 - 1e-9)) as u64;
-    quote.bound = Price(divisor).times(fractional_bound.div_ceil(divisor));
+    quote.lower_bound = Price(divisor).times(fractional_bound.div_ceil(divisor));
 
     // For a few requests, the exact search gives the true minimum.
-    if quote.bound < cost
+    if quote.lower_bound < cost
         && let Some(solution) = exact::search(&packer, &limits, &all_unplaced)
         && solution.is_optimal
     {
-        quote.bound = Price(solution.packing.price(input.machine_types) as u64);
+        quote.lower_bound = Price(solution.packing.price(input.machine_types) as u64);
         quote.caveat = None;
     }
 

@@ -44,7 +44,7 @@ pub(super) fn propose(
         }
 
         let removal_wait = waiting::removal_wait(sim, candidates, machine, machine_info.price);
-        let has_waited = removal_wait.until <= sim.input.now && !is_delayed;
+        let has_waited = removal_wait.ends_at <= sim.input.now && !is_delayed;
         if machine_info.stage == Stage::Queued
             || (has_waited && !must_finish_starting_first(sim, machine, offering))
         {
@@ -77,6 +77,6 @@ fn is_unneeded(sim: &Simulation<'_>, machine: MachineIx) -> bool {
 /// for running machines.
 fn must_finish_starting_first(sim: &Simulation<'_>, machine: MachineIx, offering: OfferingIx) -> bool {
     let input = sim.input;
-    let is_limited = input.offerings[offering].pool.min > 0 || !input.policy.budgets.is_empty();
+    let is_limited = input.offerings[offering].pool.min > 0 || !input.policy.drain_budgets.is_empty();
     is_limited && input.node(machine).is_some_and(|node| node.ready)
 }

@@ -22,7 +22,7 @@ use crate::kubernetes::scale_up::template_nodes::TemplateNodes;
 use crate::kubernetes::scheduler::cluster::PreferenceLoss;
 use crate::kubernetes::simulation::Simulation;
 use crate::kubernetes::types::{
-    Change, CloseReason, Decision, KeepReason, Overdue, ScalingInput, ScanCursor, Waste,
+    BlockedRemoval, Change, CloseReason, Decision, KeepReason, RemovalWait, ScalingInput, ScanCursor,
 };
 use crate::markets::SpotMarkets;
 use alloc::boxed::Box;
@@ -53,7 +53,7 @@ pub(super) struct Candidate {
     pub(super) is_costlier_than_spares: bool,
     /// When the machine's wait ends, and what its removal would save per hour. `None` unless it could be removed or
     /// replaced.
-    pub(super) removal_wait: Option<Waste>,
+    pub(super) removal_wait: Option<RemovalWait>,
     /// What the machine has cost so far beyond the best new nodes for its pods.
     pub(super) overspend: Option<Overspend>,
 }
@@ -69,13 +69,13 @@ impl Candidate {
 
     /// The report for a machine that must be removed, but whose drain a pod blocks. `None` for any other machine, and
     /// if the pod is blocked only by its PodDisruptionBudget.
-    fn overdue(&self, machine: MachineIx) -> Option<Overdue> {
+    fn overdue(&self, machine: MachineIx) -> Option<BlockedRemoval> {
         let cause = self.forced_removal.or(self.blocked_above_maximum)?;
         match self.temporary_blocker.as_ref().or(self.verdict.reason())? {
             // Every drain uses up a PodDisruptionBudget for a moment, so that is normal while nodes are replaced.
-            KeepReason::Blocked { by: EvictionBlocker::Budget, .. } => None,
-            KeepReason::Blocked { pod, by } => {
-                Some(Overdue { machine, cause, pod: pod.clone(), blocker: *by })
+            KeepReason::UnevictablePod { by: EvictionBlocker::PdbExhausted, .. } => None,
+            KeepReason::UnevictablePod { pod, by } => {
+                Some(BlockedRemoval { machine, cause, pod: pod.clone(), blocker: *by })
             }
             _ => None,
         }
@@ -243,7 +243,8 @@ impl<'a> Candidates<'a> {
             Verdict::KeptByRule(reason) => {
                 matches!(
                     reason,
-                    KeepReason::NeededByPending | KeepReason::Blocked { by: EvictionBlocker::Budget, .. }
+                    KeepReason::NeededByPending
+                        | KeepReason::UnevictablePod { by: EvictionBlocker::PdbExhausted, .. }
                 )
             }
             _ => sim.machine(machine).stage == Stage::Running,
@@ -251,8 +252,9 @@ impl<'a> Candidates<'a> {
 
         let is_removed_soon = |machine: MachineIx| {
             let index = closed.binary_search_by_key(&machine, |&(closed_machine, _)| closed_machine);
-            index
-                .is_ok_and(|index| matches!(closed[index].1, CloseReason::Unneeded | CloseReason::Due { .. }))
+            index.is_ok_and(|index| {
+                matches!(closed[index].1, CloseReason::Unneeded | CloseReason::MustBeRemoved { .. })
+            })
         };
         order.sort_by_cached_key(|&machine| (!is_removed_soon(machine), self.emptying_rank(sim, machine)));
         order
@@ -274,7 +276,7 @@ impl<'a> Candidates<'a> {
                 decision.overdue.push(overdue);
             }
             if let Some(removal_wait) = candidate.removal_wait {
-                decision.waste.push((machine, removal_wait));
+                decision.removal_waits.push((machine, removal_wait));
             }
             if let Some(overspend) = candidate.overspend {
                 decision.overspend.push((machine, overspend));

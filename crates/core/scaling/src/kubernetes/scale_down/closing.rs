@@ -190,7 +190,7 @@ fn may_close_to_steer(
     machine: MachineIx,
 ) -> bool {
     match &candidates.machines[machine].verdict {
-        Verdict::KeptByRule(reason) => matches!(reason, KeepReason::Blocked { .. }),
+        Verdict::KeptByRule(reason) => matches!(reason, KeepReason::UnevictablePod { .. }),
         verdict => *verdict != Verdict::Drain && !selected.contains(&machine),
     }
 }
@@ -243,7 +243,7 @@ fn reason_to_close_for_removal(
 
     // A machine that is undecided, or whose drain begins now, has no keep reason and is not closed.
     let keep_reason = candidate.verdict.reason()?;
-    let is_blocked = matches!(keep_reason, KeepReason::Blocked { .. });
+    let is_blocked = matches!(keep_reason, KeepReason::UnevictablePod { .. });
 
     // A keep rule protects a machine outright, for example because of an annotation. Most rules also end a replacement
     // in progress. A protected machine stays open, unless only a pod blocks its drain, or its replacement continues.
@@ -260,7 +260,7 @@ fn reason_to_close_for_removal(
         // sees it may relax its budget.
         let signals_operators = is_blocked_only_by_pdb(sim, candidates, machine)
             && candidates.budgets.allows(sim, machine, cause);
-        return Some(CloseReason::Due { cause, signals_operators });
+        return Some(CloseReason::MustBeRemoved { cause, signals_operators });
     }
     if is_being_replaced {
         return Some(CloseReason::Unneeded);
@@ -274,19 +274,22 @@ fn reason_to_close_for_removal(
         // `efficiency` is the pods' cost on the cheapest new nodes, in thousandths of a percent of this node's price.
         // If the node wastes more than spare nodes cost, it gets all taints, so that spares are filled first.
         let cost_percent = u32::try_from(candidate.efficiency / 1_000).unwrap_or(u32::MAX);
-        return Some(CloseReason::Overpriced { cost_percent, last: candidate.is_costlier_than_spares });
+        return Some(CloseReason::Overpriced {
+            cost_percent,
+            ranks_after_spares: candidate.is_costlier_than_spares,
+        });
     }
 
     // Drains are simulated with all unneeded nodes closed, so during a drain these are closed before their wait ends.
     let is_unneeded = matches!(candidate.verdict, Verdict::Unneeded(_));
-    let has_waited = candidate.removal_wait.is_some_and(|removal_wait| removal_wait.until <= input.now);
+    let has_waited = candidate.removal_wait.is_some_and(|removal_wait| removal_wait.ends_at <= input.now);
     (has_waited || (is_unneeded && pods_are_moving)).then_some(CloseReason::Unneeded)
 }
 
 /// Whether a PodDisruptionBudget blocks the machine's drain, and none of its pods has another eviction blocker.
 fn is_blocked_only_by_pdb(sim: &Simulation<'_>, candidates: &Candidates<'_>, machine: MachineIx) -> bool {
     let reason = candidates.machines[machine].verdict.reason();
-    matches!(reason, Some(KeepReason::Blocked { by: EvictionBlocker::Budget, .. }))
+    matches!(reason, Some(KeepReason::UnevictablePod { by: EvictionBlocker::PdbExhausted, .. }))
         && sim.movable_pods(machine).all(|pod| pod.blocker.is_none())
 }
 
@@ -386,7 +389,7 @@ fn rank_starting_machines(sim: &Simulation<'_>, decision: &Decision) -> BTreeMap
             tiers.rank(lowest_price) < rank && sim.cluster.passes_static_filters(spec, node)
         });
         if attracts_other_pods {
-            closed.insert(machine, CloseReason::Reserved { rank });
+            closed.insert(machine, CloseReason::CostlierStartingNode { rank });
         }
     }
     closed

@@ -405,7 +405,7 @@ impl Destinations {
         for &node in shortlisted.clone().filter(|&&node| has_free_resources(sim, spec, node)) {
             match sim.cluster.rejection_category(spec, node) {
                 Some(reason) => first_reason = first_reason.or(Some(reason)),
-                None => return Some(NoPlaceReason::ShortLived),
+                None => return Some(NoPlaceReason::OnlyShortLivedNodes),
             }
         }
         if first_reason.is_some() {
@@ -421,12 +421,12 @@ impl Destinations {
         // other node at all.
         let mut others = self.nodes.iter().take(EXPLAIN_NODES_MAX).filter(is_other_destination);
         if others.clone().any(|&node| sim.cluster.passes_static_filters(spec, node)) {
-            return Some(NoPlaceReason::Full);
+            return Some(NoPlaceReason::InsufficientResources);
         }
         if self.nodes.len() > EXPLAIN_NODES_MAX {
             return None;
         }
-        Some(if others.next().is_some() { NoPlaceReason::Unsuitable } else { NoPlaceReason::Alone })
+        Some(if others.next().is_some() { NoPlaceReason::NoMatchingNode } else { NoPlaceReason::NoOtherNode })
     }
 }
 

@@ -74,7 +74,7 @@ impl EvictionOrder {
             {
                 let count = count_per_pdb.entry(pdb).or_default();
                 *count += 1;
-                must_wait |= *count > sim.input.cluster.budgets[pdb].allowed.max(1);
+                must_wait |= *count > sim.input.cluster.pdbs[pdb].allowed.max(1);
             }
 
             if must_wait {

@@ -5,7 +5,7 @@ use super::drain_simulator::DrainError;
 use crate::decision::Removal;
 use crate::fleet::MachineIx;
 use crate::kubernetes::launch_quote::QuoteInput;
-use crate::kubernetes::types::{Change, KeepReason, Waste};
+use crate::kubernetes::types::{Change, KeepReason, RemovalWait};
 use alloc::boxed::Box;
 use alloc::vec::Vec;
 use ostler_model::RemovalCause;
@@ -25,12 +25,12 @@ pub(super) enum Proposal {
     /// Drain a machine as soon as the budgets allow it, because that makes room for a pending pod or for a replacement.
     MakeRoom { removal: Removal, moves: Vec<PlannedMove> },
     /// Remove a machine that is still starting.
-    CancelLaunch { machine: MachineIx, removal_wait: Waste },
+    CancelLaunch { machine: MachineIx, removal_wait: RemovalWait },
     /// Launch the new machines of a replacement. A later plan removes the old ones. `quote_input` serves to report the
     /// price of the new machines with a lower bound.
     Replace { change: Change, quote_input: Option<Box<QuoteInput>> },
     /// The machine can be removed or replaced, but not yet.
-    Wait { machine: MachineIx, reason: KeepReason, removal_wait: Option<Waste> },
+    Wait { machine: MachineIx, reason: KeepReason, removal_wait: Option<RemovalWait> },
     /// The pass cannot remove the machine.
     Keep { machine: MachineIx, obstacle: Obstacle },
     /// The machine is one of those that have to be removed to meet a maximum.

@@ -248,7 +248,7 @@ impl Selection<'_, '_> {
         for machine in input.machine_indices() {
             if !matches!(
                 self.candidates.machines[machine].verdict,
-                Verdict::KeptByRule(KeepReason::Blocked { .. })
+                Verdict::KeptByRule(KeepReason::UnevictablePod { .. })
             ) {
                 continue;
             }

@@ -93,7 +93,7 @@ pub(super) fn can_evict_all_at_once(sim: &Simulation<'_>, machine: MachineIx) ->
     if sim.movable_pods(machine).any(|pod| pod.moves_by_surge) {
         return false;
     }
-    sim.input.cluster.budgets.iter().all(|pdb| {
+    sim.input.cluster.pdbs.iter().all(|pdb| {
         let specs = sim.specs_subject_to_pdbs(machine).filter_map(|spec| sim.cluster.spec(spec));
         specs.filter(|spec| pdb.covers(spec)).count() <= pdb.allowed as usize
     })

@@ -81,7 +81,7 @@ impl<'a> Candidates<'a> {
                 Proposal::CancelLaunch { machine, removal_wait } => {
                     self.machines[machine].removal_wait = Some(removal_wait);
                     self.machines[machine].verdict = Verdict::Drain;
-                    self.removals.push(Removal { machine, cause: RemovalCause::PendingIdle });
+                    self.removals.push(Removal { machine, cause: RemovalCause::UnneededWhileStarting });
                 }
                 Proposal::Replace { change, quote_input } => {
                     for &machine in &change.remove {
@@ -155,10 +155,10 @@ impl<'a> Candidates<'a> {
         let pod_name = |pod: u32| sim.input.cluster.pods[pod as usize].name.clone();
         match error {
             DrainError::Unschedulable { pod, reason } => match self.machines[machine].forced_removal {
-                Some(cause) => KeepReason::Due { cause, pod: pod_name(pod) },
+                Some(cause) => KeepReason::ForcedRemovalLacksRoom { cause, pod: pod_name(pod) },
                 None => KeepReason::PodFitsNowhere { pod: pod_name(pod), why: reason },
             },
-            DrainError::CollapsesSpread { pod } => KeepReason::Spread { pod: pod_name(pod) },
+            DrainError::CollapsesSpread { pod } => KeepReason::WouldCollapseSpread { pod: pod_name(pod) },
             DrainError::NoRoomForHeadroom => KeepReason::Headroom,
             DrainError::WorkLimit => KeepReason::NotExamined,
         }

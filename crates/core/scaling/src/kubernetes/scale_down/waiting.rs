@@ -8,7 +8,7 @@ use super::proposal::PlannedMove;
 use crate::decision::Removal;
 use crate::fleet::MachineIx;
 use crate::kubernetes::simulation::Simulation;
-use crate::kubernetes::types::{KeepReason, Waste};
+use crate::kubernetes::types::{KeepReason, RemovalWait};
 use ostler_model::{Millis, Price, RemovalCause, Timestamp};
 
 /// Computes since when a machine has been unneeded, and until when it must wait. `per_hour` is what removing or
@@ -21,7 +21,7 @@ pub(super) fn removal_wait(
     candidates: &Candidates<'_>,
     machine: MachineIx,
     per_hour: Price,
-) -> Waste {
+) -> RemovalWait {
     let input = sim.input;
     let machine_info = sim.machine(machine);
     let since = machine_info.unneeded_since.unwrap_or(input.now);
@@ -29,7 +29,7 @@ pub(super) fn removal_wait(
     // A NotReady node has a timer of its own.
     if input.node(machine).is_some_and(|node| !node.ready) {
         let until = machine_info.unready_since.unwrap_or(input.now) + input.policy.unready;
-        return Waste { since, until, per_hour };
+        return RemovalWait { unneeded_since: since, ends_at: until, hourly_saving: per_hour };
     }
 
     let is_empty = sim.workload_pods(machine).next().is_none();
@@ -46,7 +46,7 @@ pub(super) fn removal_wait(
     {
         until = until.min(moved_at);
     }
-    Waste { since, until, per_hour }
+    RemovalWait { unneeded_since: since, ends_at: until, hourly_saving: per_hour }
 }
 
 /// When a machine with pods will have been unneeded for the configured `unneeded` time, without any extension.
@@ -89,7 +89,7 @@ pub(super) fn reason_to_delay_drain(
     candidates: &Candidates<'_>,
     Removal { machine, cause }: Removal,
     moves: &[PlannedMove],
-    removal_wait: Waste,
+    removal_wait: RemovalWait,
 ) -> Option<KeepReason> {
     let machine_info = sim.machine(machine);
     let candidate = &candidates.machines[machine];
@@ -114,7 +114,7 @@ pub(super) fn reason_to_delay_drain(
     // cancelled, and the cluster does not show that yet.
     if candidate.forced_removal.is_some() {
         if machine_info.is_being_replaced() && group.has_drain_in_transition {
-            return Some(KeepReason::AwaitsTurn { cause });
+            return Some(KeepReason::AwaitsOtherNodes { cause });
         }
         return None;
     }
@@ -135,12 +135,13 @@ pub(super) fn reason_to_delay_drain(
     // A replaced machine has waited before its replacement was launched. But a NotReady node is removed without a
     // drain, so it gets its full time to recover even then.
     let waited_before_launch = machine_info.is_being_replaced() && cause != RemovalCause::Unready;
-    let has_waited = removal_wait.until <= sim.input.now || waited_before_launch;
+    let has_waited = removal_wait.ends_at <= sim.input.now || waited_before_launch;
     if !has_waited {
-        return Some(KeepReason::NotLongEnough);
+        return Some(KeepReason::AwaitsUnneededTime);
     }
 
     // This removal was simulated on top of the moves from replaced machines, which have not begun yet.
     let depends_on_replacement = group.has_starting_replacement && !moves.is_empty();
-    (depends_on_replacement || group.is_about_to_change(cause)).then_some(KeepReason::AwaitsTurn { cause })
+    (depends_on_replacement || group.is_about_to_change(cause))
+        .then_some(KeepReason::AwaitsOtherNodes { cause })
 }

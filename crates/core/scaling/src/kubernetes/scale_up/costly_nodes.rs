@@ -51,7 +51,7 @@ pub(super) fn costlier_than_spares(
         let machine = sim.machine(index);
         // Check with scale-down's rules whether an unevictable pod keeps the machine, permanently or temporarily.
         let keep_reason = rules.keep_reason(index).or_else(|| rules.temporary_blocker(index));
-        let is_kept_by_pods = matches!(keep_reason, Some(KeepReason::Blocked { .. }));
+        let is_kept_by_pods = matches!(keep_reason, Some(KeepReason::UnevictablePod { .. }));
         let is_above_minimum =
             machine.offering.is_some_and(|offering| counts.is_above_minimum_with_starting(offering));
 

@@ -283,7 +283,7 @@ fn can_cancel(sim: &Simulation<'_>, index: MachineIx) -> bool {
             RemovalCause::MaxPerPool
             | RemovalCause::MaxTotal
             | RemovalCause::Outdated
-            | RemovalCause::PoolGone,
+            | RemovalCause::RemovedFromConfig,
         ) => false,
         // With `drain_first`, a pool at its limit drains a node before the replacement exists, so pending pods are
         // expected.

@@ -35,7 +35,7 @@ pub(super) fn explain_unplaced(sim: &mut Simulation<'_>, groups: &[PendingGroup]
     let mut unplaced = Vec::new();
     for group in groups.iter().filter(|group| group.unplaced_pending_pods() > 0) {
         let spec = group.spec;
-        let is_in_gang = sim.cluster.spec(spec).is_some_and(|spec| spec.group.is_some());
+        let is_in_gang = sim.cluster.spec(spec).is_some_and(|spec| spec.pod_group.is_some());
         let key = ExplanationKey {
             request: sim.cluster.request(spec).to_vec(),
             constraint_class: sim.cluster.constraint_class(spec),
@@ -73,7 +73,7 @@ pub(super) fn explain_offering(
         // The node is large enough, and runs nothing but DaemonSet pods, so those must have taken the room.
         Err(Unfit::NoRoom { resource, asked, free }) => {
             let allocatable = offering_info.template.allocatable.get(&resource);
-            Unfit::TakenByDaemons {
+            Unfit::TakenByDaemonSets {
                 daemons: list_daemon_sets(sim, node, &resource),
                 asked,
                 // `asked` is the pod's request, `has` the node's allocatable, and `taken` the DaemonSets' requests.

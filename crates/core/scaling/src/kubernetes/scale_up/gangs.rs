@@ -67,7 +67,7 @@ pub(super) fn run_with_complete_gangs<'a>(
 impl<'a> Gangs<'a> {
     fn new(cluster: &'a Cluster) -> Self {
         let min_counts = cluster
-            .groups
+            .pod_groups
             .iter()
             .map(|group| (GangId { namespace: &group.namespace, name: &group.name }, group.min_count))
             .collect();
@@ -179,7 +179,7 @@ fn run_once<'a>(
 /// The PodGroup that pods of this spec belong to, if any.
 fn gang_of(cluster: &Cluster, spec: SpecIx) -> Option<GangId<'_>> {
     let spec = cluster.spec(spec)?;
-    Some(GangId { namespace: &spec.namespace, name: spec.group.as_ref()? })
+    Some(GangId { namespace: &spec.namespace, name: spec.pod_group.as_ref()? })
 }
 
 fn count_by_gang<'a>(cluster: &'a Cluster, pods: impl Iterator<Item = &'a Pod>) -> BTreeMap<GangId<'a>, u32> {

@@ -87,7 +87,7 @@ pub(super) fn reserve(
     for claim in placement.missing {
         let position = match claim.source {
             HeadroomSource::CapacityBuffer(index) => index,
-            HeadroomSource::Pool(index) => sim.input.cluster.headroom.len() + index,
+            HeadroomSource::Pool(index) => sim.input.cluster.capacity_buffers.len() + index,
             HeadroomSource::ProvisioningRequest(_) | HeadroomSource::Auto(_) => continue,
         };
         missing.push((position, u32::try_from(claim.unplaced_count()).unwrap_or(u32::MAX)));
@@ -125,7 +125,7 @@ fn collect_claims(
         claims.push(HeadroomClaim { source: HeadroomSource::Pool(index), groups: alloc::vec![group] });
     }
 
-    let capacity_buffers = &input.cluster.headroom;
+    let capacity_buffers = &input.cluster.capacity_buffers;
     for (index, buffer) in capacity_buffers.iter().enumerate() {
         if buffer.spec.index() < input.cluster.specs.len() {
             let group = PendingGroup::from_count(buffer.spec, buffer.count.into());
@@ -166,8 +166,7 @@ fn is_blocked_by_shared_limit(
 ) -> bool {
     let fitting = templates.fitting_offerings(sim, group.spec);
     let mut blockers = fitting.iter().filter_map(|offering| sim.limits.blocking_limit(offering));
-    // Despite its name, `PoolAtMax` is the maximum of a single offering.
-    blockers.any(|blocker| !matches!(blocker, Unfit::PoolAtMax { .. }))
+    blockers.any(|blocker| !matches!(blocker, Unfit::OfferingAtMax { .. }))
 }
 
 /// Explains the entries of `missing` that belong to a pool's `headroom` setting, with a reason for each offering of the
@@ -180,7 +179,7 @@ pub(in crate::kubernetes) fn explain_headroom(
     let mut explained = Vec::new();
     for &(position, count) in missing {
         // The first positions belong to buffers.
-        let Some(index) = position.checked_sub(input.cluster.headroom.len()) else { continue };
+        let Some(index) = position.checked_sub(input.cluster.capacity_buffers.len()) else { continue };
         let Some(pool) = find_pool(sim, &input.policy.headroom[index].pool) else { continue };
 
         let spec = pool_headroom_spec(input, index);

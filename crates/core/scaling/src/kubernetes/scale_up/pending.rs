@@ -106,7 +106,7 @@ impl PendingPods {
                 continue;
             }
             // An ignored pod is pending regardless of capacity, for example because of a scheduling gate.
-            if pod.ignored.is_none()
+            if pod.ignore_reason.is_none()
                 && input.cluster.spec(pod.spec).is_some_and(|spec| may_scale_up_for(input, spec))
             {
                 pods.push(index as u32);

@@ -29,7 +29,7 @@ pub(super) fn reserve(
 ) -> Provisioned {
     let cluster = sim.input.cluster;
     let mut provisioned = Provisioned::default();
-    for (index, request) in cluster.requests.iter().enumerate() {
+    for (index, request) in cluster.provisioning_requests.iter().enumerate() {
         let pod_sets = request.pod_sets.iter().filter(|(spec, _)| spec.index() < cluster.specs.len());
         let groups = pod_sets.map(|&(spec, count)| PendingGroup::from_count(spec, count.into())).collect();
         let claim = HeadroomClaim { source: HeadroomSource::ProvisioningRequest(index), groups };

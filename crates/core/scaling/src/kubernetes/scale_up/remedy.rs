@@ -16,7 +16,7 @@ pub(super) fn find_smallest(sim: &mut Simulation<'_>, spec_ix: SpecIx) -> Option
     let input = sim.input;
     let spec = sim.cluster.spec(spec_ix)?;
     // A PodGroup starts as a whole, so a node for one of its pods is not enough.
-    if spec.group.is_some() {
+    if spec.pod_group.is_some() {
         return None;
     }
 
@@ -56,8 +56,8 @@ fn effort_to_remove(obstacle: &Unfit, spec: &PodSpec) -> Option<i128> {
     Some(match obstacle {
         // Waiting or raising a limit needs no change to the pod.
         Unfit::BackingOff => 100,
-        Unfit::PoolAtMax { .. }
-        | Unfit::GroupAtMax { .. }
+        Unfit::OfferingAtMax { .. }
+        | Unfit::WholePoolAtMax { .. }
         | Unfit::TotalAtMax { .. }
         | Unfit::AtLimit { .. } => 200,
 
@@ -72,7 +72,7 @@ fn effort_to_remove(obstacle: &Unfit, spec: &PodSpec) -> Option<i128> {
             500
         }
         Unfit::VolumeMissing { .. } | Unfit::VolumeInUse { .. } => 500,
-        Unfit::VolumePlace { .. } | Unfit::VolumeLimit { .. } => 800,
+        Unfit::VolumeUnreachable { .. } | Unfit::VolumeLimit { .. } => 800,
 
         // A pod cannot request less than one pod slot.
         Unfit::NoRoom { resource, .. } if resource == PODS => return None,

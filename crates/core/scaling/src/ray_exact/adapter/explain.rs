@@ -76,7 +76,7 @@ fn why_not_on_offering(
         return Unfit::HeadPool;
     }
     if limits.remaining_in_offering(index) == 0 {
-        return Unfit::PoolAtMax { max: offering.max };
+        return Unfit::OfferingAtMax { max: offering.max };
     }
     if let Some(max) = input.max_machines
         && limits.remaining_in_total() == 0

@@ -29,7 +29,7 @@ pub(super) fn from_ray_decision(
         kept: keep_reasons(input, ray_input, ray_decision, &removals),
         removals,
         // The offerings with starting machines that nothing needs.
-        pending_unneeded: input
+        offerings_with_unneeded_launches: input
             .offerings
             .iter()
             .map(|state| &state.offering.id)
@@ -81,7 +81,7 @@ fn launches(ray_decision: &ray::Decision) -> Vec<Launch> {
             let cause = match placed.demand {
                 ray::Demand::Request(_) => LaunchCause::Demand,
                 ray::Demand::Gang(_) => LaunchCause::Gang,
-                ray::Demand::Constraint(_) => LaunchCause::Floor,
+                ray::Demand::Constraint(_) => LaunchCause::ExplicitRequest,
             };
             causes_by_node.entry(node).or_insert((offering, cause));
         }
@@ -121,13 +121,13 @@ fn removals(input: &ScalingInput, ray_decision: &ray::Decision) -> Vec<Removal> 
                 RemovalCause::Idle
             }
             // A machine that is terminated as idle, but is not running, is still starting.
-            ray::TerminationCause::Idle { .. } => RemovalCause::PendingIdle,
+            ray::TerminationCause::Idle { .. } => RemovalCause::UnneededWhileStarting,
             ray::TerminationCause::MaxNodesPerPool { .. } => RemovalCause::MaxPerPool,
             ray::TerminationCause::MaxNodes { .. } => RemovalCause::MaxTotal,
             ray::TerminationCause::Outdated => {
                 let offering = &input.machines[machine].offering;
                 let is_listed = input.offerings.iter().any(|state| state.offering.id == *offering);
-                if is_listed { RemovalCause::Outdated } else { RemovalCause::PoolGone }
+                if is_listed { RemovalCause::Outdated } else { RemovalCause::RemovedFromConfig }
             }
         };
         if !removals.iter().any(|removal| removal.machine == machine) {
@@ -200,18 +200,22 @@ fn keep_reason(ray_input: &ray::Input<'_>, machine: &Machine, need: Option<KeepR
 /// Replaces the index in a fault with a name that users recognize. A fault is an entry of the input on which Ray would
 /// raise an exception.
 fn convert_fault(input: &ScalingInput, fault: &ray::Fault) -> Fault {
-    let record = match fault.record {
-        ray::Record::NodeType(index) => {
+    let record = match fault.item {
+        ray::InputItem::NodeType(index) => {
             input.offerings.get(index).map(|state| alloc::format!("pool {}", state.offering.id))
         }
-        ray::Record::Instance(index) => input.machines.get(index).map(|machine| machine.instance.to_string()),
-        ray::Record::Demand(ray::Demand::Request(index)) => {
+        ray::InputItem::Instance(index) => {
+            input.machines.get(index).map(|machine| machine.instance.to_string())
+        }
+        ray::InputItem::Demand(ray::Demand::Request(index)) => {
             input.tasks.get(index).map(|task| alloc::format!("request {}", task.shape))
         }
-        ray::Record::Demand(ray::Demand::Gang(index)) => {
+        ray::InputItem::Demand(ray::Demand::Gang(index)) => {
             input.gangs.get(index).map(|gang| alloc::format!("gang {}", gang.id))
         }
-        ray::Record::Demand(ray::Demand::Constraint(index)) => Some(alloc::format!("floor request {index}")),
+        ray::InputItem::Demand(ray::Demand::Constraint(index)) => {
+            Some(alloc::format!("floor request {index}"))
+        }
     };
     let kind = match fault.code {
         ray::FaultCode::MinAboveMax => FaultKind::MinAboveMax,
@@ -220,5 +224,5 @@ fn convert_fault(input: &ScalingInput, fault: &ray::Fault) -> Fault {
         ray::FaultCode::AmountInvalid => FaultKind::NegativeAmount,
         ray::FaultCode::ConstraintsTooMany | ray::FaultCode::LabelConflict => FaultKind::Contradiction,
     };
-    Fault { record: record.unwrap_or_default(), kind }
+    Fault { item_name: record.unwrap_or_default(), kind }
 }

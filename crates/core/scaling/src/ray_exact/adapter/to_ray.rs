@@ -54,7 +54,7 @@ pub(crate) fn to_ray_input<'a>(input: &'a ScalingInput, gang_labels: &'a GangLab
 pub(super) fn to_ray_memory(input: &ScalingInput) -> ray::Memory {
     let mut unneeded_since_s = BTreeMap::new();
     for state in &input.offerings {
-        let Some(unneeded_for) = state.pending_unneeded else { continue };
+        let Some(unneeded_for) = state.unneeded_launches_for else { continue };
         let starting_count = input
             .machines
             .iter()

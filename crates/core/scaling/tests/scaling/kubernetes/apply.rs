@@ -49,7 +49,7 @@ pub(crate) fn text(world: &World, decision: &Decision) -> String {
             writeln!(out, "  {pool}: {}", word(why)).unwrap();
         }
     }
-    for answer in &decision.requests {
+    for answer in &decision.provisioning_statuses {
         writeln!(out, "request: {}", word(answer)).unwrap();
     }
     for (place, count) in &decision.missing_headroom {

@@ -51,7 +51,7 @@ fn the_search_comes_close_to_the_bound_and_keeps_the_laws() {
         let world = market(seed, 8, 300);
         let (first, found) = (first_plan(&world), quote(&world));
         assert!(
-            found.cost <= first.cost && found.cost.0 * 100 <= found.bound.0 * 101,
+            found.cost <= first.cost && found.cost.0 * 100 <= found.lower_bound.0 * 101,
             "seed {seed}: {found}"
         );
         saved += u32::from(found.cost < first.cost);
@@ -65,9 +65,12 @@ fn the_search_comes_close_to_the_bound_and_keeps_the_laws() {
 fn never_costs_less(worsen: impl Fn(&mut World, usize)) {
     for (seed, pool) in (0..15).zip((1..6).cycle()) {
         let few = market(seed, 3, 2);
-        assert_eq!(quote(&few).cost, quote(&few).bound, "seed {seed}");
+        assert_eq!(quote(&few).cost, quote(&few).lower_bound, "seed {seed}");
         for world in [few, market(seed, 6, 100)] {
-            assert!(changed(&world, |world| worsen(world, pool)).cost >= quote(&world).bound, "seed {seed}");
+            assert!(
+                changed(&world, |world| worsen(world, pool)).cost >= quote(&world).lower_bound,
+                "seed {seed}"
+            );
         }
     }
 }
@@ -94,10 +97,13 @@ fn scaling_all_prices_scales_the_cost() {
 
 #[test]
 fn with_bad_prices_the_first_plan_stands() {
-    for (price, caveat) in [(0, Caveat::MissingPrice), (u64::MAX / 2000, Caveat::AbsurdPrice)] {
+    for (price, caveat) in [(0, Caveat::MissingPrice), (u64::MAX / 2000, Caveat::ImplausiblePrice)] {
         let mut world = market(1, 6, 100);
         world.offerings[1].price = Price(price);
-        assert_eq!(quote(&world), Quote { bound: Price::ZERO, caveat: Some(caveat), ..first_plan(&world) });
+        assert_eq!(
+            quote(&world),
+            Quote { lower_bound: Price::ZERO, caveat: Some(caveat), ..first_plan(&world) }
+        );
     }
 }
 
@@ -106,7 +112,7 @@ fn too_many_shapes_get_the_first_plan_and_a_rough_bound() {
     let world = market(1, 500, 1);
     let found = quote(&world);
     assert_eq!((found.cost, found.caveat), (first_plan(&world).cost, Some(Caveat::TooLarge)));
-    assert!(Price::ZERO < found.bound && found.bound < found.cost);
+    assert!(Price::ZERO < found.lower_bound && found.lower_bound < found.cost);
 }
 
 #[test]
@@ -209,7 +215,7 @@ fn a_replacement_must_pay_for_its_moves() {
             keep n1: no_place pod web-00000,why alone
         "#]],
     );
-    assert_eq!(quote(&World::of(world)).bound, Price(500_000));
+    assert_eq!(quote(&World::of(world)).lower_bound, Price(500_000));
 }
 
 #[test]

@@ -12,8 +12,9 @@
 
 use super::fixture_attributes::{Words, ago, cause, label_key, node, of_app, price, spec, taint};
 use ostler_model::kube::{
-    Cluster, DaemonSetTemplate, DisruptionBudget, DrainBudget, DrainReason, Eviction, Expander, HOSTNAME,
-    Headroom, KubePolicy, NodeAllowance, Owner, Pod, PoolHeadroom, ProvisioningRequest, WhilePending,
+    CapacityBuffer, Cluster, DaemonSetTemplate, DisruptionBudget, DrainBudget, DrainReason, Eviction,
+    Expander, HOSTNAME, KubePolicy, NodeAllowance, Owner, Pod, PoolHeadroom, ProvisioningRequest,
+    WhilePending,
 };
 use ostler_model::{ChangeIx, Millis, Pool, PoolKind, Price, RemovalCause, SpecIx, Timestamp};
 use ostler_scaling::fleet::Stage;
@@ -125,7 +126,7 @@ impl World {
         let mut machine = Machine::new(name.into(), Some(place.into()), stage, None, option.price);
         machine.drain_cause = words.text("leaving").map(cause);
         if option.removed_from_config {
-            machine.forced_replacement = Some(RemovalCause::PoolGone);
+            machine.forced_replacement = Some(RemovalCause::RemovedFromConfig);
         } else if words.has("outdated") {
             machine.forced_replacement = Some(RemovalCause::Outdated);
         }
@@ -140,7 +141,7 @@ impl World {
             node.labels.insert(HOSTNAME.into(), name.into());
             node.unschedulable = words.has("cordoned");
             node.draining = stage.is_draining();
-            node.held = words.has("held").then(|| "told to".into());
+            node.protection_reason = words.has("held").then(|| "told to".into());
             // Its kubelet is ready sooner if it is only a taint that holds it back.
             node.ready = !words.has("booting") || words.text("taint").is_some();
             node.taints.extend(words.text("taint").map(taint));
@@ -192,11 +193,11 @@ impl World {
                 nominated: words.text("nominated").map(Into::into),
                 created_at: ago(words.number("age").unwrap_or(100)),
                 terminating: words.has("terminating"),
-                ignored: words.text("ignored").map(Into::into),
+                ignore_reason: words.text("ignored").map(Into::into),
                 owner: (!words.has("bare")).then(|| Arc::new(owner.clone())),
                 eviction: Eviction {
                     local_storage: words.has("local"),
-                    safe: words.has("unsafe").then_some(false),
+                    safe_to_evict: words.has("unsafe").then_some(false),
                     ..Eviction::default()
                 },
             });
@@ -210,7 +211,7 @@ impl World {
 
     /// `budget web allowed=0`: of the pods of that app.
     fn budget(&mut self, app: &str, words: &Words<'_>) {
-        self.cluster.budgets.push(DisruptionBudget {
+        self.cluster.pdbs.push(DisruptionBudget {
             always_allows_unhealthy: false,
             namespace: "default".into(),
             name: app.into(),
@@ -228,14 +229,18 @@ impl World {
             return;
         }
         let spec = self.spec("headroom", words);
-        self.cluster.headroom.push(Headroom { name: "default/spare".into(), spec, count });
+        self.cluster.capacity_buffers.push(CapacityBuffer { name: "default/spare".into(), spec, count });
     }
 
     /// `request scale_up count=2 cpu=1`
     fn request(&mut self, stage: &str, words: &Words<'_>) {
         let stage = serde_json::from_value(stage.into()).expect("a stage");
         let pod_sets = vec![(self.spec("request", words), words.number("count").expect("a count"))];
-        self.cluster.requests.push(ProvisioningRequest { uid: "request".into(), stage, pod_sets });
+        self.cluster.provisioning_requests.push(ProvisioningRequest {
+            uid: "request".into(),
+            stage,
+            pod_sets,
+        });
     }
 
     fn set_policy(&mut self, words: &Words<'_>) {
@@ -262,7 +267,7 @@ impl World {
                 "work" => self.work = Some(number().into()),
                 "max" => self.max_machines = Some(number().into()),
                 "quiet" => self.quiet_until = Some(NOW + Millis::secs(number().into())),
-                "drains" => policy.budgets.push(DrainBudget {
+                "drains" => policy.drain_budgets.push(DrainBudget {
                     within: None,
                     labels: Default::default(),
                     nodes: NodeAllowance::Count(number()),
@@ -270,7 +275,7 @@ impl World {
                     reasons: words.text("for").map(reasons).unwrap_or_default(),
                     windows: Vec::new(),
                 }),
-                "percent" => policy.budgets.push(DrainBudget {
+                "percent" => policy.drain_budgets.push(DrainBudget {
                     within: None,
                     labels: Default::default(),
                     nodes: NodeAllowance::Percent(number()),

@@ -112,7 +112,7 @@ pub(crate) fn node(name: &str, words: &Words<'_>) -> KubeNode {
         ready_since: Timestamp(0),
         created_at: Timestamp(0),
         draining: false,
-        held: None,
+        protection_reason: None,
     }
 }
 

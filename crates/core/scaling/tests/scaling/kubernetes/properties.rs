@@ -14,7 +14,7 @@ const ROUNDS: usize = 40;
 
 /// All of them.
 pub(crate) fn hold(world: &World, decision: &Decision) {
-    assert!(decision.quote.is_none_or(|quote| quote.bound <= quote.cost), "{:?}", decision.quote);
+    assert!(decision.quote.is_none_or(|quote| quote.lower_bound <= quote.cost), "{:?}", decision.quote);
     within_bounds(world, decision);
     machines_have_one_fate(world, decision);
     places_fit(world, decision);
@@ -225,7 +225,7 @@ fn order_does_not_matter(world: &World, decision: &Decision) {
     expected.overdue.iter_mut().for_each(|one| one.machine = machine(one.machine));
     expected.overdue.sort_by_key(|one| one.machine);
     expected.overspend.iter_mut().for_each(|one| one.0 = machine(one.0));
-    expected.waste.iter_mut().for_each(|one| one.0 = machine(one.0));
+    expected.removal_waits.iter_mut().for_each(|one| one.0 = machine(one.0));
     expected.kept.iter_mut().for_each(|one| one.0 = machine(one.0));
     let place = |place: PlannedNode| match place {
         PlannedNode::Machine(n) => PlannedNode::Machine(machine(n)),
@@ -245,7 +245,7 @@ fn order_does_not_matter(world: &World, decision: &Decision) {
     expected.unneeded.sort_unstable();
     expected.above_threshold.sort_unstable();
     expected.overspend.sort_by_key(|one| one.0);
-    expected.waste.sort_by_key(|one| one.0);
+    expected.removal_waits.sort_by_key(|one| one.0);
     expected.kept.sort();
     expected.placed.sort_unstable();
     expected.moved.sort_unstable();
@@ -264,7 +264,7 @@ fn turn(world: &World) -> World {
     turned.cluster.nodes.reverse();
     turned.cluster.pods.reverse();
     turned.cluster.daemon_sets.reverse();
-    turned.cluster.budgets.reverse();
+    turned.cluster.pdbs.reverse();
     turned.machines.reverse();
     for machine in &mut turned.machines {
         machine.node = machine.node.map(|node| nodes - 1 - node);
@@ -276,11 +276,11 @@ fn turn(world: &World) -> World {
     turned.cluster.daemon_sets.iter_mut().for_each(|daemon| turn(&mut daemon.spec));
     turned
         .cluster
-        .requests
+        .provisioning_requests
         .iter_mut()
         .flat_map(|request| &mut request.pod_sets)
         .for_each(|set| turn(&mut set.0));
-    turned.cluster.headroom.iter_mut().for_each(|headroom| turn(&mut headroom.spec));
+    turned.cluster.capacity_buffers.iter_mut().for_each(|headroom| turn(&mut headroom.spec));
     turned
 }
 

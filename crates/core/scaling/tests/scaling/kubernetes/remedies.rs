@@ -70,7 +70,7 @@ fn follow(world: &mut World, Remedy { offering, obstacles }: &Remedy) {
     for obstacle in obstacles {
         match obstacle {
             Unfit::BackingOff => pool.unavailable = false,
-            Unfit::PoolAtMax { max } => pool.max = max + 1,
+            Unfit::OfferingAtMax { max } => pool.max = max + 1,
             Unfit::TotalAtMax { .. } => world.max_machines = Some(100),
             Unfit::Taint { taint } => {
                 let key = Some(taint.split([':', '=']).next().unwrap().into());
@@ -90,7 +90,7 @@ fn follow(world: &mut World, Remedy { offering, obstacles }: &Remedy) {
                 spec.volumes.retain(|one| !matches!(one, VolumeConstraint::Missing { .. }))
             }
             Unfit::VolumeLimit { .. } => drop(spec.volumes.remove(0)),
-            Unfit::VolumePlace { .. } => {
+            Unfit::VolumeUnreachable { .. } => {
                 for volume in &mut spec.volumes {
                     if let VolumeConstraint::Bound { nodes: Some(nodes), .. } = volume {
                         let zones = &mut nodes.0[0].requirements[0];
@@ -144,13 +144,13 @@ fn a_toleration_is_advised_only_if_it_is_the_smallest_change_that_helps() {
 #[test]
 fn a_node_says_why_its_pod_cannot_move() {
     let cases = [
-        ("pods 1 web cpu=1 select.disk=ssd on=n1", "cpu=1 unsafe", NoPlaceReason::Unsuitable),
-        ("pods 1 web cpu=3 on=n1", "cpu=2 unsafe", NoPlaceReason::Full),
+        ("pods 1 web cpu=1 select.disk=ssd on=n1", "cpu=1 unsafe", NoPlaceReason::NoMatchingNode),
+        ("pods 1 web cpu=3 on=n1", "cpu=2 unsafe", NoPlaceReason::InsufficientResources),
         ("pods 3 web cpu=1 on=n1", "cpu=2 unsafe", NoPlaceReason::TakenByOthers),
         ("pods 1 web cpu=1 apart=host:other on=n1", "cpu=1 unsafe", NoPlaceReason::Affinity),
         ("pods 1 web cpu=1 volume=ebs/data@a on=n1", "cpu=1 unsafe", NoPlaceReason::Volume),
         ("pods 1 web cpu=1 port=80 on=n1", "cpu=1 port=80 unsafe", NoPlaceReason::Port),
-        ("pods 1 web cpu=1 on=n1", "cpu=1 job age=5", NoPlaceReason::ShortLived),
+        ("pods 1 web cpu=1 on=n1", "cpu=1 job age=5", NoPlaceReason::OnlyShortLivedNodes),
     ];
 
     for (own, other, expected) in cases {

@@ -19,7 +19,7 @@ const REQUIRED: &str = "requiredDuringSchedulingIgnoredDuringExecution";
 /// no constraints.
 pub(super) fn deployment(name: &str, app: &RecordedApp, writer: &mut ScenarioWriter) -> Option<Json> {
     let mut template = template(&app.spec, writer);
-    if let Some(safe) = app.eviction.safe {
+    if let Some(safe) = app.eviction.safe_to_evict {
         template["metadata"]["annotations"] = json!({ "ostler.dev/safe-to-evict": safe.to_string() });
     }
     if app.eviction.only_empty_dir {

@@ -133,7 +133,7 @@ impl Aliases {
                     rules.rollout_taints.iter().map(|key| Arc::from(self.key(key))).collect();
                 kube.pools.insert(self.pool(&pool).into(), rules);
             }
-            for budget in &mut kube.budgets {
+            for budget in &mut kube.drain_budgets {
                 budget.per = budget.per.take().map(|label| Arc::from(self.key(&label)));
                 budget.labels = self.labels(&budget.labels);
             }

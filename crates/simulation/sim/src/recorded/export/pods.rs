@@ -110,7 +110,7 @@ impl WrittenState {
         } else if app.completes || app.eviction.runs_once {
             event += ", runs_once: true";
         }
-        if app.spec.group.is_some() {
+        if app.spec.pod_group.is_some() {
             event += ", gang: true";
         }
         if let Some(budget) = self.budgets.values().find(|budget| budget.covers(&app.spec)) {

@@ -97,7 +97,7 @@ fn shift_windows(policy: &mut Policy, start: Timestamp) {
         entry.window = entry.window.shifted(start, START);
     }
     if let WorkloadPolicy::Kubernetes(kube) = &mut policy.workload {
-        for window in kube.budgets.iter_mut().flat_map(|budget| &mut budget.windows) {
+        for window in kube.drain_budgets.iter_mut().flat_map(|budget| &mut budget.windows) {
             *window = window.shifted(start, START);
         }
     }

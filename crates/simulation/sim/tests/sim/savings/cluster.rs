@@ -157,7 +157,7 @@ fn pod(kind: &str, app: &str, number: usize, node: Option<usize>, millicores: i6
         nominated: None,
         created_at: START,
         terminating: false,
-        ignored: None,
+        ignore_reason: None,
         owner: Some(Arc::new(Owner { kind: kind.into(), name: app.into(), uid: app.into() })),
         eviction: Default::default(),
     };

@@ -89,10 +89,10 @@ fn late_change(cluster: &mut Cluster, pool: &str, millicores: i64, safe: Option<
     let at = cluster.some_time();
     let nodes = [0; 3].map(|_| dedicated_node(cluster, 0, pool, &[]));
     for node in nodes {
-        let pod =
-            dedicated_pod(cluster, 0, pool, node, millicores).change(0, |(pod, _)| pod.eviction.safe = safe);
+        let pod = dedicated_pod(cluster, 0, pool, node, millicores)
+            .change(0, |(pod, _)| pod.eviction.safe_to_evict = safe);
         pod.change(at, |(pod, spec)| {
-            pod.eviction.safe = None;
+            pod.eviction.safe_to_evict = None;
             spec.requests = App::new(pool, 0, ROOM / 3, ROOM / 3).spec.requests;
         });
         pod.delete(at + 600);
@@ -105,7 +105,7 @@ fn leaving_and_stopped_nodes(cluster: &mut Cluster) {
     let [leaving, stopped] = [0; 2].map(|_| cluster.node(0, "main", &[]));
     let leave = |node: &mut KubeNode| {
         add_taint(node, "ToBeDeletedByClusterAutoscaler");
-        node.held = Some("another autoscaler removes it".into());
+        node.protection_reason = Some("another autoscaler removes it".into());
     };
     cluster.nodes[leaving].change(0, leave).delete(60);
 
@@ -120,7 +120,7 @@ fn leaving_and_stopped_nodes(cluster: &mut Cluster) {
 fn held_nodes(cluster: &mut Cluster) {
     let at = cluster.some_time();
     let protected = dedicated_node(cluster, at, "held", &[]);
-    cluster.nodes[protected].change(at + 30, |node| node.held = Some("an annotation".into()));
+    cluster.nodes[protected].change(at + 30, |node| node.protection_reason = Some("an annotation".into()));
 
     let cordoned = cluster.node(0, "main", &[]);
     cluster.nodes[cordoned].change(at, |node| node.unschedulable = true);

@@ -183,7 +183,7 @@ fn kubernetes_settings(policy: &KubePolicy, left_out: &mut LeftOut) -> Json {
         pending_hold,
         not_taken_retry,
         node_settle,
-        budgets,
+        drain_budgets: budgets,
         drain,
         repair,
         schedulers,

@@ -146,7 +146,7 @@ fn add_node_template(section: &mut Json, node: &NodeTemplate, left_out: &mut Lef
 /// Adds the settings that control when the nodes of a Kubernetes pool are removed or replaced.
 fn add_rules(section: &mut Json, rules: &PoolRules, left_out: &mut LeftOut) {
     let PoolRules {
-        keep,
+        is_scale_down_disabled: keep,
         utilization_threshold_percent,
         unneeded,
         consolidate,

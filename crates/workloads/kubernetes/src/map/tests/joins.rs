@@ -200,7 +200,8 @@ fn timeless(state: &WorkloadState) -> WorkloadState {
     let mut state = state.clone();
     Arc::make_mut(&mut state.nodes).iter_mut().for_each(|node| node.idle = Millis(0));
     let pods = &mut Arc::make_mut(state.cluster.as_mut().expect("a cluster")).pods;
-    pods.iter_mut().for_each(|pod| pod.ignored = pod.ignored.as_ref().map(|_| "for some reason".into()));
+    pods.iter_mut()
+        .for_each(|pod| pod.ignore_reason = pod.ignore_reason.as_ref().map(|_| "for some reason".into()));
     state
 }
 
@@ -212,7 +213,8 @@ fn the_moment_at_which_time_changes_a_look_is_told() {
     };
     let (mut facts, mut joiner) = (Facts::default(), StateBuilder::default());
     facts.put(yaml("30s"));
-    let waits = |state: &WorkloadState| state.cluster.as_ref().expect("a cluster").pods[0].ignored.is_some();
+    let waits =
+        |state: &WorkloadState| state.cluster.as_ref().expect("a cluster").pods[0].ignore_reason.is_some();
     assert!(waits(&joiner.build(&facts, &BTreeMap::new(), NOW)));
     let at: Timestamp = joiner.next_change_at().expect("its delay ends");
     assert_eq!(at, NOW + Millis::secs(30));
@@ -232,7 +234,7 @@ fn a_pod_needs_a_node_only_if_its_scheduler_says_so() {
         );
 
         assert_eq!(
-            super::observe(&pod).cluster.expect("a cluster").pods[0].ignored.is_some(),
+            super::observe(&pod).cluster.expect("a cluster").pods[0].ignore_reason.is_some(),
             is_ignored,
             "{reason}"
         );

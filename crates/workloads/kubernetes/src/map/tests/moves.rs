@@ -30,15 +30,16 @@ fn only_the_marks_of_users_keep_a_node_that_must_go() {
         more.as_object().into_iter().flatten().for_each(|(key, value)| all[key] = value.clone());
         all
     };
-    let (both, forbidden) = (format!("{karpenter},{autoscaler}"), [Some(EvictionBlocker::NotSafe); 2]);
-    assert_eq!(blockers(marked(&both, json!({}))), [Some(EvictionBlocker::Busy), None]);
+    let (both, forbidden) =
+        (format!("{karpenter},{autoscaler}"), [Some(EvictionBlocker::ForbiddenByAnnotation); 2]);
+    assert_eq!(blockers(marked(&both, json!({}))), [Some(EvictionBlocker::BusyRayWorker), None]);
     assert_eq!(
         blockers(marked(&both, json!({"ostler.dev/leave": "old"}))),
-        [Some(EvictionBlocker::Finishing), None]
+        [Some(EvictionBlocker::DrainingRayWorker), None]
     );
     assert_eq!(
         blockers(marked(&both, json!({"ostler.dev/stateful": "true"}))),
-        [Some(EvictionBlocker::Busy), Some(EvictionBlocker::Stateful)]
+        [Some(EvictionBlocker::BusyRayWorker), Some(EvictionBlocker::StatefulRayWorker)]
     );
     assert_eq!(blockers(marked(autoscaler, json!({}))), forbidden);
     assert_eq!(blockers(marked(&both, json!({"ostler.dev/do-not-disrupt": "true"}))), forbidden);
@@ -86,7 +87,7 @@ fn a_pod_that_runs_to_completion_may_finish_whoever_owns_it() {
 
 #[test]
 fn a_pod_stays_until_its_deployment_is_known_to_allow_a_surge() {
-    assert_eq!(blockers(json!({"ostler.dev/surge": "true"})), [Some(EvictionBlocker::NoSurge); 2]);
+    assert_eq!(blockers(json!({"ostler.dev/surge": "true"})), [Some(EvictionBlocker::SurgeImpossible); 2]);
     assert_eq!(blockers(json!({"ostler.dev/surge": "false"})), [None; 2]);
 }
 

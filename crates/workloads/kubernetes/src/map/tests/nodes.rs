@@ -62,7 +62,7 @@ fn statuses(nodes: &[(&str, &str)]) -> Vec<(String, NodeStatus, Option<String>)>
         nodes.iter().map(|(name, rest)| format!("kind: Node\nmetadata: {{name: {name}, {rest}\n")).collect();
     let state = observe(&yaml.join("\n---\n"));
     let cluster = state.cluster.unwrap();
-    let held = |n: usize| cluster.nodes[n].held.as_ref().map(ToString::to_string);
+    let held = |n: usize| cluster.nodes[n].protection_reason.as_ref().map(ToString::to_string);
     state.nodes.iter().enumerate().map(|(n, node)| (node.id.to_string(), node.status, held(n))).collect()
 }
 

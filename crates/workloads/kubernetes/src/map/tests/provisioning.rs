@@ -22,8 +22,11 @@ fn with_condition(kind: &str, time: &str) -> (Option<(RequestStage, u32)>, bool)
     let condition = format!("{{type: {kind}, status: 'True', lastTransitionTime: '2026-01-01T{time}Z'}}");
     let cluster =
         observe(&format!("{CLUSTER}status: {{conditions: [{condition}]}}")).cluster.expect("a cluster");
-    let request = cluster.requests.first().map(|one| (one.stage, one.pod_sets.iter().map(|set| set.1).sum()));
-    (request, cluster.pods[0].ignored.is_some())
+    let request = cluster
+        .provisioning_requests
+        .first()
+        .map(|one| (one.stage, one.pod_sets.iter().map(|set| set.1).sum()));
+    (request, cluster.pods[0].ignore_reason.is_some())
 }
 
 #[test]
@@ -47,6 +50,6 @@ fn broken_requests_are_named_and_those_of_others_are_left_alone() {
     ] {
         let state = observe(&CLUSTER.replace(from, to));
         assert_eq!(state.skipped.concat(), why);
-        assert_eq!(state.cluster.expect("a cluster").requests, []);
+        assert_eq!(state.cluster.expect("a cluster").provisioning_requests, []);
     }
 }

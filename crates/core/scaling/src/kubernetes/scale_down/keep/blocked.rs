@@ -22,13 +22,13 @@ impl PdbIndex {
     pub(super) fn new(sim: &Simulation<'_>) -> Self {
         let cluster = sim.input.cluster;
         let mut by_namespace: BTreeMap<&str, Vec<usize>> = BTreeMap::new();
-        for (index, pdb) in cluster.budgets.iter().enumerate() {
+        for (index, pdb) in cluster.pdbs.iter().enumerate() {
             by_namespace.entry(&pdb.namespace).or_default().push(index);
         }
 
         let covering = |spec: &PodSpec| {
             let in_namespace = by_namespace.get(&*spec.namespace).into_iter().flatten().copied();
-            in_namespace.filter(|&pdb| cluster.budgets[pdb].covers(spec)).collect()
+            in_namespace.filter(|&pdb| cluster.pdbs[pdb].covers(spec)).collect()
         };
         Self(cluster.specs.iter().map(covering).collect())
     }
@@ -60,14 +60,14 @@ pub(super) fn first_blocker(context: &RuleContext<'_, '_>, machine: MachineIx) -
 /// Whether a pod that blocks the drain for this reason is likely to finish or become evictable soon.
 fn is_temporary(sim: &Simulation<'_>, machine: MachineIx, pod: &Pod, reason: &KeepReason) -> bool {
     match reason {
-        KeepReason::Blocked { by: EvictionBlocker::MustComplete, .. } => true,
+        KeepReason::UnevictablePod { by: EvictionBlocker::MustComplete, .. } => true,
         // When several machines are replaced together, their drains use up the PDB one after the other.
-        KeepReason::Blocked { by: EvictionBlocker::Budget, .. }
+        KeepReason::UnevictablePod { by: EvictionBlocker::PdbExhausted, .. }
             if sim.machine(machine).is_being_replaced() =>
         {
             true
         }
-        KeepReason::Blocked { .. } => sim.input.is_young(pod),
+        KeepReason::UnevictablePod { .. } => sim.input.is_young(pod),
         _ => false,
     }
 }
@@ -87,7 +87,7 @@ fn blocking_reason(context: &RuleContext<'_, '_>, machine: MachineIx, pod: Bound
     }
 
     let blocker = pod.blocker.or_else(|| pdb_blocker(context, machine, pod))?;
-    Some(KeepReason::Blocked { pod: pod.full_pod(input).name.clone(), by: blocker })
+    Some(KeepReason::UnevictablePod { pod: pod.full_pod(input).name.clone(), by: blocker })
 }
 
 /// Why PDBs forbid evicting the pod now.
@@ -102,8 +102,8 @@ fn pdb_blocker(context: &RuleContext<'_, '_>, machine: MachineIx, pod: BoundPod)
     match *context.pdbs.covering(pod.spec) {
         [] => None,
         [_] if pod.is_exempt_from_budget => None,
-        [pdb] => (context.sim.input.cluster.budgets[pdb].allowed == 0).then_some(EvictionBlocker::Budget),
+        [pdb] => (context.sim.input.cluster.pdbs[pdb].allowed == 0).then_some(EvictionBlocker::PdbExhausted),
         // The Eviction API refuses to evict a pod that more than one PDB covers.
-        _ => Some(EvictionBlocker::Budgets),
+        _ => Some(EvictionBlocker::MultiplePdbs),
     }
 }

@@ -52,11 +52,11 @@ impl<'a> DrainBudgets<'a> {
     /// Computes what the budgets allow after the drains that are already in progress.
     pub(in crate::kubernetes) fn new(sim: &Simulation<'a>, pdbs: PdbIndex) -> Self {
         let input = sim.input;
-        let active = input.policy.budgets.iter().filter(|config| config.applies_at(input.now));
+        let active = input.policy.drain_budgets.iter().filter(|config| config.applies_at(input.now));
         let mut budgets = Self {
             budgets: active.map(|config| ActiveBudget::new(sim, config)).collect(),
             pdbs,
-            pdb_disruptions_left: input.cluster.budgets.iter().map(|pdb| pdb.allowed).collect(),
+            pdb_disruptions_left: input.cluster.pdbs.iter().map(|pdb| pdb.allowed).collect(),
             has_one_at_a_time_drain: false,
         };
         for machine in input.machine_indices().filter(|&machine| sim.machine(machine).stage.is_draining()) {
@@ -78,7 +78,7 @@ impl<'a> DrainBudgets<'a> {
     fn is_unconfigured_without_budget(&self, sim: &Simulation<'a>, machine: MachineIx) -> bool {
         let offering = sim.machine(machine).offering.and_then(|offering| sim.input.offerings.get(offering.0));
         offering.is_some_and(|offering| offering.removed_from_config)
-            && !self.has_concurrency_budget(sim, machine, RemovalCause::PoolGone)
+            && !self.has_concurrency_budget(sim, machine, RemovalCause::RemovedFromConfig)
     }
 
     /// Whether the limit of one drain at a time applies to the machine. Empty nodes are exempt.
@@ -155,13 +155,13 @@ impl<'a> DrainBudgets<'a> {
         if let Some(pod) = blocked_pod
             && cause != RemovalCause::Unready
         {
-            return Err(KeepReason::Blocked {
+            return Err(KeepReason::UnevictablePod {
                 pod: pod.full_pod(sim.input).name.clone(),
-                by: EvictionBlocker::Budget,
+                by: EvictionBlocker::PdbExhausted,
             });
         }
 
-        if self.allows(sim, machine, cause) { Ok(()) } else { Err(KeepReason::DrainBudget) }
+        if self.allows(sim, machine, cause) { Ok(()) } else { Err(KeepReason::DrainBudgetExhausted) }
     }
 
     /// Counts each pod of the machine as one disruption in the PDBs that cover it.

@@ -71,11 +71,12 @@ impl MachineCounts {
             return;
         }
 
-        // `PoolAtMax` is the maximum of a single offering, and `GroupAtMax` that of its whole pool.
         let blocked_by_maximum: BTreeSet<_> = pending
             .iter()
             .flat_map(|pods| &pods.reasons)
-            .filter(|(_, reason)| matches!(reason, Unfit::PoolAtMax { .. } | Unfit::GroupAtMax { .. }))
+            .filter(|(_, reason)| {
+                matches!(reason, Unfit::OfferingAtMax { .. } | Unfit::WholePoolAtMax { .. })
+            })
             .map(|(offering, _)| offering)
             .collect();
 

@@ -12,11 +12,11 @@ pub(super) fn keep_reason(context: &RuleContext<'_, '_>, machine: MachineIx) -> 
         return Some(reason.clone());
     }
     if machine_info.is_replacement() {
-        return Some(KeepReason::Replacing);
+        return Some(KeepReason::IsReplacement);
     }
 
     // A node is protected if it has an annotation that forbids its removal, the taint of another autoscaler, or a pod
     // that Ostler cannot parse.
-    let is_protected = context.sim.input.node(machine).is_some_and(|node| node.held.is_some());
-    is_protected.then_some(KeepReason::Held)
+    let is_protected = context.sim.input.node(machine).is_some_and(|node| node.protection_reason.is_some());
+    is_protected.then_some(KeepReason::Protected)
 }

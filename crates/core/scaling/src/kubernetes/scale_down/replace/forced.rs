@@ -41,7 +41,7 @@ impl ReplacementSearch<'_, '_> {
         let mut allowed = Vec::new();
         for Removal { machine, cause } in ready {
             if self.may_replace_in_parallel(machine, cause) && !budgets.allows(self.sim, machine, cause) {
-                proposals.push(delayed(machine, KeepReason::DrainBudget));
+                proposals.push(delayed(machine, KeepReason::DrainBudgetExhausted));
             } else {
                 allowed.push(Removal { machine, cause });
             }
@@ -70,7 +70,7 @@ impl ReplacementSearch<'_, '_> {
     /// - Its pool does not have `drain_first`, the setting that allows draining a node before its replacement exists.
     /// - A configured drain budget limits how many such drains run at once.
     pub(super) fn may_replace_in_parallel(&self, machine: MachineIx, cause: RemovalCause) -> bool {
-        matches!(cause, RemovalCause::Outdated | RemovalCause::Expired | RemovalCause::PoolGone)
+        matches!(cause, RemovalCause::Outdated | RemovalCause::Expired | RemovalCause::RemovedFromConfig)
             && !self.sim.input.pool_rules(machine).is_some_and(|rules| rules.drain_first)
             && self.candidates.budgets.has_concurrency_budget(self.sim, machine, cause)
     }

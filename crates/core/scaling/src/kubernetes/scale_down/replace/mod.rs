@@ -164,7 +164,7 @@ impl ReplacementSearch<'_, '_> {
             return Some(global_delay.clone());
         }
         if !self.candidates.budgets.allows(self.sim, machine, cause) {
-            return Some(KeepReason::DrainBudget);
+            return Some(KeepReason::DrainBudgetExhausted);
         }
 
         // Nodes that are starting or draining change which replacement is best.
@@ -174,7 +174,7 @@ impl ReplacementSearch<'_, '_> {
             || self.depends_on_busy_offering(machine, cause)
             || self.awaits_evicted_pods(machine)
         {
-            return Some(KeepReason::AwaitsTurn { cause });
+            return Some(KeepReason::AwaitsOtherNodes { cause });
         }
         None
     }

@@ -207,22 +207,22 @@ impl ReplacementSearch<'_, '_> {
             if let Some(end) = shared_end
                 && overspent.contains(&machine)
             {
-                removal_wait.until = removal_wait.until.min(end);
+                removal_wait.ends_at = removal_wait.ends_at.min(end);
             }
 
-            let reason = if self.sim.input.now < removal_wait.until {
+            let reason = if self.sim.input.now < removal_wait.ends_at {
                 self.candidates.machines[machine]
                     .temporary_blocker
                     .clone()
-                    .unwrap_or(KeepReason::NotLongEnough)
+                    .unwrap_or(KeepReason::AwaitsUnneededTime)
             } else if let Some(reason) = self.reason_to_delay_launch(machine, RemovalCause::Consolidated) {
                 reason
             } else if budgets.try_reserve(self.sim, machine, RemovalCause::Consolidated) {
                 // This reason remains only if no replacement begins for the ready machines.
                 ready.push(machine);
-                KeepReason::NotLongEnough
+                KeepReason::AwaitsUnneededTime
             } else {
-                KeepReason::DrainBudget
+                KeepReason::DrainBudgetExhausted
             };
             proposals.push(Proposal::Wait { machine, reason, removal_wait: Some(removal_wait) });
         }

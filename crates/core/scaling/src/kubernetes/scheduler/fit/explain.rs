@@ -16,13 +16,13 @@ pub(super) fn describe(
     rejection: Rejection,
 ) -> Unfit {
     let Some(spec) = cluster.spec(spec_ix) else {
-        return Unfit::CannotJudge { what: "a pod whose spec is not known".into() };
+        return Unfit::CannotSimulate { what: "a pod whose spec is not known".into() };
     };
     match rejection {
-        Rejection::UnknownSpec => Unfit::CannotJudge { what: "a pod whose spec is not known".into() },
-        Rejection::UnknownNode => Unfit::CannotJudge { what: "a node that is not there".into() },
+        Rejection::UnknownSpec => Unfit::CannotSimulate { what: "a pod whose spec is not known".into() },
+        Rejection::UnknownNode => Unfit::CannotSimulate { what: "a node that is not there".into() },
         Rejection::UnsupportedSpec => {
-            Unfit::CannotJudge { what: spec.unsupported.as_deref().unwrap_or_default().into() }
+            Unfit::CannotSimulate { what: spec.unsupported.as_deref().unwrap_or_default().into() }
         }
         Rejection::Unschedulable => Unfit::Unschedulable,
         Rejection::Taint => Unfit::Taint { taint: untolerated_taint(cluster, spec, node) },
@@ -37,7 +37,7 @@ pub(super) fn describe(
         Rejection::Resource(column) => describe_shortage(cluster, spec_ix, node, column),
         Rejection::VolumeMissing(index) => Unfit::VolumeMissing { what: volume_name(spec, index) },
         Rejection::VolumeInUse(index) => Unfit::VolumeInUse { volume: volume_name(spec, index) },
-        Rejection::VolumeTopology(index) => Unfit::VolumePlace { volume: volume_name(spec, index) },
+        Rejection::VolumeTopology(index) => Unfit::VolumeUnreachable { volume: volume_name(spec, index) },
         Rejection::VolumeLimit(index) => Unfit::VolumeLimit { driver: driver_name(spec, index) },
         Rejection::Spread(index) => {
             let key = spec.spread.get(index).map(|spread| spread.topology.to_string());

@@ -139,8 +139,8 @@ impl<'a> SimulatedCluster<'a> {
             | Rejection::VolumeLimit(_)
             | Rejection::VolumeTopology(_) => NoPlaceReason::Volume,
             Rejection::Port(_) => NoPlaceReason::Port,
-            Rejection::Resource(_) => NoPlaceReason::Full,
-            _ => NoPlaceReason::Unsuitable,
+            Rejection::Resource(_) => NoPlaceReason::InsufficientResources,
+            _ => NoPlaceReason::NoMatchingNode,
         })
     }
 
