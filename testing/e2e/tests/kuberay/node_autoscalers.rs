@@ -49,6 +49,10 @@ ray.get(actor.end.remote())
 say(ray.get(task))
 ";
 
+/// Karpenter publishes at most one `DisruptionBlocked` event for a node in this time, whatever its message. An early one,
+/// such as "Node isn't initialized", therefore delays the event that names a pod.
+const EVENT_DEDUPLICATION: Duration = Duration::from_secs(120);
+
 /// The autoscaler of the nodes.
 enum Layer {
     Ostler(Ostler),
@@ -238,7 +242,7 @@ impl Stage {
 
     /// Until the autoscaler says that it would remove the node but for the worker.
     async fn until_blocked(&self, node: &str) {
-        wait_until("the node to be kept for its worker", PATIENCE, async || {
+        wait_until("the node to be kept for its worker", EVENT_DEDUPLICATION + PATIENCE, async || {
             let (said, wanted) = match &self.layer {
                 Layer::Ostler(ostler) => {
                     (ostler.says(&format!("explain {node}")), ["may be at work", "wasted"])
