@@ -279,12 +279,14 @@ fn demand(state: &WorkloadState) -> String {
     };
     let mut gangs: Vec<_> = demand.gangs.iter().map(gang).collect();
     gangs.sort();
-    let floor = |f: &ostler_model::ExplicitRequest| {
+    let explicit_request = |f: &ostler_model::ExplicitRequest| {
         let mut tasks: Vec<_> = f.tasks.iter().map(|t| format!("{} x {}", t.count, t.shape)).collect();
         tasks.sort();
         format!("floor {}\n", tasks.join("; "))
     };
-    tasks.concat() + &gangs.concat() + &demand.explicit_requests.iter().map(floor).collect::<String>()
+    tasks.concat()
+        + &gangs.concat()
+        + &demand.explicit_requests.iter().map(explicit_request).collect::<String>()
 }
 
 /// `ray status`, the screen of a driver, and the event log of the session.

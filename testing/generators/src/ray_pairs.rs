@@ -22,7 +22,7 @@ const SOON: Millis = Millis::secs(180);
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Law {
     /// A request is served if any fleet within the maximums and limits holds it. On the second day of a Ray cluster,
-    /// idle machines, a minimum and a standing request are in its way.
+    /// idle machines, a minimum and an explicit request are in its way.
     Fits,
     /// A request that was served still is with more types, a higher maximum or a higher limit.
     Served,
@@ -125,7 +125,7 @@ fn days(law: Law, mut first: Day, random: &mut Random) -> Option<[Day; 2]> {
 }
 
 impl Day {
-    /// Adds earlier work that leaves idle machines behind, and sometimes a minimum or a standing request.
+    /// Adds earlier work that leaves idle machines behind, and sometimes a minimum or an explicit request.
     fn put_in_the_way(&mut self, random: &mut Random) {
         if random.chance(30) && self.allows_one(&self.pools[0]) {
             self.pools[0].min = 1;

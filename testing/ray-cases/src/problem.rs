@@ -20,7 +20,7 @@ pub fn problem(case: &Case, scene: &Scene) -> ScalingInput {
         machines: scene.instances.iter().map(|instance| machine(case, instance)).collect(),
         tasks: scene.pending_resource_requests.iter().map(task).collect(),
         gangs: scene.gang_requests.iter().map(gang).collect(),
-        floors: scene.cluster_constraints.iter().map(floor).collect(),
+        explicit_requests: scene.cluster_constraints.iter().map(explicit_request).collect(),
         idle_timeout: config.idle_timeout_s.map(millis),
         pending_idle_timeout: config.pending_idle_timeout_s.map(millis),
         replace_outdated: !config.disable_launch_config_check,
@@ -113,7 +113,7 @@ fn task(request: &case::Request) -> Task {
     Task { shape: shape(request), count: request.count }
 }
 
-fn floor(constraint: &case::Constraint) -> ExplicitRequest {
+fn explicit_request(constraint: &case::Constraint) -> ExplicitRequest {
     ExplicitRequest { tasks: constraint.resource_requests.iter().map(task).collect() }
 }
 
@@ -255,8 +255,8 @@ fn left_waiting(scene: &Scene, decision: &Decision, rays: &case::Expected) -> Ve
             out.push(format!("gang {} waits, not in Ray", left.index));
         }
     }
-    if !decision.unmet_floors.is_empty() && rays.infeasible_constraints == 0 {
-        out.push("the floor is not met, in Ray it is".into());
+    if !decision.unmet_explicit_requests.is_empty() && rays.infeasible_constraints == 0 {
+        out.push("the explicit request is not met, in Ray it is".into());
     }
     out
 }

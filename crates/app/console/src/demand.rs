@@ -92,8 +92,8 @@ fn observed_demand(demand: &Demand, vocabulary: Vocabulary, state: &str) -> Vec<
     for (index, gang) in demand.gangs.iter().enumerate() {
         views.push(new_view("gang", index, 1, vocabulary.gang(gang)));
     }
-    for (index, floor) in demand.explicit_requests.iter().enumerate() {
-        views.push(new_view("floor", index, 1, vocabulary.floor(floor)));
+    for (index, request) in demand.explicit_requests.iter().enumerate() {
+        views.push(new_view("floor", index, 1, vocabulary.explicit_request(request)));
     }
     views
 }

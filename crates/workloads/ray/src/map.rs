@@ -3,8 +3,8 @@
 //! An invalid record is left out and described in `WorkloadState::skipped`, so that it does not affect the others.
 //!
 //! In the model, a `Shape` is the resources and label selectors of one request, a `Task` is a number of pending tasks
-//! or actors of one shape, a `Gang` is a placement group, and a `Floor` is a minimum capacity from `request_resources`.
-//! A node's `cloud` is the provider's id of its machine, and its `offering` is its Ray node type.
+//! or actors of one shape, a `Gang` is a placement group, and an `ExplicitRequest` is a minimum capacity from
+//! `request_resources`. A node's `cloud` is the provider's id of its machine, and its `offering` is its Ray node type.
 
 use crate::proto::autoscaler as ray;
 use ostler_model::{
@@ -34,11 +34,11 @@ pub fn workload_state(state: ray::ClusterResourceState) -> WorkloadState {
     let tasks = convert_all(state.pending_resource_requests, convert_task, &mut skipped);
     let gangs = convert_all(state.pending_gang_resource_requests, convert_gang, &mut skipped);
 
-    let mut floors = Vec::new();
+    let mut explicit_requests = Vec::new();
     for constraint in state.cluster_resource_constraints {
-        let floor = convert_floor(constraint, &mut skipped);
-        if !floor.tasks.is_empty() {
-            floors.push(floor);
+        let request = convert_explicit_request(constraint, &mut skipped);
+        if !request.tasks.is_empty() {
+            explicit_requests.push(request);
         }
     }
 
@@ -46,7 +46,7 @@ pub fn workload_state(state: ray::ClusterResourceState) -> WorkloadState {
         version: state.cluster_resource_state_version,
         session: state.cluster_session_name,
         nodes: nodes.into(),
-        demand: Demand { tasks: merge_equal_shapes(tasks), gangs, explicit_requests: floors },
+        demand: Demand { tasks: merge_equal_shapes(tasks), gangs, explicit_requests },
         other_autoscaler: None,
         head: None,
         former_head: None,
@@ -219,7 +219,7 @@ fn merge_equal_shapes(tasks: Vec<Task>) -> Vec<Task> {
 
 /// Converts a call of `request_resources`. Ostler reports the whole cluster to Ray Data as one node group, and Ray
 /// Data's requests for another node of that group are left out.
-fn convert_floor(
+fn convert_explicit_request(
     mut constraint: ray::ClusterResourceConstraint,
     skipped: &mut Vec<String>,
 ) -> ExplicitRequest {

@@ -14,7 +14,7 @@ const BUNDLES_MAX: u64 = 10_000;
 
 /// Builds the report for the GCS. The GCS drops a report whose `version` is lower than that of the previous one.
 pub fn autoscaling_state(status: &StatusUpdate, version: i64) -> ray::AutoscalingState {
-    let Demand { tasks, gangs, explicit_requests: floors } = &status.infeasible;
+    let Demand { tasks, gangs, explicit_requests } = &status.infeasible;
     ray::AutoscalingState {
         last_seen_cluster_resource_state_version: status.workload_version,
         autoscaler_state_version: version,
@@ -22,7 +22,7 @@ pub fn autoscaling_state(status: &StatusUpdate, version: i64) -> ray::Autoscalin
         // Each shape is listed once regardless of its count, since Ray only checks whether a shape is in the list.
         infeasible_resource_requests: tasks.iter().map(|task| resource_request(&task.shape)).collect(),
         infeasible_gang_resource_requests: gangs.iter().map(gang_request).collect(),
-        infeasible_cluster_resource_constraints: floors.iter().map(cluster_constraint).collect(),
+        infeasible_cluster_resource_constraints: explicit_requests.iter().map(cluster_constraint).collect(),
         pending_instances: status.pending_instances.iter().map(pending_instance).collect(),
         failed_instance_requests: status.failed_launches.iter().map(failed_launch).collect(),
     }
@@ -120,10 +120,10 @@ fn bundle_request(gang: &Gang, shape: &Shape) -> ray::ResourceRequest {
 }
 
 /// Converts a minimum capacity that was set with `request_resources`.
-fn cluster_constraint(floor: &ExplicitRequest) -> ray::ClusterResourceConstraint {
+fn cluster_constraint(request: &ExplicitRequest) -> ray::ClusterResourceConstraint {
     let by_count = |Task { shape, count }: &Task| ray::ResourceRequestByCount {
         request: Some(resource_request(shape)),
         count: i64::try_from(*count).unwrap_or(i64::MAX),
     };
-    ray::ClusterResourceConstraint { resource_requests: floor.tasks.iter().map(by_count).collect() }
+    ray::ClusterResourceConstraint { resource_requests: request.tasks.iter().map(by_count).collect() }
 }

@@ -124,7 +124,7 @@ fn pending_ray_requests(workload: &WorkloadStatus) -> Vec<PendingGroup> {
 
     let mut groups = Vec::new();
     for view in demand_views(workload) {
-        // A `request_resources` call (a "floor") stays in the demand after it is satisfied, but is no longer pending.
+        // A `request_resources` call stays in the demand after it is satisfied, but is no longer pending.
         let is_placed = view.unplaced == 0;
         if view.kind == "floor" && is_placed {
             continue;

@@ -70,7 +70,7 @@ const fn worker_advice(why: KeepReason) -> Option<Advice> {
             "It can be removed once its tasks and actors have ended, its objects are released and the idle timeout has passed.",
             "タスクとアクターが終わり、オブジェクトが解放され、アイドルタイムアウトが過ぎれば削除できる。",
         ],
-        KeepReason::NeededByFloor => [
+        KeepReason::NeededByExplicitRequest => [
             "It can be removed if you ask for less with `request_resources`. A request stays after its job has ended.",
             "`request_resources` の要求を減らせば削除できる。要求はジョブの終了後も残る。",
         ],

@@ -285,7 +285,6 @@ const fn startup_phase(state: StateName) -> &'static str {
 fn infeasible_demand(demand: &Demand, report: &Report) -> Demand {
     let mut infeasible = Demand::default();
     for unplaced in report.unplaced.iter().filter(|unplaced| unplaced.impossible) {
-        // A gang is a placement group, and a floor is a `request_resources` call.
         match unplaced.kind {
             LaunchCause::Gang => infeasible.gangs.extend(demand.gangs.get(unplaced.index).cloned()),
             LaunchCause::ExplicitRequest => {

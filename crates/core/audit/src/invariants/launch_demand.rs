@@ -3,8 +3,8 @@
 //! The check is coarse. It verifies that demand of the launch's kind exists, but not that the amount matches.
 //!
 //! Each launch creates a *record*, Ostler's stored state of one machine, which has the launch's cause. `Gang` is a Ray
-//! placement group, `Floor` a `request_resources` call, `Headroom` spare capacity, and `Target` the worker count that a
-//! Polars scheduler requests. An *offering* is one kind of machine of a pool.
+//! placement group, `ExplicitRequest` a `request_resources` call, `Headroom` spare capacity, and `PolarsTarget` the
+//! worker count that a Polars scheduler requests. An *offering* is one kind of machine of a pool.
 
 use crate::replay::ReplayedPlan;
 use alloc::collections::BTreeSet;
@@ -65,7 +65,7 @@ fn may_launch_headroom(policy: &Policy) -> bool {
 
 /// Whether anything sets a number of Polars workers: a minimum, the scheduler's request, or the initial worker count.
 fn has_worker_target(replay: &ReplayedPlan<'_>) -> bool {
-    // If an offering with a minimum is unavailable, another one is launched in its place with the cause `Target`.
+    // If an offering with a minimum is unavailable, another one is launched in its place with the cause `PolarsTarget`.
     let has_min = replay.snapshot.offerings.iter().any(|offering| offering.min.max(offering.pool.min) > 0);
     let polars = &replay.snapshot.memory.polars;
     has_min || polars.target.is_some() || polars.initial_workers.is_some()

@@ -91,7 +91,7 @@ fn is_only_for_headroom(instance: &InstanceReport) -> bool {
         (Some(KeepReason::Headroom), _) | (_, Some(Reason::NodeKept { why: KubeKeepReason::Headroom })) => {
             true
         }
-        (Some(KeepReason::NeededByDemand | KeepReason::NeededByFloor), _) => false,
+        (Some(KeepReason::NeededByDemand | KeepReason::NeededByExplicitRequest), _) => false,
         // A starting machine counts if it was launched for headroom.
         _ => {
             instance.launched_for == Some(LaunchCause::Headroom)

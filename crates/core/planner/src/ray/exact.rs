@@ -2,8 +2,7 @@
 //! Ostler's `limits`, and nodes whose type is no longer configured.
 //!
 //! An *offering* is one node type or other kind of machine. The `limits` are *weighted*: offerings share them, and each
-//! uses a different amount, as with total CPUs or cost. A *gang* is a placement group, and a *floor* is a call of
-//! `request_resources`.
+//! uses a different amount, as with total CPUs or cost. A *gang* is a placement group.
 
 use crate::memory::former_offerings::idle_timeout_of;
 use crate::supply::max_within_limits;
@@ -73,7 +72,7 @@ fn report_limits_instead_of_maximums(input: &ScalingInput, decision: &mut Decisi
         .unplaced_tasks
         .iter_mut()
         .chain(&mut decision.unplaced_gangs)
-        .chain(&mut decision.unmet_floors);
+        .chain(&mut decision.unmet_explicit_requests);
     for (id, unfit) in all_unplaced.flat_map(|unplaced| &mut unplaced.reasons) {
         let Some(index) = OfferingIx::find(&input.offerings, |state| state.offering.id == *id) else {
             continue;

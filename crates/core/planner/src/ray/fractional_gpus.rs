@@ -80,8 +80,7 @@ impl ShareResource<'_> {
             }
         }
 
-        // `floors` are calls of `request_resources`, and `gangs` are placement groups.
-        let requested = input.floors.iter_mut().flat_map(|floor| &mut floor.tasks);
+        let requested = input.explicit_requests.iter_mut().flat_map(|request| &mut request.tasks);
         let bundles = input
             .gangs
             .iter_mut()

@@ -45,7 +45,7 @@ pub(super) fn decide(
         .unplaced_tasks
         .iter_mut()
         .chain(&mut decision.unplaced_gangs)
-        .chain(&mut decision.unmet_floors)
+        .chain(&mut decision.unmet_explicit_requests)
         .chain(&mut decision.unmet_headroom);
     for (offering, unfit) in all_unplaced.flat_map(|unplaced| &mut unplaced.reasons) {
         if matches!(unfit, Unfit::OfferingAtMax { .. }) && capped_offerings.contains(offering) {

@@ -2,9 +2,8 @@
 //! cluster: the machines with their idle times, the pending demand, and the offerings with their recent failures.
 //!
 //! An *instance record* is Ostler's stored state of one machine, a `Serial` is its key, and `cloud` is the provider's
-//! id of the machine. An *offering* is one node type or other kind of machine. A *gang* is a placement group, and a
-//! *floor* is a call of `request_resources`. `Scoring::Ray` is Ostler's default policy, and `Scoring::RayExact`
-//! (`ray-exact`) reproduces Ray's own autoscaler.
+//! id of the machine. An *offering* is one node type or other kind of machine. A *gang* is a placement group.
+//! `Scoring::Ray` is Ostler's default policy, and `Scoring::RayExact` (`ray-exact`) reproduces Ray's own autoscaler.
 //!
 //! The input has two idle times for each node. `unused` is the time since the node last ran anything, which Ray reports
 //! as `Node::idle`. `idle` is the time since it last ran anything or was needed for pending demand or headroom. A node
@@ -178,7 +177,7 @@ impl PreparedInput {
             // The tasks that Ray reported must come first. See `DemandOrder::task_count`.
             tasks: [tasks, displaced::estimate_displaced_tasks(draft)].concat(),
             gangs: demand_order.gangs.iter().map(|&index| state.demand.gangs[index].clone()).collect(),
-            floors: state.demand.explicit_requests.clone(),
+            explicit_requests: state.demand.explicit_requests.clone(),
             is_launching: !headroom.is_empty() && is_launching(draft),
             headroom,
             idle_timeout: policy.idle_timeout,

@@ -60,11 +60,11 @@ fn describe_unplaced_demand(
     decision: &Decision,
 ) -> Vec<DemandReport> {
     let node_shapes = NodeShapes::from_cluster(draft.snapshot, state);
-    // The three kinds of demand: tasks, placement groups (gangs) and calls of `request_resources` (floors).
+    // The three kinds of demand: tasks, placement groups (gangs) and calls of `request_resources`.
     let unplaced_by_kind = [
         (LaunchCause::Demand, &decision.unplaced_tasks),
         (LaunchCause::Gang, &decision.unplaced_gangs),
-        (LaunchCause::ExplicitRequest, &decision.unmet_floors),
+        (LaunchCause::ExplicitRequest, &decision.unmet_explicit_requests),
     ];
 
     let mut reports = Vec::new();

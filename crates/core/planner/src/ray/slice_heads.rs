@@ -2,8 +2,7 @@
 //!
 //! Only the first host of a slice has this resource, and a job reserves the slice by requesting it. While the hosts
 //! start, it is unknown which will be the first. So in the policy's input every host has the resource, and each request
-//! takes it from as many hosts as a slice has. In the code, a placement group is a gang, and a call of
-//! `request_resources` is a floor.
+//! takes it from as many hosts as a slice has. In the code, a placement group is a gang.
 
 use super::slices::Slices;
 use crate::draft::{Draft, Serial};
@@ -104,7 +103,7 @@ fn request_other_hosts(
     let mut additions = Vec::new();
     for request in input.demands() {
         let unplaced_entries = match request.cause {
-            LaunchCause::ExplicitRequest => &preliminary.unmet_floors,
+            LaunchCause::ExplicitRequest => &preliminary.unmet_explicit_requests,
             LaunchCause::Gang => &preliminary.unplaced_gangs,
             _ => &preliminary.unplaced_tasks,
         };
@@ -133,7 +132,7 @@ fn request_other_hosts(
     // strategy may not allow further nodes.
     for (cause, index, bundle) in additions {
         match cause {
-            LaunchCause::ExplicitRequest => input.floors[index].tasks.push(bundle),
+            LaunchCause::ExplicitRequest => input.explicit_requests[index].tasks.push(bundle),
             LaunchCause::Gang => input.gangs.push(Gang {
                 strategy: Strategy::Pack,
                 bundles: alloc::vec![bundle],

@@ -176,11 +176,11 @@ pub(super) fn launch_trial_node(
         return;
     }
 
-    // The three kinds of demand: tasks, placement groups (gangs) and calls of `request_resources` (floors).
+    // The three kinds of demand: tasks, placement groups (gangs) and calls of `request_resources`.
     let unplaced_by_cause = [
         (LaunchCause::Demand, &decision.unplaced_tasks),
         (LaunchCause::Gang, &decision.unplaced_gangs),
-        (LaunchCause::ExplicitRequest, &decision.unmet_floors),
+        (LaunchCause::ExplicitRequest, &decision.unmet_explicit_requests),
     ];
     for (cause, unplaced) in unplaced_by_cause {
         if unplaced.is_empty() {

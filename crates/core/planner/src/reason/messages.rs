@@ -436,7 +436,7 @@ impl Vocabulary {
             (KeepReason::Head, _) => "head node",
             (KeepReason::Busy, _) => "in use",
             (KeepReason::NeededByDemand, _) => "needed for pending tasks or actors",
-            (KeepReason::NeededByFloor, _) => "needed for request_resources",
+            (KeepReason::NeededByExplicitRequest, _) => "needed for request_resources",
             (KeepReason::Headroom, _) => "needed as headroom",
             (KeepReason::Min, Self::Ray) => "needed for the minimum of its node type",
             (KeepReason::Min, _) => "needed for the minimum of its pool",

@@ -150,8 +150,8 @@ impl Vocabulary {
     }
 
     /// Formats a call of `request_resources`, such as `request_resources: 2 × {CPU: 2}`.
-    pub fn floor(self, floor: &ExplicitRequest) -> String {
-        let tasks = floor.tasks.iter().map(|task| (task.count, &task.shape));
+    pub fn explicit_request(self, request: &ExplicitRequest) -> String {
+        let tasks = request.tasks.iter().map(|task| (task.count, &task.shape));
         format!("request_resources: {}", self.format_bundles(tasks))
     }
 
@@ -160,7 +160,7 @@ impl Vocabulary {
         match (request.gang, request.bundles) {
             (Some(gang), _) => self.gang(gang),
             (None, [task]) if request.cause == LaunchCause::Demand => self.shape(&task.shape),
-            (None, tasks) => self.floor(&ExplicitRequest { tasks: tasks.to_vec() }),
+            (None, tasks) => self.explicit_request(&ExplicitRequest { tasks: tasks.to_vec() }),
         }
     }
 

@@ -42,7 +42,6 @@ impl Report {
 
         // Ray may list equal tasks more than once, so a key can have several indexes.
         let mut indexes_by_key: BTreeMap<DemandKey, Vec<usize>> = BTreeMap::new();
-        // `gangs` are placement groups, and `floors` are calls of `request_resources`.
         for request in DemandRequest::all(&demand.tasks, &demand.gangs, &demand.explicit_requests) {
             indexes_by_key.entry(DemandKey::from_ray_demand(request)).or_default().push(request.index);
         }

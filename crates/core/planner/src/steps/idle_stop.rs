@@ -53,9 +53,8 @@ pub(crate) fn report_idle_cluster(draft: &mut Draft<'_>, state: &WorkloadState, 
 /// How long all nodes have been idle. `None` if any work is running or pending, or if part of the state was unreadable.
 fn cluster_idle_time(state: &WorkloadState) -> Option<Millis> {
     let demand = &state.demand;
-    // `floors` are calls of `request_resources`, and `gangs` are placement groups.
     let mut requests =
-        demand.tasks.iter().chain(demand.explicit_requests.iter().flat_map(|floor| &floor.tasks));
+        demand.tasks.iter().chain(demand.explicit_requests.iter().flat_map(|request| &request.tasks));
     let has_demand = requests.any(|task| task.count > 0) || !demand.gangs.is_empty();
     if has_demand || !state.skipped.is_empty() || !state.nodes.iter().all(allows_stop) {
         return None;

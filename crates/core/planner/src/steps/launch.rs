@@ -191,8 +191,8 @@ fn launch_blocker(
         return Some(HoldReason::Probing);
     }
 
-    // Capacity that was requested as a whole is launched at once: a pool's minimum, `request_resources` (`Floor`), a
-    // Polars request (`Target`) or a placement group (`Gang`). The upscaling speed limits only the rest.
+    // Capacity that was requested as a whole is launched at once: a pool's minimum, `request_resources`, a Polars
+    // request or a placement group. The upscaling speed limits only the rest.
     let is_exempt_from_speed = match draft.instances[&serial].launch_cause() {
         Some(LaunchCause::Min | LaunchCause::ExplicitRequest | LaunchCause::PolarsTarget) => true,
         Some(LaunchCause::Gang) => !policy.is_ray_exact(),

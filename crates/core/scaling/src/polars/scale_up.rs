@@ -77,7 +77,7 @@ fn plan_launches(input: &ScalingInput, decision: &Decision, mut order: Vec<Offer
         }
     }
 
-    // Use the room that is free now. `LaunchCause::Target` marks launches toward the goal.
+    // Use the room that is free now. `LaunchCause::PolarsTarget` marks launches toward the goal.
     order.retain(|&offering| !input.offerings[offering].is_launch_paused);
     for &offering in &order {
         // `None` means that no worker is terminating, so that all room is free now.

@@ -5,9 +5,8 @@
 //! decides only where demand runs. Its minimums, idle timeouts and check for outdated machines are turned off, and its
 //! maximums remove nothing, because this policy handles all of those itself.
 //!
-//! An *offering* is a kind of machine, which Ray calls a node type. A *gang* is a placement group, and a *floor* is a
-//! `request_resources` call. The *fleet* is the retained machines. Machines have the same *label class* if the same
-//! requests may run on them.
+//! An *offering* is a kind of machine, which Ray calls a node type. A *gang* is a placement group. The *fleet* is the
+//! retained machines. Machines have the same *label class* if the same requests may run on them.
 
 use super::context::Context;
 use super::demand::DemandId;
@@ -157,7 +156,7 @@ fn record_placements(
     decision: &ray_exact::Decision,
     instances: &InstanceList,
 ) -> Option<BTreeMap<usize, NewNode>> {
-    let floor_requests: Vec<PendingRequest> = ctx.requests_of_kind(LaunchCause::ExplicitRequest).collect();
+    let explicit_bundles: Vec<PendingRequest> = ctx.requests_of_kind(LaunchCause::ExplicitRequest).collect();
     let mut new_nodes: BTreeMap<usize, NewNode> = BTreeMap::new();
     let mut counted_pack_nodes = BTreeSet::new();
 
@@ -178,7 +177,7 @@ fn record_placements(
             Demand::Request(task) => (LaunchCause::Demand, ctx.first_alternative(DemandId::task(task))),
             Demand::Gang(gang) => (LaunchCause::Gang, ctx.first_alternative(DemandId::gang(gang))),
             Demand::Constraint(index) => {
-                (LaunchCause::ExplicitRequest, floor_requests.get(index..=index).unwrap_or_default())
+                (LaunchCause::ExplicitRequest, explicit_bundles.get(index..=index).unwrap_or_default())
             }
         };
         let requests: Vec<usize> = pending.iter().map(|pending| pending.request).collect();
@@ -261,9 +260,10 @@ fn record_unplaced(ctx: &Context<'_>, plan: &mut Plan, decision: &ray_exact::Dec
     }
 
     // Ray treats all `request_resources` calls as one constraint, which it meets completely or not at all.
-    let unmet_floor_count = if decision.infeasible_constraint { ctx.input.floors.len() } else { 0 };
+    let unmet_request_count =
+        if decision.infeasible_constraint { ctx.input.explicit_requests.len() } else { 0 };
     let gangs = decision.infeasible_gangs.iter().copied().map(DemandId::gang);
-    for demand in gangs.chain((0..unmet_floor_count).map(DemandId::floor)) {
+    for demand in gangs.chain((0..unmet_request_count).map(DemandId::explicit_request)) {
         let requests = ctx.first_alternative(demand);
         if !requests.is_empty() {
             plan.unplaced.insert(demand, requests.to_vec());

@@ -1,8 +1,8 @@
 //! Builds one [`Plan`] with one [`Heuristic`].
 //!
-//! `request_resources` calls (floors) are placed first, on the total capacity of the machines. Placement groups (gangs)
-//! and tasks follow on the free capacity, in an order that depends on the heuristic. Each step may launch machines,
-//! whose spare room the later steps can use.
+//! `request_resources` calls are placed first, on the total capacity of the machines. Placement groups (gangs) and
+//! tasks follow on the free capacity, in an order that depends on the heuristic. Each step may launch machines, whose
+//! spare room the later steps can use.
 //!
 //! A *batch* is a list of requests that are placed together, and a [`MachineGroup`] is a number of identical machines.
 //! The *fleet* is the machines that are running or starting, and are not being removed.
@@ -71,7 +71,7 @@ pub(super) fn build_plan(
     groups: &[MachineGroup],
 ) -> Plan {
     let mut builder = PlanBuilder::new(ctx, heuristic, fleet, groups);
-    builder.place_floors();
+    builder.place_explicit_requests();
     match heuristic {
         Heuristic::BinPacking => {
             gang::place_gangs(&mut builder, |gang| needs_separate_placement(ctx, gang));
@@ -154,15 +154,15 @@ impl<'c, 'a> PlanBuilder<'c, 'a> {
         plan.cluster.apply(self.ctx, &mut plan.needed_by, batch, placement);
     }
 
-    /// Places the floors. A floor asks for capacity to exist, so it ignores what runs on the machines.
-    fn place_floors(&mut self) {
+    /// Places the `request_resources` calls. Each asks for capacity to exist, so it ignores what runs on the machines.
+    fn place_explicit_requests(&mut self) {
         let ctx = self.ctx;
         let mut batch = RequestBatch::new(ctx, ctx.requests_of_kind(LaunchCause::ExplicitRequest));
         if batch.is_all_placed() {
             return;
         }
 
-        // Swap in the total capacity for this step only, so that floors leave the free capacity to tasks and gangs.
+        // Swap in the total capacity for this step only, so that the free capacity is left to tasks and gangs.
         let mut total_capacity = minimum_groups(ctx, &self.plan.fleet);
         total_capacity.extend(group_machines(ctx, &self.plan.fleet.is_retained, CapacityView::Total));
         let free_capacity = core::mem::replace(&mut self.plan.cluster.groups, total_capacity);
@@ -171,7 +171,7 @@ impl<'c, 'a> PlanBuilder<'c, 'a> {
         self.plan.cluster.groups = free_capacity;
 
         // To tasks and gangs, the new machines are empty. Whether their accelerators and custom resources are wasted
-        // depends only on the floor's requests.
+        // depends only on the bundles of the `request_resources` calls.
         for launch in &placement.on_new {
             let group =
                 MachineGroup::from_launch(ctx, launch.target, launch.count, LaunchCause::ExplicitRequest);

@@ -63,8 +63,8 @@ pub(super) enum FillOrder {
     /// Running machines, apart from those in `PastIdleTimeout`.
     Running,
     /// Machines that have run nothing for longer than their idle timeout, and are removed unless a `request_resources`
-    /// call (a floor) needs them. Used only with [`CapacityView::Total`]. A floor keeps the cheapest first and, at the
-    /// same price, those whose offering is still configured.
+    /// call needs them. Used only with [`CapacityView::Total`]. The call keeps the cheapest first and, at the same
+    /// price, those whose offering is still configured.
     PastIdleTimeout {
         /// The hourly price of one machine, or 0 if it is unknown.
         price: u64,
@@ -80,9 +80,9 @@ pub(super) enum FillOrder {
 pub(super) enum CapacityView {
     /// The free capacity, for tasks and placement groups.
     Free,
-    /// The total capacity, for `request_resources` calls (floors).
+    /// The total capacity, for `request_resources` calls.
     Total,
-    /// The free capacity, but full machines are included too, because they can still hold a floor.
+    /// The free capacity, but full machines are included too, because they can still serve a `request_resources` call.
     FreeIncludingFull,
 }
 
@@ -238,8 +238,8 @@ fn fill_order(ctx: &Context<'_>, machine: usize, view: CapacityView) -> FillOrde
         return FillOrder::Starting;
     }
 
-    // Floors, which are placed on the total capacity, avoid machines that would otherwise be removed. That gains
-    // something only if the machine has a price, or its offering is no longer configured.
+    // `request_resources` calls, which are placed on the total capacity, avoid machines that would otherwise be
+    // removed. That gains something only if the machine has a price, or its offering is no longer configured.
     let price = ctx.offering_of[machine].map_or(0, |offering| ctx.prices[offering]);
     let is_former_offering = ctx.offering_of[machine].is_some() && !ctx.is_configured(machine);
     let is_worth_removing = price > 0 || is_former_offering;

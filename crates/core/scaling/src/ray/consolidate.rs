@@ -1,12 +1,12 @@
-//! Replaces expensive idle machines that only a `request_resources` call (a floor) keeps with cheaper ones.
+//! Replaces expensive idle machines that only a `request_resources` call keeps with cheaper ones.
 //!
 //! For example, a request for 16 CPUs should not keep an idle GPU machine forever. This step plans as if the most
 //! expensive unused machines were gone, and adopts that plan if it places as much for less. The old machines stay until
-//! the new ones are running, because a floor guarantees capacity.
+//! the new ones are running, because the call guarantees capacity.
 //!
 //! An *offering* is a kind of machine that can be launched. A plan's `needed_by` says which kind of demand, if any, the
 //! plan has placed on each existing machine. A machine is *unused* if it has run no work for longer than its idle
-//! timeout, whether or not a floor needs it.
+//! timeout, whether or not a `request_resources` call needs it.
 
 use super::best_plan::{self, AllowedPlans};
 use super::context::Context;
@@ -20,24 +20,25 @@ use ostler_model::{LaunchCause, OfferingIx, Quantity};
 /// How many price thresholds are tried, the highest first. Each one takes a plan of its own.
 const PRICE_THRESHOLDS_MAX: usize = 3;
 
-/// Returns a cheaper plan in which floors use other machines, or `current` if none is found. The new plan still keeps
-/// the old machines if their replacements are not running yet.
-pub(super) fn move_floors_to_cheaper_machines(
+/// Returns a cheaper plan in which `request_resources` calls use other machines, or `current` if none is found. The new
+/// plan still keeps the old machines if their replacements are not running yet.
+pub(super) fn move_explicit_requests_to_cheaper_machines(
     ctx: &mut Context<'_>,
     allowed: AllowedPlans,
     current: Plan,
 ) -> Plan {
-    if !current.needed_by.contains(&NeededBy::Floor) {
+    if !current.needed_by.contains(&NeededBy::ExplicitRequest) {
         return current;
     }
 
-    // Find the unused machines that only a floor could keep. The prices of those that one does keep are the thresholds.
+    // Find the unused machines that only a `request_resources` call could keep. The prices of those that a call does
+    // keep are the thresholds.
     let unused = removable_above_minimum(ctx, &current, |machine| {
         current.needed_by[machine] != NeededBy::Demand && is_unused_past_timeout(ctx, machine)
     });
     let prices: BTreeSet<u64> = unused
         .iter()
-        .filter(|&&machine| current.needed_by[machine] == NeededBy::Floor)
+        .filter(|&&machine| current.needed_by[machine] == NeededBy::ExplicitRequest)
         .map(|&machine| known_cost(ctx, machine))
         .collect();
     let cheapest = ctx.offerings().map(|offering| ctx.cost(offering)).min().unwrap_or(0);
@@ -52,29 +53,31 @@ pub(super) fn move_floors_to_cheaper_machines(
             continue;
         }
 
-        // Skip a plan that only moves a floor from one spot market (an instance type in a zone) to another. A later
-        // step spreads spot launches over the markets, and could launch the old type again.
+        // Skip a plan that only moves a `request_resources` call from one spot market (an instance type in a zone) to
+        // another. A later step spreads spot launches over the markets, and could launch the old type again.
         let replaced = expensive
             .iter()
             .filter(|&&machine| {
-                current.needed_by[machine] == NeededBy::Floor && plan.needed_by[machine] != NeededBy::Floor
+                current.needed_by[machine] == NeededBy::ExplicitRequest
+                    && plan.needed_by[machine] != NeededBy::ExplicitRequest
             })
             .filter_map(|&machine| ctx.offering_of[machine])
             .map(|offering| (offering, 1));
-        let floor_launches: Vec<(OfferingIx, u64)> = plan
+        let request_launches: Vec<(OfferingIx, u64)> = plan
             .launches
             .iter()
             .filter(|&(&(_, cause), _)| cause == LaunchCause::ExplicitRequest)
             .map(|(&(offering, _), &count)| (offering, count))
             .collect();
-        if only_changes_spot_markets(ctx, replaced, &floor_launches) {
+        if only_changes_spot_markets(ctx, replaced, &request_launches) {
             continue;
         }
 
-        // Keep the old machines for as long as the floor counts on a machine that is not running yet.
-        let waits_for_machines = !floor_launches.is_empty()
-            || (0..plan.needed_by.len())
-                .any(|machine| plan.needed_by[machine] == NeededBy::Floor && ctx.is_starting(machine));
+        // Keep the old machines for as long as a `request_resources` call counts on a machine that is not running yet.
+        let waits_for_machines = !request_launches.is_empty()
+            || (0..plan.needed_by.len()).any(|machine| {
+                plan.needed_by[machine] == NeededBy::ExplicitRequest && ctx.is_starting(machine)
+            });
         if waits_for_machines {
             for &machine in &expensive {
                 plan.needed_by[machine] = plan.needed_by[machine].max(current.needed_by[machine]);
@@ -125,19 +128,19 @@ fn spot_cores(ctx: &Context<'_>, machines: impl IntoIterator<Item = (OfferingIx,
     Some(cores)
 }
 
-/// Puts `machines`, without which `plan` was built, back into it. Where `plan` launches their offering for a floor,
-/// they replace those launches.
+/// Puts `machines`, without which `plan` was built, back into it. Where `plan` launches their offering for a
+/// `request_resources` call, they replace those launches.
 fn restore_machines(ctx: &Context<'_>, current: &Plan, plan: &mut Plan, machines: &[usize]) {
-    // Machines that already hold a floor are the first to stay.
-    let (holding_floor, others): (Vec<usize>, Vec<usize>) =
-        machines.iter().partition(|&&machine| current.needed_by[machine] == NeededBy::Floor);
-    for machine in holding_floor.into_iter().chain(others) {
+    // Machines that already serve a `request_resources` call are the first to stay.
+    let (serving_request, others): (Vec<usize>, Vec<usize>) =
+        machines.iter().partition(|&&machine| current.needed_by[machine] == NeededBy::ExplicitRequest);
+    for machine in serving_request.into_iter().chain(others) {
         if let Some(offering) = ctx.offering_of[machine]
             && let Some(count) = plan.launches.get_mut(&(offering, LaunchCause::ExplicitRequest))
             && *count > 0
         {
             *count -= 1;
-            plan.needed_by[machine] = NeededBy::Floor;
+            plan.needed_by[machine] = NeededBy::ExplicitRequest;
         }
     }
     plan.launches.retain(|_, count| *count > 0);

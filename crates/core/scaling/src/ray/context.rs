@@ -4,8 +4,8 @@
 //! are integers in ten-thousandths of a unit. A set of resources is a *mask*, with one [bit](resource_bit) for each.
 //! Every step of the policy reads the resulting [`Context`].
 //!
-//! A *gang* is a placement group, a *floor* is a `request_resources` call, and *headroom* is spare capacity that is
-//! kept free. An *offering* is a kind of machine that a pool can launch.
+//! A *gang* is a placement group, and *headroom* is spare capacity that is kept free. An *offering* is a kind of
+//! machine that a pool can launch.
 //!
 //! A new machine *wastes* a custom resource or an accelerator if none of its work requests it. Accelerators count as
 //! waste only with the setting `conserve_gpu`.
@@ -75,7 +75,8 @@ pub(super) struct Context<'a> {
 
     /// The distinct requests (resources and label selectors). A *request index* is a position in this table.
     pub(super) requests: RequestTable<'a>,
-    /// For each task, gang and floor, the alternative lists of requests that satisfy it, in order of preference.
+    /// For each task, gang and `request_resources` call, the alternative lists of requests that satisfy it, in order of
+    /// preference.
     pub(super) demands: BTreeMap<DemandId, Vec<Vec<PendingRequest>>>,
     /// The request index of each entry of `input.headroom`.
     pub(super) headroom_requests: Vec<usize>,
@@ -381,7 +382,7 @@ impl<'a> Context<'a> {
         &self.demands[&demand][0]
     }
 
-    /// All tasks, all gangs or all floors, each with its first alternative.
+    /// All tasks, all gangs or all `request_resources` calls, each with its first alternative.
     pub(super) fn demands_of_kind(
         &self,
         cause: LaunchCause,

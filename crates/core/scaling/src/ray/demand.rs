@@ -1,5 +1,5 @@
-//! Converts tasks, placement groups (gangs) and `request_resources` calls (floors) to lists of [`PendingRequest`]s, so
-//! that one placement algorithm serves all three.
+//! Converts tasks, placement groups (gangs) and `request_resources` calls to lists of [`PendingRequest`]s, so that one
+//! placement algorithm serves all three.
 
 use super::fit::PendingRequest;
 use super::request::RequestTable;
@@ -8,7 +8,7 @@ use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 use ostler_model::{DemandRequest, LaunchCause, Strategy};
 
-/// Identifies a task, a gang, a floor, or the minimum of an offering (a kind of machine).
+/// Identifies a task, a gang, a `request_resources` call, or the minimum of an offering (a kind of machine).
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct DemandId {
     /// The kind of demand. Tasks have [`LaunchCause::Demand`].
@@ -26,7 +26,7 @@ impl DemandId {
         Self { cause: LaunchCause::Gang, index }
     }
 
-    pub(super) const fn floor(index: usize) -> Self {
+    pub(super) const fn explicit_request(index: usize) -> Self {
         Self { cause: LaunchCause::ExplicitRequest, index }
     }
 }

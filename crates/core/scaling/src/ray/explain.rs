@@ -11,15 +11,15 @@ use alloc::string::ToString;
 use alloc::vec::Vec;
 use ostler_model::{LaunchCause, OfferingId, OfferingIx, Quantity};
 
-/// Adds the plan's pending tasks, placement groups (gangs) and `request_resources` calls (floors) to the decision. A
-/// gang also counts as pending while it waits for a launch that tests whether the provider has capacity again.
+/// Adds the plan's pending tasks, placement groups (gangs) and `request_resources` calls to the decision. A gang also
+/// counts as pending while it waits for a launch that tests whether the provider has capacity again.
 pub(super) fn report_unplaced(ctx: &Context<'_>, plan: &Plan, decision: &mut Decision) {
     let awaiting_probe = plan.gangs_awaiting_probe.iter().map(|&gang| (DemandId::gang(gang), 1));
     for (demand, shortfall) in plan.shortfalls().chain(awaiting_probe) {
-        // Unmet minimums are not demand. A floor or a gang counts as one, and tasks by their number.
+        // Unmet minimums are not demand. A `request_resources` call or a gang counts as one, and tasks by their number.
         let (list, count) = match demand.cause {
             LaunchCause::Min => continue,
-            LaunchCause::ExplicitRequest => (&mut decision.unmet_floors, 1),
+            LaunchCause::ExplicitRequest => (&mut decision.unmet_explicit_requests, 1),
             LaunchCause::Gang => (&mut decision.unplaced_gangs, 1),
             _ => (&mut decision.unplaced_tasks, shortfall),
         };

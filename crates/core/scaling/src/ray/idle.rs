@@ -8,9 +8,10 @@
 //! of these stages, as in Ray.
 //!
 //! A running node has two clocks. `unused` is the time since it last ran work. `idle` also restarts whenever the node
-//! is needed for a `request_resources` call (a *floor*) or for spare capacity (*headroom*). For example, a node that
-//! ran its last task an hour ago, and held a floor until a minute ago, is unused for an hour and idle for a minute.
-//! Removal depends on `idle`. Other steps use `unused` to find the nodes that only a floor or headroom keeps.
+//! is needed for a `request_resources` call or for spare capacity (*headroom*). For example, a node that ran its last
+//! task an hour ago, and served a `request_resources` call until a minute ago, is unused for an hour and idle for a
+//! minute. Removal depends on `idle`. Other steps use `unused` to find the nodes that only a `request_resources` call
+//! or headroom keeps.
 
 use super::context::Context;
 use super::plan::{NeededBy, Plan};
@@ -181,7 +182,7 @@ fn keep_reason(ctx: &Context<'_>, plan: &Plan, index: usize) -> KeepReason {
     }
     match plan.needed_by[index] {
         NeededBy::Demand => return KeepReason::NeededByDemand,
-        NeededBy::Floor => return KeepReason::NeededByFloor,
+        NeededBy::ExplicitRequest => return KeepReason::NeededByExplicitRequest,
         NeededBy::Headroom => return KeepReason::Headroom,
         NeededBy::Nothing => {}
     }

@@ -5,7 +5,7 @@
 //! block it, and removes only these.
 //!
 //! An *offering* is a kind of machine that can be launched. It is *backing off* while its launches are paused after a
-//! refusal. A *floor* is a `request_resources` call, and *headroom* is spare capacity that is kept free.
+//! refusal. *Headroom* is spare capacity that is kept free.
 //!
 //! A plan's `needed_by` says which kind of demand it has placed on each machine. A running node may report no capacity
 //! at all, and then occupies room under the limits to no purpose.
@@ -85,11 +85,11 @@ fn may_remove_early(ctx: &Context<'_>, plan: &Plan, index: usize) -> bool {
     let machine = &ctx.input.machines[index];
     let Some(node) = &machine.node else { return false };
 
-    // `unused` is the time since the node last ran work. `idle` also restarts whenever a floor or headroom needs the
-    // node, so it cannot be used for those nodes.
+    // `unused` is the time since the node last ran work. `idle` also restarts whenever a `request_resources` call or
+    // headroom needs the node, so it cannot be used for those nodes.
     let is_idle = match plan.needed_by[index] {
         NeededBy::Nothing => node.idle > Millis(0),
-        NeededBy::Headroom | NeededBy::Floor => node.unused > Millis(0),
+        NeededBy::Headroom | NeededBy::ExplicitRequest => node.unused > Millis(0),
         NeededBy::Demand => false,
     };
     if node.busy || !is_idle {
@@ -110,7 +110,7 @@ fn may_remove_early(ctx: &Context<'_>, plan: &Plan, index: usize) -> bool {
 /// How much the pending demand loses if a machine is removed, from least to most.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Loss {
-    /// Neither a `request_resources` call (a floor) nor a pending request can use the machine.
+    /// Neither a `request_resources` call nor a pending request can use the machine.
     Useless,
     /// The machine is useful, but could be launched again.
     Replaceable,
@@ -128,9 +128,9 @@ fn loss(ctx: &Context<'_>, plan: &Plan, machine: usize) -> Loss {
     }
 }
 
-/// Whether a floor needs the machine, or a request of some unplaced demand would fit on it.
+/// Whether a `request_resources` call needs the machine, or a request of some unplaced demand would fit on it.
 fn is_useful(ctx: &Context<'_>, plan: &Plan, machine: usize) -> bool {
-    if plan.needed_by[machine] == NeededBy::Floor {
+    if plan.needed_by[machine] == NeededBy::ExplicitRequest {
         return true;
     }
     let Some(capacity) = &ctx.capacities[machine] else { return false };
@@ -188,14 +188,14 @@ fn find_fewest_removals(
 
 /// Whether `plan`, which assumes that the machines in `removed` are gone, places all that `current` places and more.
 fn is_improvement(plan: &Plan, current: &Plan, removed: &[usize]) -> bool {
-    // A floor loses capacity while its machines are replaced. That is worthwhile only if the floor is then met
-    // completely, so an unmet floor counts as 1, however much is missing.
-    let replaces_floor_machines =
-        removed.iter().any(|&machine| current.needed_by[machine] == NeededBy::Floor);
+    // A `request_resources` call loses capacity while its machines are replaced. That is worthwhile only if the call is
+    // then met completely, so an unmet call counts as 1, however much is missing.
+    let affects_explicit_request =
+        removed.iter().any(|&machine| current.needed_by[machine] == NeededBy::ExplicitRequest);
     let shortfall = |plan: &Plan| {
         let mut total: u64 = 0;
         for (demand, count) in plan.shortfalls() {
-            let counts_as_one = replaces_floor_machines && demand.cause == LaunchCause::ExplicitRequest;
+            let counts_as_one = affects_explicit_request && demand.cause == LaunchCause::ExplicitRequest;
             total = total.saturating_add(if counts_as_one { 1 } else { count });
         }
         total

@@ -1,15 +1,15 @@
 //! The default scaling policy for Ray: finds machines for all tasks, placement groups and `request_resources` calls at
-//! the lowest price. In the code, a placement group is a *gang*, and a `request_resources` call is a *floor*. An
-//! *offering* is one kind of machine that a pool can launch, and *headroom* is spare capacity that is kept free.
+//! the lowest price. In the code, a placement group is a *gang*. An *offering* is one kind of machine that a pool can
+//! launch, and *headroom* is spare capacity that is kept free.
 //!
 //! A decision has these steps, each of which sees what the earlier ones placed:
 //!
 //! 1. Remove outdated machines, and bring each offering between its minimum and maximum ([`retained_fleet`]).
-//! 2. Place floors on the total capacity of machines. Then place gangs and tasks on free capacity, and the rest on
-//!    new machines ([`builder`]).
+//! 2. Place `request_resources` calls on the total capacity of machines. Then place gangs and tasks on free capacity,
+//!    and the rest on new machines ([`builder`]).
 //! 3. Because step 2 is greedy, repeat it with several heuristics, add the plan that Ray itself would make, and take
 //!    the best ([`best_plan`]). A backtracking [`search`] tries to place what is still pending.
-//! 4. Move floors to cheaper machines ([`consolidate`]), and keep [`headroom`].
+//! 4. Move `request_resources` calls to cheaper machines ([`consolidate`]), and keep [`headroom`].
 //! 5. Remove machines whose [`idle`] timeout has passed, or whose room under a limit is needed ([`make_room`]). If
 //!    there are any, start again without them.
 //!
@@ -143,7 +143,7 @@ fn decide_within_price_factor(input: &ScalingInput, allowed: AllowedPlans) -> De
         < launch_price(input, &preferred);
     let serves_same_demand = unconstrained.unplaced_tasks == preferred.unplaced_tasks
         && unconstrained.unplaced_gangs == preferred.unplaced_gangs
-        && unconstrained.unmet_floors == preferred.unmet_floors;
+        && unconstrained.unmet_explicit_requests == preferred.unmet_explicit_requests;
     if is_far_cheaper && serves_same_demand { unconstrained } else { preferred }
 }
 
@@ -207,8 +207,8 @@ fn plan_until_no_idle_removals(ctx: &mut Context<'_>, allowed: AllowedPlans) -> 
     loop {
         // Steps 1 to 3: apply the configuration, place the demand with each heuristic, and take the best plan.
         let plan = best_plan::find(ctx, allowed);
-        // Step 4: move floors to cheaper machines, and keep machines for headroom.
-        let mut plan = consolidate::move_floors_to_cheaper_machines(ctx, allowed, plan);
+        // Step 4: move `request_resources` calls to cheaper machines, and keep machines for headroom.
+        let mut plan = consolidate::move_explicit_requests_to_cheaper_machines(ctx, allowed, plan);
         let missing_headroom = headroom::keep_machines(ctx, &mut plan);
 
         // Step 5: find idle machines. They are removed before their idle timeout only if none has reached it.

@@ -21,7 +21,7 @@ pub(super) enum NeededBy {
     /// Spare capacity that is kept free.
     Headroom,
     /// A `request_resources` call.
-    Floor,
+    ExplicitRequest,
     /// A pending task or placement group.
     Demand,
 }
@@ -31,7 +31,7 @@ impl NeededBy {
     pub(super) const fn from_cause(cause: LaunchCause) -> Self {
         match cause {
             LaunchCause::Min => Self::Nothing,
-            LaunchCause::ExplicitRequest => Self::Floor,
+            LaunchCause::ExplicitRequest => Self::ExplicitRequest,
             _ => Self::Demand,
         }
     }

@@ -3,8 +3,8 @@
 //! The search places a set of requests completely or not at all. [`place_leftovers`] therefore adds one pending demand
 //! at a time to what a plan already places, and keeps each addition for which the search finds a solution.
 //!
-//! A *demand* is a set of identical tasks, a placement group (gang) or a `request_resources` call (floor). A
-//! [`MachineGroup`] is a number of identical machines, and an *offering* is a kind of machine that can be launched.
+//! A *demand* is a set of identical tasks, a placement group (gang) or a `request_resources` call. A [`MachineGroup`]
+//! is a number of identical machines, and an *offering* is a kind of machine that can be launched.
 
 use super::builder::{Heuristic, PlanBuilder};
 use super::cluster::{CapacityView, MachineGroup, group_machines};
@@ -32,8 +32,12 @@ pub(super) fn place_leftovers(ctx: &Context<'_>, mut plan: Plan) -> Plan {
         return plan;
     }
 
-    // A full machine can still hold a floor, which counts the total capacity.
-    let view = if ctx.input.floors.is_empty() { CapacityView::Free } else { CapacityView::FreeIncludingFull };
+    // A full machine can still serve a `request_resources` call, which counts the total capacity.
+    let view = if ctx.input.explicit_requests.is_empty() {
+        CapacityView::Free
+    } else {
+        CapacityView::FreeIncludingFull
+    };
     let groups = group_machines(ctx, &plan.fleet.is_retained, view);
     let empty = PlanBuilder::new(ctx, Heuristic::Score, &plan.fleet, &groups);
     if empty.plan.cluster.groups.len() > MACHINE_GROUPS_MAX {

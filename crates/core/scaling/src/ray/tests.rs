@@ -198,7 +198,7 @@ fn request_resources_keeps_the_cheapest_idle_machine() {
         machines.into(),
         Vec::new(),
     );
-    input.floors = [ExplicitRequest { tasks: [tasks_needing(4, "CPU 1")].into() }].into();
+    input.explicit_requests = [ExplicitRequest { tasks: [tasks_needing(4, "CPU 1")].into() }].into();
     assert_eq!(decide_as_text(&input), "-dear");
 }
 

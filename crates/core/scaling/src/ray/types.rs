@@ -2,8 +2,8 @@
 //! [`ray_exact`](crate::ray_exact), use these types.
 //!
 //! A pool is a named group of machines in the configuration. An *offering* is one kind of machine that a pool can
-//! launch, and corresponds to one of Ray's node types. As in Ray's autoscaler, a *gang* is a placement group. A *floor*
-//! is a `request_resources` call, and *headroom* is spare capacity that is kept free.
+//! launch, and corresponds to one of Ray's node types. As in Ray's autoscaler, a *gang* is a placement group.
+//! *Headroom* is spare capacity that is kept free.
 
 use crate::decision::{Launch, Removal, Unfit};
 use crate::fleet::{MachineIx, Stage};
@@ -47,8 +47,8 @@ pub struct ScalingInput {
     pub tasks: Vec<Task>,
     /// Pending placement groups (gangs), each of which is placed completely or not at all.
     pub gangs: Vec<Gang>,
-    /// The `request_resources` calls (floors): capacity that must exist, whether it is in use or not.
-    pub floors: Vec<ExplicitRequest>,
+    /// The `request_resources` calls: capacity that must exist, whether it is in use or not.
+    pub explicit_requests: Vec<ExplicitRequest>,
     /// Capacity to keep free for future work.
     pub headroom: Vec<Headroom>,
     /// Whether launches have just been decided or are still queued. If so, nothing is launched for headroom yet.
@@ -68,7 +68,7 @@ pub struct ScalingInput {
 impl ScalingInput {
     /// All tasks, placement groups and `request_resources` calls, in a common form.
     pub fn demands(&self) -> impl Iterator<Item = DemandRequest<'_>> {
-        DemandRequest::all(&self.tasks, &self.gangs, &self.floors)
+        DemandRequest::all(&self.tasks, &self.gangs, &self.explicit_requests)
     }
 
     /// The offerings that are still in the configuration.
@@ -174,8 +174,8 @@ pub struct Decision {
     pub unplaced_tasks: Vec<Unplaced>,
     /// The entries of [`ScalingInput::gangs`] that could not be placed.
     pub unplaced_gangs: Vec<Unplaced>,
-    /// The entries of [`ScalingInput::floors`] that cannot be met.
-    pub unmet_floors: Vec<Unplaced>,
+    /// The entries of [`ScalingInput::explicit_requests`] that cannot be met.
+    pub unmet_explicit_requests: Vec<Unplaced>,
     /// The entries of [`ScalingInput::headroom`] for which their pool cannot launch enough machines.
     pub unmet_headroom: Vec<Unplaced>,
     /// The indices of the placement groups that Ray should start at once, because each fits on the running nodes.
@@ -192,9 +192,9 @@ pub struct Decision {
 /// Demand that could not be placed.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Unplaced {
-    /// The index in the input's list of tasks, gangs, floors or headroom.
+    /// The index in the input's list of tasks, gangs, explicit requests or headroom.
     pub index: usize,
-    /// The number of requests that were not placed. It is always 1 for a gang or a floor.
+    /// The number of requests that were not placed. It is always 1 for a gang or an explicit request.
     pub count: u64,
     /// For each offering, in the order of the configuration, why it cannot serve the demand.
     pub reasons: Vec<(OfferingId, Unfit)>,
@@ -211,7 +211,8 @@ pub enum KeepReason {
     /// Pending tasks or placement groups are planned on the machine.
     NeededByDemand,
     /// A `request_resources` call counts on the machine's capacity.
-    NeededByFloor,
+    #[serde(rename = "needed_by_floor")]
+    NeededByExplicitRequest,
     /// The machine provides headroom.
     Headroom,
     /// The machine's pool would fall below its minimum.

@@ -145,7 +145,7 @@ fn show(problem: &ScalingInput, decision: &Decision) -> String {
     for left in &decision.unplaced_gangs {
         write!(text, " gang {} waits", left.index).unwrap();
     }
-    for _ in &decision.unmet_floors {
+    for _ in &decision.unmet_explicit_requests {
         text.push_str(" floor not met in full");
     }
     for fault in &decision.faults {

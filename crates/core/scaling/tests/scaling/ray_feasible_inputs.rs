@@ -88,7 +88,7 @@ fn add_demand(dice: &mut Dice, problem: &mut ScalingInput, fleet: &[Offering]) {
     }
     problem.gangs.iter_mut().for_each(|gang| gang.bundles.retain(|bundle| bundle.count > 0));
     problem.gangs.retain(|gang| gang.size() > 0);
-    problem.floors.extend((dice.below(4) == 0).then(|| ExplicitRequest { tasks: vec![standing] }));
+    problem.explicit_requests.extend((dice.below(4) == 0).then(|| ExplicitRequest { tasks: vec![standing] }));
 }
 
 fn planted(seed: u64) -> ScalingInput {
@@ -147,8 +147,9 @@ fn nothing_waits_that_some_fleet_holds() {
         let mut problem = planted(seed);
         let mut decision = decide(&problem);
         assert!(keeps_the_limits(&problem, &decision), "seed {seed}: {decision:?}");
-        let waits =
-            |one: &Decision| one.unplaced_tasks.len() + one.unplaced_gangs.len() + one.unmet_floors.len() > 0;
+        let waits = |one: &Decision| {
+            one.unplaced_tasks.len() + one.unplaced_gangs.len() + one.unmet_explicit_requests.len() > 0
+        };
         if waits(&decision) && decision.kept.iter().any(|(_, why)| *why == KeepReason::NeededByDemand) {
             // Work that fits on an idle machine starts there at once, so such a machine cannot make room.
             for machine in std::mem::take(&mut problem.machines) {

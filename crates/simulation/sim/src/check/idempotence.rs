@@ -48,8 +48,8 @@ pub(crate) fn check_idempotence(snapshot: &Snapshot, first: &Plan) -> Result<(),
         let undoes_earlier = further.steps.iter().any(|step| earlier.iter().any(|steps| undoes(step, steps)));
         let is_allowed_follow_up = earlier.len() <= allowed_follow_ups;
         let is_second_plan = earlier.len() == 1;
-        let is_allowed =
-            is_allowed_follow_up || (is_second_plan && swaps_floor_machines(first, &further.steps));
+        let is_allowed = is_allowed_follow_up
+            || (is_second_plan && swaps_explicit_request_machines(first, &further.steps));
         if !is_allowed || undoes_earlier {
             let earlier: Vec<String> = earlier.iter().map(|steps| format_steps(steps)).collect();
             return Err(format!(
@@ -98,15 +98,17 @@ fn is_forced(step: &Step) -> bool {
     )
 }
 
-/// Whether the `second` plan only swaps machines that the `first` kept for a floor, which is a `request_resources`
-/// call.
+/// Whether the `second` plan only swaps machines that the `first` kept for a `request_resources` call.
 ///
-/// A floor counts whole machines, busy or not, so a machine that is launched for work serves the floor too. An idle
-/// machine that was kept only for the floor may then be removed, or replaced by a smaller one.
-fn swaps_floor_machines(first: &Plan, second: &[Step]) -> bool {
-    let reports =
-        first.report.instances.iter().filter(|report| report.kept == Some(KeepReason::NeededByFloor));
-    let kept_for_floor: Vec<&InstanceId> = reports.map(|report| &report.instance).collect();
+/// A `request_resources` call counts whole machines, busy or not, so a machine that is launched for work serves the
+/// call too. An idle machine that was kept only for the call may then be removed, or replaced by a smaller one.
+fn swaps_explicit_request_machines(first: &Plan, second: &[Step]) -> bool {
+    let reports = first
+        .report
+        .instances
+        .iter()
+        .filter(|report| report.kept == Some(KeepReason::NeededByExplicitRequest));
+    let kept_for_request: Vec<&InstanceId> = reports.map(|report| &report.instance).collect();
     let launches_for_work = first
         .steps
         .iter()
@@ -115,10 +117,12 @@ fn swaps_floor_machines(first: &Plan, second: &[Step]) -> bool {
     // `Wanted` is the decision to launch a machine, and `LaunchRequested` the launch call that follows from it.
     let is_part_of_swap = |step: &Step| match step.reason {
         Reason::Wanted { cause } => cause == LaunchCause::ExplicitRequest,
-        Reason::Removed { cause } => cause == RemovalCause::Idle && kept_for_floor.contains(&&step.instance),
+        Reason::Removed { cause } => {
+            cause == RemovalCause::Idle && kept_for_request.contains(&&step.instance)
+        }
         _ => matches!(step.event, Some(Event::LaunchRequested { .. })),
     };
-    launches_for_work && !kept_for_floor.is_empty() && second.iter().all(is_part_of_swap)
+    launches_for_work && !kept_for_request.is_empty() && second.iter().all(is_part_of_swap)
 }
 
 /// Whether `step` reverses one of `earlier_steps`, which means that both decide to launch, remove or keep one instance.

@@ -1,8 +1,8 @@
 //! The work on the simulated Ray cluster (tasks, placement groups and `request_resources` calls), and the demand that
 //! Ray reports for it.
 //!
-//! In Ostler's model of that [`Demand`], a placement group is a [`Gang`], a `request_resources` call is a [`Floor`],
-//! and a [`Shape`] is the resources and label selectors of one task or bundle.
+//! In Ostler's model of that [`Demand`], a placement group is a [`Gang`], and a [`Shape`] is the resources and label
+//! selectors of one task or bundle.
 
 use ostler_config::scenario::{Event, PlacementGroup, RequestResources, Tasks};
 use ostler_model::demand::ACCELERATORS;
@@ -143,7 +143,7 @@ fn selectors(labels: &Labels) -> Vec<Selector> {
 pub(super) fn demand(work: &[Work], first_unfinished: usize, submitted_by: Timestamp) -> Demand {
     let mut tasks: BTreeMap<&Shape, u64> = BTreeMap::new();
     let mut gangs = Vec::new();
-    let mut floors = Vec::new();
+    let mut explicit_requests = Vec::new();
     for (index, work) in
         work.iter().enumerate().skip(first_unfinished).filter(|(_, work)| work.is_pending(submitted_by))
     {
@@ -158,12 +158,13 @@ pub(super) fn demand(work: &[Work], first_unfinished: usize, submitted_by: Times
                 details: String::new(),
             }),
             WorkKind::RequestResources { shape, count } => {
-                floors.push(ExplicitRequest { tasks: vec![Task { shape: shape.clone(), count: *count }] });
+                explicit_requests
+                    .push(ExplicitRequest { tasks: vec![Task { shape: shape.clone(), count: *count }] });
             }
         }
     }
     let tasks = tasks.into_iter().map(|(shape, count)| Task { shape: shape.clone(), count }).collect();
-    Demand { tasks, gangs, explicit_requests: floors }
+    Demand { tasks, gangs, explicit_requests }
 }
 
 /// How much of a resource `count` bundles need on one node. A fractional request cannot span two accelerators, so three

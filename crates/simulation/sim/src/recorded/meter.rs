@@ -234,7 +234,7 @@ fn find_obstacle(record: &InstanceReport) -> Option<Obstacle> {
         (Some(RayKeepReason::NotIdleLongEnough), _) => {
             return Some(Obstacle::new("the idle timeout", "lower `idle_timeout`"));
         }
-        (Some(RayKeepReason::NeededByFloor), _) => {
+        (Some(RayKeepReason::NeededByExplicitRequest), _) => {
             return Some(Obstacle::new("`request_resources`", "withdraw the request sooner"));
         }
         _ => return None,

@@ -6,7 +6,7 @@
 //! tasks of one GPU or one CPU each.
 //!
 //! A [`Frame`] has the changes since the previous observation, and a [`Shape`] is the resources and label selectors of
-//! one task. A [`Gang`] is a placement group, and a [`Floor`] is a `request_resources` call.
+//! one task. A [`Gang`] is a placement group.
 
 use super::history::FrameTime;
 use super::nodes::NodeTracker;
@@ -139,7 +139,7 @@ pub(super) struct TaskTracker {
     /// The pending and the running placement groups.
     gangs: BTreeMap<GangId, (Gang, Batch)>,
     /// The calls of `request_resources` that are in force, each with the time at which it was made.
-    floors: Vec<(ExplicitRequest, Millis)>,
+    explicit_requests: Vec<(ExplicitRequest, Millis)>,
     /// Since when work has been pending without a new node appearing.
     pending_since: Option<Millis>,
     /// The number of nodes that had ever existed at the previous frame.
@@ -178,7 +178,7 @@ impl TaskTracker {
         self.update_gangs(now.at, &mut unexplained);
         self.update_tasks(now.at, &mut unexplained);
         self.guess_tasks(now.at, unexplained);
-        self.update_floors(now.at);
+        self.update_explicit_requests(now.at);
     }
 
     /// Stores what is pending, and begins to track its shapes and placement groups.
@@ -279,15 +279,16 @@ impl TaskTracker {
     }
 
     /// Ends the calls of `request_resources` that Ray no longer reports, and notes new ones.
-    fn update_floors(&mut self, at: Millis) {
-        for (floor, since) in
-            self.floors.extract_if(.., |(floor, _)| !self.demand.explicit_requests.contains(floor))
+    fn update_explicit_requests(&mut self, at: Millis) {
+        for (request, since) in self
+            .explicit_requests
+            .extract_if(.., |(request, _)| !self.demand.explicit_requests.contains(request))
         {
-            self.history.add_floor(&floor, since, WorkEnd::Finished(at));
+            self.history.add_explicit_request(&request, since, WorkEnd::Finished(at));
         }
-        for floor in &self.demand.explicit_requests {
-            if self.floors.iter().all(|(known, _)| known != floor) {
-                self.floors.push((floor.clone(), at));
+        for request in &self.demand.explicit_requests {
+            if self.explicit_requests.iter().all(|(known, _)| known != request) {
+                self.explicit_requests.push((request.clone(), at));
             }
         }
     }
@@ -303,8 +304,8 @@ impl TaskTracker {
         for (gang, batch) in self.gangs.into_values() {
             history.add_gang(&gang, batch, WorkEnd::Unfinished(end));
         }
-        for (floor, since) in self.floors {
-            history.add_floor(&floor, since, WorkEnd::Unfinished(end));
+        for (request, since) in self.explicit_requests {
+            history.add_explicit_request(&request, since, WorkEnd::Unfinished(end));
         }
         history
             .requests
@@ -350,9 +351,9 @@ impl TaskHistory {
     }
 
     /// Adds a call of `request_resources` that was in force from `since` to `end`.
-    fn add_floor(&mut self, floor: &ExplicitRequest, since: Millis, end: WorkEnd) {
+    fn add_explicit_request(&mut self, request: &ExplicitRequest, since: Millis, end: WorkEnd) {
         let batch = Batch { count: 1, arrived_at: since, started_at: Some(since), is_guessed: false };
-        for task in &floor.tasks {
+        for task in &request.tasks {
             self.add(WorkKind::RequestResources { shape: task.shape.clone(), count: task.count }, batch, end);
         }
     }

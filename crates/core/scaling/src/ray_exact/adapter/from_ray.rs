@@ -3,7 +3,7 @@
 //! where Ray placed the demand.
 //!
 //! Ostler calls a node type an *offering*, a placement group a *gang*, and Ray's cluster resource constraint
-//! (`request_resources`) a *floor*.
+//! (`request_resources`) an *explicit request*.
 
 use super::explain::reasons_by_offering;
 use super::to_ray::to_seconds;
@@ -64,10 +64,11 @@ fn add_unplaced(input: &ScalingInput, ray_decision: &ray::Decision, decision: &m
         decision.unplaced_gangs.push(unplaced(index, 1, shape));
     }
     if ray_decision.infeasible_constraint {
-        let shape = input.floors.first().and_then(|floor| floor.tasks.first()).map(|task| &task.shape);
-        // Ray merges all floors into one constraint, which is reported as the first floor.
-        let first_floor = 0;
-        decision.unmet_floors.push(unplaced(first_floor, 1, shape));
+        let shape =
+            input.explicit_requests.first().and_then(|request| request.tasks.first()).map(|task| &task.shape);
+        // Ray merges all explicit requests into one constraint, which is reported as the first of them.
+        let first_request = 0;
+        decision.unmet_explicit_requests.push(unplaced(first_request, 1, shape));
     }
 }
 
@@ -148,7 +149,7 @@ fn keep_reasons(
     for placed in &ray_decision.placed {
         if let ray::NodeRef::Instance(machine) = placed.node {
             let need = match placed.demand {
-                ray::Demand::Constraint(_) => KeepReason::NeededByFloor,
+                ray::Demand::Constraint(_) => KeepReason::NeededByExplicitRequest,
                 ray::Demand::Request(_) | ray::Demand::Gang(_) => KeepReason::NeededByDemand,
             };
             needs.entry(machine).or_insert(need);

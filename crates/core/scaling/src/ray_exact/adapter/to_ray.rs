@@ -43,7 +43,11 @@ pub(crate) fn to_ray_input<'a>(input: &'a ScalingInput, gang_labels: &'a GangLab
         instances: input.machines.iter().map(|machine| to_instance(input, machine)).collect(),
         requests: input.tasks.iter().map(task_to_request).collect(),
         gangs: input.gangs.iter().zip(&gang_labels.0).map(|(gang, label)| to_gang(gang, label)).collect(),
-        constraint: input.floors.iter().flat_map(|floor| floor.tasks.iter().map(task_to_request)).collect(),
+        constraint: input
+            .explicit_requests
+            .iter()
+            .flat_map(|request| request.tasks.iter().map(task_to_request))
+            .collect(),
         availabilities: scores_by_node_type(input, |state| state.availability),
         recoverable_availabilities: scores_by_node_type(input, |state| state.recoverable_availability),
     }
