@@ -71,7 +71,7 @@ fn instance(n: u64) -> InstanceReport {
         kept: None,
         reason: None,
         closed: None,
-        waste: None,
+        removal_wait: None,
         overspend: None,
         removal_at: None,
     }

@@ -91,8 +91,8 @@ pub(crate) struct Explanation {
     pub(crate) reason: Option<Box<Reason>>,
     /// Why the Kubernetes node is *closed* (soft-cordoned): tainted so that new pods avoid it.
     pub(crate) closed: Option<CloseReason>,
-    /// What the machine costs while it is unneeded.
-    pub(crate) waste: Option<RemovalWait>,
+    /// If the machine is unneeded: how long it waits for its removal, and what that will save.
+    pub(crate) removal_wait: Option<RemovalWait>,
     /// How much more the node has cost than its pods need.
     pub(crate) overspend: Option<Overspend>,
 }
@@ -275,8 +275,8 @@ impl<'a> Draft<'a> {
         }
     }
 
-    pub(crate) fn report_waste(&mut self, serial: Serial, waste: RemovalWait) {
-        self.explanations.entry(serial).or_default().waste = Some(waste);
+    pub(crate) fn report_removal_wait(&mut self, serial: Serial, removal_wait: RemovalWait) {
+        self.explanations.entry(serial).or_default().removal_wait = Some(removal_wait);
     }
 
     pub(crate) fn report_overspend(&mut self, serial: Serial, overspend: Overspend) {

@@ -93,7 +93,8 @@ impl Requirement {
         }
     }
 
-    /// Whether a label with this value meets the requirement. A numeric comparison fails if either side is no number.
+    /// Whether a label with this value meets the requirement. A numeric comparison fails if either side is not a
+    /// number.
     fn allows(&self, value: &str) -> bool {
         let is_listed = || self.values.iter().any(|listed| listed == value);
         let order = || value.parse::<f64>().ok()?.partial_cmp(&self.values.first()?.parse().ok()?);

@@ -100,7 +100,7 @@ const fn kubernetes_node_advice(why: &KubeKeepReason) -> Option<Advice> {
             "Ostler looks for other nodes for its pods if you set `scale_down.consolidate: true`.",
             "`scale_down.consolidate: true` にすれば、Pod の移動先を探す。",
         ],
-        // `Due`: the node has to be removed, for example because it has expired, but one of its pods fits nowhere else.
+        // The advice is the same whether the removal is forced, as for an expired node, or only saves money.
         KubeKeepReason::PodFitsNowhere { .. } | KubeKeepReason::ForcedRemovalLacksRoom { .. } => [
             "It can be removed once each of its pods has ended or has a place on another node.",
             "すべての Pod が終わるか、他のノードに移せるようになれば削除できる。",

@@ -333,8 +333,8 @@ fn add_instance_facts(
     if let Some(cause) = machine.launched_for {
         facts.add(["launched", "起動した理由"], &language.launch_cause(cause, vocabulary));
     }
-    if let Some(waste) = record.waste {
-        facts.add(["unneeded", "不要な時間"], &waste_text(waste, status, language));
+    if let Some(removal_wait) = record.removal_wait {
+        facts.add(["unneeded", "不要な時間"], &removal_wait_text(removal_wait, status, language));
     }
     if let Some(overspend) = record.overspend {
         facts.add(["overspent", "超過コスト"], &overspend_text(overspend, status, language));
@@ -358,16 +358,19 @@ fn removal_time_text(at: Timestamp, status: &WorkloadStatus, language: Language)
 }
 
 /// Describes how long a node has been unneeded, and what that has cost.
-fn waste_text(waste: RemovalWait, status: &WorkloadStatus, language: Language) -> String {
-    let length =
-        status.report.as_ref().map_or(waste.unneeded_since, |report| report.at).since(waste.unneeded_since);
+fn removal_wait_text(removal_wait: RemovalWait, status: &WorkloadStatus, language: Language) -> String {
+    let length = status
+        .report
+        .as_ref()
+        .map_or(removal_wait.unneeded_since, |report| report.at)
+        .since(removal_wait.unneeded_since);
     let span = language.duration(length);
-    if waste.hourly_saving.is_zero() {
+    if removal_wait.hourly_saving.is_zero() {
         return tr!(language, "for {span}", "{span}");
     }
 
     let hours = length.0 as f64 / 3_600_000.0;
-    let per_hour = waste.hourly_saving;
+    let per_hour = removal_wait.hourly_saving;
     let amount = format!("{:.2}", per_hour.0 as f64 / 1e6 * hours);
     tr!(
         language,

@@ -172,7 +172,8 @@ fn build_response(
 
 /// Decides whether all pods on the request's nodes would get a node if they were evicted now.
 fn simulate_drain(snapshot: &Snapshot, request: &HandoverRequest) -> HandoverVerdict {
-    // First rule out the situations in which Ostler would launch nothing at all, for which the verdict is `Held`.
+    // First rule out the situations in which Ostler would launch nothing at all, for which the verdict is
+    // `LaunchesSuspended`.
     if snapshot.policy.shutdown.is_some() {
         return HandoverVerdict::LaunchesSuspended("it is removing all of its machines".to_owned());
     }

@@ -37,7 +37,7 @@ struct Attempt {
     succeeded: Arc<OnceLock<bool>>,
 }
 
-/// What a hook is told: as the JSON body of a webhook, or as environment variables of a command.
+/// The payload of an `idle_stop` hook: the JSON body of a webhook, or the environment variables of a command.
 #[derive(serde::Serialize)]
 struct Message {
     workload: WorkloadId,

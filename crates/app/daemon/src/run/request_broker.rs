@@ -108,7 +108,7 @@ impl RequestBroker {
         self.last_id
     }
 
-    /// Sends the engine's reply to whoever made the request `id`.
+    /// Sends the engine's reply to the caller that is waiting for request `id`.
     pub(crate) fn reply(&mut self, id: u64, result: Result<(), DeclineReason>) {
         if let Some(channel) = self.reply_channels.remove(&id) {
             let _ = channel.send(to_outcome(result)); // fails if the caller has stopped waiting

@@ -66,7 +66,7 @@ pub(crate) fn workload_events(plan: &Plan, vocabulary: Vocabulary) -> Vec<Event>
     events
 }
 
-/// A change to one node that users are told about. Events appear in the sort order of this type.
+/// A change to one node that is reported to users. Events appear in the sort order of this type.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 struct NodeChange {
     kind: ChangeKind,

@@ -115,17 +115,20 @@ fn is_foreign_machine(replay: &ReplayedPlan<'_>, record: &Instance) -> bool {
     let memory = &replay.snapshot.memory;
     let Some(machine_id) = record.state().cloud_id() else { return false };
 
-    // The name of each machine that Ostler launches begins with the seed, a random number that identifies the store.
-    let own_prefix = format!("i-{:08x}-", memory.seed as u32);
-    let launch_tag = replay.machine(record).and_then(|machine| machine.launched_for.as_ref());
-    let has_own_name = launch_tag.is_some_and(|(name, _)| name.as_str().starts_with(&own_prefix));
-
     // A record has a launch cause if Ostler launched its machine. A machine that Ostler merely discovered stays
     // `Allocated` until it joins the cluster or Ostler acts on it.
     let was_managed = replay.before.get(record.id()).is_some_and(|before| {
         before.launch_cause().is_some() || before.state().name() != StateName::Allocated
     });
-    !memory.is_adopted(machine_id) && !has_own_name && !was_managed
+    if was_managed || memory.is_adopted(machine_id) {
+        return false;
+    }
+
+    // The name of each machine that Ostler launches begins with the seed, a random number that identifies the store.
+    let own_prefix = format!("i-{:08x}-", memory.seed as u32);
+    let launch_tag = replay.machine(record).and_then(|machine| machine.launched_for.as_ref());
+    let has_own_name = launch_tag.is_some_and(|(name, _)| name.as_str().starts_with(&own_prefix));
+    !has_own_name
 }
 
 /// Whether a new session is a restart of the stored Ray cluster, rather than a different cluster. That is assumed if:

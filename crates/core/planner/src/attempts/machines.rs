@@ -52,7 +52,7 @@ fn has_proven_usable(draft: &Draft<'_>, record: &Instance) -> bool {
 
     // While other work is still pending, the node of a suspected offering may be unusable for exactly that work.
     let Some(offering) = draft.offering(record.offering()) else { return true };
-    !draft.memory.attempts.with_fault(LaunchFault::Unusable).any(|suspect| suspect.implicates(offering))
+    !draft.memory.attempts.with_fault(LaunchFault::Unusable).any(|suspect| suspect.applies_to(offering))
 }
 
 /// Records that the machine has failed, unless a failure of it has been recorded before.
@@ -92,7 +92,7 @@ pub(crate) fn is_probe(draft: &Draft<'_>, suspect: &Suspect, record: &Instance) 
     };
     is_result_pending
         && state != StateName::Queued
-        && draft.offering(record.offering()).is_some_and(|offering| suspect.implicates(offering))
+        && draft.offering(record.offering()).is_some_and(|offering| suspect.applies_to(offering))
 }
 
 /// Records a failure for each machine that ended by itself before its node had stayed up for long enough.

@@ -170,7 +170,7 @@ impl FailedAttempts {
             let covers_whole_pool = suspect.working.is_empty() && suspect.pool == offering.pool.name;
             let has_several_later_failures = suspect.total_failures > 1
                 && suspect.failed.iter().all(|attempt| serial < attempt.first_disproving_serial);
-            has_several_later_failures && (suspect.implicates(offering) || covers_whole_pool)
+            has_several_later_failures && (suspect.applies_to(offering) || covers_whole_pool)
         })
     }
 

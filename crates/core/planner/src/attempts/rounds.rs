@@ -247,7 +247,7 @@ impl Suspect {
         if now >= self.avoided_until(policy) {
             return false;
         }
-        if self.implicates(offering) {
+        if self.applies_to(offering) {
             return true;
         }
         self.extends_to_pool_of(offering)

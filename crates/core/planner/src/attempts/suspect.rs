@@ -87,7 +87,7 @@ impl Suspect {
     }
 
     /// Whether the offering has failed, or has the attributes to which the failures are attributed.
-    pub(crate) fn implicates(&self, offering: &Offering) -> bool {
+    pub(crate) fn applies_to(&self, offering: &Offering) -> bool {
         self.has_failed(offering)
             || (self.extends_to_pool_of(offering)
                 && self.evidence(&self.failed).covers(&Attributes::from_offering(offering)))
@@ -161,7 +161,7 @@ impl Suspect {
         // Some spot market is always sold out, so two refusals can be a coincidence. A refusal joins the group only if
         // its launch was the fallback for the group's last failure, or if its offering is already suspected.
         let is_fallback = launch.planned_at <= self.last_failure_at() + FALLBACK_WITHIN;
-        if self.fault == LaunchFault::Refused && !is_fallback && !self.implicates(launch.offering) {
+        if self.fault == LaunchFault::Refused && !is_fallback && !self.applies_to(launch.offering) {
             return false;
         }
 
@@ -222,7 +222,7 @@ impl Suspect {
         }
 
         // Past `ATTEMPTS_MAX`, store a success only if its offering is under suspicion, so that it narrows the suspect.
-        if self.working.len() < ATTEMPTS_MAX || self.implicates(offering) {
+        if self.working.len() < ATTEMPTS_MAX || self.applies_to(offering) {
             self.working.push(Attempt::new(offering, now));
             if self.evidence(&self.failed).is_refuted() {
                 return self.split();

@@ -101,11 +101,11 @@ fn update_unneeded_timers(memory: &mut KubeMemory, input: &ScalingInput<'_>, dec
         counting.insert(id, timer);
     }
 
-    // `waste` has each unneeded node's wait before its removal, which the policy may have made longer than configured.
+    // The policy may have made an unneeded node's wait before its removal longer than configured.
     // Store a longer wait, so that the timer keeps correspondingly more time while it decays.
-    for &(machine, waste) in &decision.removal_waits {
+    for &(machine, removal_wait) in &decision.removal_waits {
         if let Some(timer) = node_id(input, machine).and_then(|id| counting.get_mut(id)) {
-            let wait = waste.ends_at.since(waste.unneeded_since);
+            let wait = removal_wait.ends_at.since(removal_wait.unneeded_since);
             timer.long_wait = if wait > wait_for_occupied_node(input, machine) { Some(wait) } else { None };
         }
     }

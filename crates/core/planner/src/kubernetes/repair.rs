@@ -221,7 +221,7 @@ impl BrokenNodes {
             {
                 draft.explain_closed_node(
                     serial,
-                    // `Due` means that the node is removed regardless of cost. It gets no cordon taint.
+                    // A broken node is removed regardless of cost, and gets no cordon taint.
                     CloseReason::MustBeRemoved { cause: RemovalCause::Broken, signals_operators: false },
                 );
             }

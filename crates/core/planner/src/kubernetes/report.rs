@@ -55,11 +55,10 @@ fn report_nodes(draft: &mut Draft<'_>, prepared: &PreparedInput<'_>, decision: &
         draft.warn(Subject::Node(node), reason);
     }
 
-    // Waste is what removing an unneeded node would save. Overspend is how much more a node has cost than its pods
-    // need.
-    for &(machine, waste) in &decision.removal_waits {
+    // For each unneeded node, report its wait and its overspend, which is how much more it has cost than its pods need.
+    for &(machine, removal_wait) in &decision.removal_waits {
         if let Some(serial) = prepared.serials[machine] {
-            draft.report_waste(serial, waste);
+            draft.report_removal_wait(serial, removal_wait);
         }
     }
     for &(machine, overspend) in &decision.overspend {

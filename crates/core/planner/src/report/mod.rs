@@ -230,9 +230,9 @@ pub struct InstanceReport {
     /// Why the node is closed, that is, tainted so that kube-scheduler uses it only if no other node has room.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub closed: Option<Reason>,
-    /// What removing or replacing the node would save, if it is unneeded.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub waste: Option<RemovalWait>,
+    /// If the node is unneeded: how long it waits for its removal or replacement, and what that will save.
+    #[serde(rename = "waste", default, skip_serializing_if = "Option::is_none")]
+    pub removal_wait: Option<RemovalWait>,
     /// How much the node has cost beyond the value of its pods.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub overspend: Option<Overspend>,
@@ -334,7 +334,7 @@ impl Report {
                 report.reason.get_or_insert(Reason::Removed { cause });
             } else {
                 report.kept = explanation.kept;
-                report.waste = explanation.waste;
+                report.removal_wait = explanation.removal_wait;
                 report.closed = explanation.closed.map(|why| Reason::NodeClosed { why });
             }
             self.instances.push(report);
@@ -358,7 +358,7 @@ impl InstanceReport {
             reason: None,
             removal_at: None,
             closed: None,
-            waste: None,
+            removal_wait: None,
             overspend: None,
         }
     }

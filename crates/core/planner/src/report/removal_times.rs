@@ -39,10 +39,9 @@ impl<'a> RemovalTimes<'a> {
 
         match (explanation.kept, explanation.reason.as_deref()) {
             (_, Some(Reason::Protected)) => None,
-            // For a Kubernetes node, the scaling policy has computed the end of the wait, and reports it with the
-            // node's `waste` (what removing it would save).
+            // For a Kubernetes node, the scaling policy has computed the end of the wait.
             (_, Some(Reason::NodeKept { why: KubeKeepReason::AwaitsUnneededTime })) => {
-                Some(explanation.waste?.ends_at)
+                Some(explanation.removal_wait?.ends_at)
             }
             // A Ray node is removed one idle timeout after it became idle.
             (Some(KeepReason::NotIdleLongEnough), _) => {

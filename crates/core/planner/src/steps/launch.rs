@@ -186,7 +186,7 @@ fn launch_blocker(
     // launches in `blocked_by_probe`, whose pods can only run together with pods that need a suspected offering.
     let suspects = &draft.memory.attempts.suspects;
     let awaits_probe = !policy.is_ray_exact()
-        && usage.probed_suspects.iter().any(|&probed| suspects[probed].implicates(offering));
+        && usage.probed_suspects.iter().any(|&probed| suspects[probed].applies_to(offering));
     if awaits_probe || draft.blocked_by_probe.contains(&serial) {
         return Some(HoldReason::Probing);
     }

@@ -101,11 +101,11 @@ fn doublings_of_recent_nodes(draft: &Draft<'_>, record: &Instance) -> u32 {
         .unwrap_or(0)
 }
 
-/// The groups of late launches that implicate the record's offering.
+/// The groups of late launches that apply to the record's offering.
 fn late_suspects<'d>(draft: &'d Draft<'_>, record: &Instance) -> impl Iterator<Item = &'d Suspect> {
     let offering = draft.offering(record.offering());
     let late = draft.memory.attempts.with_fault(LaunchFault::Late);
-    late.filter(move |suspect| offering.is_some_and(|offering| suspect.implicates(offering)))
+    late.filter(move |suspect| offering.is_some_and(|offering| suspect.applies_to(offering)))
 }
 
 /// The offerings whose late launches are grouped with the record's offering. A group is ignored once another offering

@@ -2,7 +2,7 @@
 //! either in backoff and not launched at all, a *last resort* that is launched only if no other offering suits the
 //! work, or healthy.
 //!
-//! A [`Suspect`] is a group of related failed launches. It *implicates* the offerings that have failed, and those that
+//! A [`Suspect`] is a group of related failed launches. It *applies to* the offerings that have failed, and those that
 //! probably share the cause.
 
 use crate::attempts::{LONG_WAIT, LaunchFault, Suspect};
@@ -103,12 +103,12 @@ impl<'m> OfferingHealth<'m> {
         Some(ActiveBackoff { until: longest.retry_at(self.policy), refusal: longest.refusal.as_ref() })
     }
 
-    /// The groups of refused launches that implicate the offering, and that no success has cleared yet.
+    /// The groups of refused launches that apply to the offering, and that no success has cleared yet.
     pub(crate) fn refusals(self) -> impl Iterator<Item = &'m Suspect> {
         self.memory
             .attempts
             .with_fault(LaunchFault::Refused)
-            .filter(move |suspect| suspect.implicates(self.offering))
+            .filter(move |suspect| suspect.applies_to(self.offering))
     }
 
     /// How long ago a machine of the offering timed out during startup. `None` if none has, or a node has joined since.

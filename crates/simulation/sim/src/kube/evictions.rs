@@ -158,8 +158,8 @@ impl SimKube {
             };
             if *why == KeepReason::AwaitsReplacement {
                 self.nodes_with_replacement.insert(node.clone());
-            } else if *why != KeepReason::BeingRemoved && record.waste.is_none() {
-                // The node is neither being removed nor unneeded (`waste`), so its replacement is off.
+            } else if *why != KeepReason::BeingRemoved && record.removal_wait.is_none() {
+                // The node is neither being removed nor unneeded, so its replacement is off.
                 self.nodes_with_replacement.remove(node);
             }
         }

@@ -4,9 +4,9 @@
 //! annotation, and polls the node until the daemon has written a response with the same id into another annotation.
 //!
 //! A takeover is a handover from another autoscaler to Ostler. A response has a verdict on the pods of the nodes that
-//! the request names: `Placed` (Ostler can provide nodes for them), `Unplaced` (it cannot), or `Held` (Ostler launches
-//! no nodes at the moment). It also has Ostler's [`Coverage`]: the NodePools and Auto Scaling groups for which it can
-//! launch nodes. A "shadow" is an Ostler in shadow mode, which plans but writes nothing.
+//! the request names: `Placed` (Ostler can provide nodes for them), `Unplaced` (it cannot), or `LaunchesSuspended`
+//! (Ostler launches no nodes at the moment). It also has Ostler's [`Coverage`]: the NodePools and Auto Scaling groups
+//! for which it can launch nodes. A "shadow" is an Ostler in shadow mode, which plans but writes nothing.
 
 use super::{Coverage, HandoverError, Response, failed, ignore_not_found, response_timeout};
 use k8s_openapi::api::core::v1::Node;
@@ -67,8 +67,8 @@ pub struct Forecast {
 }
 
 impl Reply {
-    /// Ostler's verdict on the pods in the request. A timeout counts as `Held`. A missing node counts as `Placed`,
-    /// because it has no pods to place.
+    /// Ostler's verdict on the pods in the request. A timeout counts as `LaunchesSuspended`. A missing node counts as
+    /// `Placed`, because it has no pods to place.
     pub fn verdict(&self) -> HandoverVerdict {
         match self {
             Self::Response(response) => match &response.about_nodes.verdict {
@@ -126,8 +126,8 @@ impl OstlerClient {
 
     /// Sends a request through the given node, and removes the annotations afterwards.
     ///
-    /// The request is repeated while the verdict is `Held`, because an Ostler that has just started or become the
-    /// leader needs a moment before it launches nodes.
+    /// The request is repeated while the verdict is `LaunchesSuspended`, because an Ostler that has just started or
+    /// become the leader needs a moment before it launches nodes.
     ///
     /// # Errors
     /// The API server refused or did not answer.

@@ -27,7 +27,7 @@ use std::time::Duration;
 
 /// Checks the pods of a node of Ostler that is to be drained. Returns `Placed` if some NodePool could launch a node for
 /// each pod, and `Unplaced` otherwise. It first waits up to `timeout` for Karpenter to reconcile the selected
-/// NodePools, and returns `Held`, which ends the handover to Karpenter, if that does not happen.
+/// NodePools, and returns `LaunchesSuspended`, which ends the handover to Karpenter, if that does not happen.
 pub(super) async fn check_placement(
     client: &Client,
     selected: &NodePoolNames,

@@ -6,8 +6,8 @@
 //! and the new autoscaler will have a node for it (`ostler_check`, `karpenter_check`). A NodeClaim is deleted only when
 //! its pods run elsewhere (`drain`). Until then its node is only cordoned, so every failure can be undone.
 //!
-//! The checks return a [`HandoverVerdict`]: `Placed` if a node's pods can move, `Unplaced` if they cannot, and `Held`
-//! if the new autoscaler launches no nodes at all, which ends the handover.
+//! The checks return a [`HandoverVerdict`]: `Placed` if a node's pods can move, `Unplaced` if they cannot, and
+//! `LaunchesSuspended` if the new autoscaler launches no nodes at all, which ends the handover.
 
 mod blocker;
 mod drain;

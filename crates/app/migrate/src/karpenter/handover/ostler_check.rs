@@ -1,7 +1,7 @@
 //! Asks the running Ostler whether it has room for the pods of Karpenter's nodes, and has it launch the missing nodes.
 //!
 //! `ostler handover` does this before it drains a batch of those nodes. The [`HandoverVerdict`] is `Placed` if the pods
-//! can move, `Unplaced` if they cannot, and `Held` if Ostler provides no nodes at the moment.
+//! can move, `Unplaced` if they cannot, and `LaunchesSuspended` if Ostler provides no nodes at the moment.
 
 use super::old_node::OldNode;
 use crate::common::handover::{OstlerClient, Reply};

@@ -136,7 +136,7 @@ fn why_not_with_ostler(pool: &Value, reply: &Reply) -> Option<String> {
     if !node_pool::is_stopped(pool) {
         return Some("something has started it again, so Karpenter scales it too".to_owned());
     }
-    // `Held` means that Ostler has not responded, or launches no nodes at the moment.
+    // `LaunchesSuspended` means that Ostler has not responded, or launches no nodes at the moment.
     if let HandoverVerdict::LaunchesSuspended(why) = reply.verdict() {
         return Some(why);
     }

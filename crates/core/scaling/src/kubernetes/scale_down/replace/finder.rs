@@ -26,7 +26,7 @@ use crate::kubernetes::simulation::Simulation;
 use crate::kubernetes::types::Change;
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
-use ostler_model::{LaunchCause, Millis, OfferingIx, Price, SpecIx};
+use ostler_model::{LaunchCause, Millis, OfferingIx, Price};
 
 /// A [`SearchOptions::search_time`] that runs the bin packer's heuristics, but grants no time for a further search.
 /// That is still more thorough than `None`, which runs only one greedy heuristic.
@@ -195,11 +195,11 @@ impl Finder<'_> {
         None
     }
 
-    /// Adds one machine to the replacement, for a pod of `spec` that could not leave the machine `old`. Returns `None`
-    /// if no offering is suitable.
+    /// Adds one machine to the replacement, for the pod that found no node in a simulated drain. Returns `None` if the
+    /// drain failed for another reason, or if no offering is suitable.
     ///
-    /// The new machine is in the same topology domains as `old`. Its hourly price is as close as possible to the lowest
-    /// of these:
+    /// The new machine is in the same topology domains as the drained one. Its hourly price is as close as possible to
+    /// the lowest of these:
     ///
     /// - The price of the largest machine in the replacement.
     /// - The price of the cheapest node that has about the best size for the current load.
@@ -210,10 +210,13 @@ impl Finder<'_> {
         &mut self,
         sim: &mut Simulation<'_>,
         replacement: &Replacement,
-        old: MachineIx,
-        spec: SpecIx,
+        failure: &DrainFailure,
         spare_saving: Option<Price>,
     ) -> Option<Replacement> {
+        let DrainError::Unschedulable { pod, .. } = failure.error else { return None };
+        let spec = sim.input.cluster.pods[pod as usize].spec;
+        let old = failure.machine;
+
         let offerings = &sim.input.offerings;
         let price = |offering: OfferingIx| offerings[offering].price.0;
         let planned = &replacement.change.add;

@@ -8,7 +8,6 @@ use super::finder::{Replacement, SearchOptions, ZERO_SEARCH_TIME};
 use super::{BATCH_SIZE_MAX, ReplacementSearch, SINGLE_MACHINES_MAX};
 use crate::decision::Removal;
 use crate::fleet::MachineIx;
-use crate::kubernetes::scale_down::drain_simulator::DrainError;
 use crate::kubernetes::scale_down::proposal::{Obstacle, Proposal};
 use crate::kubernetes::scheduler::predict::score::{self, ScoreFn};
 use crate::kubernetes::types::KeepReason;
@@ -121,17 +120,8 @@ impl ReplacementSearch<'_, '_> {
                 [score::default_scheduler as ScoreFn],
             );
             let Some(failure) = failure else { return Some(replacement) };
-            let DrainError::Unschedulable { pod, .. } = failure.error else { return None };
-
-            let spec = self.sim.input.cluster.pods[pod as usize].spec;
             let spare_saving = None;
-            replacement = self.finder.with_extra_machine(
-                self.sim,
-                &replacement,
-                failure.machine,
-                spec,
-                spare_saving,
-            )?;
+            replacement = self.finder.with_extra_machine(self.sim, &replacement, &failure, spare_saving)?;
         }
         None
     }

@@ -15,7 +15,7 @@ use super::{BATCH_SIZE_MAX, ReplacementSearch, SINGLE_MACHINES_MAX};
 use crate::fleet::MachineIx;
 use crate::kubernetes::launch_quote;
 use crate::kubernetes::mix::NodeSizes;
-use crate::kubernetes::scale_down::drain_simulator::{DrainError, DrainFailure, NeededRoom};
+use crate::kubernetes::scale_down::drain_simulator::{DrainFailure, NeededRoom};
 use crate::kubernetes::scale_down::keep;
 use crate::kubernetes::scale_down::proposal::Proposal;
 use crate::kubernetes::scale_down::{topology_spread, waiting};
@@ -313,20 +313,12 @@ impl ReplacementSearch<'_, '_> {
             let Some(failure) = self.first_failure_with_any_scoring(&replacement) else {
                 return Some(replacement);
             };
-            let DrainError::Unschedulable { pod, .. } = failure.error else { return None };
 
             // Only where all sizes are allowed may the extra machine be made smaller to preserve the saving.
-            let spec = self.sim.input.cluster.pods[pod as usize].spec;
             let allows_small_nodes = replacement.options.sizes == NodeSizes::All;
             let spare_saving =
                 if allows_small_nodes { Some(self.saving_above_minimum(change)) } else { None };
-            replacement = self.finder.with_extra_machine(
-                self.sim,
-                &replacement,
-                failure.machine,
-                spec,
-                spare_saving,
-            )?;
+            replacement = self.finder.with_extra_machine(self.sim, &replacement, &failure, spare_saving)?;
         }
         None
     }
