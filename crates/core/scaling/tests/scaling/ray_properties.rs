@@ -46,7 +46,7 @@ fn check(law: impl Fn(&ScalingInput, &Decision, &ostler_ray_cases::Scene) -> Vec
 /// Nothing is left waiting that Ray places, and no case launches all that Ray launches and more.
 #[test]
 fn never_worse_than_ray() {
-    // Moving a standing request to cheaper nodes launches more than Ray on purpose, so no node counts as unused here.
+    // Moving an explicit request to cheaper nodes launches more than Ray on purpose, so no node counts as unused here.
     check(|problem, _, scene| {
         let mut problem = problem.clone();
         let nodes = problem.machines.iter_mut().filter_map(|machine| machine.node.as_mut());
