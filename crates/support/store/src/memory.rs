@@ -33,7 +33,8 @@ struct Shared {
     leader: Option<Leader>,
 }
 
-/// The current leader, with its name (`holder`) and its lease, which ends at `until` and lasts `ttl` per renewal.
+/// The current leader, with its name (`holder`) and its lease, which lasts `ttl` per renewal. `until` is only reported:
+/// leadership ends when it is released, or when its handle is dropped.
 #[derive(Debug)]
 struct Leader {
     /// The handle that acquired the store.

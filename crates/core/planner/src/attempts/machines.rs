@@ -16,7 +16,7 @@ use alloc::vec::Vec;
 use ostler_lifecycle::{Instance, StateName};
 use ostler_model::{NodeStatus, OfferingId, RemovalCause, Timestamp};
 
-/// Records the machines that have ended too early and those that work, and drops the suspects that have expired.
+/// Records the machines that have ended too early or were reclaimed, and those that work. Drops the expired suspects.
 pub(crate) fn record_launch_outcomes(draft: &mut Draft<'_>) {
     record_crashes(draft);
     record_early_losses(draft);
@@ -33,10 +33,12 @@ pub(crate) fn record_launch_outcomes(draft: &mut Draft<'_>) {
 pub(crate) fn expire_failures_and_record_joins(draft: &mut Draft<'_>) {
     let snapshot = draft.snapshot;
     draft.memory.attempts.suspects.retain(|suspect| snapshot.now < suspect.expires_at(&snapshot.policy));
+    // A node that has joined disproves `Late`, the failure to join within the start timeout.
     record_successes(draft, LaunchFault::Late, |_, record| join_time(record).is_some());
 }
 
-/// Records the nodes that have taken work as successes against earlier unusable nodes.
+/// Counts each node that runs work as a success. That disproves `Unusable`, the failure of earlier nodes that joined
+/// but could not run work.
 pub(crate) fn record_usable_nodes(draft: &mut Draft<'_>) {
     record_successes(draft, LaunchFault::Unusable, has_proven_usable);
 }
@@ -95,7 +97,8 @@ pub(crate) fn is_probe(draft: &Draft<'_>, suspect: &Suspect, record: &Instance) 
         && draft.offering(record.offering()).is_some_and(|offering| suspect.applies_to(offering))
 }
 
-/// Records a failure for each machine that ended by itself before its node had stayed up for long enough.
+/// Records a failure for each machine that ended by itself, or whose Node was deleted, before its node had stayed up
+/// for long enough.
 fn record_crashes(draft: &mut Draft<'_>) {
     for serial in
         draft.serials_where(|record| has_ended_by_itself(record) || node_deleted_at(draft, record).is_some())
@@ -114,8 +117,8 @@ fn record_crashes(draft: &mut Draft<'_>) {
     }
 }
 
-/// Records a success against `fault` for each offering with a machine for which `is_success` is true. Only machines
-/// count that Ostler launched itself, and that have not been recorded with this fault.
+/// Records evidence that `fault` is over, for each offering with a machine for which `is_success` is true. Ignores
+/// adopted machines, and those that had this fault themselves.
 fn record_successes(
     draft: &mut Draft<'_>,
     fault: LaunchFault,

@@ -154,7 +154,7 @@ pub struct UnscheduledPods {
     pub at: Timestamp,
     /// The offering's configuration at the time. `None` if the node has no configured offering.
     pub offering: Option<Offering>,
-    /// How many pods of the spec were nevertheless bound to the excluded nodes. If the number rises, the entry is
-    /// dropped.
+    /// How many pods of the spec ran on the nodes of this offering, or on the unmanaged node. A higher number shows
+    /// that the scheduler does place them there, and drops the entry.
     pub running: u32,
 }

@@ -1,4 +1,4 @@
-//! Replaces expensive idle machines that only a `request_resources` call keeps with cheaper ones.
+//! If an expensive idle machine is kept only for a `request_resources` call, replaces it with a cheaper one.
 //!
 //! For example, a request for 16 CPUs should not keep an idle GPU machine forever. This step plans as if the most
 //! expensive unused machines were gone, and adopts that plan if it places as much for less. The old machines stay until
@@ -152,8 +152,8 @@ fn restore_machines(ctx: &Context<'_>, current: &Plan, plan: &mut Plan, machines
 /// must also add no last-resort launch, which is one that waits for a terminating machine or uses an offering that is
 /// sold out or failed recently.
 fn is_cheaper_and_feasible(ctx: &Context<'_>, plan: &Plan, current: &Plan) -> bool {
-    // `current`'s fleet still counts the old machines. Its launches for minimums are released, because `plan` has them
-    // too.
+    // The launches are checked against the limits of `current`, which still count the old machines. Its launches for
+    // minimums are left out, because `plan` repeats them.
     plan.places_all_of(current)
         && avoidable_cost(ctx, plan) < avoidable_cost(ctx, current)
         && plan.last_resort_launches() <= current.last_resort_launches()

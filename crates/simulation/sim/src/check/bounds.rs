@@ -1,9 +1,9 @@
-//! The simulator's `bounds` invariant check: no new machine exceeds the maximum of its pool, `max_workers` or one of
-//! the `limits`.
+//! The simulator's `bounds` invariant check: no new machine exceeds the maximum of its offering (its kind of machine in
+//! a pool), `max_workers` or one of the `limits`.
 //!
-//! Only machines with a live *instance record* count, which is Ostler's stored state of one machine. A machine whose
-//! launch Ostler had given up has none, because Ostler had reason to believe that it would never exist. Such a machine
-//! counts from when Ostler has adopted it. A lowered bound applies only to launches that are decided later.
+//! Only machines with a live *instance record* count, which is Ostler's stored state of one machine. If a launch timed
+//! out and its machine appears later, that machine counts only once Ostler has adopted it. A lowered bound applies only
+//! to launches that are decided later.
 
 use super::{Check, limits, record_of, requesting_record};
 use crate::environment::{Environment, WorkloadEnv};

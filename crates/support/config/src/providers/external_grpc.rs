@@ -36,12 +36,12 @@ impl ProviderSettings for ExternalGrpcConfig {
         None
     }
 
-    /// Determines which machines the provider lists. A reload must not change it while there are any.
+    /// A fingerprint of the settings that select the provider's machines. A reload may not change it while they exist.
     fn identity(&self, name: &ProviderId) -> String {
         format!("{name} {}", self.address.0)
     }
 
-    /// The part of the identity that must also stay the same across restarts.
+    /// The text that is stored, and compared after a restart. Only the type must match, so the address may change.
     fn stored_identity(&self, _: &ProviderId, _: &Path) -> String {
         "`type: externalgrpc`".to_owned()
     }

@@ -1,9 +1,11 @@
 //! Adds new machines to the simulation, for minimums and for pods that fit on no existing node.
 //!
 //! Pods with topology spread constraints, affinities, host ports or volumes go to [`constrained`]. The remaining
-//! *simple* pods go to [`binpack`]. Both first try the pods' [mix](crate::kubernetes::mix), which is the set of
-//! offerings (kinds of machine) that suit all pods that will share the nodes, and then any offering. [`spot`] repeats
-//! all of that if one instance type in one zone gets too many spot nodes.
+//! *simple* pods go to [`binpack`]. Both first try the pods' preferred offerings (kinds of machine), if they have any,
+//! and then all offerings. [`spot`] repeats all of that if one instance type in one zone gets too many spot nodes.
+//!
+//! The preferred offerings come from a pod's [mix](crate::kubernetes::mix). Other pods of the cluster will later share
+//! the new nodes, so the mix names the instance types on which all of those pods together would cost the least.
 
 use super::pending::PendingGroup;
 use super::template_nodes::TemplateNodes;
@@ -40,37 +42,45 @@ pub(in crate::kubernetes) fn add_for_pods(
     cause: LaunchCause,
     search_time: Option<Millis>,
 ) {
-    // `tuning` has the planner's own parameters. `input.is_growing` says that pending pods have needed a new machine
-    // within the last `cost.lifetime`.
-    let tuning = &sim.input.tuning;
-    // In a growing cluster, pods that arrive a few at a time should not each get the smallest machine.
-    let is_growing = cause == LaunchCause::Demand && sim.input.is_growing && tuning.expects_growth;
-    // The mix ignores constraints between pods, so pods that have any are left to the search in `constrained`, although
-    // that search ignores future pods.
-    let has_constraints =
-        groups.iter().any(|group| group.unplaced_count() > 0 && !sim.has_simple_constraints(group.spec));
-    // A few pods in a stable cluster predict nothing about later pods, so they get the cheapest machines that hold
-    // them.
-    let has_few_pods = tuning.launches_exact_fit_for_few_pods
-        && cause == LaunchCause::Demand
-        && groups.iter().map(PendingGroup::unplaced_count).sum::<u64>() <= binpack::EXACT_REQUESTS_MAX;
-
-    let uses_mix = is_growing || (!has_constraints && !has_few_pods);
-    if uses_mix {
-        for group in groups.iter_mut().filter(|group| group.preferred_offerings.is_none()) {
-            if let Some(mix) = templates.mix(sim, group.spec) {
-                // `peak_sizes` has all suitable offerings up to the best size for the current load, and
-                // `near_best_size` leaves out the small ones.
-                group.preferred_offerings =
-                    Some(if is_growing { mix.near_best_size.clone() } else { mix.peak_sizes.clone() });
-            }
-        }
-    }
-
+    prefer_offerings_for_future_pods(sim, templates, groups, cause);
     spot::diversify(sim, templates, groups, |sim, templates, groups| {
         constrained::add_nodes(sim, templates, groups, cause, search_time);
         add_for_simple_pods(sim, templates, groups, cause, search_time);
     });
+}
+
+/// Gives each group without preferred offerings those of its mix, where future pods are likely to fill the new nodes.
+///
+/// Larger nodes lose less room to DaemonSets, but more of the last one stays empty, so a mix has a best node size. If
+/// that is 16 CPUs, a growing cluster gets nodes of about 16 CPUs, and any other gets nodes of up to 16.
+fn prefer_offerings_for_future_pods(
+    sim: &mut Simulation<'_>,
+    templates: &mut TemplateNodes,
+    groups: &mut [PendingGroup],
+    cause: LaunchCause,
+) {
+    // If pending pods have needed a new machine recently, more are likely to follow. Pods that arrive a few at a time
+    // should then not each get the smallest machine.
+    let tuning = &sim.input.tuning;
+    let expects_more_pods = cause == LaunchCause::Demand && sim.input.is_growing && tuning.expects_growth;
+
+    // Otherwise no group gets a preference in two cases. A mix does not model constraints between pods, and a few pods
+    // predict nothing about later ones.
+    let has_constraints =
+        groups.iter().any(|group| group.unplaced_count() > 0 && !sim.has_simple_constraints(group.spec));
+    let has_few_pods = tuning.launches_exact_fit_for_few_pods
+        && cause == LaunchCause::Demand
+        && groups.iter().map(PendingGroup::unplaced_count).sum::<u64>() <= binpack::EXACT_REQUESTS_MAX;
+    if !expects_more_pods && (has_constraints || has_few_pods) {
+        return;
+    }
+
+    for group in groups.iter_mut().filter(|group| group.preferred_offerings.is_none()) {
+        let Some(mix) = templates.mix(sim, group.spec) else { continue };
+        let up_to_best_size = &mix.peak_sizes;
+        let preferred = if expects_more_pods { &mix.near_best_size } else { up_to_best_size };
+        group.preferred_offerings = Some(preferred.clone());
+    }
 }
 
 /// Bin-packs the simple pods onto their preferred offerings first, and then onto any. Clears the groups' preferred
@@ -116,6 +126,8 @@ pub(super) fn add_for_simple_pods(
             group.preferred_offerings = None;
         }
     }
+
+    // Finally, allow any offering.
     pack_simple_pods(sim, templates, groups, cause, search_time);
 }
 

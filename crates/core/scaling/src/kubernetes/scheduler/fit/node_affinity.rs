@@ -41,7 +41,7 @@ pub fn matches(selector: &NodeSelector, node: &impl SelectableNode) -> bool {
 /// A requirement of a pod that a node does not meet.
 #[derive(Default)]
 pub(super) struct UnmetLabel<'s> {
-    /// The label key. It is empty if the node affinity has several terms, so that no single label is to blame.
+    /// The label key. It is empty if no single label is to blame, as when the node affinity has several terms.
     pub(super) key: &'s str,
     /// What the pod requires of the label, such as `arm64` or `In a, b`.
     pub(super) wanted: String,
