@@ -26,10 +26,18 @@ const STANDARD_RESOURCES: [&str; 10] = [
     "ephemeral-storage",
     "nvidia.com/gpu",
 ];
-/// Domains of standard labels, whose keys are kept.
-const WELL_KNOWN_DOMAINS: [&str; 2] = ["kubernetes.io/", "ray.io/"];
-/// Domains of Kubernetes under which users choose the keys.
-const USER_DOMAINS: [&str; 2] = ["node-restriction.kubernetes.io/", "node-role.kubernetes.io/"];
+/// Domains of standard labels and taints, whose keys are kept. Under other domains, even such as
+/// `node-role.kubernetes.io`, users choose the keys.
+const STANDARD_DOMAINS: [&str; 8] = [
+    "kubernetes.io",
+    "app.kubernetes.io",
+    "beta.kubernetes.io",
+    "failure-domain.beta.kubernetes.io",
+    "node.kubernetes.io",
+    "node.cloudprovider.kubernetes.io",
+    "topology.kubernetes.io",
+    "ray.io",
+];
 /// Label values that are kept, because simulated nodes have them without their pool declaring them.
 const IMPLIED_VALUES: [&str; 5] = ["", "linux", "windows", "amd64", "arm64"];
 
@@ -72,8 +80,7 @@ impl Aliases {
 
     /// The alias of the key of a label or a taint.
     pub(super) fn key(&mut self, key: &str) -> String {
-        let is_in = |domains: [&str; 2]| domains.iter().any(|domain| key.contains(domain));
-        let is_standard = is_in(WELL_KNOWN_DOMAINS) && !is_in(USER_DOMAINS);
+        let is_standard = key.split_once('/').is_some_and(|(domain, _)| STANDARD_DOMAINS.contains(&domain));
         if is_standard { key.to_owned() } else { self.alias("label", key) }
     }
 
@@ -144,5 +151,22 @@ impl Aliases {
             kube.schedulers = KubePolicy::default().schedulers;
         }
         policy
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::Aliases;
+
+    #[test]
+    fn only_keys_of_standard_domains_are_kept() {
+        let mut aliases = Aliases::default();
+        for key in ["kubernetes.io/arch", "topology.kubernetes.io/zone", "ray.io/accelerator-type"] {
+            assert_eq!(aliases.key(key), key);
+        }
+        for key in ["xray.io/customer", "acme.kubernetes.io/team", "node-role.kubernetes.io/billing", "team"]
+        {
+            assert!(aliases.key(key).starts_with("label-"), "{key}");
+        }
     }
 }
