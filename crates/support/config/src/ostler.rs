@@ -33,7 +33,7 @@ pub(crate) type ReadFile<'a> = &'a dyn Fn(&Path) -> Result<String, String>;
 settings! {
     /// The top level of the file: the clusters to scale, the providers of their machines, and Ostler's own settings.
     struct OstlerFile("ostler.yaml") {
-        /// The clusters to scale, each under a name of your choice.
+        /// What to scale, each under a name of your choice.
         workloads: Named<Workload> = required;
         /// The providers that launch and terminate machines, each under a name of your choice.
         providers: Named<ProviderConfig> = ("none");

@@ -53,7 +53,7 @@ settings! {
         available_node_types: Named<ClusterNodeType> = ("**required**");
         /// The node type of the head.
         head_node_type: Option<String> = ("Ray's default for the provider, or the only node type");
-        /// The provider that launches and terminates machines.
+        /// Where machines come from.
         provider: RayProvider = required;
         /// Commands to run first on a new machine, outside of the container.
         initialization_commands: Commands = ("none");

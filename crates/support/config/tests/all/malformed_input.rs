@@ -97,7 +97,7 @@ fn broken_yaml() {
              --> cluster.yaml:1:1
             1 | cluster_name: !secret x
               | ^
-             hint: The provider that launches and terminates machines.
+             hint: Where machines come from.
 
             error: unknown tag `!secret` [OSTLER-C013]
              --> cluster.yaml:1:23
