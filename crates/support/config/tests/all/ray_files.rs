@@ -190,8 +190,8 @@ fn rays_variables_are_honoured() {
             install: false,
             self_joining_offerings: {},
             ownership: Ownership {
-                shared: {},
-                reachable: {},
+                shared_providers: {},
+                reachable_providers: {},
                 observer: None,
                 mark: None,
                 sites: {},
