@@ -81,7 +81,9 @@ async def oldest_kubernetes(suite: Suite) -> None:
 
 async def kuberay(suite: Suite) -> None:
     system = await suite.program("system", "controllers", "ray-env", "image-packages")
-    await suite.run(replace(module("kuberay", system, "kuberay", KUBERAY), user="namespace-root"))
+    # The clusters take turns, which needs seven minutes on a quiet machine and three times as long on a loaded one.
+    job = module("kuberay", system, "kuberay", KUBERAY)
+    await suite.run(replace(job, user="namespace-root", timeout_s=3000))
 
 
 async def providers(suite: Suite) -> None:

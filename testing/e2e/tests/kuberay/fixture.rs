@@ -13,8 +13,9 @@ use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 use tokio::sync::{Mutex, MutexGuard};
 
-/// On a loaded machine, a Ray node takes half a minute to start.
-pub(crate) const PATIENCE: Duration = Duration::from_secs(120);
+/// How long a test waits for one step. A Ray node usually starts within half a minute, but `ray start` can take more
+/// than two minutes on a loaded machine. Ray itself gets the same limit, so that neither gives up before the other.
+pub(crate) const PATIENCE: Duration = Duration::from_secs(300);
 /// The image of the autoscaler. All other containers see this host's Ray.
 pub(crate) const IMAGE: &str = concat!("registry.example/ostler:", env!("CARGO_PKG_VERSION"));
 /// Pods of the group `first` need one of these.
@@ -128,10 +129,12 @@ impl Rig {
         self.podlet.log(&self.head().await, "autoscaler")
     }
 
-    /// The logs of the autoscaler and of these worker pods.
+    /// The logs of the autoscaler and of these worker pods, with the state and age of all pods.
     pub(crate) async fn logs(&self, workers: &BTreeSet<String>) -> String {
         let logs = workers.iter().map(|pod| format!("{pod}:\n{}\n", self.podlet.log(pod, "ray-worker")));
-        logs.collect::<String>() + &self.autoscaler_log().await
+        let now = k8s_openapi::jiff::Timestamp::now();
+        let pods = self.kubectl("get pods -o wide");
+        format!("At {now}:\n{pods}\n{}{}", logs.collect::<String>(), self.autoscaler_log().await)
     }
 
     /// Starts a Ray program in the head pod.
@@ -177,7 +180,7 @@ fn unpacked_image() -> tempfile::TempDir {
 }
 
 pub(crate) fn cluster(autoscaler: &Value) -> Value {
-    let patient = json!({"name": "RAY_raylet_start_wait_time_s", "value": "300"});
+    let patient = json!({"name": "RAY_raylet_start_wait_time_s", "value": PATIENCE.as_secs().to_string()});
     let minimal = json!({"name": "PYTHONPATH", "value": minimal(&environment(NEWEST))});
     let container = |name: &str, variables: Value, resources: Value| {
         json!({"spec": {"containers": [{"name": name, "image": format!("rayproject/ray:{NEWEST}"), "env": variables,

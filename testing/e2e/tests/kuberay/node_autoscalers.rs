@@ -201,8 +201,8 @@ impl Stage {
                 karpenter.log().split_inclusive('\n').filter(|line| !line.contains("Starting")).collect()
             }
         };
-        let (pods, workers) = (self.rig.kubectl("get pods -o wide"), self.rig.pods("worker").await);
-        format!("{pods}\n{}\n{layer}", self.rig.logs(&workers).await)
+        let workers = self.rig.pods("worker").await;
+        format!("{}\n{layer}", self.rig.logs(&workers).await)
     }
 
     /// The logs are gathered only if that fails, because it takes longer than some of what is timed.

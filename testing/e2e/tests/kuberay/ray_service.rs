@@ -72,7 +72,7 @@ async fn answering_pods(rig: &Rig, version: &str, nodes: usize) -> BTreeSet<Stri
             .collect()
     };
 
-    wait_until(&format!("answers of {nodes} {version} nodes"), PATIENCE * 3, async || {
+    wait_until(&format!("answers of {nodes} {version} nodes"), PATIENCE * 2, async || {
         if pods().len() >= nodes {
             return Ok(());
         }
