@@ -115,8 +115,8 @@ impl Api {
         Self::new(&args.api)
     }
 
-    /// A client for an operator action, such as a pause or a drain. An action must never reach a cluster only because
-    /// its kubeconfig context is the current one.
+    /// A client for an operator action, such as a pause or a drain. An action never uses the kubeconfig's current
+    /// context implicitly: it reaches a cluster only with `--context` or `-n`.
     pub(crate) fn for_actions(args: &TargetArgs) -> Result<Self, CliError> {
         if args.cluster.has_context_or_namespace() {
             return Self::in_cluster(args, cluster::Purpose::Act);

@@ -1,5 +1,5 @@
-//! Decides when the lease of a leader on another host expires, without trusting that host's clock. The leader is the
-//! one Ostler process that may write to a shared store.
+//! Decides when the lease of a leader on another host expires, even if that host's clock is ahead. The leader is
+//! the one Ostler process that may write to a shared store.
 
 use ostler_model::{Millis, Timestamp};
 
@@ -21,8 +21,9 @@ struct Renewal {
 impl ForeignLease {
     /// Records the lease's stored expiry time `until`, and returns when the lease expires by the local clock.
     ///
-    /// The holder's clock may be off by days. A lease that has not been renewed for a whole `ttl` has therefore
-    /// expired, even if `until` is still in the future.
+    /// The holder's clock may be ahead by days. A lease that has not been renewed for a whole `ttl` has therefore
+    /// expired, even if `until` is still in the future. If the holder's clock is behind, its lease expires early, and
+    /// the store then rejects its commits by their fencing token.
     pub fn observe_expiry(&mut self, until: Timestamp, ttl: Millis, now: Timestamp) -> Timestamp {
         let renewal = match self.last_renewal {
             Some(renewal) if renewal.until == until => renewal,

@@ -47,9 +47,12 @@ pub struct StatusStore {
     pub(crate) archive: ArchiveRecorder,
     /// Set when the store writer starts.
     pub(crate) journal: OnceLock<Arc<JournalReader>>,
-    /// The latest response to `ostler handover` in shadow mode, which may not write it to a node's annotation.
+    /// The latest response to `ostler handover`. In shadow mode, Ostler is not allowed to write it to a node's
+    /// annotation, so the API serves it.
     pub(crate) handover_response: Mutex<serde_json::Value>,
+    /// Detects that planning hangs or keeps failing.
     pub(crate) watchdog: Mutex<Watchdog>,
+    /// Detects that the main loop hangs.
     heartbeat: Heartbeat,
     started_at: Timestamp,
     state: Mutex<State>,

@@ -31,6 +31,7 @@ pub(super) fn update_unready_timers(draft: &mut Draft<'_>, cluster: &Cluster) {
     for node in cluster.nodes.iter().filter(|node| !node.ready) {
         let mut since = nodes.get(&node.id).unready_since.unwrap_or(now);
         // The node may have been ready between two observations. Its Ready condition then has a later transition time.
+        // That time comes from another clock, so it is ignored if it is in the future.
         if node.ready_since <= now {
             since = since.max(node.ready_since);
         }
@@ -68,7 +69,7 @@ pub(super) fn update_from_decision(draft: &mut Draft<'_>, prepared: &PreparedInp
     };
 }
 
-/// Stores how much each node has cost beyond the value of its pods.
+/// Stores how much more each node has cost than its pods need.
 fn update_overspend(memory: &mut KubeMemory, input: &ScalingInput<'_>, decision: &Decision) {
     let mut entries = decision.overspend.clone();
     entries.sort_by_key(|(_, overspend)| Reverse(overspend.per_hour));

@@ -1,7 +1,9 @@
 //! The steps of a plan. Each step is a function that reads the snapshot (the planner's input) and changes the
 //! [`Draft`](crate::draft::Draft), which is the plan being built. `plan.rs` calls them, and so defines their order.
 //!
-//! [`start_timeout`] and [`stragglers`] are not steps themselves, but rules that [`timeouts`] applies.
+//! [`start_timeout`] and [`stragglers`] are not steps themselves, but rules that [`timeouts`] applies. A
+//! *straggler* is a machine that starts far more slowly than earlier ones. An *effect* is a call that a plan requests,
+//! such as a launch. A *hold* keeps Ostler from terminating a machine that may belong to another cluster.
 
 mod effect_outcomes;
 mod holds;

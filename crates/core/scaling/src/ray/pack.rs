@@ -4,7 +4,8 @@
 //! that suit it best. If those reach their limits, the next round offers the next best.
 //!
 //! A *batch* is a list of pending requests, and a request is identified by its position in that list. The bin packer's
-//! own `Batch` is a number of machines with the same requests.
+//! own `Batch` is a number of machines with the same requests. The *template* of an offering describes its new nodes:
+//! their resources and labels.
 
 use super::context::Context;
 use super::fit::{PendingRequest, RequestBatch, fits};
@@ -144,7 +145,8 @@ impl Drawbacks {
         let mask = ctx.requests.all[request].resource_mask;
         Some(Self {
             selector_rank: ctx.selector_rank(request, spec.label_class)?,
-            // With prices, a request may share the machine of another request that needs the accelerators.
+            // Without prices, avoid accelerators that the request does not need. With prices, the cost decides, so a
+            // request may share the machine of another request that needs them.
             wastes_accelerators: !ctx.has_prices && ctx.wastes_accelerators(offering, mask),
             wastes_custom_resource: ctx.wastes_custom_resource(
                 offering,

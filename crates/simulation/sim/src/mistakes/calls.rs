@@ -1,9 +1,11 @@
 //! Changes the outcome of Ostler's effects (launches, installations, drains and terminations) while a simulated
-//! operator mistake is in force, and records effects that do harm. [`MistakeKind`] describes the mistakes.
+//! operator mistake is in force, and records effects that do harm. These mistakes ([`MistakeKind`]) matter here:
 //!
-//! Two of them involve foreign work. The *second site* is another cluster with the same configuration, whose machines
-//! the provider also lists. The *busy host* is a host that the provider hands out as a new machine, although somebody
-//! has started a Ray worker on it manually. In an effect, `cloud` is a machine's id.
+//! - *Wrong account*: Ostler has the credentials of another cloud account, so its calls do not reach its machines.
+//! - *Wrong cluster*: Ostler observes and drains another cluster than the workload's *real* one.
+//! - *Cannot shrink*: the provider refuses to terminate machines.
+//! - *Second site*: the provider also lists the machines of another cluster with the same configuration.
+//! - *Busy host*: the provider hands out a host as a new machine, although somebody has started a Ray worker on it.
 
 use super::observations::SECOND_SITE_SUFFIX;
 use crate::cluster::AnyCluster;
@@ -32,10 +34,11 @@ impl Environment {
             EffectKind::Launch { .. } if is_active(MistakeKind::WrongAccount) => {
                 refused(FailureClass::Denied, "no such template")
             }
-            // The other account does not have this machine, so the call succeeds without effect.
-            EffectKind::Terminate { cloud, .. }
+            // The other account does not have this machine, so the call succeeds without effect. A call for a machine
+            // of the second site is recorded as harm below.
+            EffectKind::Terminate { cloud: machine_id, .. }
                 if self.mistakes.uses_wrong_account(workload)
-                    && !cloud.as_str().ends_with(SECOND_SITE_SUFFIX) =>
+                    && !machine_id.as_str().ends_with(SECOND_SITE_SUFFIX) =>
             {
                 Some(EffectOutcome::Done)
             }
@@ -48,10 +51,11 @@ impl Environment {
             }
             // The provider is taking the machine away in any case.
             EffectKind::Terminate { cause: RemovalCause::Reclaimed, .. } => None,
-            EffectKind::Terminate { cloud, .. } | EffectKind::Install { cloud, .. }
-                if self.runs_foreign_work(workload, cloud) =>
+            EffectKind::Terminate { cloud: machine_id, .. }
+            | EffectKind::Install { cloud: machine_id, .. }
+                if self.runs_foreign_work(workload, machine_id) =>
             {
-                self.mistakes.harm = Some(format!("somebody else's work on {cloud} was ended"));
+                self.mistakes.harm = Some(format!("somebody else's work on {machine_id} was ended"));
                 Some(EffectOutcome::Done)
             }
             EffectKind::Drain { node, .. } if self.mistakes.uses_wrong_cluster(workload) => {
@@ -116,15 +120,16 @@ impl Environment {
             workload_env.has_no_sign_of_wrong_cluster(offering) || self.mistakes.will_lose_store(self.now);
 
         match &workload_env.cluster {
-            // The provider reports each machine's node, so Ostler can tell that the machine joined elsewhere.
+            // The machine joins the real cluster. The provider reports its node, so Ostler must not terminate it.
             AnyCluster::Kube(_) if reports_nodes => false,
-            // In reality these machines join the real cluster, whichever cluster Ostler observes. But if Ostler's store
-            // has no sign of the wrong cluster, or is about to be lost, no autoscaler could tell that from a machine
-            // that never joins. So simulate a machine that never joins in that case.
+            // The machine joins the real cluster, where Ostler does not see it. Ostler can suspect that only from its
+            // stored state, such as a recent change of the cluster's identity. Without such evidence, the machine looks
+            // like one that failed to start, and terminating it is correct. It is then kept out of the real cluster, so
+            // that its termination does not count as harm.
             AnyCluster::Kube(_) => is_undetectable,
             // The same holds for the machines of an existing group, such as an Auto Scaling group.
             AnyCluster::Ray(_) if has_existing_groups => is_undetectable,
-            // Ostler passes these machines the address of the cluster to join.
+            // Ostler passes these machines the address of the cluster to join, which is now the wrong one.
             AnyCluster::Ray(_) | AnyCluster::Polars(_) => true,
         }
     }

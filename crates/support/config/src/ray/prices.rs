@@ -57,8 +57,8 @@ impl NodeTypePrices {
         self.known.insert(offering.id.clone());
     }
 
-    /// Whether the offering has a price that was not estimated here. One that a pool's `requirements` selected has its
-    /// price from the catalogue of instance types.
+    /// Whether the offering has a price that was not estimated here. Offerings from the catalogue of instance types
+    /// always have one.
     fn is_known(&self, offering: &Offering) -> bool {
         offering.is_from_catalogue() || self.known.contains(&offering.id)
     }
@@ -110,8 +110,8 @@ impl NodeTypePrices {
     }
 
     /// Estimates the missing prices from the size of each node type, and returns the offerings that it changed.
-    /// Node types with `max: 0` get no estimate. Nor does any type if none has a non-zero price, unless spot and
-    /// on-demand types are mixed.
+    /// Node types with `max: 0` get no estimate. Estimates are only made if some type has a price above zero, or if
+    /// spot and on-demand types are mixed.
     fn estimate<'o>(&self, offerings: impl Iterator<Item = &'o mut OfferingConfig>) -> Vec<&'o mut Offering> {
         let (known, mut missing): (Vec<_>, Vec<_>) =
             offerings.map(|config| &mut config.offering).partition(|offering| self.is_known(offering));

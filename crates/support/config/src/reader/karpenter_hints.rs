@@ -13,8 +13,8 @@ const CONSOLIDATION_POLICY_HINT: &str =
 const CONSOLIDATE_AFTER_HINT: &str = "Karpenter's `consolidateAfter` is `scale_down.unneeded`";
 
 /// Each entry has a field of a NodePool, the sections of `ostler.yaml` in which its hint applies, and the hint. A
-/// section is identified by a setting that it accepts: `taints` identifies a Kubernetes pool, and `lasts` a disruption
-/// budget or a schedule entry.
+/// section is identified by a setting that it accepts: `taints` and `scale_down` identify a Kubernetes pool,
+/// `unneeded` a `scale_down` section, and `lasts` a disruption budget or a schedule entry.
 const KEY_HINTS: &[(&str, &[&str], &str)] = &[
     ("disruption", &["scale_down"], DISRUPTION_HINT),
     ("consolidationPolicy", &["scale_down", "unneeded"], CONSOLIDATION_POLICY_HINT),

@@ -19,9 +19,10 @@ const ATTEMPTS: usize = 5;
 /// Which of the patched fields the handover gives up.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Disown {
-    /// The handover keeps owning the spec, so that applying an old manifest conflicts instead of restarting the old
-    /// autoscaler.
+    /// Only labels and annotations. The handover keeps owning the spec, so that applying an old manifest conflicts
+    /// instead of restarting the old autoscaler.
     Metadata,
+    /// All patched fields, including those of the spec.
     Everything,
 }
 

@@ -1,5 +1,9 @@
 //! Writes the settings and pools of a recorded cluster for an exported simulator scenario. A recorded pool may have
 //! several offerings (kinds of machine), and each of them becomes a pool of its own.
+//!
+//! The input is a [`ReplayCase`]: a recording, with the configuration under which it is replayed. Names are replaced
+//! with aliases, so that users can share the scenario. What a scenario cannot reproduce is added to `writer.left_out`,
+//! a list for the user.
 
 use super::ScenarioWriter;
 use super::names::Aliases;
@@ -38,24 +42,26 @@ pub(super) fn write_section(
             offerings.push(offering);
         }
     }
+    // The scenario begins with empty pools, even if the recording began with nodes in them.
     if case.compared_nodes().any(|member| member.node.is_initial) {
         writer.left_out.insert("the nodes that existed at the start");
     }
     note_unrecorded_settings(case, &offerings, writer);
 
+    // The recorded time until a node is ready includes the time that the scenario's provider takes.
     let boot = whole_seconds(saturating_sub(case.history.timing.startup_time(), PROVIDER_BOOT_TIME));
     let mut pools = Vec::new();
     let mut pool_names = BTreeMap::new();
     for &offering in &offerings {
-        let mut pool = with_aliases(offering, &mut writer.names);
+        let mut aliased = with_aliases(offering, &mut writer.names);
         // Only the first offering of a pool gets the minimum that they share.
         let first_of_pool = offerings.iter().find(|other| other.pool.name == offering.pool.name);
         if first_of_pool.is_some_and(|first| first.id == offering.id) {
-            pool.min = pool.min.max(offering.pool.min);
+            aliased.min = aliased.min.max(offering.pool.min);
         }
-        writer.providers.insert(pool.pool.provider.to_string());
-        pool_names.insert(offering.id.clone(), pool.id.to_string());
-        pools.push((pool, boot));
+        writer.providers.insert(aliased.pool.provider.to_string());
+        pool_names.insert(offering.id.clone(), aliased.id.to_string());
+        pools.push((aliased, boot));
     }
 
     let mut policy = per_offering_policy(&case.policy, &offerings);
@@ -74,6 +80,7 @@ pub(super) fn write_section(
 /// Notes the settings that a recording does not show, or that a scenario cannot use.
 fn note_unrecorded_settings(case: &ReplayCase<'_>, offerings: &[&Offering], writer: &mut ScenarioWriter) {
     let policy = &case.policy;
+    // A recording has only the minimum that was in force, so a schedule hides the configured one.
     let has_unknown_min = |offering: &&Offering| {
         let times = [case.history.start, case.history.end];
         offering.min.max(offering.pool.min) == 0
@@ -103,8 +110,9 @@ fn shift_windows(policy: &mut Policy, start: Timestamp) {
     }
 }
 
-/// Rewrites the settings that name a pool with several offerings, since each offering becomes a pool. All of them get
-/// the pool's rules and timeout, but only one gets its headroom (spare capacity) and its scheduled minimum, which would
+/// Rewrites the settings that name a pool whose `requirements` select its offerings from the instance type catalogue,
+/// since each of those offerings becomes a pool. All of them get the pool's start timeout, its scale-down rules and
+/// Ray's `reserved` setting. Only one gets its headroom (spare capacity) and its scheduled minimum, which would
 /// otherwise multiply.
 fn per_offering_policy(policy: &Policy, all_offerings: &[&Offering]) -> Policy {
     let offerings = || all_offerings.iter().filter(|offering| offering.is_from_catalogue());
@@ -173,7 +181,7 @@ fn limit_total_workers(policy: &mut Policy, offerings: &[&Offering], writer: &mu
     }
 }
 
-/// A copy of the offering in which all names are replaced, and whose pool has the same name as itself.
+/// A copy of the offering with aliases for all names, in a pool of its own that is named after the offering.
 fn with_aliases(offering: &Offering, names: &mut Aliases) -> Offering {
     let mut labels = offering.labels.clone();
     // The alias of the instance type no longer implies the architecture.
