@@ -34,8 +34,13 @@ impl WorkloadConfig {
         let is_ray = self.policy.ray().is_some();
         let prices = &mut self.expansion.ray_prices;
         for OfferingConfig { offering, .. } in &mut self.offerings {
-            // Only Ray workloads have estimates. In the others, a price of zero is the only sign of a missing one.
-            let needs_price = offering.price.is_zero() || (is_ray && !prices.is_known(offering));
+            // Ray's node types may have an estimate, or the user's `price: 0`. For other offerings, a price of zero is
+            // the only sign of a missing one.
+            let needs_price = if is_ray && !offering.is_from_catalogue() {
+                !prices.is_known(offering)
+            } else {
+                offering.price.is_zero()
+            };
             if let Some(price) = provider_price(&offering.id)
                 && needs_price
                 && !price.is_zero()

@@ -3,7 +3,7 @@
 use crate::common::ray_in;
 use expect_test::expect;
 use ostler_config::{KubeConnection, KubeRayOptions, Loaded, Overrides, load_kuberay};
-use ostler_model::{Millis, Policy};
+use ostler_model::{Millis, Policy, Price};
 use serde_json::json;
 
 /// As `ray up` leaves it on the head.
@@ -113,4 +113,19 @@ fn both_take_the_settings_of_pools() {
         assert_eq!((cpu.price.0, cpu.pool.priority, cpu.pool.idle_timeout), (0, 3, Some(Millis::secs(60))));
         assert_eq!((policy.start_timeout(&cpu.id), policy.schedule[0].min), (Millis::secs(120), 1));
     }
+}
+
+#[test]
+fn a_price_of_the_provider_replaces_an_estimate_but_not_a_price_of_zero() {
+    let in_a_file = ON_AWS.replace("us-east-1", &format!("us-east-1, ostler: {OPTIONS}"));
+    let mut loaded = ray_in(&in_a_file, &[]).unwrap();
+    let workload = &mut loaded.configuration.workloads[0];
+
+    workload.apply_provider_prices(|_| Some(Price(7)));
+
+    let price_of = |id: &str| {
+        workload.offerings.iter().find(|config| config.offering.id.as_str() == id).unwrap().offering.price
+    };
+    assert_eq!(price_of("new"), Price(7));
+    assert_eq!(price_of("cpu"), Price(0));
 }
