@@ -133,6 +133,11 @@ async fn play(mut stage: Stage) {
 
     // From now on the worker would fit beside the head.
     stage.rig.kubectl("uncordon host-a");
+    if let Layer::Karpenter(_) = stage.layer {
+        // Karpenter may have examined the node while the worker was idle, and found no other place for it. It remembers
+        // that for five minutes. An uncordoned node does not make it look again, but a changed NodePool does.
+        stage.rig.kubectl(r#"patch nodepool general --type=merge --patch={"spec":{"weight":1}}"#);
+    }
     stage.until_blocked(&node).await;
     stage.go_on();
     assert_eq!(stage.next_words().await, "survived");
