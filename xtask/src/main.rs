@@ -2,6 +2,7 @@
 #![allow(clippy::print_stdout, clippy::print_stderr, reason = "what a chore finds goes to the terminal")]
 
 mod ablate;
+mod app_days;
 mod bad_days;
 mod bench;
 mod files;
@@ -37,6 +38,8 @@ struct Cli {
 enum Chore {
     /// Turn off one rule of the Kubernetes planner at a time, and print what that does to simulated days.
     Ablate(ablate::Ablate),
+    /// Simulate days with renewals and consolidation, and check that no app notices them.
+    AppDays(app_days::AppDays),
     /// Simulate days on which many things break at once, and print the shortest history of each failure.
     BadDays(bad_days::BadDays),
     /// Simulate random days twice with one difference, and check that more choice never hurts.
@@ -65,6 +68,7 @@ enum Chore {
 fn main() -> ExitCode {
     let outcome = match Cli::parse().chore {
         Chore::Ablate(ablate) => ablate::run(&ablate),
+        Chore::AppDays(app_days) => Ok(app_days::run(&app_days)),
         Chore::BadDays(bad_days) => bad_days::run(&bad_days),
         Chore::Pairs(pairs) => Ok(pairs::run(&pairs)),
         Chore::PlanHashes(hashes) => plan_hashes::run(&hashes),

@@ -39,7 +39,8 @@ pub(crate) struct Pairs {
     /// How many seeds to play at a time.
     #[arg(long, default_value_t = 1)]
     jobs: usize,
-    /// Only this law: consolidation, types, cronjob, restarts, served, moves, unrelated, headroom, offerings, fleet, fits, renames, group or setbacks.
+    /// Only this law: consolidation, types, cronjob, restarts, served, moves, unrelated, headroom, offerings, fleet,
+    /// steady, fits, renames, group or setbacks.
     #[arg(long)]
     law: Option<String>,
     /// Only this kind of workload.

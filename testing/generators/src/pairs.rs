@@ -4,6 +4,7 @@ mod fleet;
 mod headroom;
 mod moves;
 mod offerings;
+mod steady;
 mod unrelated;
 
 use moves::Minute;
@@ -58,11 +59,13 @@ pub enum Law {
     Offerings,
     /// The same steady pods end at nearly the same hourly price, from any first fleet.
     Fleet,
+    /// With steady pods and constant prices, a day with consolidation costs at most 1 % more than one without.
+    Steady,
 }
 
 impl Law {
     /// All of them.
-    pub const ALL: [Self; 10] = [
+    pub const ALL: [Self; 11] = [
         Self::Consolidation,
         Self::Types,
         Self::CronJob,
@@ -73,14 +76,15 @@ impl Law {
         Self::Headroom,
         Self::Offerings,
         Self::Fleet,
+        Self::Steady,
     ];
 }
 
 /// A pair that was played without a broken promise.
 #[derive(Debug, Clone)]
 pub struct Pair {
-    /// The second bill over what it may be, for the laws about bills. Load may return just after a node has gone, so these
-    /// hold only for most days.
+    /// The second bill over what it may be, for the laws about bills. Load may return just after a node has gone, so
+    /// these hold only for most days.
     pub ratio: Option<f64>,
     /// The scenarios of both days.
     pub days: [String; 2],
@@ -137,6 +141,7 @@ impl Days {
                 Law::Headroom => headroom::pair(self.seed),
                 Law::Offerings => offerings::pair(self.seed),
                 Law::Fleet => fleet::pair(self.seed),
+                Law::Steady => steady::pair(self.seed),
                 _ => unrelated::pair(self.seed),
             };
         };
@@ -154,7 +159,7 @@ impl Days {
                 }
                 None
             }
-            Law::Served | Law::Unrelated | Law::Headroom | Law::Offerings | Law::Fleet => None,
+            Law::Served | Law::Unrelated | Law::Headroom | Law::Offerings | Law::Fleet | Law::Steady => None,
             Law::CronJob => Some(first.score.cost + price(TYPES[1]).times(HOURS)),
             Law::Consolidation | Law::Types | Law::Restarts => Some(first.score.cost),
         };
@@ -176,7 +181,7 @@ fn choices(law: Law, seed: u64) -> Option<[Choices; 2]> {
         Choices { consolidate: true, has_all_types: true, has_cron_job: false, restarts: false, max: None };
     let max = 1 + seed % 6;
     Some(match law {
-        Law::Unrelated | Law::Headroom | Law::Offerings | Law::Fleet => return None,
+        Law::Unrelated | Law::Headroom | Law::Offerings | Law::Fleet | Law::Steady => return None,
         Law::Consolidation => [Choices { consolidate: false, ..usual }, usual],
         Law::Types => [Choices { has_all_types: false, ..usual }, usual],
         Law::CronJob | Law::Moves => [usual, Choices { has_cron_job: true, ..usual }],

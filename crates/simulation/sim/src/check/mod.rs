@@ -4,6 +4,7 @@
 //! published plans of its engine (the IO-free core). They never query the live engine. Each file's first line gives the
 //! name under which its violations are reported.
 
+mod apps;
 mod bounds;
 mod cancelled_launches;
 mod churn;
@@ -24,6 +25,7 @@ mod transitions;
 mod unique_ownership;
 mod write_backoff;
 
+pub(crate) use apps::AppCheck;
 pub(crate) use convergence::check_convergence;
 pub(crate) use idempotence::check_idempotence;
 pub(crate) use shadow::ShadowCheck;

@@ -39,14 +39,41 @@ pub struct App {
     pub grace_period: Millis,
     /// Whether the pods remain terminating after their grace period.
     pub is_stuck: bool,
+    /// Whether one replica never becomes ready. It is the next one to be scheduled, and later its successor.
+    pub has_crashing_replica: bool,
     /// The `nodeName` in the pod template.
     pub node_name: Option<NodeId>,
+}
+
+/// The bounds within which a controller replaces the pods of an old revision.
+#[derive(Default)]
+struct RolloutLimits {
+    min_available: usize,
+    max_pods: usize,
 }
 
 impl App {
     /// The spec for the pod's StatefulSet ordinal, or `None` if the pod uses the common template.
     fn ordinal_spec(&self, pod: &PodState) -> Option<&Arc<PodSpec>> {
         self.ordinal_specs.get(pod.ordinal.checked_sub(1)?)
+    }
+
+    /// Whether the app is a StatefulSet, which creates a pod's successor only after the pod is gone.
+    pub(super) fn is_stateful_set(&self) -> bool {
+        let kind = self.controller.as_ref().map(|owner| &*owner.kind).or(self.owner_kind);
+        kind == Some("StatefulSet")
+    }
+
+    /// The limits of a rolling update to the current template.
+    fn rollout_limits(&self) -> RolloutLimits {
+        let replicas = self.replicas;
+        if self.is_stateful_set() {
+            // A StatefulSet replaces one pod at a time, and never has an extra one.
+            return RolloutLimits { min_available: replicas.saturating_sub(1), max_pods: replicas };
+        }
+        // A Deployment's `maxUnavailable` and `maxSurge` default to 25 %. With 10 replicas, at least 8 pods stay
+        // available and at most 13 exist.
+        RolloutLimits { min_available: replicas - replicas / 4, max_pods: replicas + replicas.div_ceil(4) }
     }
 
     /// Creates a ReplicaSet whose pods each request `cpu` millicores and `memory` MiB.
@@ -76,6 +103,7 @@ impl App {
             startup: Millis(0),
             grace_period: Millis(0),
             is_stuck: false,
+            has_crashing_replica: false,
             node_name: None,
         }
     }
@@ -143,7 +171,7 @@ pub struct PodState {
     pub(super) created_at: Timestamp,
     /// The pod's own spec if it belongs to an old revision, as during a rolling update. `None` for a current pod.
     pub(super) old_spec: Option<Arc<PodSpec>>,
-    /// When the pod becomes ready. `None` while it is pending.
+    /// When the pod becomes ready. `None` while it is pending, and if it keeps crashing.
     pub(super) available_at: Option<Timestamp>,
     /// `None` while the pod is pending.
     pub node: Option<NodeId>,
@@ -173,6 +201,8 @@ impl SimKube {
             Some("Job")
         } else if event.runs_once {
             Some("Workflow")
+        } else if app.is_stateful_set() {
+            app.owner_kind
         } else {
             Some("ReplicaSet")
         };
@@ -182,6 +212,7 @@ impl SimKube {
         app.surges = event.surge.unwrap_or(app.surges) && !event.job && !event.runs_once;
         app.startup = event.startup.unwrap_or(app.startup);
         app.grace_period = event.grace_period.unwrap_or(app.grace_period);
+        app.eviction.grace = event.grace_period.unwrap_or(app.eviction.grace);
         app.is_stuck = event.stuck.unwrap_or(app.is_stuck);
         // Pin all pods to the node of the app's first scheduled pod.
         if event.node_name {
@@ -236,13 +267,19 @@ impl SimKube {
             let available = pods.iter().filter(|(_, pod)| pod.is_available(now)).count();
             let (old, new): (Vec<_>, Vec<_>) = pods.into_iter().partition(|(_, pod)| pod.old_spec.is_some());
 
-            // A Deployment's `maxUnavailable` and `maxSurge` default to 25 %. With 10 replicas, at least 8 pods stay
-            // available and at most 13 exist. Old pods that are not available can always be deleted.
-            let min_available = replicas - replicas / 4;
-            let max_pods = replicas + replicas.div_ceil(4);
+            // Old pods that are not available can always be deleted.
+            let limits = self.apps.get(app).map(App::rollout_limits).unwrap_or_default();
             let old_unavailable = old.iter().filter(|(_, pod)| !pod.is_available(now)).count();
-            let old_to_delete = (old_unavailable + available.saturating_sub(min_available)).min(old.len());
-            let max_new = max_pods.saturating_sub(old.len() - old_to_delete);
+            let old_to_delete =
+                (old_unavailable + available.saturating_sub(limits.min_available)).min(old.len());
+
+            // In a StatefulSet, a pod keeps its name until it is gone, so it has no successor before then.
+            let without_successor = if self.apps.get(app).is_some_and(App::is_stateful_set) {
+                old.len() + self.terminating_count(app)
+            } else {
+                old.len() - old_to_delete
+            };
+            let max_new = limits.max_pods.saturating_sub(without_successor);
             to_create.push((app.clone(), replicas.min(max_new).saturating_sub(new.len())));
 
             let surplus = new.len().saturating_sub(replicas);
@@ -278,6 +315,7 @@ impl SimKube {
             deletion_cost: 0,
         };
         self.pods.insert(name.clone(), pod);
+        self.audit_created_pod(now, &name);
         self.mark_changed();
         name
     }

@@ -54,14 +54,16 @@ impl SimKube {
             self.lost_work.push(LostWork { at: now, node: node.clone(), count: 1, ostler_cause });
         }
 
+        self.audit_eviction(now, &pod, node);
         self.terminate_pod(now, name);
         self.count_eviction(node, &pod.app, name);
         if let Some(fewest) = self.lowest_available.get_mut(&pod.app) {
             *fewest = available_after.min(*fewest);
         }
 
-        // A real controller creates the replacement before the next eviction arrives.
-        if pod.old_spec.is_none() && self.apps.contains_key(&pod.app) {
+        // A real controller creates the replacement before the next eviction arrives, unless it waits for the pod to
+        // stop.
+        if pod.old_spec.is_none() && self.apps.get(&pod.app).is_some_and(|app| !app.is_stateful_set()) {
             self.create_pod(now, &pod.app);
         }
         ApiResponse::Accepted

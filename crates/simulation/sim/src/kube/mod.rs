@@ -7,6 +7,7 @@
 //! Deployment by a rolling update, so that the replacement starts first.
 
 mod app;
+mod app_audit;
 pub(crate) mod apply;
 mod deletion_costs;
 mod drains;
@@ -26,6 +27,7 @@ pub use app::{App, PodState};
 pub use spending::Spending;
 
 use crate::cluster::{Cluster, LostWork, Progress, RequestStats, running_ids, utilization_permille};
+use app_audit::AppAudit;
 use drains::{Drainer, DrainingNode};
 use nodes::ManagedNode;
 use ostler_config::KubernetesConfig;
@@ -139,6 +141,8 @@ pub struct SimKube {
     /// Ostler's writes that the API server has denied, by node.
     pub(crate) denied_writes: BTreeMap<NodeId, faults::DeniedWrites>,
     lost_work: Vec<LostWork>,
+    /// What apps have noticed of Ostler's drains. `None` unless the simulation checks that.
+    pub(crate) app_audit: Option<AppAudit>,
     /// The machines that have ever had a pod of an app.
     used_machines: BTreeSet<CloudId>,
     /// The number of pods ever created, from which pod names are made.
@@ -192,6 +196,7 @@ impl Cluster for SimKube {
         machines: &[CloudInstance],
         terminated: &BTreeMap<CloudId, RemovalCause>,
     ) {
+        self.audit_drains(now);
         self.update_unreachable_nodes(now);
         if !running_ids(machines).eq(self.managed_nodes.keys()) {
             self.remove_lost_nodes(now, machines, terminated);
@@ -209,6 +214,7 @@ impl Cluster for SimKube {
         self.undo_surges();
         self.reconcile(now);
         self.schedule(now);
+        self.audit_stateful_successors(now);
         if !self.skips_statistics {
             self.record_availability(now);
             self.update_cost_statistics(now);

@@ -1,8 +1,8 @@
 //! The scheduling queue of the simulated Kubernetes cluster, with gang scheduling, preemption and injected faults.
 //! Filtering and scoring nodes is left to [`Scheduler`].
 
-use super::SimKube;
 use super::drains::DrainingNode;
+use super::{PodState, SimKube};
 use ostler_config::scenario::Scoring;
 use ostler_kube_sim::{Profile, Scheduler};
 use ostler_model::kube::{Cluster, KubeNode, Pod};
@@ -94,9 +94,14 @@ impl SimKube {
 
     /// Binds a pod to a node, and updates the statistics.
     fn bind(&mut self, now: Timestamp, pod: &str, node: &NodeId) {
+        self.audit_binding(pod, node);
+        let Some(app) = self.pods.get(pod).map(|pod| &pod.app) else { return };
+        let is_crashing = |(_, other): (_, &PodState)| other.node.is_some() && other.available_at.is_none();
+        let crashes = self.apps[app].has_crashing_replica && !self.pods_of(app).any(is_crashing);
+
         let Some(pod) = self.pods.get_mut(pod) else { return };
         pod.node = Some(node.clone());
-        pod.available_at = Some(now + self.apps[&pod.app].startup);
+        pod.available_at = if crashes { None } else { Some(now + self.apps[&pod.app].startup) };
 
         self.waits.push((pod.app.clone(), now.since(pod.created_at)));
         if let Some((machine, _)) = self.managed_nodes.iter().find(|(_, managed)| managed.id == *node) {

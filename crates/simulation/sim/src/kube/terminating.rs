@@ -1,5 +1,5 @@
 //! Graceful pod termination in the simulated Kubernetes cluster. A deleted or evicted pod keeps its resources on its
-//! node until its grace period ends, although its controller has already replaced it.
+//! node until its grace period ends. Its controller replaces it at once, except for a StatefulSet, which waits.
 
 use super::{PodState, SimKube};
 use ostler_model::{Millis, NodeId, Timestamp};
@@ -50,6 +50,11 @@ impl SimKube {
         if self.terminating.len() < before {
             self.mark_changed();
         }
+    }
+
+    /// The number of the app's pods that are terminating.
+    pub(super) fn terminating_count(&self, app: &str) -> usize {
+        self.terminating.values().filter(|terminating| *terminating.pod.app == *app).count()
     }
 
     /// The pods of all apps, including terminating ones, with their names.

@@ -184,6 +184,17 @@ impl Simulation {
         self.checks.push(Box::new(check::ShadowCheck::new(inherits_records)));
     }
 
+    /// Also checks that the apps of Kubernetes clusters do not notice Ostler's drains. That can hold only in a scenario
+    /// without faults, whose pools have room to grow.
+    pub fn add_app_check(&mut self) {
+        self.checks.push(Box::new(check::AppCheck));
+        for cluster in
+            self.env.workloads.values_mut().filter_map(|workload_env| workload_env.cluster.kube_mut())
+        {
+            cluster.app_audit = Some(Default::default());
+        }
+    }
+
     /// Disables the check whose [`Check::name`] is `name`.
     pub fn disable_check(&mut self, name: &str) {
         self.checks.retain(|check| check.name() != name);
