@@ -1,5 +1,5 @@
 # The emptiest node of each zone is closed, so evicted pods would fill the one open node that the spread pods need. A drain
-# that could only be cancelled should not begin, and another change should remove the sixth node.
+# that could only be cancelled should not begin.
 end: 60min
 providers:
   cloud: {boots: 60s}
@@ -26,5 +26,6 @@ timeline:
   - {at: 22min, event: pods, app: web, replicas: 4, min_available: 3}
   - {at: 25min, event: pods, app: web, replicas: 16, min_available: 15}
 expect:
-  machines: {nodes/a: 1, nodes/b: 2, nodes/c: 2}
+  machines: {nodes/a: 2, nodes/b: 2, nodes/c: 2}
+  evictions: 0
   waiting: 0

@@ -30,8 +30,9 @@ use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
+use ostler_model::kube::PermittedDrains;
 use ostler_model::kube::moves::Surge;
-use ostler_model::{DrainMotive, Millis, NodeId, RemovalCause, Timestamp};
+use ostler_model::{DrainMotive, Millis, NodeId, Timestamp};
 
 /// The maximum number of nodes whose pods are evicted at the same time. Interrupted machines are exempt.
 const CONCURRENT_NODES_MAX: usize = 20;
@@ -47,9 +48,6 @@ const BATCH_DIVISOR: usize = 16;
 const WORKER_MOVE_TIMEOUT: Millis = Millis::secs(30);
 /// On an interrupted machine, a pod is evicted at the latest this long before its grace period would no longer fit.
 const INTERRUPTION_MARGIN: Millis = Millis::secs(5);
-
-/// The nodes whose drains Ostler's control loop (the engine) allows to proceed, each with the cause of its removal.
-pub type PermittedDrains = BTreeMap<NodeId, RemovalCause>;
 
 /// A request for the caller to send to the API server. The caller passes the response to [`Evictor::record_response`],
 /// except for [`Step::RequestMove`].
@@ -111,6 +109,7 @@ impl Evictor {
         });
         let statuses = self.limit_concurrent_drains(statuses, now);
         self.count_replicas(&statuses, &drains, cluster, now);
+        self.replicas.set_minimums(&permitted.min_ready);
 
         let mut steps = Vec::new();
         let statuses = self.cancel_failed_drains(statuses, &mut steps, now);
@@ -282,7 +281,13 @@ impl Evictor {
     /// Returns why the pod is still on its node after the timeout, if that is known.
     fn timeout_reason(&self, status: &DrainStatus<'_>, pod: &DrainPod) -> Option<String> {
         if self.must_wait_for_replica(status, pod) {
-            return Some(format!("{pod} is the last ready replica, and no other became ready in time"));
+            return Some(match self.replicas.ready_count(pod) {
+                0 | 1 => format!("{pod} is the last ready replica, and no other became ready in time"),
+                ready => format!(
+                    "{pod} is one of {ready} replicas that must stay ready, and no other became ready in time. A \
+                     PodDisruptionBudget overrides this default"
+                ),
+            });
         }
         if pod.pod.eviction.surge.is_some() {
             return Some(format!("the successor of {pod} did not become ready in time"));
@@ -327,7 +332,7 @@ impl Evictor {
         let attempts = self.drains.values().flat_map(|progress| progress.evictions.values());
         let mut in_flight = attempts.filter(|attempt| attempt.is_in_flight).count();
         for Candidate { status, pod } in batch {
-            // Check the replicas again, because earlier evictions of this batch may have left this pod as the last one.
+            // Check the replicas again, because earlier evictions of this batch may have used up the app's limit.
             if in_flight >= CONCURRENT_EVICTIONS_MAX || self.must_wait_for_replica(status, pod) {
                 continue;
             }
@@ -414,7 +419,7 @@ impl Evictor {
         // it would deadlock.
         let would_deadlock = annotations.drain_first && self.replicas.are_others_unschedulable(pod);
         self.settings.must_keep_ready_replica(pod, annotations.motive)
-            && self.replicas.is_last_ready(pod)
+            && self.replicas.is_needed(pod)
             && !would_deadlock
     }
 
@@ -441,7 +446,7 @@ impl Evictor {
 /// The protection is checked here too, because the engine learns of it only with its next observation, which may be
 /// delayed by a burst of changes.
 fn is_permitted(drain: &Drain, permitted: &PermittedDrains) -> bool {
-    let Some(cause) = permitted.get(&drain.node) else { return false };
+    let Some(cause) = permitted.nodes.get(&drain.node) else { return false };
     let is_vetoed = drain.is_protected && cause.is_voluntary();
     !is_vetoed
 }

@@ -4,19 +4,18 @@
 //!
 //! This module counts the ready replicas of each app that has a pod on a draining node. The counts enforce two rules:
 //!
-//! - A discretionary drain never evicts the last ready replica of an app that has several. It waits until another
-//!   replica is ready.
+//! - A discretionary drain leaves each app its minimum of ready replicas, and waits until enough others are ready. The
+//!   caller provides that minimum for apps without a PodDisruptionBudget. For any app with several replicas, it is at
+//!   least one.
 //! - A node stays in load balancers while one of its apps is ready only on draining nodes. This applies to apps with
 //!   several replicas, and to single-replica Deployments whose replacement starts first.
 
 use crate::settings::Settings;
-use crate::state::{App, ClusterView, Drain, DrainPod, Replica};
+use crate::state::{ClusterView, Drain, DrainPod, Replica};
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
-use ostler_model::{DrainMotive, Millis, NodeId, Timestamp};
-
-/// A replica that is still unscheduled at this age counts as unschedulable.
-const UNSCHEDULABLE_AFTER: Millis = Millis::secs(10);
+use ostler_model::kube::{App, ReadyMinimum, UNSCHEDULABLE_AFTER};
+use ostler_model::{DrainMotive, NodeId, Timestamp};
 
 /// Returns the first of `pods` that a drain would have to wait for, because no other replica of its app is ready.
 pub fn last_ready_replica<'p>(
@@ -28,7 +27,7 @@ pub fn last_ready_replica<'p>(
 ) -> Option<&'p DrainPod> {
     let mut replicas = ReplicaCounts::default();
     replicas.update(cluster, pods.iter(), &[], |_| false, now);
-    pods.iter().find(|pod| settings.must_keep_ready_replica(pod, motive) && replicas.is_last_ready(pod))
+    pods.iter().find(|pod| settings.must_keep_ready_replica(pod, motive) && replicas.is_needed(pod))
 }
 
 /// The availability of each app that has a pod on a draining node.
@@ -43,6 +42,10 @@ struct Availability {
     has_several: bool,
     /// The number of pods that are ready and are not being evicted.
     ready: usize,
+    /// The caller's minimum for `ready`, or 0 if it has none.
+    min_ready: usize,
+    /// When each of the pods that are not ready was created.
+    unready_created_at: Vec<Timestamp>,
     /// Whether one of the ready pods is on a node that is not being drained.
     is_served_elsewhere: bool,
     /// Whether the app has pods that are not ready, and all of those are unschedulable.
@@ -76,6 +79,11 @@ impl ReplicaCounts {
             let availability = self.0.entry(app).or_default();
             availability.has_several |= replicas.len() > 1;
             availability.ready = ready.len();
+            availability.unready_created_at = replicas
+                .iter()
+                .filter(|replica| !replica.is_ready)
+                .map(|replica| replica.created_at)
+                .collect();
             availability.is_served_elsewhere = ready
                 .iter()
                 .filter_map(|replica| replica.node.as_ref())
@@ -89,9 +97,25 @@ impl ReplicaCounts {
         self.0.get(pod.app.as_ref()?)
     }
 
-    /// Whether the pod is the only ready replica of an app that has several.
-    pub(crate) fn is_last_ready(&self, pod: &DrainPod) -> bool {
-        pod.is_ready && self.availability(pod).is_some_and(|app| app.has_several && app.ready <= 1)
+    /// Sets the minimum of ready replicas of each app that was counted.
+    pub(crate) fn set_minimums(&mut self, min_ready: &BTreeMap<App, ReadyMinimum>) {
+        for (app, availability) in &mut self.0 {
+            let unready = availability.unready_created_at.iter().copied();
+            availability.min_ready =
+                min_ready.get(app).map_or(0, |minimum| minimum.given_unready(unready) as usize);
+        }
+    }
+
+    /// Whether the pod's app would have fewer than its minimum of ready replicas without it.
+    pub(crate) fn is_needed(&self, pod: &DrainPod) -> bool {
+        let Some(app) = self.availability(pod) else { return false };
+        let min_ready = app.min_ready.max(app.has_several.into());
+        pod.is_ready && min_ready > 0 && app.ready <= min_ready
+    }
+
+    /// The number of ready replicas of the pod's app.
+    pub(crate) fn ready_count(&self, pod: &DrainPod) -> usize {
+        self.availability(pod).map_or(0, |app| app.ready)
     }
 
     /// Whether all replicas of the pod's app that are not ready are unschedulable, so that waiting for them is
@@ -115,6 +139,8 @@ impl ReplicaCounts {
             && let Some(availability) = self.0.get_mut(app)
         {
             availability.ready = availability.ready.saturating_sub(1);
+            // The successor of this pod may yet find a node.
+            availability.others_unschedulable = false;
         }
     }
 }

@@ -110,7 +110,7 @@ impl Settings {
         pod.pod.eviction_blocker(&rules, now)
     }
 
-    /// Whether a drain with this motive must leave the pod's app at least one ready replica. That applies if Ostler
+    /// Whether a drain with this motive must leave the pod's app its minimum of ready replicas. That applies if Ostler
     /// chose the drain itself, and the pod is not expendable. An app is the pods of one Deployment or other controller.
     pub(crate) fn must_keep_ready_replica(&self, pod: &DrainPod, motive: DrainMotive) -> bool {
         motive.is_discretionary() && pod.spec.priority >= self.expendable_below

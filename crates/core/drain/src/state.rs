@@ -7,7 +7,7 @@ use alloc::string::String;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::fmt;
-use ostler_model::kube::{DisruptionBudget, Pod, PodSpec};
+use ostler_model::kube::{App, DisruptionBudget, Pod, PodSpec};
 use ostler_model::{DrainMotive, NodeId, Timestamp};
 
 /// The state of a drain that is stored on its node, so that the drain can continue after Ostler restarts.
@@ -72,11 +72,8 @@ impl fmt::Display for DrainPod {
     }
 }
 
-/// Identifies the pods of one Deployment or other controller, which serve the same clients, as `(namespace, name)`. The
-/// name is that of the Deployment, or else the controller's UID.
-pub type App = (Arc<str>, Arc<str>);
-
-/// A pod of an [`App`], anywhere in the cluster, that is not terminating.
+/// A pod of an [`App`], anywhere in the cluster. A terminating pod is a replica only if [its successor is created once
+/// it is gone](Pod::has_late_successor), and it is then not ready.
 #[derive(Debug, Clone)]
 pub struct Replica {
     pub uid: Arc<str>,

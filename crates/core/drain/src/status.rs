@@ -14,12 +14,8 @@ use crate::state::{ClusterView, Drain, DrainPod};
 use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
-use ostler_model::kube::DisruptionBudget;
+use ostler_model::kube::{DisruptionBudget, TERMINATION_MARGIN};
 use ostler_model::{DrainMotive, Millis, Timestamp};
-
-/// A pod that still exists this long after its grace period is stuck. The margin allows for the kubelet's cleanup and
-/// for clock skew.
-const TERMINATION_MARGIN: Millis = Millis::secs(60);
 
 /// The pods of one draining node, by category. Pods that are stuck terminating, mirror pods, and DaemonSet pods that
 /// need no eviction are left out.

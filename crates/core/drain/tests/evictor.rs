@@ -95,7 +95,8 @@ impl Node {
     fn after(&mut self, seconds: u64) -> Vec<String> {
         self.now = self.now + Millis::secs(seconds);
         let mut evictor = std::mem::take(&mut self.evictor);
-        let permits = [("n".into(), self.cause)].into();
+        let permits =
+            ostler_drain::PermittedDrains { nodes: [("n".into(), self.cause)].into(), ..Default::default() };
 
         let mut said = Vec::new();
         for step in

@@ -24,9 +24,10 @@ use alloc::string::String;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 use ostler_lifecycle::{EffectKind, Instance, due_effect};
+use ostler_model::kube::PermittedDrains;
 use ostler_model::{
-    CloudInstance, CloudPhase, EffectOutcome, EffectReport, InstanceId, Millis, NodeId, Observed, Offering,
-    ProviderId, RemovalCause, Scale, Timestamp, WorkloadId, WorkloadState,
+    CloudInstance, CloudPhase, EffectOutcome, EffectReport, InstanceId, Millis, Observed, Offering,
+    ProviderId, Scale, Timestamp, WorkloadId, WorkloadState,
 };
 use ostler_planner::{Listings, Plan};
 
@@ -75,13 +76,16 @@ impl Engine {
         self.listings.iter().filter(move |(provider, _)| providers.contains(*provider))
     }
 
-    /// The Kubernetes nodes whose pods may be evicted now, each with its removal cause.
+    /// The Kubernetes nodes whose pods may be evicted now, and how many replicas of each app must stay ready meanwhile.
     ///
     /// The result reflects the latest input, so a veto, such as an operator protecting the node, stops evictions
     /// without waiting for a plan or a write to the node.
-    pub fn permitted_drains(&self, workload: &WorkloadId) -> BTreeMap<NodeId, RemovalCause> {
-        let session = self.sessions.get(workload);
-        session.map(|session| session.permitted_drains(self.last_input_at)).unwrap_or_default()
+    pub fn permitted_drains(&self, workload: &WorkloadId) -> PermittedDrains {
+        let Some(session) = self.sessions.get(workload) else { return PermittedDrains::default() };
+        PermittedDrains {
+            nodes: session.permitted_drains(self.last_input_at),
+            min_ready: session.memory.kube.moving_apps.min_ready_by_app(),
+        }
     }
 
     /// The spot offerings (kinds of machine) that the provider may launch for an instance instead of the requested one.

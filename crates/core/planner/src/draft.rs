@@ -64,6 +64,8 @@ pub(crate) struct Draft<'a> {
     pub(crate) notices: Notices<'a>,
     /// Whether some work on machines that are being removed fits nowhere else.
     pub(crate) has_displaced_work: bool,
+    /// The machines that an operator has asked to drain, and whose pods wait for new nodes to start.
+    pub(crate) awaiting_launches: BTreeSet<Serial>,
     /// Queued launches that must wait, because their pods can only run together with pods that need an offering which
     /// the provider has refused. A single launch (the *probe*) first tests that offering.
     pub(crate) blocked_by_probe: BTreeSet<Serial>,
@@ -114,6 +116,7 @@ impl<'a> Draft<'a> {
             notices: Notices::from_listings(&snapshot.listings, &snapshot.policy)
                 .without_unsafe_removal_requests(nodes),
             has_displaced_work: false,
+            awaiting_launches: BTreeSet::new(),
             blocked_by_probe: BTreeSet::new(),
             expensive_fallback: None,
             unknown_status_nodes: BTreeSet::new(),

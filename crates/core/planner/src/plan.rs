@@ -19,6 +19,7 @@ use crate::attempts::recheck;
 use crate::draft::Draft;
 use crate::evidence::cluster::{self, ClusterMatch};
 use crate::evidence::ownership;
+use crate::kubernetes;
 use crate::memory::former_offerings;
 use crate::memory::{KubeMemory, Memory};
 use crate::ray::sizes::MeasuredSizes;
@@ -222,11 +223,19 @@ fn reconcile(draft: &mut Draft<'_>, state: &WorkloadState, observed_at: Timestam
 
     // Decide which machines to add and remove. The drains that operators have requested come first, and so does the
     // removal of an expensive fallback machine whose cheaper offering has become available again.
-    steps::start_requested_drains(draft, observed_at);
+    let launches_before_draining = draft.snapshot.policy.kubernetes().is_some();
+    if !launches_before_draining {
+        steps::start_requested_drains(draft, observed_at);
+    }
     // See `attempts::recheck`, which also starts the retry of that cheaper offering below.
     recheck::remove_needless_fallbacks(draft, observed_at);
     // This calls `kubernetes::scale`, `ray::scale` or `polars::scale`, which call the policies in `ostler_scaling`.
     steps::scale(draft, state, observed_at);
+    // On Kubernetes, a requested drain waits for the nodes that scaling has launched for its pods.
+    if launches_before_draining {
+        steps::start_requested_drains(draft, observed_at);
+        kubernetes::track_drains(draft);
+    }
     sizes.store_and_report(draft);
 
     // Move records into the states that trigger calls to the providers and the workload.

@@ -359,10 +359,10 @@ impl Cache {
         self.permits.lock().clone()
     }
 
-    pub(crate) fn set_permits(&self, nodes: PermittedDrains) {
+    pub(crate) fn set_permits(&self, new: PermittedDrains) {
         let mut permits = self.permits.lock();
-        if *permits != nodes {
-            *permits = nodes;
+        if *permits != new {
+            *permits = new;
             self.wake_evictor.notify_one();
         }
     }

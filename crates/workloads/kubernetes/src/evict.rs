@@ -49,9 +49,8 @@ pub(crate) async fn run(client: Client, cache: Arc<Cache>, events: EventRecorder
                 Step::Evict { ref node, .. }
                 | Step::Annotate { ref node, .. }
                 | Step::Cancel { ref node, .. } => {
-                    // The cause is only reported, in an eviction's Event and in Ostler's history. It defaults to
-                    // `Asked` (removed on request).
-                    let cause = permits.get(node).copied().unwrap_or(RemovalCause::Requested);
+                    // The cause is only reported, in an eviction's Event and in Ostler's history.
+                    let cause = permits.nodes.get(node).copied().unwrap_or(RemovalCause::Requested);
                     in_flight.spawn(executor.clone().execute(step, cause));
                 }
             }
@@ -88,7 +87,7 @@ fn next_steps(
     cache.read(|facts| {
         let drains = facts.drains(facts.pods.parsed.values());
         if !config.needs_permits {
-            permits.extend(drains.iter().map(|drain| (drain.node.clone(), RemovalCause::Requested)));
+            permits.nodes.extend(drains.iter().map(|drain| (drain.node.clone(), RemovalCause::Requested)));
         }
 
         // The evictor also runs without drains, so that it forgets the ones that have ended.

@@ -131,8 +131,8 @@ impl Workload for KubernetesWorkload {
         self.drainer.undrain(node).await
     }
 
-    fn permit_drains(&self, nodes: PermittedDrains) {
-        self.cache.set_permits(nodes);
+    fn permit_drains(&self, permits: PermittedDrains) {
+        self.cache.set_permits(permits);
     }
 
     async fn publish(&self, status: &StatusUpdate) -> Result<(), WorkloadError> {

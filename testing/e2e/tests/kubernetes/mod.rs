@@ -5,6 +5,7 @@
 mod actions;
 mod admission;
 mod adoption;
+mod app_availability;
 mod backoff;
 mod chart;
 mod claims;

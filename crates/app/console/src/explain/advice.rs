@@ -109,6 +109,10 @@ const fn kubernetes_node_advice(why: &KubeKeepReason) -> Option<Advice> {
             "It can be removed once that pod ends or may be evicted.",
             "その Pod が終わるか、退避できるようになれば削除できる。",
         ],
+        KubeKeepReason::AppAtLimit { .. } => [
+            "It can be removed once more replicas of that app are ready, or the app has a PodDisruptionBudget that allows it.",
+            "そのアプリの Ready なレプリカが増えるか、退避を許す PodDisruptionBudget を設定すれば削除できる。",
+        ],
         KubeKeepReason::PendingPod { .. } => [
             "It can be removed once that pod is scheduled or deleted.",
             "その Pod が配置されるか消されれば削除できる。",

@@ -265,7 +265,7 @@ impl MainLoop {
                 // until its last call has ended, and would not learn that a drain was cancelled. So revoke all permits;
                 // the clients still in use get theirs back in `run_engine`.
                 for (_, client) in previous_clients {
-                    client.workload.permit_drains(BTreeMap::new());
+                    client.workload.permit_drains(Default::default());
                 }
                 self.apply_configuration();
             }

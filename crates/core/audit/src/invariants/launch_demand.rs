@@ -98,7 +98,9 @@ fn has_pending_work(replay: &ReplayedPlan<'_>, state: &WorkloadState) -> bool {
     }
 
     cluster.pods.iter().any(|pod| match &pod.node {
-        Some(node) => pod.is_movable() && departing.contains(node),
+        Some(node) => {
+            (pod.is_movable() || pod.awaits_successor(replay.snapshot.now)) && departing.contains(node)
+        }
         None => true,
     })
 }

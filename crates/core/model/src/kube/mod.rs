@@ -6,6 +6,7 @@
 //! effective request (init and sidecar containers, overhead, pod-level requests) is computed when the pod is read from
 //! the API.
 
+mod availability;
 mod budget;
 mod cost;
 mod counts;
@@ -25,6 +26,10 @@ mod zones;
 
 pub use crate::calendar::Window;
 pub use crate::headroom::PoolHeadroom;
+pub use availability::{
+    App, AppReplicas, MovingApp, MovingApps, NodeRoles, PermittedDrains, ReadyMinimum, UNSCHEDULABLE_AFTER,
+    apps_without_pdb,
+};
 pub use budget::{DrainBudget, DrainReason, NodeAllowance, RecentDrain};
 pub use cost::{CostPolicy, PricingTerms};
 pub use counts::PodCounts;
@@ -38,7 +43,7 @@ pub use labels::{
 pub use node::{KubeNode, NodeTemplate, Taint, TaintEffect};
 pub use pod::{
     AffinityTerm, Compare, Eviction, EvictionWave, HostPort, Owner, Pod, PodSpec, Preference, Protocol,
-    Toleration, TopologySpread, VolumeConstraint,
+    TERMINATION_MARGIN, Toleration, TopologySpread, VolumeConstraint,
 };
 pub use policy::{DrainRules, EvictionBlocker, Expander, Filter, KubePolicy, PoolRules, WhilePending};
 pub use provisioning::{ProvisioningRequest, ProvisioningStatus, RequestStage};
@@ -204,7 +209,10 @@ impl Cluster {
         }
         for pod in &mut self.pods {
             pod.created_at = pod.created_at - span;
-            pod.eviction.not_before = pod.eviction.not_before.map(|at| at - span);
+            let Eviction { not_before, unready_since, stops_by, .. } = &mut pod.eviction;
+            for time in [not_before, unready_since, stops_by].into_iter().flatten() {
+                *time = *time - span;
+            }
         }
     }
 }

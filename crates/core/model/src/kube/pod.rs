@@ -14,6 +14,10 @@ use alloc::vec::Vec;
 use core::cmp::Reverse;
 use serde::{Deserialize, Serialize};
 
+/// A pod that still exists this long after its grace period is stuck. The margin allows for the kubelet's cleanup and
+/// for clock skew.
+pub const TERMINATION_MARGIN: Millis = Millis::secs(60);
+
 /// The scheduling constraints of a pod. Pods with identical constraints share one spec.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Serialize, Deserialize)]
 pub struct PodSpec {
@@ -206,7 +210,7 @@ pub struct Pod {
     /// The node that the pod will get once preempted pods have terminated (`status.nominatedNodeName`).
     pub nominated: Option<NodeId>,
     pub created_at: Timestamp,
-    /// Whether the pod is being deleted. A terminating pod still uses its node's resources, and needs no other node.
+    /// Whether the pod is being deleted. A terminating pod still uses its node's resources.
     pub terminating: bool,
     /// Why the pod is pending regardless of capacity, such as a scheduling gate or a quota. No node is launched for it.
     #[serde(rename = "ignored")]
@@ -225,7 +229,7 @@ pub struct Owner {
     pub uid: Arc<str>,
 }
 
-/// The facts from which [`Pod::eviction_blocker`] decides whether a pod may be evicted.
+/// The facts that decide whether and when a pod may be evicted.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct Eviction {
     /// Whether the pod has storage that an eviction would lose: a `hostPath`, or an `emptyDir` that is not in memory.
@@ -259,6 +263,15 @@ pub struct Eviction {
     /// replacement instead of evicting the pod.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub surge: Option<Surge>,
+    /// The name of the Deployment or Argo Rollout whose ReplicaSet controls the pod.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub deployment: Option<Arc<str>>,
+    /// Since when the pod has not been ready. `None` if it is ready.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub unready_since: Option<Timestamp>,
+    /// The end of a terminating pod's grace period.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub stops_by: Option<Timestamp>,
 }
 
 /// A group of pods that a drain evicts together. Waves are evicted in ascending order, and each waits until the pods of
@@ -309,9 +322,28 @@ impl Pod {
         self.owner.as_ref().is_some_and(|owner| matches!(&*owner.kind, "DaemonSet" | "Node"))
     }
 
-    /// Whether the pod would need another node if its node were removed.
+    /// Whether a drain of the pod's node would have to evict it.
     pub fn is_movable(&self) -> bool {
         !self.is_daemon_or_mirror() && !self.terminating
+    }
+
+    /// Whether the pod runs on a node, is ready, and is not being deleted.
+    pub const fn is_ready(&self) -> bool {
+        self.node.is_some() && !self.terminating && self.eviction.unready_since.is_none()
+    }
+
+    /// Whether the pod's successor may be created only after the pod is gone, as StatefulSets and database operators
+    /// do. Only ReplicaSets and Jobs are known not to wait.
+    pub fn has_late_successor(&self) -> bool {
+        let kind = self.owner.as_ref().map(|owner| &*owner.kind);
+        !matches!(kind, Some("ReplicaSet" | "Job")) && !self.is_daemon_or_mirror()
+    }
+
+    /// Whether the pod is terminating, and stands for a [successor that does not exist yet](Self::has_late_successor).
+    /// A pod that is stuck past its grace period does not, or it would keep its node forever.
+    pub fn awaits_successor(&self, now: Timestamp) -> bool {
+        let is_stuck = self.eviction.stops_by.is_some_and(|at| now > at + TERMINATION_MARGIN);
+        self.terminating && self.node.is_some() && self.has_late_successor() && !is_stuck
     }
 
     /// The StatefulSet that controls the pod, if any. A StatefulSet creates a replacement only after the pod has

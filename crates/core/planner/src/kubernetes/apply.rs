@@ -49,6 +49,7 @@ pub(super) fn apply_decision(
     let moves = decision
         .moved
         .iter()
+        .chain(&decision.changed_moves)
         .map(|&(pod, target)| (&input.cluster.pods[pod], input.machines[target].name.clone()));
     changes::record_expected_moves(draft, moves);
 }
@@ -157,8 +158,9 @@ fn count_toward_budgets(draft: &mut Draft<'_>, input: &ScalingInput<'_>, removal
     }
 }
 
-/// Launches the new machines of a replacement. A later plan drains the old nodes, once the new ones are ready. The
-/// policy describes a replacement as a [`Change`], and the memory tracks it across plans as an [`ActiveChange`].
+/// Launches the new machines of one step of a replacement. A later plan drains the old nodes, once the new ones are
+/// ready. The policy describes a replacement as a [`Change`], and the memory tracks it across plans as an
+/// [`ActiveChange`].
 fn launch_replacement(draft: &mut Draft<'_>, input: &ScalingInput<'_>, replacement: &Change) {
     let old_nodes: BTreeSet<NodeId> = replacement
         .remove

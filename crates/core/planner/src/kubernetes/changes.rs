@@ -31,8 +31,10 @@ enum Phase {
     Draining,
     /// No old node is left to remove. Each is gone, or stays because its drain or all of the new machines have failed.
     Finished,
-    /// The change has been waiting for too long.
+    /// The change has been waiting for too long, and one of its new machines is still empty.
     Stalled,
+    /// The change has been waiting for too long, but all of its new machines are in use.
+    Interrupted,
 }
 
 /// The stage (coarse lifecycle state) of an instance record, and when the record entered its current state.
@@ -40,6 +42,8 @@ enum Phase {
 struct InstanceProgress {
     stage: Stage,
     since: Timestamp,
+    /// Whether the instance has a node with pods other than those of DaemonSets.
+    is_in_use: bool,
 }
 
 /// The current stages of the instances and nodes that changes refer to.
@@ -55,12 +59,17 @@ struct Stages<'d> {
 impl<'d> Stages<'d> {
     fn new(draft: &'d Draft<'_>, cluster: &Cluster) -> Self {
         let existing_nodes: BTreeSet<&NodeId> = cluster.nodes.iter().map(|node| &node.id).collect();
+        let now = draft.snapshot.now;
+        let placed_pods = cluster.pods.iter().filter(|pod| pod.is_movable() || pod.awaits_successor(now));
+        let occupied_nodes: BTreeSet<&NodeId> = placed_pods.filter_map(|pod| pod.node.as_ref()).collect();
+
         let mut instances = BTreeMap::new();
         let mut nodes = BTreeMap::new();
         for instance in draft.instances.values().filter(|instance| !instance.state().name().is_final()) {
             // `notices.stage` counts a machine with an interruption notice from its provider as draining.
             let stage = draft.notices.stage(instance);
-            instances.insert(instance.id(), InstanceProgress { stage, since: instance.since() });
+            let is_in_use = instance.state().node().is_some_and(|node| occupied_nodes.contains(node));
+            instances.insert(instance.id(), InstanceProgress { stage, since: instance.since(), is_in_use });
             if let Some(node) = instance.state().node()
                 && existing_nodes.contains(node)
                 && stage != Stage::Terminating
@@ -69,16 +78,9 @@ impl<'d> Stages<'d> {
             }
         }
 
-        let mut vacated_nodes: BTreeSet<&NodeId> =
-            nodes.iter().filter(|(_, stage)| **stage == Stage::Draining).map(|(&id, _)| id).collect();
-        if !vacated_nodes.is_empty() {
-            // A StatefulSet recreates a pod only after the old one is gone, so even a terminating pod of it counts.
-            for pod in cluster.pods.iter().filter(|pod| pod.is_movable() || pod.stateful_set().is_some()) {
-                if let Some(node) = &pod.node {
-                    vacated_nodes.remove(node);
-                }
-            }
-        }
+        let vacated =
+            nodes.iter().filter(|&(id, &stage)| stage == Stage::Draining && !occupied_nodes.contains(id));
+        let vacated_nodes = vacated.map(|(&id, _)| id).collect();
         Self { instances, nodes, vacated_nodes }
     }
 }
@@ -102,8 +104,9 @@ impl ActiveChange {
         }
     }
 
-    /// The current phase. [`Self::drop_finished_members`] must have run first, so that `stages` has every member.
-    fn phase(&self, stages: &Stages<'_>, now: Timestamp, stall_timeout: Millis) -> Phase {
+    /// The current phase. `lifetime` is the setting `cost.lifetime`. [`Self::drop_finished_members`] must have run
+    /// first, so that `stages` has every member.
+    fn phase(&self, stages: &Stages<'_>, now: Timestamp, stall_timeout: Millis, lifetime: Millis) -> Phase {
         if self.old.is_empty() {
             return Phase::Finished;
         }
@@ -118,8 +121,16 @@ impl ActiveChange {
 
         // The wait counts from the latest of: the start of the change, the last removal of an old node, and the last
         // change of state of a new machine.
-        let last_progress = new_instances.map(|instance| instance.since).fold(self.progress_at, Ord::max);
-        if now.since(last_progress) < stall_timeout { Phase::Waiting } else { Phase::Stalled }
+        let last_progress =
+            new_instances.clone().map(|instance| instance.since).fold(self.progress_at, Ord::max);
+        let stalls_at = last_progress + stall_timeout;
+        if new_instances.clone().any(|instance| !instance.is_in_use) {
+            return if now < stalls_at { Phase::Waiting } else { Phase::Stalled };
+        }
+
+        // Between two steps no machine is idle, so the change may wait longer, as it must for an app that starts
+        // slowly.
+        if now < stalls_at + lifetime { Phase::Waiting } else { Phase::Interrupted }
     }
 }
 
@@ -146,10 +157,10 @@ pub(super) fn update_changes(
     for mut change in previous_changes {
         change.moves.clear();
         change.drop_finished_members(&stages, now);
-        match change.phase(&stages, now, stall_timeout) {
+        match change.phase(&stages, now, stall_timeout, policy.cost.lifetime) {
             Phase::Launching | Phase::Waiting | Phase::Draining => active_changes.push(change),
             Phase::Stalled => stalled_nodes.append(&mut change.old),
-            Phase::Finished => {}
+            Phase::Finished | Phase::Interrupted => {}
         }
     }
     draft.memory.kube.changes = active_changes;
@@ -163,6 +174,11 @@ pub(super) fn update_changes(
         draft.memory.kube.nodes.update(id, |node| node.unneeded = None);
     }
     stalled_nodes
+}
+
+/// Gives each draining node that is not part of any change a new one.
+pub(crate) fn track_drains(draft: &mut Draft<'_>) {
+    record_expected_moves(draft, core::iter::empty());
 }
 
 /// Stores the target node of each pod in the change that drains the pod's current node. A draining node that is not

@@ -66,6 +66,7 @@ impl<'a> PreparedInput<'a> {
             // `partition` is set while so many nodes are unready that a network partition is likely.
             too_many_unready: memory.partition.is_some(),
             planned_moves: memory.expected_moves(),
+            moving_apps: memory.moving_apps.clone(),
             is_growing: has_recent_scale_up(draft, policy),
             sets_deletion_costs: policy.deletion_costs && !refuses_deletion_costs,
             auto_headroom: auto_headroom.to_vec(),

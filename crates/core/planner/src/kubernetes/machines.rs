@@ -288,7 +288,13 @@ fn index_nodes_by_cloud_id<'a>(
 /// The stage of a managed machine. A machine that cannot count as capacity is reported as terminating.
 fn managed_stage(draft: &Draft<'_>, instance: &Instance, node: Option<usize>) -> Stage {
     let is_configured = draft.offering(instance.offering()).is_some();
-    let stage = draft.stage(instance);
+    let mut stage = draft.stage(instance);
+    // A node that an operator has asked to drain already counts as draining, so that nodes are launched for its pods.
+    if instance.state().name() == StateName::Running
+        && draft.memory.overrides.to_drain.contains(instance.id())
+    {
+        stage = stage.max(Stage::Draining);
+    }
 
     let counts_as_capacity = if stage == Stage::Queued {
         is_configured

@@ -26,16 +26,19 @@ mod input;
 mod learn;
 mod machines;
 mod move_backoff;
+mod moving_apps;
 mod node_timers;
 mod offerings;
 mod overhead;
 mod repair;
 mod report;
+mod requested_drains;
 mod unscheduled_pods;
 mod unusable_nodes;
 pub(crate) mod veto;
 pub(crate) mod zones;
 
+pub(crate) use changes::track_drains;
 pub(crate) use drains::{check_accepted_drain, reconcile_drains, record_failed_drain, stop_vetoed_drains};
 pub(crate) use initialization::Initialization;
 pub(crate) use offerings::offerings_suiting_pods_on;
@@ -81,6 +84,7 @@ pub(crate) fn scale(draft: &mut Draft<'_>, policy: &KubePolicy, cluster: &Cluste
         draft.warn(Subject::Workload, Reason::TooManyUnready { unready: lost, nodes });
     }
     let mut stalled_nodes = changes::update_changes(draft, cluster, policy);
+    moving_apps::update(draft, policy, cluster);
     unscheduled_pods::expire_entries(draft, policy, cluster);
     let auto_headroom = headroom::plan_auto_headroom(draft, policy, cluster, observed_at);
 
@@ -164,6 +168,11 @@ fn report_and_apply(
     report::report_closed_nodes(draft, prepared, decision);
     broken.close_all(draft, prepared);
     apply::apply_decision(draft, prepared, decision, observed_at);
+    // A drain may evict pods as soon as this plan is committed, so the limits of its apps must be in the same commit.
+    if !decision.removals.is_empty() {
+        moving_apps::update(draft, prepared.input.policy, prepared.input.cluster);
+    }
+    requested_drains::wait_for_launches(draft, prepared, decision);
 
     // The policy keeps the nodes that a pool's minimum needs, but leaves it to the planner to launch missing ones.
     for launch in minimum::launches_for_minimums(draft, &[], &kept_only_for_minimum(prepared, decision)) {

@@ -24,7 +24,7 @@ use ostler_model::{LaunchCause, NodeId, Offering, OfferingIx, RemovalCause, Reso
 use ostler_scaling::decision::Unfit;
 use ostler_scaling::fleet::{MachineIx, Stage};
 use ostler_scaling::kubernetes::types::{
-    BlockedRemoval, Decision, KeepReason, PlannedNode, ScalingInput, UnplacedPods,
+    BlockedRemoval, Change, Decision, KeepReason, PlannedNode, ScalingInput, UnplacedPods,
 };
 
 /// The most pods that each list of the report names. Further pods are only counted.
@@ -42,6 +42,12 @@ pub(super) fn report_decision(draft: &mut Draft<'_>, prepared: &PreparedInput<'_
 fn report_nodes(draft: &mut Draft<'_>, prepared: &PreparedInput<'_>, decision: &Decision) {
     // A machine that is already being removed shows the cause of its removal instead.
     for (machine, why) in decision.kept.iter().filter(|(_, why)| *why != KeepReason::BeingRemoved) {
+        if let Some(serial) = prepared.serials[*machine] {
+            draft.explain(serial, Reason::NodeKept { why: why.clone() });
+        }
+    }
+
+    for (machine, why) in &decision.drains_waiting_for_apps {
         if let Some(serial) = prepared.serials[*machine] {
             draft.explain(serial, Reason::NodeKept { why: why.clone() });
         }
@@ -317,9 +323,9 @@ pub(super) fn report_shadow_actions(
     for replacement in &decision.replacements {
         let old_nodes: Vec<String> =
             replacement.remove.iter().map(|&machine| input.machines[machine].name.to_string()).collect();
-        for (offering, count) in &replacement.add {
+        for (offering, count) in replacement.all_new_machines() {
             let Some(offering) = input.offerings.get(offering.0) else { continue };
-            let nodes = Vocabulary::Kubernetes.nodes(*count);
+            let nodes = Vocabulary::Kubernetes.nodes(count);
             let action = format!("would launch {nodes} to replace {}", old_nodes.join(", "));
             draft.report_shadow_action(
                 Subject::Pool((&offering.id).into()),
@@ -333,7 +339,7 @@ pub(super) fn report_shadow_actions(
 /// Fills in the machine-readable form of the shadow actions. A replacement counts as launches and removals.
 fn add_shadow_totals(report: &mut PodsReport, input: &ScalingInput<'_>, decision: &Decision) {
     let launches = decision.launches.iter().map(|launch| (launch.offering, launch.count));
-    let replacing = decision.replacements.iter().flat_map(|replacement| replacement.add.iter().copied());
+    let replacing = decision.replacements.iter().flat_map(Change::all_new_machines);
     for (offering, count) in launches.chain(replacing) {
         *report.would_launch.entry(input.offerings[offering].id.clone()).or_default() += count;
     }

@@ -44,7 +44,8 @@ impl<'r> ActiveDrain<'r> {
         if overrides.is_paused_in_any_way() {
             return Some(KeepReason::Paused);
         }
-        // `held` is set for an annotation against removal, another autoscaler's taint, or a pod that cannot be parsed.
+        // `protection_reason` is set for an annotation against removal, another autoscaler's taint, or a pod that
+        // cannot be parsed.
         if overrides.protected.contains(self.instance.id()) || node.protection_reason.is_some() {
             return Some(KeepReason::Protected);
         }

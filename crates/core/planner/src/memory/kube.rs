@@ -9,7 +9,7 @@ use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::string::String;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
-use ostler_model::kube::{PodSpec, RecentDrain, Taint};
+use ostler_model::kube::{MovingApps, PodSpec, RecentDrain, Taint};
 use ostler_model::{InstanceId, Labels, NodeId, Offering, OfferingId, Resources, Timestamp};
 use ostler_scaling::kubernetes::types::{PlannedPlacements, ScanCursor};
 use serde::Serialize;
@@ -26,6 +26,8 @@ pub struct KubeMemory {
     pub(crate) retired: super::format_1::Retired,
     /// The last move of each controller whose pods were moved to save money, by the controller's UID.
     pub last_moves: BTreeMap<Arc<str>, LastMove>,
+    /// The apps without a PodDisruptionBudget whose replicas are being moved, and how many of those must stay ready.
+    pub moving_apps: MovingApps,
     /// Set while so many nodes are unready or missing that a network partition is likely.
     pub partition: Option<Partition>,
     /// When the last partition ended. Cleared once the `unready` timeout has passed.

@@ -191,14 +191,14 @@ impl KubeMemory {
     #[rustfmt::skip]
     fn visit_timestamps(&mut self, visit: &mut impl FnMut(TimeBase, &mut Timestamp)) {
         let Self {
-            nodes, changes, partition_ended_at: healed_at, recent_drains, learned, unscheduled_pods, growth, last_scan,
-            last_moves, partition: _, planned_placements: _, retired: _,
+            nodes, changes, partition_ended_at, recent_drains, learned, unscheduled_pods, growth, last_scan,
+            last_moves, moving_apps, partition: _, planned_placements: _, retired: _,
         } = self;
         nodes.update_each(|_, node| node.visit_timestamps(visit));
 
         // The end of a network partition restarts the `unready` timeout, and a replacement of nodes times out when it
         // makes no progress.
-        for time in healed_at.iter_mut().chain(changes.iter_mut().map(|change| &mut change.progress_at)) {
+        for time in partition_ended_at.iter_mut().chain(changes.iter_mut().map(|change| &mut change.progress_at)) {
             visit(TimeBase::Observed, time);
         }
 
@@ -206,6 +206,7 @@ impl KubeMemory {
             .chain(learned.values_mut().filter_map(|learned| learned.vacant_since.as_mut()))
             .chain(unscheduled_pods.iter_mut().map(|pods| &mut pods.at))
             .chain(last_moves.values_mut().flat_map(|last| [&mut last.at, &mut last.bounced_at]))
+            .chain(moving_apps.0.values_mut().filter_map(|app| app.incomplete_since.as_mut()))
             .chain(recent_drains.iter_mut().map(|drain| &mut drain.at))
             .chain(last_scan.as_mut().map(|scan| &mut scan.at));
         for time in wall_clock {

@@ -476,6 +476,11 @@ impl Vocabulary {
             KubeKeepReason::WouldCollapseSpread { pod } => {
                 return format!("keeps pod {pod} apart from its other replicas");
             }
+            KubeKeepReason::AppAtLimit { app } => {
+                return format!(
+                    "app {app} can spare no more ready replicas; a PodDisruptionBudget overrides the default of 25 %"
+                );
+            }
             KubeKeepReason::ForcedRemovalLacksRoom { cause, pod } => {
                 return format!("{}, but pod {pod} fits on no other node", self.removal_cause(*cause));
             }

@@ -13,7 +13,7 @@ use ostler_lifecycle::{Instance, StateName};
 use ostler_model::{RemovalCause, Timestamp};
 
 /// Starts the drains that operators have requested, even while scaling is paused. A request waits while the cluster or
-/// the machine's provider cannot be reached.
+/// the machine's provider cannot be reached, and while new Kubernetes nodes are starting for its pods.
 ///
 /// Each drain is tried only once, because [`prune_and_report_overrides`] drops the request when the record leaves
 /// `Running`.
@@ -23,7 +23,10 @@ pub(crate) fn start_requested_drains(draft: &mut Draft<'_>, observed_at: Timesta
         return;
     }
     let drainable = draft.serials_where(|record| {
-        requested.contains(record.id()) && is_running(record) && draft.has_listing(record.offering())
+        requested.contains(record.id())
+            && is_running(record)
+            && draft.has_listing(record.offering())
+            && !draft.awaiting_launches.contains(&record.serial())
     });
     for serial in drainable {
         execute::start_removal(draft, serial, RemovalCause::Requested, observed_at);

@@ -6,9 +6,11 @@
 use crate::draft::Draft;
 use crate::plan::{Severity, Subject};
 use crate::reason::Reason;
+use crate::snapshot::Snapshot;
 use alloc::collections::BTreeSet;
 use alloc::string::ToString;
 use ostler_lifecycle::{Instance, StateName};
+use ostler_model::kube::TERMINATION_MARGIN;
 use ostler_model::{Millis, OfferingIx, Policy, RemovalCause};
 
 pub(crate) fn report_problems(draft: &mut Draft<'_>) {
@@ -85,9 +87,20 @@ fn report_stuck_records(draft: &mut Draft<'_>) {
     });
     for serial in stuck {
         let record = &draft.instances[&serial];
+        if awaits_stopping_pod(snapshot, record) {
+            continue;
+        }
         let reason = Reason::Stuck { state: record.state().name() };
         draft.note(Subject::Instance(record.id().clone()), Severity::Warning, reason);
     }
+}
+
+/// Whether the record's Kubernetes node has a pod that is terminating within its grace period.
+fn awaits_stopping_pod(snapshot: &Snapshot, record: &Instance) -> bool {
+    let Some((_, cluster)) = snapshot.kubernetes() else { return false };
+    let Some(node) = record.state().node() else { return false };
+    let mut pods = cluster.pods.iter().filter(|pod| pod.node.as_ref() == Some(node));
+    pods.any(|pod| pod.eviction.stops_by.is_some_and(|at| snapshot.now <= at + TERMINATION_MARGIN))
 }
 
 /// How long the record may stay in its state without a warning. `None` for states that never count as stuck. A queued

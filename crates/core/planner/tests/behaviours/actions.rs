@@ -99,9 +99,12 @@ fn a_busy_node_is_drained_once_even_while_paused() {
 }
 
 #[test]
-fn the_pods_of_a_drained_node_get_a_new_one() {
+fn the_pods_of_a_node_get_a_new_one_before_it_is_drained() {
     let world = "policy kubernetes\npool a cpu=4 pods=110\ninst i1 a running\npod web-1 cpu=3 on=n-i1";
-    assert_eq!(steps(world, &[Drain("i1".into())]), ["removed_asked", "launch_demand", "launch_turn"]);
+    assert_eq!(steps(world, &[Drain("i1".into())]), ["launch_demand", "launch_turn"]);
+
+    let at_its_maximum = world.replace("pods=110", "pods=110 max=1");
+    assert_eq!(steps(&at_its_maximum, &[Drain("i1".into())]), ["removed_asked"]);
 }
 
 #[test]

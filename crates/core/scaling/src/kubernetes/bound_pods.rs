@@ -3,11 +3,13 @@
 //! A plan reads these pods many times, and in a large cluster they are scattered over megabytes of memory. So the
 //! facts that are needed most often are computed once, and stored together for each machine.
 
+use super::app_budgets::AppBudgets;
 use super::simulation::{NodeOrigin, Simulation};
 use super::types::ScalingInput;
 use crate::fleet::MachineIx;
-use ostler_model::SpecIx;
+use crate::kubernetes::scheduler::cluster::NodeIx;
 use ostler_model::kube::{EvictionBlocker, Pod};
+use ostler_model::{RemovalCause, SpecIx};
 
 /// A compact summary of a pod that is bound to a machine.
 #[derive(Clone, Copy)]
@@ -21,8 +23,12 @@ pub(super) struct BoundPod {
     /// Whether a drain starts a replacement pod first instead of evicting this one. No PodDisruptionBudget applies
     /// then.
     pub(super) moves_by_surge: bool,
-    /// Whether the pod is not ready, and its PodDisruptionBudget allows unready pods to be evicted at any time.
+    /// Whether the pod is terminating, or is not ready and has a PodDisruptionBudget that always allows its eviction.
     pub(super) is_exempt_from_budget: bool,
+    /// Whether the pod is being deleted. If it is movable all the same, it stands for its successor.
+    pub(super) is_terminating: bool,
+    /// The index in [`Simulation::app_allowances`] of the app whose limit the pod's eviction would use, if any.
+    pub(super) app_budget: Option<u32>,
 }
 
 /// What happens to a pod if its machine is removed.
@@ -30,12 +36,12 @@ pub(super) struct BoundPod {
 pub(super) enum PodRole {
     /// A DaemonSet pod or a mirror pod, which is removed with its node.
     DaemonSetOrMirror,
-    /// The pod needs no other node: it is being deleted, or its machine is draining and a replacement pod has already
-    /// been requested.
+    /// The pod needs no other node: it is being deleted and its successor exists, or its machine is draining and a
+    /// replacement pod has already been requested.
     Terminating,
     /// The pod's priority is so low that no room is needed for it elsewhere.
     Expendable,
-    /// The pod needs room on another node.
+    /// The pod needs room on another node. So does a terminating pod whose successor is created only once it is gone.
     Movable,
 }
 
@@ -55,6 +61,9 @@ impl Simulation<'_> {
     /// Fills [`Simulation::pods`].
     pub(super) fn index_bound_pods(&mut self) {
         let input = self.input;
+        let AppBudgets { allowed, app_of_pod } = AppBudgets::new(input);
+        self.app_allowances = allowed;
+
         for (index, pod) in (0..).zip(&input.cluster.pods) {
             let Some(NodeOrigin::Machine(machine)) =
                 self.cluster.bound_node(index).map(|node| self.origin(node))
@@ -67,7 +76,9 @@ impl Simulation<'_> {
                 role: self.pod_role(pod, machine),
                 blocker: input.eviction_blocker_on(machine, pod),
                 moves_by_surge: pod.eviction.surge.is_some(),
-                is_exempt_from_budget: pod.eviction.is_exempt_from_budget,
+                is_exempt_from_budget: pod.eviction.is_exempt_from_budget || pod.terminating,
+                is_terminating: pod.terminating,
+                app_budget: if self.keeps_app_limits(machine) { app_of_pod[index as usize] } else { None },
             };
             self.pods[machine].push(bound);
         }
@@ -78,16 +89,41 @@ impl Simulation<'_> {
         }
     }
 
+    /// Whether a drain of the machine waits for the apps that have no PodDisruptionBudget. Only those that Ostler
+    /// chooses do, and not those of a broken node, after a spot notice or at an operator's request.
+    fn keeps_app_limits(&self, machine: MachineIx) -> bool {
+        let machine = self.machine(machine);
+        match machine.forced_replacement {
+            Some(cause) => cause != RemovalCause::Broken,
+            None => !machine.stage.is_draining() || machine.drain_cause.is_some(),
+        }
+    }
+
     fn pod_role(&self, pod: &Pod, machine: MachineIx) -> PodRole {
+        let is_expendable = self.is_expendable(pod.spec);
+        let keeps_its_place =
+            pod.awaits_successor(self.input.now) && !is_expendable && !pod.has_replacement();
+        let is_replaced = pod.has_replacement() && self.machine(machine).stage.is_draining();
+
         if pod.is_daemon_or_mirror() {
             PodRole::DaemonSetOrMirror
-        } else if pod.terminating || (pod.has_replacement() && self.machine(machine).stage.is_draining()) {
+        } else if (pod.terminating && !keeps_its_place) || is_replaced {
             PodRole::Terminating
-        } else if self.is_expendable(pod.spec) {
+        } else if is_expendable {
             PodRole::Expendable
         } else {
             PodRole::Movable
         }
+    }
+
+    /// The movable pods that a drain of the machine still has to evict.
+    pub(super) fn pods_to_evict(&self, machine: MachineIx) -> impl Iterator<Item = BoundPod> + '_ {
+        self.movable_pods(machine).filter(|pod| !pod.is_terminating)
+    }
+
+    /// Takes a pod off its simulated node.
+    pub(super) fn unplace(&mut self, pod: BoundPod, node: NodeIx) {
+        self.cluster.unplace_pod(pod.spec, node, pod.is_terminating);
     }
 
     /// The pods that need room on another node if the machine is removed.
@@ -110,7 +146,7 @@ impl Simulation<'_> {
         self.movable_pods(machine).filter(|pod| !pod.is_exempt_from_budget).map(|pod| pod.spec)
     }
 
-    /// The pods on the machine, except DaemonSet pods, mirror pods and terminating pods.
+    /// The pods on the machine, except DaemonSet pods, mirror pods, and terminating pods that need no other node.
     pub(super) fn workload_pods(&self, machine: MachineIx) -> impl Iterator<Item = BoundPod> + '_ {
         self.pods[machine]
             .iter()

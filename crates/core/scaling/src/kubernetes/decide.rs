@@ -61,6 +61,8 @@ fn scale_up_decision(sim: &mut Simulation<'_>, result: &ScaleUpResult) -> Decisi
     let mut decision = Decision {
         launches: count_launches(sim),
         cancelled_drains: result.cancelled_drains.clone(),
+        drains_needing_new_nodes: result.drains_needing_new_nodes.clone(),
+        changed_moves: result.changed_moves.clone(),
         // `placed` names the node of each pending pod. `planned_placements` is the part that the next plan starts from:
         // the pod counts on new and starting machines.
         planned_placements: scale_up::planned_placements::for_next_plan(sim),

@@ -4,8 +4,10 @@
 //! [`decide()`] runs `scale_up` for the pending pods, and then `scale_down` for the nodes that nothing needs. Both try
 //! out their pod placements in a model of kube-scheduler, which is in [`scheduler`].
 
+mod app_budgets;
 mod bound_pods;
 mod decide;
+mod drain_time;
 mod headroom;
 mod launch_quote;
 mod max_share;

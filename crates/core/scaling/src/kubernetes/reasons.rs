@@ -74,6 +74,12 @@ pub enum KeepReason {
     /// A pod on the node may not be evicted.
     #[serde(rename = "blocked")]
     UnevictablePod { pod: Arc<str>, by: EvictionBlocker },
+    /// An app without a PodDisruptionBudget has a replica on the node, and a quarter of its replicas are already
+    /// unavailable or being moved.
+    AppAtLimit {
+        /// The namespace and name of the app's Deployment or other controller, such as `shop/web`.
+        app: Arc<str>,
+    },
     /// The node is unneeded, but its wait (such as the setting `scale_down.unneeded`) has not ended yet.
     #[serde(rename = "not_long_enough")]
     AwaitsUnneededTime,

@@ -41,6 +41,12 @@ pub(super) struct Simulation<'a> {
     pub(super) machines_by_name: Vec<MachineIx>,
     /// For each machine, the pods that are bound to it, sorted by name.
     pub(super) pods: Vec<Vec<BoundPod>>,
+    /// For each app without a PodDisruptionBudget, how many of its ready replicas may be evicted now. The index is
+    /// [`BoundPod::app_budget`].
+    pub(super) app_allowances: Vec<u32>,
+    /// For each machine, whether it is being renewed, and its replacement must be in the same topology domains. Only
+    /// scale-down sets this.
+    pub(super) renewal_keeps_domains: Vec<bool>,
     /// For each starting machine, how many pods its simulated node had before this plan placed any.
     pub(super) initial_pod_count: Vec<usize>,
     /// The machines to be launched, in the order in which they were added.
@@ -122,6 +128,8 @@ impl<'a> Simulation<'a> {
             accepts_pods: alloc::vec![false; input.machines.len()],
             machines_by_name: by_name,
             pods: alloc::vec![Vec::new(); input.machines.len()],
+            app_allowances: Vec::new(),
+            renewal_keeps_domains: alloc::vec![false; input.machines.len()],
             initial_pod_count: alloc::vec![0; input.machines.len()],
             new_machines: Vec::new(),
             new_per_offering: alloc::vec![0; input.offerings.len()],

@@ -20,8 +20,8 @@ use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 use ostler_model::kube::{
-    CLOSED_TAINTS, CORDON_TAINT, Cluster, EvictionBlocker, Expander, KubeNode, KubePolicy, Pod, PodSpec,
-    PoolRules, ProvisioningStatus, RecentDrain,
+    CLOSED_TAINTS, CORDON_TAINT, Cluster, EvictionBlocker, Expander, KubeNode, KubePolicy, MovingApps, Pod,
+    PodSpec, PoolRules, ProvisioningStatus, RecentDrain,
 };
 use ostler_model::{
     ChangeIx, DrainMotive, Millis, OfferingId, OfferingIx, Pool, Price, RemovalCause, SpecIx, Timestamp,
@@ -55,6 +55,8 @@ pub struct ScalingInput<'a> {
     pub too_many_unready: bool,
     /// Where earlier plans expected the pods of draining machines to move: a node name for each pod UID.
     pub planned_moves: BTreeMap<Arc<str>, Arc<str>>,
+    /// The apps without a PodDisruptionBudget that earlier drains have begun to move.
+    pub moving_apps: MovingApps,
     /// Whether pending pods have needed a new machine within the last `cost.lifetime`, the time for which a node is
     /// expected to be in use.
     pub is_growing: bool,
@@ -108,6 +110,7 @@ impl<'a> ScalingInput<'a> {
             cooldown_until: None,
             too_many_unready: policy.is_too_many_lost(cluster.lost_node_count(), cluster.nodes.len()),
             planned_moves: BTreeMap::new(),
+            moving_apps: MovingApps::default(),
             is_growing: false,
             sets_deletion_costs: policy.deletion_costs,
             auto_headroom: Vec::new(),
@@ -353,6 +356,11 @@ pub struct Decision {
     pub removals: Vec<Removal>,
     /// Draining machines that are kept after all, because their pods no longer fit elsewhere or they are needed again.
     pub cancelled_drains: Vec<MachineIx>,
+    /// Draining machines with a pod that fits on no running node.
+    pub drains_needing_new_nodes: BTreeSet<MachineIx>,
+    /// Machines whose drain waits, or has just timed out, because an app can spare no ready replica. The reason names
+    /// it.
+    pub drains_waiting_for_apps: Vec<(MachineIx, KeepReason)>,
     /// Replacements whose new machines are to be launched now. A later plan removes the old machines.
     pub replacements: Vec<Change>,
     /// Machines that nothing needs, whether or not they may be removed yet. The planner keeps a timer for each.
@@ -381,6 +389,8 @@ pub struct Decision {
     /// For each pod of a drained machine, its index in [`Cluster::pods`] and another machine on which it fits. The
     /// scheduler may choose differently. The list only shows that there is room for all of them.
     pub moved: Vec<(usize, MachineIx)>,
+    /// Like `moved`, for the pods of earlier drains that get another machine than [`ScalingInput::planned_moves`] has.
+    pub changed_moves: Vec<(usize, MachineIx)>,
     /// Pending pods that fit nowhere, grouped by spec.
     pub unplaced: Vec<UnplacedPods>,
     /// Whether some pods that fit nowhere still have a node: they are on a draining machine, or would be preempted.
@@ -414,6 +424,8 @@ pub struct Change {
     pub remove: Vec<MachineIx>,
     /// The offerings to launch, each with a number of machines.
     pub add: Vec<(OfferingIx, u64)>,
+    /// The machines that later steps are expected to launch, because the drains that need them cannot begin yet.
+    pub add_later: Vec<(OfferingIx, u64)>,
 }
 
 /// How long an unneeded machine waits before it is removed or replaced, and what that will save.

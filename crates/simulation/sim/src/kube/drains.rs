@@ -125,7 +125,7 @@ impl SimKube {
     /// each other directly all fit into one step of the simulation. Does nothing while no drain is permitted, Ostler is
     /// frozen, or the API server is unreachable.
     pub(super) fn run_evictor(&mut self, now: Timestamp) {
-        if self.drainer.permits.is_empty()
+        if self.drainer.permits.nodes.is_empty()
             || now < self.drainer.suspended_until
             || self.check_reachable(now).is_err()
         {
@@ -255,20 +255,25 @@ struct DrainView<'c> {
 }
 
 impl ostler_drain::ClusterView for DrainView<'_> {
-    /// The pods of each given app (a Deployment or another controller), without terminating ones.
     fn replicas(&self, apps: &BTreeSet<&App>) -> BTreeMap<App, Vec<Replica>> {
         let Self { cluster, now } = *self;
         let replica = |(name, pod): (&Arc<str>, &PodState)| Replica {
             uid: name.clone(),
             node: pod.node.clone(),
-            is_ready: pod.is_available(now),
+            is_ready: pod.is_available(now) && !cluster.terminating.contains_key(name),
             created_at: pod.created_at,
         };
         let mut replicas = BTreeMap::new();
         for &app in apps {
             // Simulated apps have unique names across namespaces.
             let (_namespace, name) = app;
-            replicas.insert(app.clone(), cluster.pods_of(name).map(replica).collect());
+            let mut pods: Vec<_> = cluster.pods_of(name).collect();
+            if cluster.apps.get(name).is_some_and(|app| app.is_stateful_set()) {
+                let terminating =
+                    cluster.terminating.iter().map(|(name, terminating)| (name, &terminating.pod));
+                pods.extend(terminating.filter(|(_, pod)| pod.app == *name));
+            }
+            replicas.insert(app.clone(), pods.into_iter().map(replica).collect());
         }
         replicas
     }

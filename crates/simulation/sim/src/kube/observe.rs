@@ -18,6 +18,11 @@ impl SimKube {
     /// The nodes, pods and PodDisruptionBudgets at `now`. Has no side effects, and ignores an unreachable API server.
     pub(super) fn current_state(&self, now: Timestamp) -> WorkloadState {
         let mut cluster = self.cached_view.clone().unwrap_or_else(|| self.pods_and_specs());
+        // The pods of apps come first, in the same order.
+        for (pod, state) in cluster.pods.iter_mut().zip(self.pods.values()) {
+            pod.eviction.unready_since = if state.is_available(now) { None } else { Some(state.created_at) };
+        }
+
         let hosts: BTreeSet<&NodeId> = self.listed_pods().filter_map(|(_, pod)| pod.node.as_ref()).collect();
         let mut nodes = Vec::new();
         for (id, managed) in
@@ -106,10 +111,15 @@ impl SimKube {
             Arc::new(Owner { kind: kind.into(), name: state.app.clone(), uid: state.app.clone() })
         };
         let owner = app.and_then(|app| app.controller.clone().or_else(|| app.owner_kind.map(default_owner)));
-        let eviction = match app {
+        let mut eviction = match app {
             Some(app) => Eviction { surge: self.surge_of(name, state, app), ..app.eviction.clone() },
             None => Eviction::default(),
         };
+        eviction.stops_by = self.terminating.get(name).map(|terminating| terminating.until);
+        // Drains know an app by its name, so the planner must too, even if the app has a recorded controller.
+        if app.is_some_and(|app| app.controller.is_some()) {
+            eviction.deployment = Some(state.app.clone());
+        }
         // A pending pod that cannot be scheduled anyway, such as a gated one, must cause no scale-up.
         let ignored = if state.node.is_none() { app.and_then(|app| app.unschedulable_reason) } else { None };
         Pod {

@@ -248,6 +248,9 @@ fn find_obstacle(record: &InstanceReport) -> Option<Obstacle> {
             Obstacle::new("the wait before a removal", "lower `scale_down.unneeded` or `scale_down.empty`")
         }
         KeepReason::DrainBudgetExhausted => Obstacle::new("drain budgets", "raise `scale_down.budgets`"),
+        KeepReason::AppAtLimit { .. } => {
+            Obstacle::new("apps that must keep three quarters ready", "give them a PodDisruptionBudget")
+        }
         KeepReason::WouldCollapseSpread { .. } => {
             Obstacle::new("topology spread constraints", "raise their `maxSkew`")
         }

@@ -9,24 +9,38 @@ use std::path::Path;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-/// Plays days by name on all cores.
-fn check(days: &[(String, String)]) {
-    let (next, failed) = (AtomicUsize::new(0), Mutex::new(Vec::new()));
+/// Calls `failures` for each case, on all cores, and returns everything that it reports.
+pub(crate) fn failures_on_all_cores<T: Sync>(
+    cases: &[T],
+    failures: impl Fn(&T) -> Vec<String> + Sync,
+) -> Vec<String> {
+    let next = AtomicUsize::new(0);
+    let failed = Mutex::new(Vec::new());
     let cores = std::thread::available_parallelism().map_or(1, usize::from);
     std::thread::scope(|scope| {
         for _ in 0..cores {
             scope.spawn(|| {
-                while let Some((name, day)) = days.get(next.fetch_add(1, Ordering::Relaxed)) {
-                    let (result, simulation) = play(day, false);
-                    let wrong = result.err().map(|broken| broken.to_string()).into_iter();
-                    let wrong =
-                        wrong.chain(simulation.unmet_expectations()).map(|what| format!("{name} {what}"));
-                    failed.lock().expect("no panic").extend(wrong);
+                while let Some(case) = cases.get(next.fetch_add(1, Ordering::Relaxed)) {
+                    let found = failures(case);
+                    failed.lock().expect("no panic").extend(found);
                 }
             });
         }
     });
-    let failed = failed.into_inner().expect("no panic");
+    failed.into_inner().expect("no panic")
+}
+
+/// Simulates named days.
+fn check(days: &[(String, String)]) {
+    let failed = failures_on_all_cores(days, |(name, day)| {
+        let (result, simulation) = play(day, false);
+        let violation = result.err().map(|violation| violation.to_string());
+        violation
+            .into_iter()
+            .chain(simulation.unmet_expectations())
+            .map(|what| format!("{name} {what}"))
+            .collect()
+    });
     assert!(failed.is_empty(), "{} days went wrong:\n{}", failed.len(), failed.join("\n"));
 }
 

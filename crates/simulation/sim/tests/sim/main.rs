@@ -1,5 +1,6 @@
 //! Tests that run the real engine in the simulator: scenarios, crash points and fault-injection runs.
 
+mod app_availability;
 mod cheapest_offering;
 mod cost;
 mod crash;

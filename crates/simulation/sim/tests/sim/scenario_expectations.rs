@@ -58,6 +58,11 @@ fn kubernetes_clusters_settle_on_cheap_nodes() {
 }
 
 #[test]
+fn apps_do_not_notice_moves() {
+    check("moves", 10);
+}
+
+#[test]
 fn the_bill_does_not_depend_on_the_first_nodes() {
     check("fleet", 10);
 }

@@ -3,7 +3,7 @@
 
 use super::{Conversion, Delta, Frame, Worker};
 use ostler_model::kube::{
-    CapacityBuffer, Cluster, DaemonSetTemplate, DisruptionBudget, KubeNode, Pod, PodSpec,
+    CapacityBuffer, Cluster, DaemonSetTemplate, DisruptionBudget, Eviction, KubeNode, Pod, PodSpec,
 };
 use ostler_model::{
     Demand, Labels, Node, NodeId, NodeStatus, Offering, OfferingId, Policy, Quantity, Resources, SpecIx,
@@ -132,6 +132,7 @@ impl Differ {
         let recorded_index = |spec: SpecIx| recorded_indexes.get(spec.index()).copied();
 
         // Blank out why a pod is ignored. The text may contain a countdown, which would change in every frame.
+        // Also leave out what only matters during a drain, such as readiness, because a replay has its own drains.
         let no_text: Arc<str> = Arc::from("");
         let pods = cluster.pods.iter().filter_map(|pod| {
             let ignored = pod.ignore_reason.as_ref().map(|_| no_text.clone());
@@ -141,6 +142,12 @@ impl Differ {
                     spec: recorded_index(pod.spec)?,
                     nominated: None,
                     ignore_reason: ignored,
+                    eviction: Eviction {
+                        deployment: None,
+                        unready_since: None,
+                        stops_by: None,
+                        ..pod.eviction.clone()
+                    },
                     ..pod.clone()
                 },
             ))

@@ -10,9 +10,6 @@ use ostler_model::kube::moves::Surge;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-/// The pod labels with the template hash. A Deployment or an Argo Rollout names its ReplicaSets `NAME-HASH`.
-const TEMPLATE_HASH_LABELS: [&str; 2] = ["pod-template-hash", "rollouts-pod-template-hash"];
-
 impl Facts {
     /// The draining nodes, each with those of `pods` that are bound to it.
     pub(crate) fn drains<'p>(&self, pods: impl Iterator<Item = &'p Arc<PodFacts>>) -> Vec<Drain> {
@@ -24,7 +21,6 @@ impl Facts {
                 node: facts.node.id.clone(),
                 annotations,
                 is_unreachable: facts.is_unreachable,
-                // `held` is the reason why the node must not be removed, such as a `do-not-disrupt` annotation.
                 is_protected: facts.node.protection_reason.is_some(),
                 pods: Vec::new(),
                 unreadable_pod: unreadable.remove(&facts.node.id),
@@ -69,12 +65,15 @@ impl ClusterView for Facts {
         let mut members: BTreeMap<(&str, &str), Vec<Replica>> =
             apps.iter().map(|(namespace, name)| ((&**namespace, &**name), Vec::new())).collect();
 
-        for pod in self.pods.parsed.values().filter(|pod| pod.deletion_timestamp.is_none()) {
-            if let Some(app) = app_name(pod).and_then(|name| members.get_mut(&(&*pod.spec.namespace, name))) {
+        for pod in self.pods.parsed.values() {
+            let is_terminating = pod.deletion_timestamp.is_some();
+            if let Some(app) = app_name(pod).and_then(|name| members.get_mut(&(&*pod.spec.namespace, name)))
+                && (!is_terminating || build_pod(pod, pod.created_at).has_late_successor())
+            {
                 app.push(Replica {
                     uid: pod.uid.clone(),
                     node: pod.node.clone(),
-                    is_ready: pod.is_ready,
+                    is_ready: pod.is_ready && !is_terminating,
                     created_at: pod.created_at,
                 });
             }
@@ -87,15 +86,8 @@ impl ClusterView for Facts {
     }
 }
 
-/// Identifies the app of which a pod is a replica: its Deployment's name, or else its owner's UID. During a rollout,
-/// the pods of all ReplicaSets of a Deployment serve the same clients.
+/// The same as [`Pod::app_name`](ostler_model::kube::Pod::app_name), without converting the pod.
 fn app_name(pod: &PodFacts) -> Option<&str> {
     let owner = pod.owner.as_ref()?;
-    if &*owner.kind != "ReplicaSet" {
-        return Some(&owner.uid);
-    }
-
-    let mut hashes = TEMPLATE_HASH_LABELS.iter().filter_map(|label| pod.spec.labels.get(*label));
-    let deployment = hashes.find_map(|hash| owner.name.strip_suffix(&**hash)?.strip_suffix('-'));
-    Some(deployment.unwrap_or(&owner.uid))
+    Some(pod.eviction.deployment.as_ref().unwrap_or(&owner.uid))
 }

@@ -24,6 +24,8 @@ use std::sync::Arc;
 /// Kubernetes' default for `terminationGracePeriodSeconds`.
 const DEFAULT_GRACE_PERIOD: Millis = Millis::secs(30);
 const DEFAULT_SCHEDULER: &str = "default-scheduler";
+/// The pod labels with the template hash. A Deployment or an Argo Rollout names its ReplicaSets `NAME-HASH`.
+const TEMPLATE_HASH_LABELS: [&str; 2] = ["pod-template-hash", "rollouts-pod-template-hash"];
 
 /// The fields that Ostler needs of a pod that has not finished.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -113,7 +115,11 @@ pub fn parse_pod(object: Value, release: Release) -> Result<Option<PodFacts>, St
     let created_at = creation_time(&metadata);
     let started_at = status.and_then(|status| to_timestamp(status.start_time.as_ref())).unwrap_or(created_at);
     let mut conditions = status.iter().flat_map(|status| status.conditions.iter().flatten());
-    let is_ready = conditions.any(|condition| condition.type_ == "Ready" && condition.status == "True");
+    let ready_condition = conditions.find(|condition| condition.type_ == "Ready");
+    let is_ready = ready_condition.is_some_and(|condition| condition.status == "True");
+    let readiness_changed_at =
+        ready_condition.and_then(|condition| to_timestamp(condition.last_transition_time.as_ref()));
+    let deletion_timestamp = to_timestamp(metadata.deletion_timestamp.as_ref());
     let waiting_reason = status.and_then(super::unstarted::waiting_reason);
 
     // A nomination and a scale-up delay matter only for a pending pod, and resizes only for a bound one.
@@ -143,11 +149,16 @@ pub fn parse_pod(object: Value, release: Release) -> Result<Option<PodFacts>, St
         has_leave_deadline: annotation(&metadata, &[LEAVE_BY]).is_some(),
         scale_up_notice: moves::scale_up_notice(&metadata),
         deletion_cost: moves::deletion_cost(&metadata),
+        eviction: Eviction {
+            deployment: owner.as_ref().and_then(|owner| deployment_name(owner, &metadata)),
+            unready_since: if is_ready { None } else { Some(readiness_changed_at.unwrap_or(created_at)) },
+            stops_by: deletion_timestamp,
+            ..eviction_rules(&metadata, &spec, started_at)
+        },
         owner: owner.map(Arc::new),
-        eviction: eviction_rules(&metadata, &spec, started_at),
         is_ready,
         unstarted: waiting_reason.map(|reason| Box::new(Unstarted { reason, since: started_at })),
-        deletion_timestamp: to_timestamp(metadata.deletion_timestamp.as_ref()),
+        deletion_timestamp,
         scale_up_delay_end: delay_end,
         nominated,
         spec: Arc::new(pod_spec(&metadata, spec, resize_status, is_template, release)?),
@@ -314,7 +325,6 @@ fn eviction_rules(meta: &ObjectMeta, spec: &core::PodSpec, started_at: Timestamp
         local_storage: !local_volumes.is_empty(),
         only_empty_dir: !local_volumes.is_empty()
             && local_volumes.iter().all(|volume| volume.host_path.is_none()),
-        is_exempt_from_budget: false,
         safe_to_evict: is_safe_to_evict,
         // `do-not-disrupt` can also be a duration, such as `2h`, that protects the pod from its start.
         not_before: do_not_disrupt.and_then(duration::parse_millis).map(|duration| started_at + duration),
@@ -325,8 +335,18 @@ fn eviction_rules(meta: &ObjectMeta, spec: &core::PodSpec, started_at: Timestamp
         runs_once: spec.restart_policy.as_deref().is_some_and(|policy| policy != "Always"),
         grace: grace_secs.map_or(DEFAULT_GRACE_PERIOD, Millis::secs),
         ray_worker: moves::ray_worker(meta),
-        surge: None,
+        ..Eviction::default()
     }
+}
+
+/// The name of the Deployment or Argo Rollout that controls the pod's `owner`, if that is a ReplicaSet.
+fn deployment_name(owner: &Owner, meta: &ObjectMeta) -> Option<Arc<str>> {
+    if &*owner.kind != "ReplicaSet" {
+        return None;
+    }
+    let labels = meta.labels.as_ref()?;
+    let mut hashes = TEMPLATE_HASH_LABELS.iter().filter_map(|label| labels.get(*label));
+    hashes.find_map(|hash| owner.name.strip_suffix(&**hash)?.strip_suffix('-')).map(Arc::from)
 }
 
 /// The `hostPath` and disk-backed `emptyDir` volumes, whose data an eviction would lose, except for those that an

@@ -15,8 +15,9 @@ use ostler_drain::{
     ApiResponse, DrainAnnotations, DrainStatus, Evictor, PermittedDrains, Settings, Step, drain_statuses,
 };
 use ostler_kube_client::{KubeError, error_message, evict, now, status_code};
+use ostler_model::kube::{MovingApps, NodeRoles, apps_without_pdb};
 use ostler_model::{Millis, NodeId, RemovalCause, Timestamp};
-use ostler_workload_kubernetes::map::Facts;
+use ostler_workload_kubernetes::map::{Facts, workload_state};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
@@ -57,6 +58,7 @@ struct Drainer<'a> {
     options: &'a Handover,
     settings: Settings,
     evictor: Evictor,
+    moving_apps: MovingApps,
     /// The drain annotations of each node. The daemon would write them to the node, but here they stay in memory.
     annotations: BTreeMap<NodeId, DrainAnnotations>,
     /// The namespaces of all pods that were observed on the nodes.
@@ -97,6 +99,7 @@ impl<'a> Drainer<'a> {
             options,
             settings,
             evictor: Evictor::default(),
+            moving_apps: MovingApps::default(),
             annotations: batch
                 .iter()
                 .filter_map(OldNode::name)
@@ -208,8 +211,10 @@ impl<'a> Drainer<'a> {
     ) -> Result<Option<String>, KubeError> {
         // The evictor acts only on permitted drains. Permit all nodes of the batch, as removals that the user
         // requested.
-        let permitted: PermittedDrains =
-            self.annotations.keys().map(|node| (node.clone(), RemovalCause::Requested)).collect();
+        let nodes = self.annotations.keys().map(|node| (node.clone(), RemovalCause::Requested)).collect();
+        self.update_moving_apps(facts, now);
+        let permitted = PermittedDrains { nodes, min_ready: self.moving_apps.min_ready_by_app() };
+
         // The pods have just been read from the API server.
         let is_cache_fresh = true;
         let drains = observation.drains.clone();
@@ -227,6 +232,15 @@ impl<'a> Drainer<'a> {
             self.evictor.record_response(&step, response, now);
         }
         Ok(None)
+    }
+
+    /// Updates how many replicas of each app without a PodDisruptionBudget must stay ready, as the planner does for
+    /// Ostler's own drains.
+    fn update_moving_apps(&mut self, facts: &Facts, now: Timestamp) {
+        let Some(cluster) = workload_state(facts, &BTreeMap::new(), now).cluster else { return };
+        let apps = apps_without_pdb(&cluster, self.settings.expendable_below, now);
+        let nodes = NodeRoles { draining: self.annotations.keys().collect(), ..NodeRoles::default() };
+        self.moving_apps.update(&apps, &nodes, now);
     }
 
     /// Calls the Eviction API for one pod, and returns the response for the evictor.

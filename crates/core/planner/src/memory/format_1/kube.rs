@@ -16,7 +16,7 @@ use crate::memory::{
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::sync::Arc;
 use alloc::vec::Vec;
-use ostler_model::kube::{PodSpec, RecentDrain};
+use ostler_model::kube::{MovingApps, PodSpec, RecentDrain};
 use ostler_model::{InstanceId, Millis, NodeId, OfferingId, Resources, Timestamp};
 use ostler_scaling::kubernetes::overspend::Overspend;
 use ostler_scaling::kubernetes::types::PlannedPlacements;
@@ -83,6 +83,8 @@ pub(in crate::memory) struct StoredKube {
     /// [`KubeMemory::last_scan`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     turn: Option<ScanProgress>,
+    #[serde(default, skip_serializing_if = "MovingApps::is_empty")]
+    moving_apps: MovingApps,
 }
 
 /// An [`ActiveChange`] in the store.
@@ -165,6 +167,7 @@ impl From<KubeMemory> for StoredKube {
             seats: kube.planned_placements,
             growth: kube.growth,
             turn: kube.last_scan,
+            moving_apps: kube.moving_apps,
         }
     }
 }
@@ -212,6 +215,7 @@ impl From<StoredKube> for KubeMemory {
             planned_placements: stored.seats,
             growth: stored.growth,
             last_scan: stored.turn,
+            moving_apps: stored.moving_apps,
         }
     }
 }

@@ -12,6 +12,8 @@ use super::target_price;
 use super::verdict::Verdict;
 use crate::decision::Removal;
 use crate::fleet::{MachineIx, Stage};
+use crate::kubernetes::app_budgets::app_at_limit;
+use crate::kubernetes::bound_pods::BoundPod;
 use crate::kubernetes::launch_quote::QuoteInput;
 use crate::kubernetes::overspend::Overspend;
 use crate::kubernetes::pod_costs::PodCosts;
@@ -45,6 +47,8 @@ pub(super) struct Candidate {
     pub(super) blocking_pending_pod: Option<KeepReason>,
     /// Whether a drain that is in progress, or begins in this plan, moves pods to the machine.
     pub(super) receives_evicted_pods: bool,
+    /// Whether the machine's replacement has been launched, and the budgets are reserved for its drain.
+    pub(super) holds_turn: bool,
     /// What the machine's pods would cost on the cheapest new nodes, in thousandths of a percent of its price. For
     /// example, 40,000 means that they could run for 40 % of the price.
     pub(super) efficiency: u64,
@@ -172,6 +176,7 @@ impl<'a> Candidates<'a> {
                 temporary_blocker,
                 blocking_pending_pod: blocking_pending_pods.remove(&machine),
                 receives_evicted_pods: scale_up.drain_receivers.contains(&machine),
+                holds_turn: false,
                 efficiency: efficiency(sim, &pod_costs, machine),
                 is_costlier_than_spares: scale_up.costlier_than_spares.contains(&machine),
                 removal_wait: None,
@@ -258,6 +263,28 @@ impl<'a> Candidates<'a> {
         };
         order.sort_by_cached_key(|&machine| (!is_removed_soon(machine), self.emptying_rank(sim, machine)));
         order
+    }
+
+    /// The machines that are draining, or whose drain has just failed, and that have a replica of an app which can
+    /// spare none. Their verdicts do not name that app.
+    pub(super) fn drains_waiting_for_apps(&self, sim: &Simulation<'_>) -> Vec<(MachineIx, KeepReason)> {
+        let is_at_limit =
+            |pod: &BoundPod| pod.app_budget.is_some_and(|app| sim.app_allowances[app as usize] == 0);
+        let mut waiting = Vec::new();
+        for machine in sim.input.machine_indices() {
+            let has_failed = self.machines[machine].verdict.reason() == Some(&KeepReason::DrainFailed);
+            if (has_failed || sim.machine(machine).stage.is_draining())
+                && let Some(pod) = sim.movable_pods(machine).find(is_at_limit)
+            {
+                waiting.push((machine, app_at_limit(sim.input, pod.full_pod(sim.input))));
+            }
+        }
+        waiting
+    }
+
+    /// Why the machine is removed if it is replaced.
+    pub(super) fn replacement_cause(&self, machine: MachineIx) -> RemovalCause {
+        self.machines[machine].forced_removal.unwrap_or(RemovalCause::Consolidated)
     }
 
     /// Copies the verdicts and the accepted changes into the decision.

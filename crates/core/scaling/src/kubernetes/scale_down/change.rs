@@ -5,13 +5,28 @@ use crate::fleet::MachineIx;
 use crate::kubernetes::max_share;
 use crate::kubernetes::simulation::Simulation;
 use crate::kubernetes::types::Change;
+use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 use ostler_model::{OfferingIx, Price};
 
 impl Change {
+    /// A change that launches all of its machines at once.
+    pub(super) const fn new(remove: Vec<MachineIx>, add: Vec<(OfferingIx, u64)>) -> Self {
+        Self { remove, add, add_later: Vec::new() }
+    }
+
+    /// The number of machines of each offering that are launched now or later.
+    pub fn all_new_machines(&self) -> BTreeMap<OfferingIx, u64> {
+        let mut counts = BTreeMap::new();
+        for &(offering, count) in self.add.iter().chain(&self.add_later) {
+            *counts.entry(offering).or_default() += count;
+        }
+        counts
+    }
+
     /// A change that removes one machine and launches none.
     pub(super) fn removal(machine: MachineIx) -> Self {
-        Self { remove: alloc::vec![machine], add: Vec::new() }
+        Self::new(alloc::vec![machine], Vec::new())
     }
 
     /// The offering of each machine that the change removes.

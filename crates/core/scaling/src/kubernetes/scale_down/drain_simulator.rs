@@ -315,9 +315,9 @@ impl DrainSimulator {
         let mut pods = Vec::new();
         for &machine in machines {
             let Some(node) = sim.nodes[machine] else { continue };
-            let specs: Vec<SpecIx> = sim.movable_specs(machine).collect();
-            evict(sim, node, specs.iter().copied(), remove_nodes);
-            pods.extend(specs.into_iter().map(|spec| MovingPod::new(sim, machine, spec)));
+            let movable: Vec<BoundPod> = sim.movable_pods(machine).collect();
+            evict(sim, node, &movable, remove_nodes);
+            pods.extend(movable.into_iter().map(|pod| MovingPod::new(sim, machine, pod.spec)));
         }
         pods.sort_by_key(|pod| Reverse((sim.cluster.request(pod.spec), sim.spec_rank[pod.spec])));
 
@@ -493,7 +493,7 @@ impl DrainSimulator {
         // A delayed pod stays on the old node, and counts for topology spread constraints there, until its turn.
         let evicted_at_once = immediate.len() + if remove_node { delayed.len() } else { 0 };
         let pods = [immediate, delayed].concat();
-        evict(sim, node, pods[..evicted_at_once].iter().map(|pod| pod.spec), remove_node);
+        evict(sim, node, &pods[..evicted_at_once], remove_node);
         let mut queue = Vec::with_capacity(pods.len());
         for (index, pod) in pods.iter().enumerate() {
             let from = if index < evicted_at_once { None } else { Some(node) };
@@ -568,11 +568,11 @@ fn add_new_machines(sim: &mut Simulation<'_>, change: &Change) -> Vec<NodeIx> {
     nodes
 }
 
-/// Takes one pod for each of `specs` off the node. With `remove_node`, also takes the node out of the simulated
+/// Takes the pods off the node. With `remove_node`, also takes the node out of the simulated
 /// cluster, so that it no longer counts as a topology domain.
-fn evict(sim: &mut Simulation<'_>, node: NodeIx, specs: impl Iterator<Item = SpecIx>, remove_node: bool) {
-    for spec in specs {
-        sim.cluster.unplace(spec, node);
+fn evict(sim: &mut Simulation<'_>, node: NodeIx, pods: &[BoundPod], remove_node: bool) {
+    for &pod in pods {
+        sim.unplace(pod, node);
     }
     if remove_node {
         sim.cluster.remove_node(node);

@@ -1,8 +1,9 @@
 //! Predicts the order in which the pods of a drained node reach kube-scheduler.
 //!
 //! The order decides whether all pods find a node, so a simulated drain must use the same one as the real drain. That
-//! evicts pods by [`PodSpec::eviction_order`], but holds back those that a PodDisruptionBudget does not allow yet, and
-//! the last replica of an app whose replicas are all on the node. Here, an app is the pods with one spec.
+//! evicts pods by [`PodSpec::eviction_order`], but holds back those that a PodDisruptionBudget or the default limit of
+//! their app does not allow yet, and the last replica of an app whose replicas are all on the node. Here, an app is the
+//! pods with one spec.
 
 use crate::kubernetes::bound_pods::BoundPod;
 use crate::kubernetes::scale_down::keep::PdbIndex;
@@ -62,7 +63,13 @@ impl EvictionOrder {
         let mut waves = EvictionWaves::default();
         let mut count_per_spec = BTreeMap::<SpecIx, u32>::new();
         let mut count_per_pdb = BTreeMap::<usize, u32>::new();
+        let mut count_per_app = BTreeMap::<u32, u32>::new();
         for pod in pods {
+            if pod.is_terminating {
+                waves.immediate.push(pod);
+                continue;
+            }
+
             // If an app has several replicas and all are on this node, the last one waits until another is ready.
             let count = count_per_spec.entry(pod.spec).or_default();
             *count += 1;
@@ -75,6 +82,12 @@ impl EvictionOrder {
                 let count = count_per_pdb.entry(pdb).or_default();
                 *count += 1;
                 must_wait |= *count > sim.input.cluster.pdbs[pdb].allowed.max(1);
+            }
+
+            if let Some(app) = pod.app_budget {
+                let count = count_per_app.entry(app).or_default();
+                *count += 1;
+                must_wait |= *count > sim.app_allowances[app as usize].max(1);
             }
 
             if must_wait {

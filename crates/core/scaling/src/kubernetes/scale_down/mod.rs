@@ -53,6 +53,7 @@ pub(super) fn run(sim: &mut Simulation<'_>, scale_up: &ScaleUpResult, decision: 
     }
 
     let mut templates = TemplateNodes::new(sim);
+    topology_spread::find_renewals_that_keep_domains(sim, &mut templates);
     let mut candidates = Candidates::new(sim, &mut templates, scale_up, decision);
     // Headroom is room that is kept free for future pods. A change must leave room for it too.
     let mut headroom = HeadroomTracker::new(scale_up);
@@ -86,6 +87,7 @@ pub(super) fn run(sim: &mut Simulation<'_>, scale_up: &ScaleUpResult, decision: 
     // Taint nodes according to the verdicts, so that new pods avoid those that should become empty.
     decision.closed = closing::closed_machines(sim, &mut templates, &candidates, &drains, decision);
     decision.emptying_order = candidates.emptying_order(sim, &decision.closed);
+    decision.drains_waiting_for_apps = candidates.drains_waiting_for_apps(sim);
     candidates.write_to(input, decision);
     decision.above_threshold = decision
         .unneeded

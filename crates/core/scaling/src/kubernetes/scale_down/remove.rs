@@ -55,7 +55,7 @@ pub(super) fn propose<'a>(
     selection.select_unneeded();
 
     // The tight packing also shows which nodes should hold the headroom, so note them before it is undone.
-    let Selection { selected, mut proposals, tight_drains, .. } = selection;
+    let Selection { mut selected, mut proposals, tight_drains, .. } = selection;
     let selected_machines: BTreeSet<MachineIx> = selected.iter().map(|removal| removal.machine).collect();
     drains.closed_for_headroom =
         closing::closed_for_headroom(sim, candidates, &tight_drains, &selected_machines);
@@ -71,8 +71,28 @@ pub(super) fn propose<'a>(
     }
 
     // Step 2: confirm each removal with the scheduler's placement.
+    put_next_turns_first(sim, candidates, &mut selected);
     proposals.extend(confirm_removals(sim, templates, drains, selected));
     proposals
+}
+
+/// Moves the machines to the front that are being replaced, and whose drains the budgets allow next. The new machines
+/// were launched for these, so they get both that room and the budgets before any other machine.
+fn put_next_turns_first<'a>(sim: &Simulation<'a>, candidates: &Candidates<'a>, selected: &mut Vec<Removal>) {
+    let mut replaced = selected.clone();
+    replaced.retain(|removal| sim.machine(removal.machine).is_being_replaced());
+    replaced.sort_by_cached_key(|removal| candidates.removal_order(sim, removal.machine));
+
+    let mut budgets = candidates.budgets.clone();
+    let mut next_turns = Vec::new();
+    for removal in replaced {
+        if budgets.reserve(sim, removal.machine, removal.cause).is_ok() {
+            next_turns.push(removal);
+        }
+    }
+
+    selected.retain(|removal| !next_turns.contains(removal));
+    selected.splice(..0, next_turns);
 }
 
 /// Drains the selected machines with the scheduler's scoring, and returns a proposal for each.

@@ -1,14 +1,16 @@
 //! How scale-down respects topology spread constraints.
 //!
-//! A removal that only saves money never gathers all replicas of a topology spread constraint in one domain, and never
-//! gives up a zone that a hard constraint needs. Neither rule keeps a machine that [must be removed](must_be_removed).
+//! A removal never gathers all replicas of a topology spread constraint in one domain, and never gives up a zone that a
+//! hard constraint needs. A renewal follows both rules for hard constraints, for as long as a pool offers the domain.
+//! Neither rule keeps any other machine that [must be removed](must_be_removed).
 
 use crate::fleet::MachineIx;
+use crate::kubernetes::scale_up::template_nodes::TemplateNodes;
 use crate::kubernetes::simulation::Simulation;
 use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
-use ostler_model::SpecIx;
-use ostler_model::kube::HOSTNAME;
+use ostler_model::kube::{HOSTNAME, KubeNode};
+use ostler_model::{OfferingIx, RemovalCause, SpecIx};
 
 /// The hard and soft topology spread constraints whose replicas are in several domains before a drain, and must still
 /// be in several afterwards. Each is identified by the index of its replica counter in the simulated cluster.
@@ -18,12 +20,19 @@ pub(super) struct ProtectedSpreads(BTreeSet<u32>);
 impl ProtectedSpreads {
     /// Collects the constraints of the pods on `machines`. Call it before those pods are evicted.
     pub(super) fn new(sim: &Simulation<'_>, machines: &[MachineIx]) -> Self {
-        let spreads = machines
-            .iter()
-            .filter(|&&machine| !must_be_removed(sim, machine))
-            .flat_map(|&machine| sim.movable_specs(machine))
-            .flat_map(|spec| sim.cluster.spread_counters(spec));
-        Self(spreads.filter(|&spread| sim.cluster.occupied_domains(spread) > 1).collect())
+        let mut spreads = BTreeSet::new();
+        for &machine in machines.iter().filter(|&&machine| !may_give_up_domains(sim, machine)) {
+            for spec in sim.movable_specs(machine) {
+                // A preference is no reason to delay a renewal.
+                let is_optional = |spread: &u32| {
+                    sim.renewal_keeps_domains[machine]
+                        && sim.cluster.soft_spread_counters(spec).any(|soft| soft == *spread)
+                };
+                spreads.extend(sim.cluster.spread_counters(spec).filter(|spread| !is_optional(spread)));
+            }
+        }
+        spreads.retain(|&spread| sim.cluster.occupied_domains(spread) > 1);
+        Self(spreads)
     }
 
     /// The spec's protected constraints whose replicas are now all in one domain, so that the next pod needs another.
@@ -71,6 +80,47 @@ pub(super) fn must_be_removed(sim: &Simulation<'_>, machine: MachineIx) -> bool 
         || !sim.input.node(machine).is_some_and(|node| node.ready)
 }
 
+/// Whether the machine is removed even if that takes a topology domain away from its pods.
+fn may_give_up_domains(sim: &Simulation<'_>, machine: MachineIx) -> bool {
+    must_be_removed(sim, machine) && !sim.renewal_keeps_domains[machine]
+}
+
+/// Fills in [`Simulation::renewal_keeps_domains`].
+pub(super) fn find_renewals_that_keep_domains(sim: &mut Simulation<'_>, templates: &mut TemplateNodes) {
+    for machine in sim.input.machine_indices() {
+        let machine_info = sim.machine(machine);
+        let is_renewal = machine_info.forced_replacement.is_some_and(|cause| cause != RemovalCause::Broken);
+        let Some(node) = sim.input.node(machine) else { continue };
+        if is_renewal && node.ready {
+            let specs: BTreeSet<SpecIx> = sim.movable_specs(machine).collect();
+            sim.renewal_keeps_domains[machine] =
+                specs.into_iter().all(|spec| are_domains_offered(sim, templates, spec, node));
+        }
+    }
+}
+
+/// Whether a pool offers nodes for the spec in the same domains as `node`, for all of the spec's hard constraints. As
+/// in scale-up, an offering that was just refused does not count. One at its maximum does, because other renewals may
+/// be using the room for a moment.
+fn are_domains_offered(
+    sim: &mut Simulation<'_>,
+    templates: &mut TemplateNodes,
+    spec: SpecIx,
+    node: &KubeNode,
+) -> bool {
+    let Some(pod_spec) = sim.cluster.spec(spec).filter(|spec| !spec.spread.is_empty()) else { return true };
+    let keys =
+        pod_spec.spread.iter().map(|constraint| &constraint.topology).filter(|key| ***key != *HOSTNAME);
+
+    let fitting = templates.fitting_offerings(sim, spec);
+    fitting.iter().any(|offering: OfferingIx| {
+        let offering = &sim.input.offerings[offering];
+        let is_offered = offering.max > 0
+            && !(offering.removed_from_config || offering.unavailable || offering.recently_failed);
+        is_offered && keys.clone().all(|key| offering.template.labels.get(key) == node.labels.get(key))
+    })
+}
+
 /// Whether a pod on the machine has a hard topology spread constraint on a label other than the hostname, such as the
 /// zone.
 pub(super) fn has_zonal_spread(sim: &Simulation<'_>, machine: MachineIx) -> bool {
@@ -81,20 +131,12 @@ pub(super) fn has_zonal_spread(sim: &Simulation<'_>, machine: MachineIx) -> bool
 /// Whether the machine's evicted pods may stay pending until its node is deleted. Until then the node is an empty
 /// domain, which can keep pods with a topology spread constraint from being scheduled elsewhere.
 ///
-/// The drain must finish while they are pending, so all pods must be evictable at once. Deleting the node may
-/// also give up a zone, so pods that spread over zones may wait only if the machine must be removed.
+/// The drain must finish while they are pending, so all pods must be evictable at once. Unless the machine may give up
+/// its domains, its pods must also stop quickly, and none may spread over zones, because the zone could disappear with
+/// the node.
 pub(super) fn pods_may_wait_for_node_deletion(sim: &Simulation<'_>, machine: MachineIx) -> bool {
-    (must_be_removed(sim, machine) || !has_zonal_spread(sim, machine)) && can_evict_all_at_once(sim, machine)
-}
-
-/// Whether all pods on the machine can be evicted without waiting for a PodDisruptionBudget, or for a surge pod, which
-/// is a replacement that must start first.
-pub(super) fn can_evict_all_at_once(sim: &Simulation<'_>, machine: MachineIx) -> bool {
-    if sim.movable_pods(machine).any(|pod| pod.moves_by_surge) {
-        return false;
+    if may_give_up_domains(sim, machine) {
+        return sim.can_evict_all_at_once(machine);
     }
-    sim.input.cluster.pdbs.iter().all(|pdb| {
-        let specs = sim.specs_subject_to_pdbs(machine).filter_map(|spec| sim.cluster.spec(spec));
-        specs.filter(|spec| pdb.covers(spec)).count() <= pdb.allowed as usize
-    })
+    !has_zonal_spread(sim, machine) && sim.is_drain_brief(machine)
 }

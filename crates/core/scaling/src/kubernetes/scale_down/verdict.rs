@@ -63,7 +63,7 @@ impl<'a> Candidates<'a> {
 
                     self.machines[machine].removal_wait = Some(removal_wait);
                     self.machines[machine].verdict = match delay {
-                        Some(reason) => Verdict::Unneeded(reason),
+                        Some(reason) => self.delay_drain(sim, removal, reason),
                         None => self.try_begin_drain(sim, removal, &moves),
                     };
                 }
@@ -114,9 +114,19 @@ impl<'a> Candidates<'a> {
         }
     }
 
+    /// Returns the verdict for a machine whose drain cannot begin yet. If a replacement was launched for its pods, the
+    /// budgets are reserved for it. Otherwise another drain could use them up, and leave the new machine idle.
+    fn delay_drain(&mut self, sim: &Simulation<'a>, removal: Removal, reason: KeepReason) -> Verdict {
+        if sim.machine(removal.machine).is_being_replaced() {
+            self.machines[removal.machine].holds_turn =
+                self.budgets.reserve(sim, removal.machine, removal.cause).is_ok();
+        }
+        Verdict::Unneeded(reason)
+    }
+
     /// Accepts the drain if all budgets allow it. Returns the machine's verdict in either case.
     fn try_begin_drain(&mut self, sim: &Simulation<'a>, removal: Removal, moves: &[PlannedMove]) -> Verdict {
-        if let Err(reason) = self.budgets.reserve_with_pdbs(sim, removal.machine, removal.cause) {
+        if let Err(reason) = self.budgets.reserve(sim, removal.machine, removal.cause) {
             return Verdict::Unneeded(reason);
         }
 

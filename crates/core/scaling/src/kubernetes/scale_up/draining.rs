@@ -1,8 +1,9 @@
 //! Accounts for the drains that are in progress, and cancels those that the cluster can no longer afford.
 //!
-//! Each draining node is removed from the simulation, and its pods are placed on other nodes. A drain is cancelled if
-//! its own pods no longer fit elsewhere, or if a pending pod needs the room. If the drain cannot be cancelled, its pods
-//! are treated like pending pods, and may cause launches.
+//! The pods of each draining node are placed on other nodes. The node itself is removed from the simulation if it will
+//! soon be deleted. Otherwise it stays, because the scheduler counts it for topology spread constraints. A drain is
+//! cancelled if its own pods no longer fit elsewhere, or if a pending pod needs the room. If the drain cannot be
+//! cancelled, its pods are treated like pending pods, and may cause launches.
 //!
 //! Two kinds of earlier planning guide an evicted pod. Its *planned move* is the node that scale-down chose for it when
 //! the drain began. The [`UnclaimedPlacements`] are the room that the previous plan assigned to pods on starting
@@ -12,6 +13,7 @@ use super::existing_nodes::{self, place_one_by_one};
 use super::pending::{PendingGroup, PendingQueue};
 use super::planned_placements::UnclaimedPlacements;
 use crate::fleet::{MachineIx, Stage};
+use crate::kubernetes::bound_pods::BoundPod;
 use crate::kubernetes::scheduler::cluster::NodeIx;
 use crate::kubernetes::simulation::{NodeOrigin, Simulation};
 use crate::kubernetes::types::Machine;
@@ -27,11 +29,15 @@ pub(super) struct Drains {
     /// The machines whose drains continue, each with the new places of its pods.
     continuing: BTreeMap<MachineIx, Vec<MovedPod>>,
     cancelled: Vec<MachineIx>,
+    /// The machines whose drains continue although some of their pods fit on no running or starting node.
+    with_unplaced_pods: BTreeSet<MachineIx>,
 }
 
 /// A pod of a draining node, and the node on which the simulation has placed it.
 #[derive(Debug, Clone, Copy)]
 struct MovedPod {
+    /// The pod's index in the cluster's pods.
+    index: u32,
     spec: SpecIx,
     destination: NodeIx,
 }
@@ -58,9 +64,9 @@ impl Drains {
         let mut drains = Self::default();
         let mut unplaced = drains.drain_one_by_one(sim, planned);
 
-        // Before cancelling a drain, check whether the pods fit in another order, or on other nodes than were
-        // predicted.
-        if !drains.cancelled.is_empty() && unplaced.is_empty() {
+        // Before cancelling a drain or launching a node, check whether the pods fit in another order, or on other nodes
+        // than were predicted.
+        if !drains.cancelled.is_empty() || !unplaced.is_empty() {
             *planned = initially_planned;
             for machine in drains.cancelled {
                 sim.accepts_pods[machine] = false;
@@ -95,9 +101,12 @@ impl Drains {
                 continue;
             }
             let Some(node) = sim.nodes[machine] else { continue };
-            sim.cluster.remove_node(node);
+            remove_if_deleted_soon(sim, machine, node);
             drains.continuing.insert(machine, Vec::new());
-            pods.extend(sim.movable_pods(machine).map(|pod| (pod.full_pod(sim.input), machine)));
+            for pod in sim.movable_pods(machine).collect::<Vec<_>>() {
+                sim.unplace(pod, node);
+                pods.push((pod, machine));
+            }
         }
         pods.sort_by_key(|(pod, _)| Reverse((sim.cluster.request(pod.spec), sim.spec_rank[pod.spec])));
 
@@ -105,14 +114,14 @@ impl Drains {
         while !pods.is_empty() {
             let before = pods.len();
             for (pod, machine) in core::mem::take(&mut pods) {
-                match choice.choose(sim, pod) {
+                match choice.choose(sim, pod.full_pod(sim.input)) {
                     Some(destination) => {
                         sim.cluster.place(pod.spec, destination);
-                        drains
-                            .continuing
-                            .entry(machine)
-                            .or_default()
-                            .push(MovedPod { spec: pod.spec, destination });
+                        drains.continuing.entry(machine).or_default().push(MovedPod {
+                            index: pod.index,
+                            spec: pod.spec,
+                            destination,
+                        });
                     }
                     None if sim.has_simple_constraints(pod.spec) => return None,
                     None => pods.push((pod, machine)),
@@ -139,18 +148,20 @@ impl Drains {
             }
             let Some(node) = sim.nodes[machine] else { continue };
             let checkpoint = sim.cluster.checkpoint();
-            // The node will soon be deleted, so it must not count for topology spread constraints either.
-            sim.cluster.remove_node(node);
+            remove_if_deleted_soon(sim, machine, node);
 
-            let mut pods: Vec<&Pod> = sim.movable_pods(machine).map(|pod| pod.full_pod(sim.input)).collect();
+            let mut pods: Vec<BoundPod> = sim.movable_pods(machine).collect();
             pods.sort_by_key(|pod| Reverse((sim.cluster.request(pod.spec), sim.spec_rank[pod.spec])));
             let mut moved = Vec::new();
             let mut unplaced = Vec::new();
             for pod in pods {
-                match planned_destination(sim, pod).or_else(|| find_destination(sim, pod.spec, planned)) {
+                // If the node stays, its other pods count for topology spread constraints until it is their turn.
+                sim.unplace(pod, node);
+                let as_planned = planned_destination(sim, pod.full_pod(sim.input));
+                match as_planned.or_else(|| find_destination(sim, pod.spec, planned)) {
                     Some(destination) => {
                         sim.cluster.place(pod.spec, destination);
-                        moved.push(MovedPod { spec: pod.spec, destination });
+                        moved.push(MovedPod { index: pod.index, spec: pod.spec, destination });
                     }
                     None => unplaced.push(pod.spec),
                 }
@@ -160,6 +171,9 @@ impl Drains {
                 sim.cluster.revert(checkpoint);
                 self.record_cancellation(sim, machine);
             } else {
+                if !unplaced.is_empty() {
+                    self.with_unplaced_pods.insert(machine);
+                }
                 all_unplaced.extend(unplaced);
                 self.continuing.insert(machine, moved);
             }
@@ -204,7 +218,12 @@ impl Drains {
         for pod in &self.continuing[&machine] {
             sim.cluster.unplace(pod.spec, pod.destination);
         }
-        sim.cluster.restore_node(node);
+        // A node that was removed gets its pods back with it. One that has stayed is empty.
+        if !sim.cluster.restore_node(node) {
+            for spec in sim.movable_specs(machine).collect::<Vec<_>>() {
+                sim.cluster.place(spec, node);
+            }
+        }
         if !sim.cluster.fits(group.spec, node) {
             sim.cluster.revert(checkpoint);
             return;
@@ -232,6 +251,36 @@ impl Drains {
         receivers
     }
 
+    /// The pods that have a planned move, and for which another existing machine was chosen, by their index.
+    pub(super) fn changed_moves(&self, sim: &Simulation<'_>) -> Vec<(usize, MachineIx)> {
+        let mut changed = Vec::new();
+        for pod in self.continuing.values().flatten() {
+            if let Some(planned) =
+                sim.input.planned_moves.get(&sim.input.cluster.pods[pod.index as usize].uid)
+                && let NodeOrigin::Machine(machine) = sim.origin(pod.destination)
+                && sim.machine(machine).name != *planned
+            {
+                changed.push((pod.index as usize, machine));
+            }
+        }
+        changed
+    }
+
+    /// The machines whose drains continue, and of whose pods some fit on no running node.
+    pub(super) fn needing_new_nodes(&self, sim: &Simulation<'_>) -> BTreeSet<MachineIx> {
+        let is_starting = |pod: &MovedPod| match sim.origin(pod.destination) {
+            NodeOrigin::Machine(machine) => sim.machine(machine).stage.is_starting(),
+            _ => false,
+        };
+        let mut machines = self.with_unplaced_pods.clone();
+        for (&machine, pods) in &self.continuing {
+            if pods.iter().any(is_starting) {
+                machines.insert(machine);
+            }
+        }
+        machines
+    }
+
     /// The machines whose drains are cancelled, sorted by index.
     pub(super) fn into_cancelled(mut self) -> Vec<MachineIx> {
         self.cancelled.sort_unstable();
@@ -251,6 +300,15 @@ impl NodeChoice<'_> {
     }
 }
 
+/// Removes a draining node from the simulation, unless it will remain a topology domain for long. Pods that such a
+/// domain keeps pending need new nodes, whereas it is faster to wait for a brief drain.
+fn remove_if_deleted_soon(sim: &mut Simulation<'_>, machine: MachineIx, node: NodeIx) {
+    let is_ready = sim.input.node(machine).is_some_and(|node| node.ready);
+    if !is_ready || sim.is_drain_brief(machine) {
+        sim.cluster.remove_node(node);
+    }
+}
+
 /// Whether cancelling the drain would waste work: replacements were launched for it, or all of its pods were evicted.
 /// A node that is removed for being idle had no pods to evict.
 pub(super) fn is_worth_finishing(sim: &Simulation<'_>, index: MachineIx) -> bool {
@@ -258,7 +316,7 @@ pub(super) fn is_worth_finishing(sim: &Simulation<'_>, index: MachineIx) -> bool
     // Once its pods only have to terminate, a machine no longer counts as being replaced, so test that separately.
     let has_evicted_all_pods = machine.stage == Stage::Draining
         && machine.drain_cause != Some(RemovalCause::Idle)
-        && sim.movable_pods(index).next().is_none();
+        && sim.pods_to_evict(index).next().is_none();
     machine.is_being_replaced() || has_evicted_all_pods
 }
 

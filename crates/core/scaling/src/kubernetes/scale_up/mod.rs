@@ -56,6 +56,10 @@ pub(super) struct ScaleUpResult {
     pub(super) cancelled_drains: Vec<MachineIx>,
     /// Machines that are expected to receive the pods of draining machines.
     pub(super) drain_receivers: BTreeSet<MachineIx>,
+    /// Draining machines with a pod that fits on no running node.
+    pub(super) drains_needing_new_nodes: BTreeSet<MachineIx>,
+    /// The pods of draining machines that get another machine than was planned for them, by their index.
+    pub(super) changed_moves: Vec<(usize, MachineIx)>,
     /// What is needed to quote the price of the new machines. `None` if none are launched beyond minimums, or without
     /// prices.
     pub(super) quote_input: Option<QuoteInput>,
@@ -204,6 +208,8 @@ fn run_steps(sim: &mut Simulation<'_>, pending_pods: &PendingPods) -> ScaleUpRes
             .iter()
             .any(|group| group.unplaced_count() > group.unplaced_pending_pods()),
         drain_receivers: drains.receivers(sim),
+        drains_needing_new_nodes: drains.needing_new_nodes(sim),
+        changed_moves: drains.changed_moves(sim),
         quote_input: QuoteInput::from_new_machines(sim, &mut templates),
         cancelled_drains: drains.into_cancelled(),
         missing_headroom: headroom.missing,

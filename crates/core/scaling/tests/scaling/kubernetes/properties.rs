@@ -222,6 +222,10 @@ fn order_does_not_matter(world: &World, decision: &Decision) {
     expected.unneeded = expected.unneeded.iter().map(|&n| machine(n)).collect();
     expected.above_threshold = expected.above_threshold.iter().map(|&n| machine(n)).collect();
     expected.with_headroom = expected.with_headroom.iter().map(|&n| machine(n)).collect();
+    expected.drains_needing_new_nodes =
+        expected.drains_needing_new_nodes.iter().map(|&n| machine(n)).collect();
+    expected.drains_waiting_for_apps.iter_mut().for_each(|one| one.0 = machine(one.0));
+    expected.drains_waiting_for_apps.sort();
     expected.overdue.iter_mut().for_each(|one| one.machine = machine(one.machine));
     expected.overdue.sort_by_key(|one| one.machine);
     expected.overspend.iter_mut().for_each(|one| one.0 = machine(one.0));

@@ -242,8 +242,8 @@ fn drains_have_a_budget_for_each_zone() {
          node b2 b
          node keep b
          pods 1 x cpu=0.5 mem=1 on=a1
-         pods 1 x cpu=0.5 mem=1 on=a2
-         pods 1 x cpu=0.5 mem=1 on=b1
+         pods 1 v cpu=0.5 mem=1 on=a2
+         pods 1 w cpu=0.5 mem=1 on=b1
          pods 4 y cpu=0.6 mem=1 on=keep",
         &expect![[r#"
             remove a3 as idle

@@ -128,7 +128,7 @@ fn small_pools_are_not_starved() {
         writeln!(text, "node a{n:03} a\npods 1 a cpu=2.5 mem=1 on=a{n:03}").unwrap();
     }
     for n in 0..4 {
-        writeln!(text, "node b{n} b\npods 1 b cpu=2 mem=1 on=b{n} tolerate=b select.pool=b").unwrap();
+        writeln!(text, "node b{n} b\npods 1 b{n} cpu=2 mem=1 on=b{n} tolerate=b select.pool=b").unwrap();
     }
     let world = World::of(&text);
     let decision = decide(&world.problem());

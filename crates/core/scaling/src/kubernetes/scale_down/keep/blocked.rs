@@ -95,7 +95,7 @@ fn pdb_blocker(context: &RuleContext<'_, '_>, machine: MachineIx, pod: BoundPod)
     // A pod that is moved by a surge, which starts its replacement first, is not evicted. The pods of a node that has
     // been NotReady for too long are not evicted either. Being unready, they have used up their PDB themselves, which
     // must not keep their node.
-    if pod.moves_by_surge || context.sim.is_unready_too_long[machine] {
+    if pod.moves_by_surge || pod.is_terminating || context.sim.is_unready_too_long[machine] {
         return None;
     }
 

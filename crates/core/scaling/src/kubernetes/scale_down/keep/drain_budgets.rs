@@ -1,13 +1,16 @@
 //! Limits how many nodes are drained, either at once or within a period of time.
 //!
 //! There are two kinds of limit. Ostler's drain budgets, like Karpenter's disruption budgets, count nodes.
-//! PodDisruptionBudgets (PDBs) count pods. A drain may begin only if every budget that applies to it has room.
+//! PodDisruptionBudgets (PDBs) count pods, and so does the [default limit](crate::kubernetes::app_budgets) of an app
+//! without one. A drain may begin only if every budget that applies to it has room. It is then that machine's *turn*.
 //!
 //! In a drain budget, `within` is the period over which it counts drains, if any, and `per` is a label for whose values
 //! it counts separately.
 
 use super::blocked::PdbIndex;
 use crate::fleet::{MachineIx, Stage};
+use crate::kubernetes::app_budgets::app_at_limit;
+use crate::kubernetes::bound_pods::BoundPod;
 use crate::kubernetes::simulation::Simulation;
 use crate::kubernetes::types::KeepReason;
 use alloc::collections::BTreeMap;
@@ -27,6 +30,8 @@ pub(in crate::kubernetes) struct DrainBudgets<'a> {
     pub(in crate::kubernetes) pdbs: PdbIndex,
     /// For each PDB, how many disruptions it allows after deducting the pods on draining machines.
     pdb_disruptions_left: Vec<u32>,
+    /// The same for each app without a PDB.
+    app_disruptions_left: Vec<u32>,
     /// Whether one of the nodes that are [drained one at a time](Self::is_unconfigured_without_budget) is draining.
     has_one_at_a_time_drain: bool,
 }
@@ -57,10 +62,11 @@ impl<'a> DrainBudgets<'a> {
             budgets: active.map(|config| ActiveBudget::new(sim, config)).collect(),
             pdbs,
             pdb_disruptions_left: input.cluster.pdbs.iter().map(|pdb| pdb.allowed).collect(),
+            app_disruptions_left: sim.app_allowances.clone(),
             has_one_at_a_time_drain: false,
         };
         for machine in input.machine_indices().filter(|&machine| sim.machine(machine).stage.is_draining()) {
-            budgets.deduct_from_pdbs(sim, machine);
+            budgets.deduct_pods(sim, machine);
         }
 
         let is_draining = |machine: MachineIx| {
@@ -98,47 +104,49 @@ impl<'a> DrainBudgets<'a> {
             .any(|budget| budget.config.within.is_none() && budget.applies_to(sim, machine, cause))
     }
 
-    /// Returns what the budgets leave for further replacements. An old node counts as disrupted from the launch of its
-    /// replacement, and the new nodes do not raise the total to which a percentage refers.
+    /// Returns what the budgets leave for further replacements. A draining node and its replacement count as one in the
+    /// total to which a percentage refers, or 30 % of 30 nodes would grow from 9 to 12 during a renewal.
     pub(in crate::kubernetes) fn remaining_for_replacements(&self, sim: &Simulation<'a>) -> Self {
         let mut budgets = self.clone();
         for ActiveBudget { config, drains_left } in &mut budgets.budgets {
             let mut domains: BTreeMap<Domain<'a>, NodeCounts> = BTreeMap::new();
             for machine in counted_machines(sim, config) {
-                let machine_info = sim.machine(machine);
-                let is_draining = machine_info.stage.is_draining();
                 let counts = domains.entry(domain_of(sim, config, machine)).or_default();
-                counts.total += u64::from(!is_draining && !machine_info.is_replacement());
-                counts.disrupted += u64::from(is_draining || machine_info.is_being_replaced());
+                counts.total += 1;
+                counts.disrupted += u64::from(sim.machine(machine).stage.is_draining());
             }
 
-            for (domain, counts) in domains {
-                let allowed =
-                    config.nodes.resolve(counts.total).saturating_sub(counts.disrupted).cast_signed();
+            for (domain, NodeCounts { total, disrupted }) in domains {
+                let excess = config.nodes.resolve(total) - config.nodes.resolve(total - disrupted);
                 if let Some(left) = drains_left.get_mut(&domain) {
-                    *left = allowed.min(*left);
+                    *left -= excess.cast_signed();
                 }
             }
         }
         budgets
     }
 
-    /// Deducts the drain from the drain budgets and the PDBs if all of them allow it. Otherwise returns why not.
-    pub(in crate::kubernetes) fn reserve_with_pdbs(
+    /// Deducts the drain from all budgets if they allow it. Otherwise returns why not.
+    pub(in crate::kubernetes) fn reserve(
         &mut self,
         sim: &Simulation<'a>,
         machine: MachineIx,
         cause: RemovalCause,
     ) -> Result<(), KeepReason> {
-        self.check_with_pdbs(sim, machine, cause)?;
-        // The reservation cannot fail after that check.
-        self.try_reserve(sim, machine, cause);
-        self.deduct_from_pdbs(sim, machine);
+        self.check(sim, machine, cause)?;
+
+        self.deduct_pods(sim, machine);
+        self.has_one_at_a_time_drain |= self.must_drain_one_at_a_time(sim, machine);
+        for budget in self.budgets.iter_mut().filter(|budget| budget.applies_to(sim, machine, cause)) {
+            if let Some(left) = budget.drains_left.get_mut(&domain_of(sim, budget.config, machine)) {
+                *left -= 1;
+            }
+        }
         Ok(())
     }
 
-    /// Checks that the PDBs and the drain budgets allow the drain, without deducting anything.
-    pub(in crate::kubernetes) fn check_with_pdbs(
+    /// Checks that all budgets allow the drain, without deducting anything.
+    pub(in crate::kubernetes) fn check(
         &self,
         sim: &Simulation<'a>,
         machine: MachineIx,
@@ -161,17 +169,29 @@ impl<'a> DrainBudgets<'a> {
             });
         }
 
+        let is_at_limit =
+            |pod: &BoundPod| pod.app_budget.is_some_and(|app| self.app_disruptions_left[app as usize] == 0);
+        if let Some(pod) = sim.movable_pods(machine).find(is_at_limit)
+            && cause != RemovalCause::Unready
+        {
+            return Err(app_at_limit(sim.input, pod.full_pod(sim.input)));
+        }
+
         if self.allows(sim, machine, cause) { Ok(()) } else { Err(KeepReason::DrainBudgetExhausted) }
     }
 
-    /// Counts each pod of the machine as one disruption in the PDBs that cover it.
-    fn deduct_from_pdbs(&mut self, sim: &Simulation<'a>, machine: MachineIx) {
+    /// Counts each pod of the machine as one disruption in the PDBs that cover it, or else in the limit of its app.
+    fn deduct_pods(&mut self, sim: &Simulation<'a>, machine: MachineIx) {
         for &pdb in sim.specs_subject_to_pdbs(machine).flat_map(|spec| self.pdbs.covering(spec)) {
             self.pdb_disruptions_left[pdb] = self.pdb_disruptions_left[pdb].saturating_sub(1);
         }
+        for app in sim.movable_pods(machine).filter_map(|pod| pod.app_budget) {
+            let left = &mut self.app_disruptions_left[app as usize];
+            *left = left.saturating_sub(1);
+        }
     }
 
-    /// Whether the drain budgets allow draining the machine for this cause. PDBs are not checked.
+    /// Whether the drain budgets allow draining the machine for this cause. Its pods are not checked.
     pub(in crate::kubernetes) fn allows(
         &self,
         sim: &Simulation<'a>,
@@ -185,26 +205,6 @@ impl<'a> DrainBudgets<'a> {
         self.budgets.iter().filter(|budget| budget.applies_to(sim, machine, cause)).all(|budget| {
             budget.drains_left.get(&domain_of(sim, budget.config, machine)).is_none_or(|&left| left > 0)
         })
-    }
-
-    /// Deducts the drain from the drain budgets if they allow it, and returns whether they did. PDBs are not checked.
-    pub(in crate::kubernetes) fn try_reserve(
-        &mut self,
-        sim: &Simulation<'a>,
-        machine: MachineIx,
-        cause: RemovalCause,
-    ) -> bool {
-        if !self.allows(sim, machine, cause) {
-            return false;
-        }
-
-        self.has_one_at_a_time_drain |= self.must_drain_one_at_a_time(sim, machine);
-        for budget in self.budgets.iter_mut().filter(|budget| budget.applies_to(sim, machine, cause)) {
-            if let Some(left) = budget.drains_left.get_mut(&domain_of(sim, budget.config, machine)) {
-                *left -= 1;
-            }
-        }
-        true
     }
 }
 

@@ -3,6 +3,7 @@
 use super::RuleContext;
 use crate::fleet::MachineIx;
 use crate::kubernetes::types::KeepReason;
+use ostler_model::RemovalCause;
 
 /// Keeps a machine if the planner forbids its removal, if it was launched to replace machines that have not been
 /// removed yet, or if its node is protected.
@@ -11,7 +12,10 @@ pub(super) fn keep_reason(context: &RuleContext<'_, '_>, machine: MachineIx) -> 
     if let Some(reason) = &machine_info.keep_reason {
         return Some(reason.clone());
     }
-    if machine_info.is_replacement() {
+    // A replacement can last for hours, so a new machine that has broken is repaired without waiting for its end.
+    let is_working =
+        machine_info.forced_replacement != Some(RemovalCause::Broken) && machine_info.unready_since.is_none();
+    if machine_info.is_replacement() && is_working {
         return Some(KeepReason::IsReplacement);
     }
 

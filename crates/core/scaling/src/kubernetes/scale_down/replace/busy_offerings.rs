@@ -6,7 +6,6 @@ use super::ReplacementSearch;
 use crate::fleet::{MachineIx, Stage};
 use crate::kubernetes::bound_pods::BoundPod;
 use crate::kubernetes::scale_down::candidates::Candidates;
-use crate::kubernetes::scale_down::topology_spread;
 use crate::kubernetes::scale_down::verdict::Verdict;
 use crate::kubernetes::simulation::Simulation;
 use alloc::collections::BTreeSet;
@@ -25,10 +24,16 @@ pub(in crate::kubernetes::scale_down) struct BusyOfferings {
 impl BusyOfferings {
     pub(in crate::kubernetes::scale_down) fn new(sim: &Simulation<'_>, candidates: &Candidates<'_>) -> Self {
         let may_move_pods = |machine: MachineIx| !drain_only_waits_for_termination(sim, machine);
+        // Between two steps of a replacement no pod moves, so a machine that waits for its turn does not count.
+        let is_on_the_move = |machine: MachineIx| {
+            let candidate = &candidates.machines[machine];
+            let is_draining = sim.machine(machine).stage.is_draining() && may_move_pods(machine);
+            is_draining || candidate.holds_turn || candidate.verdict == Verdict::Drain
+        };
         let unfinished_replacements: BTreeSet<ChangeIx> = sim
             .input
             .machine_indices()
-            .filter(|&machine| may_move_pods(machine))
+            .filter(|&machine| is_on_the_move(machine))
             .filter_map(|machine| sim.machine(machine).replaced_by)
             .collect();
 
@@ -69,13 +74,7 @@ fn drain_only_waits_for_termination(sim: &Simulation<'_>, machine: MachineIx) ->
             pod.full_pod(input).may_wait_for_termination_of(spec(pod), other.full_pod(input), spec(other))
         })
     };
-    if !sim.movable_pods(machine).all(waits_for_terminating_pod) {
-        return false;
-    }
-
-    // Until the node is deleted it is an empty topology domain, which can keep the successors of pods that spread over
-    // hosts pending.
-    !sim.pods[machine].iter().any(|pod| topology_spread::spreads_over_hosts(sim, pod.spec))
+    sim.pods_to_evict(machine).all(waits_for_terminating_pod)
 }
 
 impl ReplacementSearch<'_, '_> {
@@ -85,10 +84,9 @@ impl ReplacementSearch<'_, '_> {
         let machine_info = self.sim.machine(machine);
 
         // If a drain budget allows several replacements at once, the machine does not wait for other drains, unless it
-        // is already being replaced or is to receive their pods.
-        let is_in_another_change =
-            machine_info.is_being_replaced() || self.finder.drains.receivers.contains(&machine);
-        let waits_for_drains = is_in_another_change || !self.may_replace_in_parallel(machine, cause);
+        // is to receive their pods.
+        let waits_for_drains =
+            self.finder.drains.receivers.contains(&machine) || !self.may_replace_in_parallel(machine, cause);
 
         let specs: Vec<SpecIx> = self.sim.movable_specs(machine).collect();
         let mut is_relevant = |&offering: &OfferingIx| {

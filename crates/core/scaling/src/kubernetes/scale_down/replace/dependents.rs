@@ -41,7 +41,9 @@ pub(in crate::kubernetes::scale_down) fn propose<'a>(
 
     let drains = &mut DrainSimulator::new(sim, scale_up, candidates, headroom.clone());
     let busy = &mut BusyOfferings::new(sim, candidates);
-    let mut search = ReplacementSearch { sim, candidates, finder: Finder { drains, templates }, busy };
+    let budgets = candidates.budgets.remaining_for_replacements(sim);
+    let mut search =
+        ReplacementSearch { sim, candidates, budgets, finder: Finder { drains, templates }, busy };
     let replacement = dependents
         .into_iter()
         .take(SINGLE_MACHINES_MAX)
@@ -134,7 +136,7 @@ impl ReplacementSearch<'_, '_> {
         let drains = &mut *self.finder.drains;
 
         let trial = drains.try_change(self.sim, change).ok()?;
-        if let Err(reason) = self.candidates.budgets.check_with_pdbs(self.sim, machine, cause) {
+        if let Err(reason) = self.candidates.budgets.check(self.sim, machine, cause) {
             drains.undo(self.sim, trial);
             return Some(Proposal::Wait { machine, reason, removal_wait: None });
         }
@@ -186,7 +188,7 @@ impl ReplacementSearch<'_, '_> {
         let mut replacements = Vec::new();
         for offering in self.finder.templates.fitting_offerings(self.sim, spec).iter() {
             if options.allows(self.sim, offering) {
-                let change = Change { remove: alloc::vec![machine], add: alloc::vec![(offering, 1)] };
+                let change = Change::new(alloc::vec![machine], alloc::vec![(offering, 1)]);
                 replacements.push(Replacement { change, options, is_from_search: false });
             }
         }

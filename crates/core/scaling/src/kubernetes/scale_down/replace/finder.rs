@@ -42,6 +42,13 @@ pub(super) struct Replacement {
     pub(super) is_from_search: bool,
 }
 
+impl Replacement {
+    /// A replacement of the `old` machines to which new ones have yet to be added.
+    pub(super) const fn without_launches(old: Vec<MachineIx>, options: SearchOptions) -> Self {
+        Self { change: Change::new(old, Vec::new()), options, is_from_search: false }
+    }
+}
+
 /// How the new machines of a replacement are chosen.
 #[derive(Clone, Copy, Default)]
 pub(super) struct SearchOptions {
@@ -160,7 +167,7 @@ impl Finder<'_> {
             sim.accepts_pods[machine] = true;
         }
 
-        let change = Change { remove: old.to_vec(), add: new_machines.into_iter().collect() };
+        let change = Change::new(old.to_vec(), new_machines.into_iter().collect());
         (is_placed && !change.add.is_empty()).then_some(Replacement { change, options, is_from_search: true })
     }
 
@@ -213,7 +220,12 @@ impl Finder<'_> {
         failure: &DrainFailure,
         spare_saving: Option<Price>,
     ) -> Option<Replacement> {
-        let DrainError::Unschedulable { pod, .. } = failure.error else { return None };
+        let pod = match failure.error {
+            DrainError::Unschedulable { pod, .. } => pod,
+            // A node is worth launching only to keep a topology domain if the old one has to be removed anyway.
+            DrainError::CollapsesSpread { pod } if sim.machine(failure.machine).must_be_replaced() => pod,
+            _ => return None,
+        };
         let spec = sim.input.cluster.pods[pod as usize].spec;
         let old = failure.machine;
 
@@ -255,7 +267,7 @@ impl Finder<'_> {
 
         let mut counts: BTreeMap<OfferingIx, u64> = planned.iter().copied().collect();
         *counts.entry(extra).or_default() += 1;
-        let change = Change { remove: replacement.change.remove.clone(), add: counts.into_iter().collect() };
+        let change = Change::new(replacement.change.remove.clone(), counts.into_iter().collect());
         Some(Replacement { change, options: replacement.options, is_from_search: false })
     }
 

@@ -1,8 +1,9 @@
 //! Finds replacements for machines that must be removed regardless of cost: those that are outdated, expired, broken,
 //! no longer configured, or above a maximum.
 //!
-//! By default they are replaced one at a time. If the user has set a drain budget, machines that are outdated, expired
-//! or no longer configured are replaced in batches as large as that budget allows.
+//! By default, a replacement is launched for one of them at a time. If the user has set a drain budget, machines that
+//! are outdated, expired or no longer configured get theirs in batches as large as the budgets allow. In both cases,
+//! the new machines are part of a [target](super::steps) for all such machines.
 
 use super::finder::{Replacement, SearchOptions, ZERO_SEARCH_TIME};
 use super::{BATCH_SIZE_MAX, ReplacementSearch, SINGLE_MACHINES_MAX};
@@ -27,57 +28,83 @@ impl ReplacementSearch<'_, '_> {
         for &machine in stuck {
             let Some(cause) = self.candidates.machines[machine].forced_removal else { continue };
             match self.reason_to_delay_launch(machine, cause) {
-                Some(reason) => proposals.push(delayed(machine, reason)),
+                Some(reason) => proposals.push(self.delayed(machine, reason)),
                 None => ready.push(Removal { machine, cause }),
             }
         }
-        if ready.is_empty() {
+
+        let set = self.renewal_set(&ready);
+        let mut turns = self.next_turns(&set);
+        let is_parallel = |&machine: &MachineIx| {
+            self.may_replace_in_parallel(machine, self.candidates.replacement_cause(machine))
+        };
+        if !turns.iter().all(is_parallel) {
+            turns.truncate(1);
+        }
+
+        // A maximum, or a pod that fits nowhere, may rule out the whole set. Then try fewer and fewer machines.
+        self.replace_in_steps(&set, &turns).or_else(|| self.replace_batch(turns)).or_else(|| {
+            ready.into_iter().take(SINGLE_MACHINES_MAX).find_map(|removal| self.replace_single(removal))
+        })
+    }
+
+    /// The machines whose replacements are chosen together. They are those that are like the first of `ready`: of the
+    /// same priority, and in the same replacement or in none. Machines whose drain a pod blocks are left out.
+    fn renewal_set(&self, ready: &[Removal]) -> Vec<MachineIx> {
+        let can_join = |removal: &&Removal| {
+            self.is_renewal_that_launches_first(removal.machine, removal.cause)
+                && self.candidates.machines[removal.machine].temporary_blocker.is_none()
+        };
+        let Some(first) = ready.first().filter(can_join) else { return Vec::new() };
+
+        let kind = |machine: MachineIx| {
+            (self.sim.machine(machine).replaced_by, self.sim.input.machine_priority(machine))
+        };
+        let machines = ready.iter().filter(can_join).map(|removal| removal.machine);
+        machines.filter(|&machine| kind(machine) == kind(first.machine)).take(BATCH_SIZE_MAX).collect()
+    }
+
+    /// Chooses a target for the whole set, and returns its first step. `None` if all of the set can move at once.
+    fn replace_in_steps(&mut self, set: &[MachineIx], turns: &[MachineIx]) -> Option<Replacement> {
+        if turns.len() == set.len() {
             return None;
         }
 
-        // Replacements in progress use up the budgets too, although their drains have not begun.
-        let mut budgets = self.candidates.budgets.remaining_for_replacements(self.sim);
-        let mut allowed = Vec::new();
-        for Removal { machine, cause } in ready {
-            if self.may_replace_in_parallel(machine, cause) && !budgets.allows(self.sim, machine, cause) {
-                proposals.push(delayed(machine, KeepReason::DrainBudgetExhausted));
-            } else {
-                allowed.push(Removal { machine, cause });
-            }
-        }
-
-        // Try as many machines together as the budgets allow, except those whose drain a pod blocks.
-        let mut batch = Vec::new();
-        for &Removal { machine, cause } in &allowed {
-            if self.candidates.machines[machine].temporary_blocker.is_none()
-                && self.may_replace_in_parallel(machine, cause)
-                && budgets.try_reserve(self.sim, machine, cause)
-            {
-                batch.push(machine);
-            }
-        }
-        if let Some(replacement) = self.replace_batch(batch) {
-            return Some(replacement);
-        }
-
-        allowed.into_iter().take(SINGLE_MACHINES_MAX).find_map(|removal| self.replace_single(removal))
+        // Later steps get the room that earlier ones leave under the limits, so search as if the set were already gone.
+        let options =
+            SearchOptions { search_time: ZERO_SEARCH_TIME, ..SearchOptions::keeping_priority(self.sim, set) };
+        let target =
+            self.finder.cheapest(self.sim, set, SearchOptions { drain_first: true, ..options }, |_| true)?;
+        self.first_step(&Replacement { options, is_from_search: false, ..target }, turns)
     }
 
-    /// Whether the machine may be replaced while other drains are in progress. All of these must hold:
-    ///
-    /// - The machine is outdated, expired or no longer configured.
-    /// - Its pool does not have `drain_first`, the setting that allows draining a node before its replacement exists.
-    /// - A configured drain budget limits how many such drains run at once.
-    pub(super) fn may_replace_in_parallel(&self, machine: MachineIx, cause: RemovalCause) -> bool {
+    /// The proposal for a machine whose replacement has to wait. One that waits for a later step keeps its replacement
+    /// in progress.
+    fn delayed(&self, machine: MachineIx, reason: KeepReason) -> Proposal {
+        if self.sim.machine(machine).is_being_replaced() {
+            Proposal::Wait { machine, reason, removal_wait: None }
+        } else {
+            Proposal::Keep { machine, obstacle: Obstacle::ReplacementDelayed(reason) }
+        }
+    }
+
+    /// Whether the machine is outdated, expired or no longer configured, and its pool does not have `drain_first`, the
+    /// setting that allows draining a node before its replacement exists.
+    fn is_renewal_that_launches_first(&self, machine: MachineIx, cause: RemovalCause) -> bool {
         matches!(cause, RemovalCause::Outdated | RemovalCause::Expired | RemovalCause::RemovedFromConfig)
             && !self.sim.input.pool_rules(machine).is_some_and(|rules| rules.drain_first)
-            && self.candidates.budgets.has_concurrency_budget(self.sim, machine, cause)
+    }
+
+    /// Whether the machine may be replaced while other drains are in progress. That takes a configured drain budget,
+    /// which limits how many run at once.
+    pub(super) fn may_replace_in_parallel(&self, machine: MachineIx, cause: RemovalCause) -> bool {
+        self.is_renewal_that_launches_first(machine, cause)
+            && self.budgets.has_concurrency_budget(self.sim, machine, cause)
     }
 
     /// Finds a replacement for at least two machines from the front of `batch`. A maximum, or a pod that fits nowhere,
     /// may rule out the whole batch, so two thirds of it are tried next, and so on.
     fn replace_batch(&mut self, mut batch: Vec<MachineIx>) -> Option<Replacement> {
-        batch.truncate(BATCH_SIZE_MAX);
         while batch.len() > 1 {
             let options = SearchOptions {
                 search_time: ZERO_SEARCH_TIME,
@@ -148,11 +175,15 @@ impl ReplacementSearch<'_, '_> {
             SearchOptions { remove_old_nodes: true, ..options },
             SearchOptions { drain_first, ..options },
         ];
-        attempts.into_iter().find_map(|options| self.find_feasible_replacement(machine, options))
-    }
-}
+        let found = attempts.into_iter().find_map(|options| self.find_feasible_replacement(machine, options));
+        if found.is_some() || !self.sim.renewal_keeps_domains[machine] {
+            return found;
+        }
 
-/// The proposal for a machine whose replacement has to wait.
-const fn delayed(machine: MachineIx, reason: KeepReason) -> Proposal {
-    Proposal::Keep { machine, obstacle: Obstacle::ReplacementDelayed(reason) }
+        // The cheapest machines may be in another topology domain than the one that must be kept. Then add one beside
+        // the old machine.
+        let beside =
+            self.add_machines_until_feasible(Replacement::without_launches(alloc::vec![machine], options))?;
+        (!beside.change.add.is_empty()).then_some(beside)
+    }
 }

@@ -5,26 +5,28 @@
 //! first of these that is feasible:
 //!
 //! 1. A [forced] replacement, for machines that must be removed regardless of cost.
-//! 2. A [top-up](top_up), which adds machines to a replacement in progress whose new machines have become too few.
+//! 2. The [next step](next_step) of a replacement in progress that saves money.
 //! 3. In a pool at its maximum, a swap of one machine for another that also holds a pending pod.
 //! 4. A replacement that [saves money](savings).
 //!
-//! The new machines are launched first, and a later plan drains the old ones. Only a pool with `drain_first` may do it
+//! The new machines are chosen for a whole set of old ones, but launched in [steps]: each when a drain that needs it
+//! may begin. A later plan then drains the old machines. Only a pool with `drain_first` may do it
 //! the other way around. [`dependents`] uses the same search, but runs as an earlier pass.
 
 mod busy_offerings;
 pub(super) mod dependents;
 mod finder;
 mod forced;
+mod next_step;
 mod payback;
 mod savings;
 mod spot;
-mod top_up;
+mod steps;
 
 use super::candidates::Candidates;
 use super::drain_simulator::{DrainSimulator, PendingPods};
+use super::keep::drain_budgets::DrainBudgets;
 use super::proposal::Proposal;
-use super::topology_spread;
 use super::verdict::Verdict;
 use crate::decision::Removal;
 use crate::fleet::{MachineIx, Stage};
@@ -43,7 +45,7 @@ pub(super) use busy_offerings::BusyOfferings;
 
 /// For how many individual machines one search looks for a replacement.
 const SINGLE_MACHINES_MAX: usize = 200;
-/// The most machines that are replaced at once. Until they are drained, both the old and the new ones cost money.
+/// The most old machines in one replacement.
 const BATCH_SIZE_MAX: usize = 128;
 
 /// The machines with the verdict [`Verdict::Stuck`], in one list for each pool group and in the order of removal.
@@ -79,7 +81,9 @@ pub(super) fn propose<'a>(
     scale_up: &ScaleUpResult,
     stuck: &[MachineIx],
 ) -> Vec<Proposal> {
-    let mut search = ReplacementSearch { sim, candidates, finder: Finder { drains, templates }, busy };
+    let budgets = candidates.budgets.remaining_for_replacements(sim);
+    let mut search =
+        ReplacementSearch { sim, candidates, budgets, finder: Finder { drains, templates }, busy };
     let mut proposals = Vec::new();
     if let Some(replacement) = search.choose_replacement(stuck, &scale_up.unplaced, &mut proposals) {
         proposals.push(search.commit(replacement));
@@ -91,6 +95,8 @@ pub(super) fn propose<'a>(
 struct ReplacementSearch<'s, 'a> {
     sim: &'s mut Simulation<'a>,
     candidates: &'s Candidates<'a>,
+    /// What the budgets leave for the drains of further replacements.
+    budgets: DrainBudgets<'a>,
     /// Chooses new machines for a set of old ones, and simulates the drains.
     finder: Finder<'s>,
     /// The offerings (kinds of machine) in which nodes are starting or pods are moving, which delays replacements.
@@ -109,12 +115,11 @@ impl ReplacementSearch<'_, '_> {
         let is_blocked = |machine: &MachineIx| self.candidates.machines[*machine].temporary_blocker.is_some();
         let (blocked, unblocked): (Vec<_>, Vec<_>) = stuck.iter().copied().partition(is_blocked);
 
-        let mut chosen = self
-            .find_forced_replacement(stuck, proposals)
-            .or_else(|| self.find_top_up(stuck))
-            .or_else(|| self.find_swap_for_pending_pod(&unblocked, pending));
-
-        // Search for savings even if a replacement is chosen already, because that keeps the unneeded timers running.
+        // Run these searches even if a replacement is chosen already. Their waits keep the replacements in progress
+        // alive, and the unneeded timers running.
+        let forced = self.find_forced_replacement(stuck, proposals);
+        let next_step = self.find_next_step(stuck, proposals);
+        let mut chosen = forced.or(next_step).or_else(|| self.find_swap_for_pending_pod(&unblocked, pending));
         for machines in [unblocked, blocked] {
             if !machines.is_empty() {
                 let cheaper = self.find_cheaper_replacement(machines, proposals);
@@ -130,8 +135,7 @@ impl ReplacementSearch<'_, '_> {
         // Nothing is launched yet. The evicted pods will be pending, so scale-up launches machines in a later plan.
         if replacement.options.drain_first {
             let machine = replacement.change.remove[0];
-            let cause =
-                self.candidates.machines[machine].forced_removal.unwrap_or(RemovalCause::Consolidated);
+            let cause = self.candidates.replacement_cause(machine);
             return Proposal::MakeRoom { removal: Removal { machine, cause }, moves: Vec::new() };
         }
 
@@ -163,14 +167,16 @@ impl ReplacementSearch<'_, '_> {
         if let Some(global_delay) = &self.candidates.global_delay {
             return Some(global_delay.clone());
         }
-        if !self.candidates.budgets.allows(self.sim, machine, cause) {
-            return Some(KeepReason::DrainBudgetExhausted);
+        // The new machine would also be idle if the budgets did not let the drain begin.
+        if let Err(reason) = self.budgets.check(self.sim, machine, cause) {
+            return Some(reason);
         }
 
         // Nodes that are starting or draining change which replacement is best.
         let group = self.candidates.groups.group_of(self.sim, machine);
         if group.awaits_replacement_launch
             || group.is_about_to_change(cause)
+            || (group.has_drain_in_transition && cause != RemovalCause::Broken)
             || self.depends_on_busy_offering(machine, cause)
             || self.awaits_evicted_pods(machine)
         {
@@ -183,8 +189,9 @@ impl ReplacementSearch<'_, '_> {
     /// have arrived, so its replacement would be idle.
     fn awaits_evicted_pods(&self, machine: MachineIx) -> bool {
         let sim = &*self.sim;
-        let has_pods_to_evict =
-            |other: MachineIx| sim.machine(other).stage.is_draining() && sim.has_movable_pods(other);
+        let has_pods_to_evict = |other: MachineIx| {
+            sim.machine(other).stage.is_draining() && sim.pods_to_evict(other).next().is_some()
+        };
         self.finder.drains.receivers.contains(&machine) && sim.input.machine_indices().any(has_pods_to_evict)
     }
 
@@ -260,7 +267,7 @@ impl ReplacementSearch<'_, '_> {
             && sim.machine(machine).offering.is_some_and(is_exactly_at_limit)
             && sim.input.machines.iter().all(|other| other.stage != Stage::Terminating)
             && !self.has_drain_in_same_group(machine)
-            && topology_spread::can_evict_all_at_once(sim, machine)
+            && sim.pdbs_allow_evicting_all(machine)
     }
 
     /// Whether a machine that does not have to be removed [may be drained first](Self::may_drain_first). If it had all
@@ -281,7 +288,7 @@ impl ReplacementSearch<'_, '_> {
 /// Whether the machine runs several pods of one controller, and no other node runs any.
 fn has_all_replicas_of_an_app(sim: &Simulation<'_>, machine: MachineIx) -> bool {
     let mut replicas_by_owner: BTreeMap<_, usize> = BTreeMap::new();
-    for pod in sim.movable_pods(machine) {
+    for pod in sim.pods_to_evict(machine) {
         if let Some(owner) = &pod.full_pod(sim.input).owner {
             *replicas_by_owner.entry(&owner.uid).or_default() += 1;
         }

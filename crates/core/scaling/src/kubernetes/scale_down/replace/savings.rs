@@ -4,7 +4,7 @@
 //!    four, and so on. Also try each machine alone. A quick estimate gives the new machines for each set.
 //! 2. Choose the set that saves the most, if it saves enough and the scheduler would find a node for every pod.
 //! 3. Let the machines of that set wait until they have been unneeded for long enough.
-//! 4. Run the full search for the machines whose wait is over.
+//! 4. Run the full search for the machines whose wait is over, and launch the first [step](super::steps) of the result.
 //!
 //! A machine is *wasteful* if its pods could run for at least `min_saving` less than its price. It has
 //! [*overspent*](super::payback) if its waste has added up to the cost of moving its pods. An *offering* is one kind of
@@ -56,7 +56,9 @@ impl ReplacementSearch<'_, '_> {
             replacements.push(estimate);
         }
         let best = self.best_feasible(replacements)?;
-        Some(self.without_like_for_like_swaps(best))
+        let target = self.without_like_for_like_swaps(best);
+        let turns = self.next_turns(&target.change.remove);
+        Some(self.first_step_or_all(target, &turns))
     }
 
     /// Keeps each old machine that would be replaced by one of its own offering, unless the other pods need the room on
@@ -188,7 +190,6 @@ impl ReplacementSearch<'_, '_> {
     fn propose_waits(&mut self, change: &Change, proposals: &mut Vec<Proposal>) -> Vec<MachineIx> {
         let old_price = u128::from(change.old_price(self.sim).0);
         let saving = u128::from(change.saving(self.sim).0);
-        let mut budgets = self.candidates.budgets.clone();
 
         // Machines that have overspent share one wait, so that they are replaced together. If `unneeded` is 10 minutes,
         // and two of them have been unneeded for 8 and 3 minutes, both are ready in 2 minutes at the latest.
@@ -217,12 +218,10 @@ impl ReplacementSearch<'_, '_> {
                     .unwrap_or(KeepReason::AwaitsUnneededTime)
             } else if let Some(reason) = self.reason_to_delay_launch(machine, RemovalCause::Consolidated) {
                 reason
-            } else if budgets.try_reserve(self.sim, machine, RemovalCause::Consolidated) {
+            } else {
                 // This reason remains only if no replacement begins for the ready machines.
                 ready.push(machine);
                 KeepReason::AwaitsUnneededTime
-            } else {
-                KeepReason::DrainBudgetExhausted
             };
             proposals.push(Proposal::Wait { machine, reason, removal_wait: Some(removal_wait) });
         }

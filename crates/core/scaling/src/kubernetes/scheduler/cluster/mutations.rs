@@ -24,7 +24,7 @@ pub(crate) enum Mutation {
         count: u32,
     },
     PodUnplaced {
-        spec: SpecIx,
+        pod: PlacedPod,
         node: NodeIx,
         /// The index that the pod had in [`Node::pods`].
         position: u32,
@@ -48,8 +48,7 @@ impl<'a> SimulatedCluster<'a> {
         while self.undo_log.len() > checkpoint.0 {
             match self.undo_log.pop() {
                 Some(Mutation::PodsPlaced { spec, node, count }) => self.pop_pods(spec, node, count),
-                Some(Mutation::PodUnplaced { spec, node, position }) => {
-                    let pod = PlacedPod { spec, terminating: false };
+                Some(Mutation::PodUnplaced { pod, node, position }) => {
                     self.update_counters(pod, node, 1);
 
                     // Invert the `swap_remove`, because `pop_pods` relies on the order of the list.
@@ -90,15 +89,21 @@ impl<'a> SimulatedCluster<'a> {
 
     /// Takes one pod of this spec off a node. Returns `false` if the node has none. Terminating pods are never taken.
     pub fn unplace(&mut self, spec: SpecIx, node: NodeIx) -> bool {
+        let terminating = false;
+        self.unplace_pod(spec, node, terminating)
+    }
+
+    /// Like [`Self::unplace`], for a pod that is either terminating or not.
+    pub(crate) fn unplace_pod(&mut self, spec: SpecIx, node: NodeIx, terminating: bool) -> bool {
         if !self.contains(node) {
             return false;
         }
-        let wanted = PlacedPod { spec, terminating: false };
+        let wanted = PlacedPod { spec, terminating };
         let pods = &mut self.nodes[node.index()].pods;
         let Some(position) = pods.iter().rposition(|&pod| pod == wanted) else { return false };
         pods.swap_remove(position);
         self.update_counters(wanted, node, -1);
-        self.undo_log.push(Mutation::PodUnplaced { spec, node, position: position as u32 });
+        self.undo_log.push(Mutation::PodUnplaced { pod: wanted, node, position: position as u32 });
         true
     }
 

@@ -40,12 +40,13 @@ pub(crate) struct ScopeRule {
 }
 
 impl ScopeRule {
-    /// Whether the node passes the constraint's `nodeAffinityPolicy` and `nodeTaintsPolicy`.
+    /// Whether the node passes the constraint's `nodeAffinityPolicy` and `nodeTaintsPolicy`. A draining node has the
+    /// drain taint, although its list of taints leaves that out.
     fn passes_policies(&self, node: &Node<'_>, filters: &StaticFilters<'_>) -> bool {
         let Some(affinity_and_tolerations_id) = self.affinity_and_tolerations_id else { return true };
         let results = filters.results(affinity_and_tolerations_id, node);
         (!self.honors_affinity || results.matches_node_affinity())
-            && (!self.honors_taints || results.tolerates_taints())
+            && (!self.honors_taints || (results.tolerates_taints() && !node.object.draining))
     }
 }
 
