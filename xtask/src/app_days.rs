@@ -1,4 +1,4 @@
-//! Simulates days on which nodes are renewed and consolidated, and checks that no app notices.
+//! Simulates days on which nodes are renewed and consolidated, and checks that every app stays available.
 
 use crate::seeds;
 use clap::Args;
@@ -29,7 +29,10 @@ pub(crate) fn run(args: &AppDays) -> bool {
         if args.trace {
             println!("{text}{}{}", simulation.trace, Score::from_environment(&simulation.env));
         }
-        result.inspect_err(|violation| println!("seed {seed} {violation}")).is_ok()
+        if let Err(violation) = &result {
+            println!("seed {seed} {violation}");
+        }
+        result.is_ok()
     });
 
     let failed = passes.values().filter(|&&passed| !passed).count();

@@ -44,17 +44,17 @@ fn an_hour_side_by_side_with_another_file() {
     configure(&test_env, "four.yaml", &pool("price: 0.2, min: 4"));
 
     test_env.check("savings --from recorded --prices prices.txt --compare four.yaml", expect![[r#"
-        In 1 h, the nodes cost 1.20; with Ostler 0.6030 (50% less)
+        In 1 h, the nodes cost 1.20; with Ostler 0.6033 (50% less)
         Nodes without a price, left out of the comparison: 1
         Pods that ran on nodes that are left out, left out with them: 1
         No node was launched for waiting work, so a new one is assumed to take 1 min
 
           SETTINGS   COST    CHANGE    NODE-HOURS  LAUNCHES  EVICTIONS  WAIT (MEAN)  WAIT (95 %)  WAIT (MAX)  UNSERVED
           Actual     1.20    -         6.00        0         0          0.0 s        0.0 s        0.0 s       0
-          Ostler     0.6030  50% less  3.01        0         4          0.0 s        0.0 s        0.0 s       0
+          Ostler     0.6033  50% less  3.02        0         4          0.0 s        0.0 s        0.0 s       0
           four.yaml  0.9015  25% less  4.51        0         2          0.0 s        0.0 s        0.0 s       0
 
-        The saving of 0.5970 comes from idle nodes (-0.0022), tighter packing (0.5992) and other types (0).
+        The saving of 0.5967 comes from idle nodes (-0.0022), tighter packing (0.5989) and other types (0).
         Tied up by the wait before a removal: up to 0.2250. To free it, lower `scale_down.unneeded` or `scale_down.empty`.
 
         Recorded from 21 September 2026, 14:13 to 21 September 2026, 15:13 (UTC).
@@ -341,8 +341,8 @@ fn a_node_group_keeps_its_size_and_waiting_pods_wait() {
 
     test_env.check("savings --from recorded --prices prices.txt", expect![[r#"
         In 30 min, the nodes cost 0.3000; with Ostler 0.3000 (the same)
-        Also without minimum sizes: 0.2015 (33% less)
-        Also with nodes for the work that waited: 0.3015, but more work would have run (132% of the requested memory)
+        Also without minimum sizes: 0.2017 (33% less)
+        Also with nodes for the work that waited: 0.3017, but more work would have run (132% of the requested memory)
         Pods that waited for longer than a launch takes, and wait on both sides: 1
         No node was launched for waiting work, so a new one is assumed to take 1 min
 
@@ -350,7 +350,7 @@ fn a_node_group_keeps_its_size_and_waiting_pods_wait() {
           Actual    0.3000  -         1.50        0         0          30 min       30 min       30 min      1
           Ostler    0.3000  the same  1.50        0         0          30 min       30 min       30 min      1
 
-        Tied up by minimum sizes: up to 0.0985. To free it, lower the pool's `min`.
+        Tied up by minimum sizes: up to 0.0983. To free it, lower the pool's `min`.
 
         Recorded from 21 September 2026, 14:13 to 21 September 2026, 14:43 (UTC).
         Prices: your own prices

@@ -70,8 +70,8 @@ async fn a_bad_image_stops_at_a_quarter_even_across_a_restart() {
         .throughout(Duration::from_secs(20), "no more replicas move", |seen| seen.running("web") == READY_MIN)
         .await;
     let kept = world.see(|seen| {
-        let ready = seen.app("web").into_iter().filter_map(|pod| pod.spec.as_ref()?.node_name.clone());
-        ready.filter(|node| old.contains(node)).min()
+        let nodes = seen.app("web").into_iter().filter_map(|pod| pod.spec.as_ref()?.node_name.clone());
+        nodes.filter(|node| old.contains(node)).min()
     });
     let kept = kept.expect("replicas run on old nodes");
     world.until_ostler_says(&format!("explain {kept}"), "a PodDisruptionBudget overrides the default").await;

@@ -86,10 +86,24 @@ fn apps(seed: u64, cluster: &Cluster) -> Vec<App> {
         apps.push(app);
     }
 
+    // A draining node restricts a topology spread over hosts only if every other host has a replica.
+    if random.chance(35) {
+        let replicas = random.between(cluster.nodes, 2 * cluster.nodes);
+        let constraints = HOST_SPREAD.to_owned();
+        apps.push(App {
+            is_stateful_set: false,
+            replicas,
+            millicores: 100,
+            constraints,
+            ..App::new(random, apps.len())
+        });
+    }
+
+    // These replicas are small, so that all of them would fit on the node of one zone.
     if cluster.has_dedicated_pool {
         let selector = "node_selector: {karpenter.sh/nodepool: dedicated}";
         let constraints = format!("{ZONE_SPREAD}, {selector}, tolerations: [\"{DEDICATED_TAINT}\"]");
-        apps.push(App { replicas: 3, constraints, ..App::new(random, apps.len()) });
+        apps.push(App { replicas: 3, millicores: 500, constraints, ..App::new(random, apps.len()) });
     }
     apps
 }

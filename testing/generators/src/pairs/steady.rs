@@ -6,7 +6,7 @@ use crate::app_days;
 /// The most that the day with consolidation may cost, relative to the other.
 const RATIO_MAX: f64 = 1.01;
 
-/// The ratio is that of the bill with consolidation to the bill without.
+/// Simulates both days of a seed. Fails if the bill with consolidation exceeds [`RATIO_MAX`] times the bill without.
 pub(super) fn pair(seed: u64) -> Result<Pair, String> {
     let days = [false, true].map(|consolidates| app_days::steady_scenario(seed, consolidates));
     let ratio = cost(&days[1])? / cost(&days[0])?;

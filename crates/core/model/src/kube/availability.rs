@@ -7,7 +7,7 @@
 //! Replicas that were unready before Ostler began to move the app are *excused*: they count neither as replicas nor as
 //! unavailable, so a crashing pod does not block a renewal. Any other unready replica counts, above all the *successor*
 //! of an evicted pod. That stops a renewal whose new nodes cannot run the app. To tell the two apart, [`MovingApps`]
-//! remembers each app from its first drain until its successors are ready.
+//! remembers each app from its first drain until its successors have been ready for a while.
 
 use super::{Cluster, Pod, PodSpec};
 use crate::cause::RemovalCause;
@@ -22,6 +22,9 @@ use serde::{Deserialize, Serialize};
 const REPLICAS_PER_UNAVAILABLE: u32 = 4;
 /// How long a controller may take to create a successor. If a replica is missing for longer, the app was scaled down.
 const SUCCESSOR_DELAY_MAX: Millis = Millis::secs(30);
+/// How long an app is remembered after its successors are ready. A pod that crashes soon after its start looks ready for
+/// a moment, and must not be excused at the next drain.
+const PROBATION: Millis = Millis::secs(300);
 /// A replica that is still unscheduled at this age counts as unschedulable.
 pub const UNSCHEDULABLE_AFTER: Millis = Millis::secs(10);
 /// The most apps that are remembered, which limits their state to about a megabyte.
@@ -44,14 +47,15 @@ pub struct PermittedDrains {
 pub struct ReadyMinimum {
     count: u32,
     excused: u32,
-    began_at: Timestamp,
+    excused_until: Timestamp,
 }
 
 impl ReadyMinimum {
-    /// The minimum for a drain that may know more than the last plan, given the creation times of the replicas that are
-    /// unready now. An excused replica that has become ready since is not spare before a plan has counted it.
+    /// The minimum now, given the creation times of the replicas that are unready now. It is one higher for each excused
+    /// replica that has become ready since the plan. If the plan saw 2 of 8 replicas ready and allowed one eviction, the
+    /// drain must not evict 7 because the other 6 have started in the meantime.
     pub fn given_unready(self, created_at: impl Iterator<Item = Timestamp>) -> u32 {
-        let still_excused = created_at.filter(|&at| at <= self.began_at).count() as u32;
+        let still_excused = created_at.filter(|&at| at <= self.excused_until).count() as u32;
         self.count + self.excused.saturating_sub(still_excused)
     }
 }
@@ -82,14 +86,17 @@ pub struct MovingApps(pub BTreeMap<App, MovingApp>);
 pub struct MovingApp {
     /// The last time, before the first drain, at which a replica was created or became unready. Unlike the time of the
     /// drain, this is on the same clock as the pods with which it is compared.
-    began_at: Timestamp,
+    excused_until: Timestamp,
     /// How many replicas the app should have, without the excused ones.
     replicas: u32,
     /// How many replicas are excused.
     excused: u32,
-    /// Since when the app has had fewer pods than that.
+    /// Since when the app has had fewer pods than `replicas`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub incomplete_since: Option<Timestamp>,
+    /// Since when no replica has been moving.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub done_since: Option<Timestamp>,
     /// Set from the drain of an excused replica until its successor is ready, which may well be never.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     excused_successor: Option<ExcusedSuccessor>,
@@ -192,7 +199,11 @@ impl MovingApps {
         self.0.retain(|app, moving| {
             let replicas = apps.get(app).unwrap_or(&no_replicas);
             moving.update(replicas, nodes, now);
-            !moving.is_done(replicas, nodes)
+            if !moving.is_done(replicas, nodes) {
+                moving.done_since = None;
+                return true;
+            }
+            now.since(*moving.done_since.get_or_insert(now)) < PROBATION
         });
     }
 
@@ -217,7 +228,7 @@ impl MovingApps {
         let minimum = |moving: &MovingApp| ReadyMinimum {
             count: moving.min_ready,
             excused: moving.excused,
-            began_at: moving.began_at,
+            excused_until: moving.excused_until,
         };
         self.0.iter().map(|(app, moving)| (app.clone(), minimum(moving))).collect()
     }
@@ -226,19 +237,20 @@ impl MovingApps {
 impl MovingApp {
     /// The state before the first [`Self::update`]. The replicas that are unready now are excused.
     fn new(replicas: &AppReplicas<'_>) -> Self {
-        let began_at = replicas.iter().map(Pod::last_change).max().unwrap_or_default();
+        let excused_until = replicas.iter().map(Pod::last_change).max().unwrap_or_default();
         Self {
-            began_at,
+            excused_until,
             replicas: 0,
             excused: 0,
             incomplete_since: None,
+            done_since: None,
             excused_successor: None,
             min_ready: 0,
         }
     }
 
     fn is_excused(&self, pod: &Pod) -> bool {
-        !pod.is_ready() && !pod.terminating && pod.last_change() <= self.began_at
+        !pod.is_ready() && !pod.terminating && pod.last_change() <= self.excused_until
     }
 
     fn count(&self, replicas: &AppReplicas<'_>) -> Counts {
@@ -261,8 +273,8 @@ impl MovingApp {
         self.update_replica_count(replicas, &counts, now);
         self.excused = counts.excused;
 
-        // If the crashing replica of an app with three is evicted, its successor uses up the whole limit of one. So
-        // such an app may lose one replica beside it.
+        // If the crashing replica of an app with three is evicted, its successor uses up the whole limit of one. The
+        // limit is then two, so that the healthy replicas can still move one at a time.
         self.update_excused_successor(replicas, nodes);
         let mut max_unavailable = self.replicas.div_ceil(REPLICAS_PER_UNAVAILABLE);
         if self.excused_successor.is_some() && counts.excused == 0 {
@@ -329,7 +341,7 @@ impl MovingApp {
     /// Whether no replica is on a draining node, and the successors of all evicted ones exist and are ready.
     fn is_done(&self, replicas: &AppReplicas<'_>, nodes: &NodeRoles<'_>) -> bool {
         let is_moving = |pod: &Pod| {
-            let may_be_successor = pod.created_at > self.began_at;
+            let may_be_successor = pod.created_at > self.excused_until;
             pod.terminating || pod.is_on(&nodes.draining) || (may_be_successor && !pod.is_ready())
         };
         self.incomplete_since.is_none() && !replicas.iter().any(is_moving)

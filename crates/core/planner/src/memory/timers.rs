@@ -206,7 +206,7 @@ impl KubeMemory {
             .chain(learned.values_mut().filter_map(|learned| learned.vacant_since.as_mut()))
             .chain(unscheduled_pods.iter_mut().map(|pods| &mut pods.at))
             .chain(last_moves.values_mut().flat_map(|last| [&mut last.at, &mut last.bounced_at]))
-            .chain(moving_apps.0.values_mut().filter_map(|app| app.incomplete_since.as_mut()))
+            .chain(moving_apps.0.values_mut().flat_map(|app| [&mut app.incomplete_since, &mut app.done_since]).flatten())
             .chain(recent_drains.iter_mut().map(|drain| &mut drain.at))
             .chain(last_scan.as_mut().map(|scan| &mut scan.at));
         for time in wall_clock {

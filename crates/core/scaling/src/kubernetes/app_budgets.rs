@@ -19,8 +19,10 @@ impl AppBudgets {
     pub(super) fn new(input: &ScalingInput<'_>) -> Self {
         let mut nodes = NodeRoles::default();
         for machine in input.machine_indices() {
-            if input.pool_rules(machine).is_some_and(|rules| rules.drain_first) {
-                nodes.drain_first.extend(input.node(machine).map(|node| &node.id));
+            if input.pool_rules(machine).is_some_and(|rules| rules.drain_first)
+                && let Some(node) = input.node(machine)
+            {
+                nodes.drain_first.insert(&node.id);
             }
         }
 

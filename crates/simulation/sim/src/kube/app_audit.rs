@@ -98,8 +98,10 @@ impl SimKube {
         let harm = self.app_audit.as_ref().and_then(|audit| {
             self.abandoned_domain(self.pods.get(name)?, audit.predecessors.get(name)?, node)
         });
-        if let Some(audit) = &mut self.app_audit {
-            audit.harms.extend(harm);
+        if let Some(audit) = &mut self.app_audit
+            && let Some(harm) = harm
+        {
+            audit.harms.push(harm);
         }
     }
 
@@ -128,7 +130,8 @@ impl SimKube {
             let app = &self.apps[&pod.app];
             let has_run_before = self.lowest_available.contains_key(&pod.app);
             let is_load_unchanged = audit.last_creation_at + TIME_TO_RESTORE_ROOM + app.grace_period < now;
-            // Without a drain, it is the successor of another StatefulSet that has taken the room.
+            // If no node was drained while the predecessor stopped, Ostler has taken no room away. The successors of two
+            // StatefulSets can still take each other's.
             let follows_drain = audit.last_drain_at.is_some_and(|at| now.since(at) <= app.grace_period);
             if app.is_stateful_set() && has_run_before && is_load_unchanged && follows_drain {
                 audit.harms.push(format!("no room was kept for {name} while its predecessor stopped"));

@@ -23,13 +23,13 @@ fn check_days(seeds: impl Iterator<Item = u64>) {
 }
 
 #[test]
-fn no_app_notices_the_first_days() {
+fn apps_stay_available_on_the_first_days() {
     check_days(0..4);
 }
 
 #[test]
 #[ignore = "long tier: make test-days"]
-fn no_app_notices_300_days() {
+fn apps_stay_available_on_300_days() {
     check_days(0..300);
 }
 

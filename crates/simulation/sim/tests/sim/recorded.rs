@@ -179,7 +179,7 @@ timeline:
         expect![[r#"
             # What recordings show, written by `ostler sim --from`.
             # Left out: `batch`, and of `drain` all but `timeout`, because recordings lack them.
-            end: 20min
+            end: 25min
             providers:
               provider-1: {}
             workloads:

@@ -106,7 +106,7 @@ fn a_stateful_set_that_creates_its_pods_in_turn_keeps_its_size() {
 }
 
 #[test]
-fn an_app_is_forgotten_once_its_successors_are_ready() {
+fn an_app_is_forgotten_once_its_successors_have_stayed_ready() {
     let mut fixture = Fixture::new("ReplicaSet", 2);
     fixture.update_and_wait(5);
     fixture.delete(2);
@@ -115,6 +115,12 @@ fn an_app_is_forgotten_once_its_successors_are_ready() {
     assert_eq!(fixture.update_and_wait(5), Some(1));
 
     fixture.cluster.pods[1].eviction.unready_since = None;
+    assert_eq!(fixture.update_and_wait(60), Some(1));
+    fixture.cluster.pods[1].eviction.unready_since = Some(fixture.now);
+    assert_eq!(fixture.update_and_wait(3600), Some(1));
+
+    fixture.cluster.pods[1].eviction.unready_since = None;
+    assert_eq!(fixture.update_and_wait(300), Some(1));
     assert_eq!(fixture.update_and_wait(5), None);
 }
 

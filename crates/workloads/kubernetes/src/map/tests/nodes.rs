@@ -214,8 +214,8 @@ spec: {nodeName: f-odd-pod, containers: [{name: c, resources: {requests: {cpu: w
             node {draining: yes, held: pod f-odd on it cannot be read, id: f-odd-pod, ready: yes}
             spec 0 {requests: {pods: 1}, scheduler: default-scheduler}
             pod {eviction: {grace: 30000}, name: c-daemon, node: c-draining, owner: {kind: DaemonSet, name: d, uid: d}}
-            pod {eviction: {grace: 30000}, name: c-leaving, node: c-draining, terminating: yes}
-            pod {eviction: {grace: 30000}, name: d-was-to-be-gone, node: d-silent, terminating: yes}
+            pod {eviction: {grace: 30000, stops_by: 1767226140000}, name: c-leaving, node: c-draining, terminating: yes}
+            pod {eviction: {grace: 30000, stops_by: 1767226140000}, name: d-was-to-be-gone, node: d-silent, terminating: yes}
             skipped pod f-odd: container c: cpu: "what" is not an amount
         "#]],
     );

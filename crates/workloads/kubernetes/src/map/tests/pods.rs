@@ -39,7 +39,7 @@ status:
 "#,
         &expect![[r#"
             spec 0 {namespace: shop, requests: {cpu: 0.25, memory: 67108864, pods: 1}, scheduler: default-scheduler, tolerations: [{effect: no_execute, key: node.kubernetes.io/not-ready}, {effect: no_execute, key: node.kubernetes.io/unreachable}]}
-            pod {created_at: 1767225600000, eviction: {grace: 30000}, name: web-7d4b9c6f5-x2x9k, owner: {kind: ReplicaSet, name: web-7d4b9c6f5, uid: rs-1}, uid: 6d0c5f5e-0000-4000-8000-000000000001}
+            pod {created_at: 1767225600000, eviction: {deployment: web, grace: 30000, unready_since: 1767225600000}, name: web-7d4b9c6f5-x2x9k, owner: {kind: ReplicaSet, name: web-7d4b9c6f5, uid: rs-1}, uid: 6d0c5f5e-0000-4000-8000-000000000001}
         "#]],
     );
 }
@@ -311,13 +311,13 @@ spec: {nodeName: n1, containers: [{name: c}]}
             pod {eviction: {grace: 30000, local_storage: yes, only_empty_dir: yes, safe: yes}, name: b-allowed, node: n1}
             pod {eviction: {grace: 3600000, on_completion: yes}, name: c-completes, node: n1}
             pod {eviction: {grace: 30000}, name: d-karpenter, node: n1}
-            pod {created_at: 1767225600000, eviction: {grace: 30000, not_before: 1767226560000}, name: e-for-a-while, node: n1}
+            pod {created_at: 1767225600000, eviction: {grace: 30000, not_before: 1767226560000, unready_since: 1767225600000}, name: e-for-a-while, node: n1}
             pod {eviction: {grace: 30000, safe: yes}, name: f-ours, node: n1}
             pod {eviction: {grace: 30000, local_storage: yes}, name: g-storage, node: n1}
             pod {eviction: {grace: 30000}, name: h-given-up, node: n1}
             pod {eviction: {grace: 30000}, name: i-job, node: n1, owner: {kind: Job, name: j, uid: u}}
             pod {eviction: {grace: 30000}, name: j-not-a-controller, node: n1}
-            pod {eviction: {grace: 30000}, name: k-leaving, node: n1, terminating: yes}
+            pod {eviction: {grace: 30000, stops_by: 1767226140000}, name: k-leaving, node: n1, terminating: yes}
             pod {eviction: {grace: 30000}, name: kube-proxy-n1, node: n1, owner: {kind: Node, name: n1}, spec: 1}
         "#]],
     );
@@ -361,9 +361,9 @@ status: {phase: Failed}
         &expect![[r#"
             spec 0 {requests: {pods: 1}, scheduler: default-scheduler}
             spec 1 {never_preempts: yes, priority: 100, requests: {pods: 1}, scheduler: other}
-            pod {created_at: 1767225600000, eviction: {grace: 30000}, ignored: scheduling gates: example.com/quota, kueue.x-k8s.io/admission, name: a-gated}
-            pod {created_at: 1767225900000, eviction: {grace: 30000}, ignored: its scale-up delay ends in 5 min, name: b-delayed}
-            pod {created_at: 1767225900000, eviction: {grace: 30000}, name: c-delay-over}
+            pod {created_at: 1767225600000, eviction: {grace: 30000, unready_since: 1767225600000}, ignored: scheduling gates: example.com/quota, kueue.x-k8s.io/admission, name: a-gated}
+            pod {created_at: 1767225900000, eviction: {grace: 30000, unready_since: 1767225900000}, ignored: its scale-up delay ends in 5 min, name: b-delayed}
+            pod {created_at: 1767225900000, eviction: {grace: 30000, unready_since: 1767225900000}, name: c-delay-over}
             pod {eviction: {grace: 30000}, ignored: waits for the night, name: d-told}
             pod {eviction: {grace: 30000}, name: e-nominated, nominated: n1, spec: 1}
         "#]],
